@@ -11,8 +11,8 @@
 #   make parity  Apache Kafka and chronik, asked the same; prints where they differ; needs a JDK and Maven
 #
 # Everything is made under this folder: .venv (Python) and target (Rust). Needs a C compiler, Rust and Python 3.10 or
-# newer, no root; clients in Java, Go and JavaScript are tested where these are installed. `make help` lists the smaller
-# pieces.
+# newer, no root; clients in Java, Go and JavaScript are tested where these are installed, and pages where Chromium is.
+# `make help` lists the smaller pieces.
 
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -68,7 +68,7 @@ $(DEMO)/.ready: tests/requirements.txt
 
 .PHONY: test
 test: check-tools ## every check: format, lints, stubs, Rust tests, the wheel, Python tests with real clients
-	@$(MAKE) --no-print-directory fmt-check lint-python
+	@$(MAKE) --no-print-directory fmt-check lint-python lint-web
 	@$(MAKE) --no-print-directory install stubs
 	@$(MAKE) --no-print-directory test-rust
 	@$(MAKE) --no-print-directory test-python
@@ -168,6 +168,7 @@ fmt: venv ## format all sources
 	$(CARGO) fmt --all
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix --quiet .
+	@bash .ci/lint-web --write
 
 .PHONY: fmt-check
 fmt-check: venv
@@ -175,13 +176,17 @@ fmt-check: venv
 	$(BIN)/ruff format --check --quiet .
 
 .PHONY: lint
-lint: lint-python ## clippy, ruff and mypy, warnings are errors
+lint: lint-python lint-web ## clippy, ruff, mypy, Biome and tsc, warnings are errors
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 
 .PHONY: lint-python
 lint-python: venv
 	$(BIN)/ruff check --quiet .
 	$(BIN)/mypy
+
+.PHONY: lint-web
+lint-web: ## format, lints and types of JavaScript and CSS, where npm is installed
+	@bash .ci/lint-web
 
 .PHONY: stubs
 stubs: ## the stubs against the module as it is installed
