@@ -30,6 +30,7 @@ pub mod limits;
 pub mod model;
 mod operation;
 mod text;
+pub mod timeline;
 mod verdict;
 
 pub use check::{check, describe};

@@ -1,14 +1,15 @@
 //! `chronik-history`: the checker for people.
 //!
-//! `check FILE...` judges histories and exits with 1 if a promise was broken; `bench` measures the checker itself.
+//! `check FILE...` judges histories and exits with 1 if a promise was broken; `timeline FILE` draws one as a page;
+//! `bench` measures the checker itself.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 
-use chronik_history::{History, ReadError, check, model};
+use chronik_history::{History, ReadError, check, model, timeline};
 use clap::{Parser, Subcommand};
 
 /// Judges what clients saw by the promises of the broker.
@@ -26,6 +27,14 @@ enum Command {
         /// The files.
         #[arg(required = true)]
         files: Vec<PathBuf>,
+    },
+    /// Draw a history and its anomalies as one HTML file; exit status 2 if a file cannot be read or written.
+    Timeline {
+        /// The history.
+        file: PathBuf,
+        /// Where the page goes [default: FILE.html].
+        #[arg(long, short)]
+        output: Option<PathBuf>,
     },
     /// Generate the history of a correct broker, judge it, and print how long that took.
     Bench {
@@ -47,6 +56,16 @@ fn main() -> ExitCode {
             let codes: Vec<u8> = files.iter().map(|file| check_file(file)).collect();
             ExitCode::from(codes.into_iter().max().unwrap_or(0))
         }
+        Command::Timeline { file, output } => match draw(&file, output) {
+            Ok(page) => {
+                println!("{}", page.display());
+                ExitCode::SUCCESS
+            }
+            Err(message) => {
+                eprintln!("{message}");
+                ExitCode::from(2)
+            }
+        },
         Command::Bench { events, partitions, seed } => bench(events, partitions, seed),
     }
 }
@@ -67,6 +86,21 @@ fn check_file(path: &Path) -> u8 {
     println!("{}: {verdict}", path.display());
     print_speed(history.events.len(), &format!("read in {read_s:.3} s, "), check_s);
     u8::from(!verdict.is_clean())
+}
+
+/// Writes the timeline of a history and returns its path.
+fn draw(file: &Path, output: Option<PathBuf>) -> Result<PathBuf, String> {
+    let history = read(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    let began_ns = history.events.iter().map(|event| event.invoked_ns).min().unwrap_or(0);
+    let header = serde_json::json!({"kind": "timeline", "title": file.to_string_lossy()});
+    let page = timeline::page(&header.to_string(), &[(&history, began_ns.try_into().unwrap_or(i64::MAX))]);
+    let output = output.unwrap_or_else(|| format!("{}.html", file.display()).into());
+    match fs::write(&output, page) {
+        Ok(()) => Ok(output),
+        Err(error) => {
+            Err(format!("cannot write {}: {error}; name another file with --output", output.display()))
+        }
+    }
 }
 
 fn read(path: &Path) -> Result<History, ReadError> {

@@ -65,7 +65,8 @@ pub fn describe(event: &Event) -> String {
     line
 }
 
-fn asked(operation: &Operation) -> String {
+/// What the client asked for.
+pub(crate) fn asked(operation: &Operation) -> String {
     match operation {
         Operation::Send(call) => asked_send(&call.args),
         Operation::Fetch(call) => asked_fetch(&call.args),
@@ -155,7 +156,8 @@ fn asked_list(args: &ListArgs) -> String {
     if args.isolation == Isolation::ReadCommitted { format!("{what} read_committed") } else { what }
 }
 
-fn answered(operation: &Operation) -> String {
+/// The content of the answer; empty if it has none.
+pub(crate) fn answered(operation: &Operation) -> String {
     match operation {
         Operation::Send(Call { result: Some(result), .. }) => match result.offset {
             Some(offset) => format!("offset {offset}"),

@@ -24,6 +24,7 @@ mod values;
 mod zombies;
 
 pub use describe::describe;
+pub(crate) use describe::{answered, asked};
 
 use crate::event::History;
 use crate::operation::Operation;

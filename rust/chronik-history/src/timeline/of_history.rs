@@ -1,0 +1,152 @@
+//! What a history adds to a timeline: its anomalies, and what the other events do not tell.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use super::requests::{Converter, Request, api};
+use crate::check::check;
+use crate::event::{Event, History};
+use crate::limits::{TIMELINE_AROUND_ANOMALY_NS, TIMELINE_CHANGES_MAX};
+use crate::operation::{ACKS_ALL, Operation};
+use crate::verdict::Anomaly;
+
+#[derive(Debug, Serialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+enum Line<'a> {
+    Request(Request<'a>),
+    Anomaly { at_us: i64, rule: &'a str, meaning: &'a str, text: String, proof: Vec<Request<'a>> },
+    Fault { at_us: i64, end_us: Option<i64>, text: &'a str, nodes: &'a [i32] },
+    Mark { at_us: i64, text: String },
+    Leader { at_us: i64, node: i32, topic: &'a str, partition: Option<i32>, leads: bool },
+    History { operations_left_out: usize, changes_left_out: usize, anomalies_left_out: u64 },
+}
+
+/// Appends the lines of one history to those of events of these kinds; there is room for so many operations.
+pub(super) fn write(out: &mut String, history: &History, began_ns: i64, kinds: &BTreeSet<&str>, room: usize) {
+    let converter = Converter::new(history, began_ns);
+    let is_shown = |event: &&Event| converter.us(event.invoked_ns) >= 0;
+    let shown: Vec<&Event> = history.events.iter().filter(is_shown).collect();
+    if shown.is_empty() {
+        return;
+    }
+    let fills_lanes = !kinds.contains("request");
+    let mut lines = notes(&converter, &shown, fills_lanes && !kinds.contains("fault"));
+    if fills_lanes && !kinds.contains("leader") {
+        lines.extend(leaders(&converter, &shown));
+    }
+    let changes_left_out = lines.len().saturating_sub(TIMELINE_CHANGES_MAX);
+    lines.truncate(TIMELINE_CHANGES_MAX);
+
+    let verdict = check(history);
+    let cited = cited(history, &verdict.anomalies);
+    lines.extend(verdict.anomalies.iter().map(|found| anomaly(&converter, found, &cited)));
+    let anomalies_left_out = verdict.total() - verdict.anomalies.len() as u64;
+
+    let mut operations_left_out = 0;
+    if fills_lanes {
+        let mut others = shown;
+        others.retain(|event| api(&event.operation).is_some() && !cited.contains_key(&event.number));
+        let kept = sample(&others, &cited, room);
+        operations_left_out = others.len() - kept.len();
+        lines.extend(kept.iter().map(|event| Line::Request(converter.request(event))));
+    }
+    lines.push(Line::History { operations_left_out, changes_left_out, anomalies_left_out });
+    for line in lines {
+        out.push_str(&serde_json::to_string(&line).expect("a line has only texts and numbers"));
+        out.push('\n');
+    }
+}
+
+/// Phases, and faults if they are wanted.
+fn notes<'a>(converter: &Converter<'a>, events: &[&'a Event], with_faults: bool) -> Vec<Line<'a>> {
+    let note = |event: &&'a Event| {
+        let at_us = converter.us(event.invoked_ns);
+        match &event.operation {
+            Operation::Phase(call) => Some(Line::Mark { at_us, text: format!("{} phase", call.args.name) }),
+            Operation::Fault(call) if with_faults => {
+                let end_us = event.returned_ns.map(|time_ns| converter.us(time_ns));
+                Some(Line::Fault { at_us, end_us, text: &call.args.text, nodes: &call.args.paused })
+            }
+            _ => None,
+        }
+    };
+    events.iter().filter_map(note).collect()
+}
+
+/// A node that acknowledges a write leads. Offsets give the order, because the answer of an old leader may come late.
+fn leaders<'a>(converter: &Converter<'a>, events: &[&'a Event]) -> Vec<Line<'a>> {
+    let mut writes = BTreeMap::new();
+    for &event in events {
+        if let (Operation::Send(call), Some(node)) = (&event.operation, event.node)
+            && let Some(offset @ 0..) = call.result.and_then(|result| result.offset)
+            && event.is_ok()
+            && call.args.acks == ACKS_ALL
+        {
+            writes.entry((event.key.as_str(), offset)).or_insert((node, event));
+        }
+    }
+    let writes: Vec<(i32, &Event)> = writes.into_values().collect();
+    let mut lines = Vec::new();
+    for run in writes.chunk_by(|one, next| one.0 == next.0 && one.1.key == next.1.key) {
+        let (node, first) = run[0];
+        let of = converter.partition(first);
+        let last_ns = run.iter().filter_map(|(_, event)| event.returned_ns).max().unwrap_or(first.invoked_ns);
+        for (time_ns, leads) in [(first.invoked_ns, true), (last_ns, false)] {
+            let at_us = converter.us(time_ns);
+            lines.push(Line::Leader { at_us, node, topic: of.topic, partition: of.partition, leads });
+        }
+    }
+    lines
+}
+
+/// The events that prove some anomaly, by their numbers.
+fn cited<'a>(history: &'a History, anomalies: &[Anomaly]) -> BTreeMap<u64, &'a Event> {
+    let mut numbers = BTreeSet::<u64>::new();
+    numbers.extend(anomalies.iter().flat_map(|anomaly| &anomaly.events));
+    let mut cited = BTreeMap::new();
+    for event in history.events.iter().filter(|event| numbers.contains(&event.number)) {
+        cited.insert(event.number, event);
+    }
+    cited
+}
+
+/// An anomaly stands where its proof is complete.
+fn anomaly<'a>(converter: &Converter<'a>, found: &Anomaly, cited: &BTreeMap<u64, &'a Event>) -> Line<'a> {
+    let proof = || found.events.iter().filter_map(|number| cited.get(number));
+    let ends = proof().map(|event| converter.us(event.returned_ns.unwrap_or(event.invoked_ns)));
+    // The indented lines are the proof again, with times of another clock.
+    let sentences: Vec<&str> = found.explanation.lines().filter(|line| !line.starts_with("  #")).collect();
+    Line::Anomaly {
+        at_us: ends.max().unwrap_or(0),
+        rule: found.rule.name(),
+        meaning: found.rule.meaning(),
+        text: sentences.join("\n"),
+        proof: proof().map(|event| converter.request(event)).collect(),
+    }
+}
+
+/// At most `room` events. Those around an anomaly, those that failed and the rest each have a third of it, and what
+/// the others do not need; within each part they are thinned out evenly, so that a gap on the page is one of the run.
+fn sample<'a>(events: &[&'a Event], cited: &BTreeMap<u64, &Event>, room: usize) -> Vec<&'a Event> {
+    let mut spots = BTreeSet::new();
+    spots.extend(cited.values().map(|event| event.invoked_ns));
+    let mut parts = [Vec::new(), Vec::new(), Vec::new()];
+    let [around, failed, rest] = &mut parts;
+    for &event in events {
+        let from = event.invoked_ns.saturating_sub(TIMELINE_AROUND_ANOMALY_NS);
+        let to = event.invoked_ns.saturating_add(TIMELINE_AROUND_ANOMALY_NS);
+        match spots.range(from..=to).next() {
+            Some(_) => around.push(event),
+            None if event.is_ok() => rest.push(event),
+            None => failed.push(event),
+        }
+    }
+    parts.sort_unstable_by_key(Vec::len);
+    let mut kept = Vec::new();
+    for (done, part) in parts.iter().enumerate() {
+        let count = part.len().min((room - kept.len()) / (parts.len() - done));
+        kept.extend((0..count).map(|place| part[place * part.len() / count]));
+    }
+    kept
+}
