@@ -12,8 +12,10 @@ __all__ = [
     "decode_records",
     "decode_response",
     "encode_batch",
+    "encode_records",
     "encode_request",
     "end_of_markers",
+    "error_name",
     "expect_forks",
     "forget_parent",
     "leave_running",
@@ -210,6 +212,16 @@ class Cluster:
 
 def encode_batch(values: list[bytes], key: bytes | None, producer: tuple[int, int, int], timestamp_ms: int) -> bytes:
     """One uncompressed batch; the producer is its id, its epoch and the first sequence number."""
+
+def encode_records(
+    records: list[tuple[int, bytes | None, bytes | None, list[tuple[str, bytes | None]]]],
+    producer: tuple[int, int, int],
+    compression: str,
+) -> bytes:
+    """One batch of records, each its milliseconds, key, value and headers."""
+
+def error_name(code: int) -> str:
+    """Kafka's name of an error code, or its number where it has none."""
 
 def decode_records(
     data: bytes,

@@ -1,13 +1,39 @@
 //! Record batches for the small client of `chronik.testing`: written and read as the broker does it.
 
 use bytes::Bytes;
-use chronik_wire::batch::{BatchBuilder, BatchError, BatchView, Record, RecordHeader, split_batches};
+use chronik_wire::batch::{
+    BatchBuilder, BatchError, BatchView, Compression, Record, RecordHeader, split_batches,
+};
 use pyo3::prelude::*;
 
 use crate::error::Failure;
 
 /// A record: offset, key, value, timestamp, headers, leader epoch, and whether it is a marker of a transaction.
 type PlainRecord = (i64, Option<Bytes>, Option<Bytes>, i64, Vec<(String, Option<Bytes>)>, i32, bool);
+
+/// A record to be written: timestamp, key, value, headers.
+type NewRecord = (i64, Option<Bytes>, Option<Bytes>, Vec<(String, Option<Bytes>)>);
+
+/// One batch of records, compressed by the codec of this name.
+#[pyfunction]
+pub(crate) fn encode_records(
+    records: Vec<NewRecord>,
+    producer: (i64, i16, i32),
+    compression: &str,
+) -> Result<Bytes, Failure> {
+    let codec = match compression {
+        "none" => Some(Compression::None),
+        name => Compression::ALL.into_iter().find(|codec| codec.name() == name),
+    };
+    let codec = codec.ok_or_else(|| Failure::Request(format!("there is no compression {compression:?}")))?;
+    let (id, epoch, base_sequence) = producer;
+    let mut batch = BatchBuilder::new().producer(id, epoch, base_sequence).compression(codec);
+    for (timestamp_ms, key, value, headers) in &records {
+        let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+        batch.push(*timestamp_ms, key.as_deref(), value.as_deref(), &headers);
+    }
+    Ok(batch.build()?)
+}
 
 /// One uncompressed batch of values, all with the same key and timestamp.
 #[pyfunction]

@@ -35,11 +35,13 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(fork::expect_forks, module)?)?;
     module.add_function(wrap_pyfunction!(fork::forget_parent, module)?)?;
     module.add_function(wrap_pyfunction!(batch::encode_batch, module)?)?;
+    module.add_function(wrap_pyfunction!(batch::encode_records, module)?)?;
     module.add_function(wrap_pyfunction!(batch::decode_records, module)?)?;
     module.add_function(wrap_pyfunction!(batch::end_of_markers, module)?)?;
     module.add_function(wrap_pyfunction!(messages::encode_request, module)?)?;
     module.add_function(wrap_pyfunction!(messages::decode_response, module)?)?;
     module.add_function(wrap_pyfunction!(messages::decode_membership, module)?)?;
+    module.add_function(wrap_pyfunction!(messages::error_name, module)?)?;
     module.add_function(wrap_pyfunction!(history::check_history, module)?)?;
     module.add_function(wrap_pyfunction!(server::run_server, module)?)?;
     Ok(())

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use chronik_wire::api::ApiKey;
 use chronik_wire::codec::{Field, FieldSchema, Kind, Layout, Message, Nullable, Reader, Schema, Writer};
+use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, read_versioned,
 };
@@ -49,6 +50,13 @@ pub(crate) fn decode_response<'py>(
     let answer = read(py, api.kinds().1, &mut reader, layout)?;
     reader.finish()?;
     Ok(answer)
+}
+
+/// Kafka's name of an error code, or its number where it has none.
+#[pyfunction]
+pub(crate) fn error_name(code: i16) -> String {
+    let code = ErrorCode(code);
+    code.name().map_or_else(|| code.to_string(), str::to_owned)
 }
 
 /// Partitions of a topic.
