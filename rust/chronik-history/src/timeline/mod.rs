@@ -1,6 +1,6 @@
 //! The timeline of a run as one HTML file that needs nothing else.
 //!
-//! Events come as JSON lines, which `page/events.js` describes; the page itself lays them out. This module adds what
+//! Events come as JSON lines, which `page/types.d.ts` describes; the page itself lays them out. This module adds what
 //! histories know, and puts events, style and scripts together.
 
 mod error_names;
@@ -17,7 +17,17 @@ use crate::limits::TIMELINE_OPERATIONS_MAX;
 const TEMPLATE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
 /// Each after those that it imports. They become one module, so their top-level names must differ.
-const SCRIPTS: &[&str] = &[include_str!("page/main.js")];
+const SCRIPTS: &[&str] = &[
+    include_str!("page/helpers.js"),
+    include_str!("page/events.js"),
+    include_str!("page/leaders.js"),
+    include_str!("page/coordinators.js"),
+    include_str!("page/lanes.js"),
+    include_str!("page/story.js"),
+    include_str!("page/draw.js"),
+    include_str!("page/input.js"),
+    include_str!("page/main.js"),
+];
 
 /// The page of these events, JSON lines, and of what the checker finds in these histories.
 ///

@@ -1,0 +1,111 @@
+// Fills the page: heading, filters, names of lanes, the list, and what is left out.
+/** @import { Lane } from "./types" */
+import { memberships, rebalances } from "./coordinators.js";
+import { chart, repaint, view } from "./draw.js";
+import { anomalies, end, eventsOf, failures, header, requests, unreadable } from "./events.js";
+import { byId, byName, count, duration, element, groupBy, inOrder } from "./helpers.js";
+import { select, showRange, zoomToSelected } from "./input.js";
+import { layOut, nodeIds } from "./lanes.js";
+import { leaderships } from "./leaders.js";
+import { entryOf } from "./story.js";
+
+const LISTED_MAX = 400;
+
+/** @param {string} id */
+const field = (id) => /** @type {HTMLInputElement} */ (byId(id));
+
+function fillHeading() {
+  document.title = byId("title").textContent = header.title || "Timeline of a cluster";
+  const errors = requests.filter((item) => item.colour === "error").length;
+  const summary = [
+    "chronik timeline",
+    header.unix_ms && new Date(header.unix_ms).toLocaleString(),
+    duration(end),
+    count(nodeIds.length, "node"),
+    `${count(requests.length, "request")}, ${count(errors, "error")}`,
+    eventsOf("history").length && !anomalies.length && "no anomaly in the history",
+  ];
+  byId("summary").textContent = summary.filter(Boolean).join(" · ");
+  for (const [name, items] of groupBy([...failures, ...anomalies], (item) => item.label ?? item.title)) {
+    const button = element("button", items.length > 1 ? `${name} × ${items.length}` : name);
+    button.onclick = () => {
+      select(items[(items.indexOf(view.selected[0]) + 1) % items.length]);
+      if (items[0].parts) zoomToSelected();
+    };
+    byId("findings").append(button);
+  }
+}
+
+function fillFilters() {
+  const named = [...requests, ...memberships, ...rebalances];
+  const partitions = requests.flatMap((item) => item.request?.partitions ?? []);
+  const choices = {
+    topic: [...leaderships, ...partitions].map((of) => of.topic),
+    group: named.map((item) => item.group),
+    client: named.map((item) => item.client),
+  };
+  for (const [id, all] of Object.entries(choices)) {
+    const names = [...new Set(all)].flatMap((name) => name || []).sort(byName);
+    const options = new DocumentFragment();
+    for (const name of names) options.append(new Option(name, name));
+    field(id).append(options);
+    field(id).disabled = !names.length;
+  }
+}
+
+/** @param {Lane} lane @param {number} place @param {Lane[]} lanes */
+function laneLabel(lane, place, lanes) {
+  const names = lane.tracks.map((track) => {
+    const name = element("small", track.name);
+    name.style.height = `${track.rows.length * track.rowHeight + 2}px`;
+    return name;
+  });
+  const label = element("div", element("b", lane.name), element("div", ...names));
+  label.className = "lane";
+  label.title = lane.name;
+  label.style.height = `${lane.height}px`;
+  return lanes[place - 1]?.section === lane.section ? [label] : [element("h2", lane.section), label];
+}
+
+/** @param {number} lanes @param {number} entries */
+function leftOut(lanes, entries) {
+  /** @param {number | undefined} number @param {string} one @param {string} [many] */
+  const say = (number, one, many) => (number ? [count(number, one, many)] : []);
+  const parts = [
+    say(header.requests_left_out, "older request"),
+    say(header.changes_left_out, "older event"),
+    ...eventsOf("history").flatMap((history) => [
+      say(history.operations_left_out, "operation", "operations, evenly over the run"),
+      say(history.changes_left_out, "fault or leader", "faults and leaders"),
+      say(history.anomalies_left_out, "more anomaly", "more anomalies"),
+    ]),
+    say(unreadable, "unreadable line"),
+    say(lanes, "lane", "lanes (use a filter)"),
+    say(entries, "line of the list", "lines of the list (use a filter)"),
+  ].flat();
+  return parts.length ? `Left out: ${parts.join("; ")}.` : "";
+}
+
+function applyFilters() {
+  const [topic, group, client, text] = ["topic", "group", "client", "search"].map((id) => field(id).value);
+  const filter = { topic, group, client, search: text.trim().toLowerCase(), errors: field("errors").checked };
+  const layout = layOut(filter);
+  view.lanes = layout.lanes;
+  view.requests = layout.requests;
+  byId("lanes").replaceChildren(...layout.lanes.flatMap(laneLabel));
+  byId("shown").textContent = count(layout.requests.length, "request");
+  byId("listed").textContent =
+    filter.search || filter.errors ? count(layout.listed.length, "match", "matches") : "What happened";
+  byId("left-out").textContent = leftOut(layout.lanesLeftOut, layout.listed.splice(LISTED_MAX).length);
+  byId("list").replaceChildren(...inOrder(layout.listed).map((item) => entryOf(item, select)));
+  repaint();
+}
+
+fillHeading();
+fillFilters();
+applyFilters();
+showRange(0, end);
+select(anomalies[0]);
+document.oninput = applyFilters;
+new ResizeObserver(repaint).observe(chart);
+matchMedia("(prefers-color-scheme: dark)").onchange = repaint;

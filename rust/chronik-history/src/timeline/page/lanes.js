@@ -1,0 +1,147 @@
+// Which items pass a filter, and their places in lanes and in the list.
+/** @import { Filter, Item, Lane, Track } from "./types" */
+import { memberships, rebalances, transactions } from "./coordinators.js";
+import { anomalies, end, eventsOf, failures, faults, logs, marks, outages, requests } from "./events.js";
+import { byName, groupBy, inOrder } from "./helpers.js";
+import { elections, leaderships, leadershipsOf, summed } from "./leaders.js";
+
+export const HEADING_PX = 24;
+const LANES_PER_SECTION_MAX = 200;
+const ROWS_MAX = 3;
+const SPAN_ROWS_MAX = 12;
+/** About what a letter takes while the whole run is shown. */
+const LETTER_US = end / 120;
+
+export const nodeIds = [
+  ...new Set([...eventsOf("node"), ...requests, ...leaderships, ...logs].flatMap((of) => of.node ?? [])),
+].sort((a, b) => a - b);
+
+/** Bars have no labels; notes get room for theirs. @param {string} name @param {"bars" | "spans" | "notes"} look @param {Item[]} items @returns {Track} */
+function trackOf(name, look, items = []) {
+  /** @type {Item[][]} */
+  const rows = [];
+  /** @type {number[]} */
+  const ends = [];
+  for (const item of inOrder(items)) {
+    const room = look === "notes" ? Math.min(end / 3, ((item.label ?? item.title).length + 2) * LETTER_US) : 0;
+    const goesLeft = item.from + room > end;
+    let row = ends.findIndex((taken) => taken <= item.from - (goesLeft ? room : 0));
+    if (row < 0)
+      row =
+        rows.length < (look === "spans" ? SPAN_ROWS_MAX : ROWS_MAX)
+          ? rows.push([]) - 1
+          : ends.indexOf(Math.min(...ends));
+    rows[row].push(item);
+    ends[row] = Math.max(ends[row] ?? 0, item.to, item.from + (goesLeft ? 0 : room));
+  }
+  const hasLabels = look !== "bars";
+  return { name, items, rows, hasLabels, top: 0, rowHeight: hasLabels ? 18 : rows.length > 1 ? 8 : 16 };
+}
+
+/** @param {Filter} filter */
+function filtered({ topic, group, client, search, errors }) {
+  // A fetch names no group, so the requests of a group are also those of its clients.
+  const members = new Set(
+    [...memberships, ...requests].filter((item) => item.group === group).map((item) => item.client),
+  );
+  const isFound = (/** @type {Item} */ item) =>
+    (!errors || item.colour === "error") &&
+    (!search || `${item.title} ${valuesOf(item.request)}`.toLowerCase().includes(search));
+  const concerned = requests.filter(
+    (item) =>
+      (!client || item.client === client) &&
+      (!group || (item.group ? item.group === group : members.has(item.client))) &&
+      (!topic || item.request?.partitions?.some((part) => part.topic === topic)),
+  );
+  const ids = new Set(concerned.map((item) => item.transaction));
+  const groups = new Set(memberships.filter((item) => item.client === client).map((item) => item.group));
+  const ofGroup = (/** @type {Item} */ item) => (!group || item.group === group) && (!client || groups.has(item.group));
+  return {
+    requests: concerned.filter(isFound),
+    logs: logs.filter(isFound),
+    elections: summed(elections.filter((item) => !topic || item.topic === topic)),
+    memberships: memberships.filter(ofGroup),
+    rebalances: rebalances.filter(ofGroup),
+    transactions: transactions.filter((item) => !(topic || group || client) || ids.has(item.transaction)),
+  };
+}
+
+/** @param {unknown} value @returns {string} */
+const valuesOf = (value) => (value instanceof Object ? Object.values(value).map(valuesOf).join(" ") : `${value ?? ""}`);
+
+/** What is worth a line in the list; what repeats is summed up. @param {ReturnType<typeof filtered>} shown */
+function notable(shown) {
+  const troubles = [
+    ...anomalies,
+    ...shown.requests.filter((item) => item.colour === "error"),
+    ...[...shown.logs, ...shown.transactions].filter((item) => ["error", "fault"].includes(item.colour)),
+  ];
+  const sums = [...groupBy(troubles, (item) => item.title.replace(/\d+/g, "")).values()].flatMap((same) =>
+    summed(inOrder(same), end / 5),
+  );
+  return [...failures, ...marks, ...faults, ...shown.elections, ...shown.rebalances, ...sums];
+}
+
+/** @param {Filter} filter */
+export function layOut(filter) {
+  const shown = filtered(filter);
+  /** @type {Lane[]} */
+  const lanes = [];
+  let bottom = 0;
+  let lanesLeftOut = 0;
+  /** @param {string} section @param {string} name @param {Track[]} all @param {number} [node] */
+  const add = (section, name, all, node) => {
+    const tracks = all.filter((track) => track.items.length);
+    if (!tracks.length && node === undefined) return;
+    const top = bottom + (lanes.at(-1)?.section === section ? 0 : HEADING_PX);
+    bottom = top + 3;
+    for (const track of tracks) {
+      track.top = bottom;
+      bottom += track.rows.length * track.rowHeight + 2;
+    }
+    bottom = Math.max(bottom + 1, top + 22);
+    lanes.push({ section, name, tracks, node, top, height: bottom - top });
+  };
+  /** @param {Item[]} items @param {"group" | "client" | "transaction"} key */
+  const each = (items, key) => {
+    const all = [...groupBy(items, (item) => item[key] ?? "")].sort((a, b) => byName(a[0], b[0]));
+    lanesLeftOut += all.splice(LANES_PER_SECTION_MAX).length;
+    return all;
+  };
+
+  add("Run", "Steps", [trackOf("", "notes", [...marks, ...failures])]);
+  add("Run", "Anomalies", [trackOf("", "notes", anomalies)]);
+  add("Run", "Faults", [trackOf("", "notes", faults)]);
+  add("Run", "Elections", [trackOf("", "notes", shown.elections)]);
+  add("Run", "Log", [
+    trackOf(
+      "",
+      "bars",
+      shown.logs.filter((item) => item.node === undefined),
+    ),
+  ]);
+  const led = leadershipsOf(filter.topic);
+  for (const node of nodeIds) {
+    const own = (/** @type {Item[]} */ items) => items.filter((item) => item.node === node);
+    const tracks = [
+      trackOf("state", "spans", own(outages)),
+      trackOf("leads", "spans", own(led)),
+      trackOf("requests", "bars", own(shown.requests)),
+      trackOf("log", "bars", own(shown.logs)),
+    ];
+    add("Nodes", `node ${node}`, tracks, node);
+  }
+  for (const [name, items] of each([...shown.rebalances, ...shown.memberships], "group")) {
+    const byMember = groupBy(items, (item) => "client" in item);
+    add("Groups", name, [
+      trackOf("rebalances", "notes", byMember.get(false)),
+      trackOf("members", "spans", byMember.get(true)),
+    ]);
+  }
+  for (const [name, items] of each(shown.transactions, "transaction"))
+    add("Transactions", name, [trackOf("", "spans", items)]);
+  for (const [name, items] of each(shown.requests, "client")) add("Clients", name, [trackOf("", "bars", items)]);
+
+  const listed = filter.search || filter.errors ? inOrder([...shown.requests, ...shown.logs]) : notable(shown);
+  return { lanes, lanesLeftOut, listed, requests: shown.requests };
+}

@@ -1,0 +1,123 @@
+// Who led what from when to when, and the elections; summed up where partitions are many.
+/** @import { Item } from "./types" */
+import { end, eventsOf, itemAt, partitionName } from "./events.js";
+import { count, duration, groupBy, seconds } from "./helpers.js";
+
+export const METADATA = "__cluster_metadata";
+const PARTITIONS_APART_MAX = 9;
+const TOPICS_APART_MAX = 4;
+/** Changes this close to each other are summed up as one. */
+const BURST_US = end / 100;
+
+/** @type {Item[]} */
+export const leaderships = [];
+/** @type {Item[]} */
+export const elections = [];
+
+/** @param {Item} item */
+const isInternal = (item) => item.topic?.startsWith("__");
+
+function readLeaders() {
+  /** @type {Map<string, {span: Item, epoch?: number}>} */
+  const open = new Map();
+  /** @type {Map<string, Item>} */
+  const latest = new Map();
+  /** @param {string} key @param {number} at */
+  const close = (key, at) => {
+    const span = open.get(key)?.span;
+    if (span) span.to = at;
+    open.delete(key);
+  };
+  for (const event of eventsOf("leader", "node")) {
+    const { node, at_us } = event;
+    if ("state" in event) {
+      if (event.state === "running" || event.state === "frozen") continue;
+      for (const [key, { span }] of open) if (span.node === node) close(key, at_us);
+      continue;
+    }
+    const { topic, epoch } = event;
+    const label = topic === METADATA ? "controller" : partitionName(event);
+    const key = `${node} ${label}`;
+    if (!event.leads || open.get(key)?.epoch !== epoch) close(key, at_us);
+    if (!event.leads) continue;
+    if (!open.has(key)) {
+      const role = topic === METADATA ? label : `leader of ${label}`;
+      const span = itemAt(event, "leader", `node ${node} is ${role}`, { to: end, topic, label });
+      if (isInternal(span)) span.colour = "other";
+      span.facts = [["leader epoch", epoch ?? "unknown; the node acknowledged writes"]];
+      const before = latest.get(label);
+      if (before) {
+        const gap = before.to < at_us ? duration(at_us - before.to) : undefined;
+        const election = itemAt(event, "leader", `node ${node} becomes ${role}`, {
+          topic,
+          parts: () => [before, span],
+        });
+        election.facts = [...span.facts, ["no leader for", gap]];
+        elections.push(election);
+      }
+      leaderships.push(span);
+      latest.set(label, span);
+      open.set(key, { span, epoch });
+    }
+    open.get(key)?.span.facts?.push([`in sync at ${seconds(at_us)}`, event.in_sync?.join(", ")]);
+  }
+}
+readLeaders();
+
+/** @template {{from: number}} T @param {T[]} things in the order of time */
+function bursts(things, length = BURST_US) {
+  let begin = -Infinity;
+  const beginOf = (/** @type {T} */ thing) => {
+    if (thing.from - begin > length) begin = thing.from;
+    return begin;
+  };
+  return [...groupBy(things, beginOf).values()];
+}
+
+/** One item for those that come close together. @param {Item[]} items @returns {Item[]} */
+export function summed(items, length = BURST_US) {
+  return bursts(items, length).map((parts) => {
+    if (parts.length === 1) return parts[0];
+    const { colour, title } = parts.find((part) => !isInternal(part)) ?? parts[0];
+    const [from, to] = [parts[0].from, parts[parts.length - 1].from];
+    return { from, to, colour, title: `${title}, and ${count(parts.length - 1, "more", "more")}`, parts: () => parts };
+  });
+}
+
+/** A span for each number of partitions that one node led. @param {Item[]} spans @param {string} name @returns {Item[]} */
+function counted(spans, name) {
+  const edges = spans.flatMap((span) => [
+    { from: span.from, step: 1 },
+    { from: span.to, step: -1 },
+  ]);
+  const { node, colour } = spans[0];
+  let led = 0;
+  return bursts(edges.filter((edge) => edge.from < end).sort((a, b) => a.from - b.from)).flatMap(
+    (burst, place, all) => {
+      for (const edge of burst) led += edge.step;
+      if (!led) return [];
+      const settled = burst[burst.length - 1].from;
+      const parts = () => spans.filter((span) => span.from <= settled && settled < span.to);
+      const label = `${count(led, "partition")} of ${name}`;
+      const to = all[place + 1]?.[0].from ?? end;
+      return { from: burst[0].from, to, node, colour, label, title: `node ${node} leads ${label}`, parts };
+    },
+  );
+}
+
+/** The spans for the lanes of nodes. @param {string} topic the only one, or "" */
+export function leadershipsOf(topic) {
+  const spans = leaderships.filter((span) => !topic || span.topic === topic);
+  const own = spans.filter((span) => topic || !isInternal(span));
+  const partitions = new Set(own.map((span) => span.label)).size;
+  const topics = new Set(own.map((span) => span.topic)).size;
+  const sums = groupBy(spans, (span) => {
+    if (span.topic === METADATA) return "";
+    if (!topic && isInternal(span)) return "internal topics";
+    if (partitions <= PARTITIONS_APART_MAX) return "";
+    return topics <= TOPICS_APART_MAX ? span.topic : "all topics";
+  });
+  return [...sums].flatMap(([name, all]) =>
+    name ? [...groupBy(all, (span) => span.node).values()].flatMap((some) => counted(some, name)) : all,
+  );
+}

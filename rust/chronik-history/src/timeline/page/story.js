@@ -1,0 +1,82 @@
+// One item in words.
+/** @import { Exchange, Fact, Item } from "./types" */
+import { faults, outages, partitionName } from "./events.js";
+import { count, duration, element, seconds } from "./helpers.js";
+import { leaderships } from "./leaders.js";
+
+const FACTS_MAX = 60;
+const PARTS_MAX = 50;
+const ENTRY_LETTERS_MAX = 140;
+
+/** @param {string} tag @param {Item} item */
+function dotted(tag, item, text = item.title) {
+  const made = element(tag, text);
+  made.className = "dot";
+  made.style.setProperty("--colour", `var(--${item.colour})`);
+  return made;
+}
+
+/** A line of a list. @param {Item} item @param {(item: Item) => void} choose */
+export function entryOf(item, choose) {
+  const { title, request, client, node } = item;
+  const text = dotted("span", item, title.length > ENTRY_LETTERS_MAX ? `${title.slice(0, ENTRY_LETTERS_MAX)}…` : title);
+  if (request) {
+    const who = node === undefined ? client : `${client} at node ${node}`;
+    text.append(element("br"), element("small", [who, request.asked, request.answered].filter(Boolean).join(" → ")));
+  }
+  const button = element("button", element("time", seconds(item.from)), text);
+  button.onclick = () => choose(item);
+  return element("li", button);
+}
+
+/** @param {Item} item @param {Exchange} request @returns {Generator<Fact>} */
+function* requestFacts(item, request) {
+  const isMeanwhile = (/** @type {Item} */ other) => other.from <= item.to && item.from <= other.to;
+  const leaders = leaderships.filter(isMeanwhile);
+  yield ["asked", request.asked];
+  yield ["answered", request.answered];
+  for (const step of request.steps ?? []) yield [`after ${duration(step.at_us - request.at_us)}`, step.text];
+  const answer =
+    typeof request.end_us === "number" ? `answered ${request.error ?? "without error"}` : "still unanswered";
+  yield [`after ${duration(item.to - item.from)}`, request.closed ? `no answer: ${request.closed}` : answer];
+  for (const part of request.partitions ?? []) {
+    const name = partitionName(part);
+    const leader = leaders
+      .filter((span) => span.label === name)
+      .map((span) => `node ${span.node}`)
+      .join(" and ");
+    const values = {
+      offset: part.offset,
+      records: part.records,
+      "high watermark": part.high_watermark,
+      "led by": leader,
+    };
+    const told = Object.entries(values)
+      .filter(isKnown)
+      .map((fact) => fact.join(" "));
+    yield [name, [part.error ?? [], told].flat().join(", ") || "asked for"];
+  }
+  if (request.partitions_left_out) yield ["left out", count(request.partitions_left_out, "partition")];
+  for (const other of [...faults, ...outages].filter(isMeanwhile)) yield ["meanwhile", other.title];
+  for (const [name, value] of Object.entries(request.facts ?? {})) yield [name.replaceAll("_", " "), value];
+  yield* Object.entries({ version: request.version, connection: request.connection, "in history": request.number });
+}
+
+/** @param {Fact} fact */
+const isKnown = ([, value]) => (value ?? "") !== "";
+
+/** @param {Item} item @param {(item: Item) => void} choose */
+export function storyOf(item, choose) {
+  const { from, to, client, node, group, transaction, request } = item;
+  const time = seconds(from, 6) + (to > from ? `, for ${duration(to - from)}` : "");
+  const own = request ? requestFacts(item, request) : (item.facts ?? []);
+  const facts = [...Object.entries({ time, client, node, group, transaction }), ...own].filter(isKnown);
+  const rows = facts.slice(0, FACTS_MAX).flatMap(([name, value]) => [element("dt", name), element("dd", `${value}`)]);
+  const story = [dotted("b", item), element("dl", ...rows)];
+  if (item.text) story.push(element("pre", item.text));
+  const parts = item.parts?.() ?? [];
+  if (parts.length) story.push(element("ol", ...parts.slice(0, PARTS_MAX).map((part) => entryOf(part, choose))));
+  const more = Math.max(0, parts.length - PARTS_MAX) + Math.max(0, facts.length - FACTS_MAX);
+  if (more) story.push(element("small", `and ${count(more, "more line")}`));
+  return story;
+}
