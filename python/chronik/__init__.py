@@ -14,6 +14,8 @@ import importlib
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from ._chronik import Snapshot, __version__
     from ._interception import Interception
     from ._security import Acl
@@ -64,6 +66,8 @@ __all__ = [
     "__version__",
 ]
 
+# Called with every cluster that has started. Here, so that the pytest plugin can listen without loading anything.
+_on_start: list[Callable[[Cluster], None]] = []
 
 # Where the names are that do not come from `errors`.
 _MODULES = {

@@ -23,6 +23,7 @@ __all__ = [
     "next_log_lines",
     "run_server",
     "subscribe_logs",
+    "timeline_page",
     "unsubscribe_logs",
 ]
 
@@ -67,6 +68,7 @@ class Cluster:
         security: str | None,
         users: dict[str, str],
         acls: list[tuple[int, str, bool, str, str, int, bool]] | None,
+        timeline: bool,
     ) -> Cluster:
         """Starts the nodes; returns when every node's Metadata shows every node."""
 
@@ -132,6 +134,12 @@ class Cluster:
 
     def token(self, user: str, lifetime_ms: int) -> str:
         """A token by which a client is ``user``."""
+
+    def begin_timeline(self) -> None:
+        """Lets the timeline begin now."""
+
+    def timeline_events(self) -> str | None:
+        """What the timeline holds, as lines of JSON; None if the cluster keeps none."""
 
     def snapshot(self) -> Snapshot:
         """Takes the state of all nodes."""
@@ -263,6 +271,9 @@ def log_lines_dropped() -> int:
 
 def check_history(lines: bytes) -> tuple[int, dict[str, int], str]:
     """Judges a history of JSON lines: number of events, broken rules with how often, and the verdict in words."""
+
+def timeline_page(events: str, histories: list[tuple[bytes, int]]) -> str:
+    """The page of a timeline; each history comes with the nanosecond of its clock at which the timeline began."""
 
 def run_server(args: list[str]) -> int:
     """Runs `chronik-server` with these arguments until it ends; the exit code."""

@@ -46,6 +46,7 @@ class Options(NamedTuple):
     users: dict[str, str]
     # None allows everything, an empty list nothing.
     acls: list[tuple[int, str, bool, str, str, int, bool]] | None
+    timeline: bool
 
 
 def integer(argument: str, value: object, low: int, high: int) -> int:
@@ -54,6 +55,13 @@ def integer(argument: str, value: object, low: int, high: int) -> int:
         raise InvalidTypeError(f"{argument}={value!r} is not an int; allowed is {low} to {high}")
     if not low <= value <= high:
         raise InvalidValueError(f"{argument}={value!r} is out of range; allowed is {low} to {high}")
+    return value
+
+
+def flag(argument: str, value: object) -> bool:
+    """True or False."""
+    if not isinstance(value, bool):
+        raise InvalidTypeError(f"{argument}={value!r} is not a bool; allowed is True or False")
     return value
 
 
@@ -176,6 +184,7 @@ def cluster_options(
     security: str | None = None,
     users: dict[str, str] | None = None,
     acls: list[tuple[int, str, bool, str, str, int, bool]] | None = None,
+    timeline: object = True,
 ) -> Options:
     """Checks the options of a cluster; raises at the first that is not allowed."""
     node_count = integer("nodes", nodes, 1, NODES_MAX)
@@ -199,4 +208,5 @@ def cluster_options(
         security=security,
         users=users or {},
         acls=acls,
+        timeline=flag("timeline", timeline),
     )

@@ -272,6 +272,8 @@ class AsyncCluster(Twin[Cluster]):
     restore = as_coroutine(Cluster.restore)
     reset = as_coroutine(Cluster.reset)
     advance = as_coroutine(Cluster.advance)
+    mark = as_coroutine(Cluster.mark)
+    timeline = as_coroutine(Cluster.timeline)
 
     async def cut(self, a: AsyncNode | int, b: AsyncNode | int, one_way: bool = False) -> None:
         """As :meth:`chronik.Cluster.cut`."""

@@ -6,18 +6,20 @@ import os
 import secrets
 import threading
 import warnings
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
-from . import _chronik, _groups, _lifetime, _logs, _options, _security
+from . import _chronik, _groups, _lifetime, _logs, _on_start, _options, _security
 from ._chronik import Snapshot
 from ._client_files import ClientFiles
 from ._interception import REQUESTS_MAX, Interception
 from ._kafka import logins
 from ._security import Acl
+from ._steps import Steps
 from ._waiting import wait_for
 from .errors import ChronikError, ChronikWarning, ClusterStateError, InvalidTypeError, InvalidValueError
 from .node import LogLine, Node
@@ -31,6 +33,7 @@ DELAY_MS_MAX = 600_000
 # Ten years: longer than anything a broker remembers.
 ADVANCE_SECONDS_MAX = 10 * 365 * 86_400.0
 HISTORY_WRITERS_MAX = 64
+TIMELINE_HISTORIES_MAX = 4
 _REPR_LEADERS_MAX = 8
 
 
@@ -54,6 +57,7 @@ class Cluster:
       are made in memory, and :meth:`client_config` has what a client needs.
     - ``users``: their passwords, ``{"alice": "secret"}``.
     - ``acls``: what they may do, a list of :class:`chronik.Acl`; without it everything.
+    - ``timeline``: ``False`` records nothing for :meth:`timeline`.
     - ``name``: shown in logs.
     """
 
@@ -86,6 +90,7 @@ class Cluster:
         security: str | None = None,
         users: Mapping[str, str] | None = None,
         acls: Sequence[Acl] | None = None,
+        timeline: bool = True,
     ) -> None:
         """Checks the options; starts nothing."""
         __tracebackhide__ = True  # pytest would show the passwords
@@ -110,6 +115,7 @@ class Cluster:
             security=security,
             users=self._users,
             acls=None if acls is None else _security.acls("acls", acls),
+            timeline=timeline,
         )
         # A signal handler may stop the cluster that its thread is just starting or stopping.
         self._lock = threading.RLock()
@@ -117,6 +123,8 @@ class Cluster:
         self._pid = os.getpid()
         self._nodes: dict[int, Node] = {}
         self._recordings: set[ClusterRecording] = set()
+        self._histories: deque[ClusterRecording] = deque(maxlen=TIMELINE_HISTORIES_MAX)
+        self._steps = Steps()
 
     # Life.
 
@@ -142,6 +150,9 @@ class Cluster:
         self._nodes = {}
         self._learn_nodes(engine)
         self._are_nodes_known = True
+        self._begin_timeline()
+        for tell in _on_start:
+            tell(self)
         for text in engine.warnings():
             warnings.warn(text, ChronikWarning, stacklevel=3)
         if not self._options.read_gate:
@@ -276,7 +287,7 @@ class Cluster:
         Clients go on meanwhile. Where no other node is left for a replica the partition has one replica less.
         """
         id = self._node_id("node", node)
-        engine = self._disturb(f"removal of node {id}")
+        engine = self._disturb(f"removal of node {id}", id)
         with self._changing_nodes():
             engine.remove_node(id)
             self._learn_nodes(engine)
@@ -321,7 +332,7 @@ class Cluster:
     def transfer_leader(self, topic: str, partition: int, node: Node | int) -> None:
         """Moves a partition's leadership to a node and waits until it leads."""
         to = self._node_id("node", node)
-        engine = self._disturb(f"transfer of {topic}/{partition} to node {to}")
+        engine = self._disturb(f"transfer of {topic}/{partition} to node {to}", to)
         engine.transfer_leader(_options.text("topic", topic), _partition(partition), to)
 
     def advance(self, seconds: float) -> None:
@@ -333,6 +344,7 @@ class Cluster:
         """
         checked = _options.number("seconds", seconds, 0.0, ADVANCE_SECONDS_MAX)
         self._running_engine().advance(round(checked * 1000))
+        self._steps.add("fault", f"the broker clock goes forward by {checked:g} s")
         self._was_disturbed = True
 
     # Who may do what.
@@ -495,28 +507,30 @@ class Cluster:
         """Cuts the link between two nodes; with ``one_way`` only what goes from ``a`` to ``b``. Clients reach both."""
         first, second = self._node_id("a", a), self._node_id("b", b)
         how = "from node {} to node {}" if one_way else "between nodes {} and {}"
-        self._disturb(f"cut {how.format(first, second)}").cut(first, second, bool(one_way))
+        self._disturb(f"cut {how.format(first, second)}", first, second, lasts=True).cut(first, second, bool(one_way))
 
     def isolate(self, node: Node | int) -> None:
         """Cuts all links of a node to other nodes. Clients still reach it."""
         id = self._node_id("node", node)
-        self._disturb(f"isolation of node {id}").isolate(id)
+        self._disturb(f"isolation of node {id}", id, lasts=True).isolate(id)
 
     def delay(self, a: Node | int, b: Node | int, ms: int) -> None:
         """Delays every message between two nodes by ``ms`` milliseconds; 0 ends it."""
         checked = _options.integer("ms", ms, 0, DELAY_MS_MAX)
         first, second = self._node_id("a", a), self._node_id("b", b)
-        self._disturb(f"delay of {checked} ms between nodes {first} and {second}").delay(first, second, checked)
+        what = f"delay of {checked} ms between nodes {first} and {second}"
+        self._disturb(what, first, second, lasts=checked > 0).delay(first, second, checked)
 
     def drop(self, a: Node | int, b: Node | int, ratio: float) -> None:
         """Loses the share ``ratio`` (0 to 1) of the messages between two nodes; 0 ends it."""
         checked = _options.number("ratio", ratio, 0.0, 1.0)
         first, second = self._node_id("a", a), self._node_id("b", b)
-        self._disturb(f"loss of {checked} between nodes {first} and {second}").drop_ratio(first, second, checked)
+        what = f"loss of {checked} between nodes {first} and {second}"
+        self._disturb(what, first, second, lasts=checked > 0).drop_ratio(first, second, checked)
 
     def recover(self) -> None:
         """Heals all links: cuts, delays and losses end."""
-        self._disturb("recovery of all links").recover()
+        self._disturb("recovery of all links", heals=True).recover()
 
     def power_cut(self) -> None:
         """All nodes stop at once, lose every byte that was not synced, and start again."""
@@ -563,7 +577,21 @@ class Cluster:
         self._running_engine()
         _options.integer("partitions", partitions, 1, PARTITIONS_MAX)
         _options.integer("writers", writers, 1, HISTORY_WRITERS_MAX)
-        return ClusterRecording(self, _options.text("topic", topic), partitions=partitions, writers=writers, seed=seed)
+        name = _options.text("topic", topic)
+        recording = ClusterRecording(self, name, partitions=partitions, writers=writers, seed=seed)
+        self._histories.append(recording)
+        return recording
+
+    def mark(self, text: str) -> None:
+        """Puts a step of the test on the timeline: ``cluster.mark("order paid")``."""
+        self._any_engine()
+        self._steps.add("mark", _options.text("text", text))
+
+    def timeline(self, path: str | os.PathLike[str]) -> Path:
+        """Writes what has happened as one HTML file, and returns its path; also after ``stop``."""
+        from . import _timeline
+
+        return _timeline.write(self, path)
 
     def stats(self) -> dict[str, int]:
         """The counters of all running nodes, added up by name."""
@@ -620,9 +648,26 @@ class Cluster:
             self._are_nodes_known = False
             raise
 
-    def _disturb(self, what: str) -> _chronik.Cluster:
-        """The engine, to do something that histories under way are to tell of."""
+    def _begin_timeline(self) -> None:
+        """Forgets what has happened so far, but who runs and who leads."""
+        self._running_engine().begin_timeline()
+        self._steps = Steps()
+        self._histories.clear()
+
+    def _timeline_events(self) -> tuple[str, int]:
+        """The events as lines of JSON, and the ``time.monotonic_ns()`` from which their times count."""
+        lines = self._any_engine().timeline_events()
+        if lines is None:
+            raise ClusterStateError("the cluster has recorded no timeline; leave out timeline=False")
+        return self._steps.among(lines, self.logs()), self._steps.began_ns
+
+    def _disturb(self, what: str, *nodes: int, lasts: bool = False, heals: bool = False) -> _chronik.Cluster:
+        """The engine, to do something to these nodes that the timeline and histories under way are to tell of.
+
+        A fault of a link ``lasts`` until one ``heals``.
+        """
         engine = self._running_engine()
+        self._steps.add("fault", what, nodes=nodes, lasts=lasts, heals=heals)
         self._was_disturbed = True
         for recording in list(self._recordings):
             with recording.fault(what):

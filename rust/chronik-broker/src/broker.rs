@@ -154,7 +154,11 @@ impl Broker {
         if changes.is_empty() {
             return;
         }
-        self.parts.cluster.announce(&changes);
+        let BrokerParts { node, runtime, cluster, .. } = &*self.parts;
+        if let Some(timeline) = &node.config.timeline {
+            timeline.note_leaders(runtime.now_us(), node.config.node, &node.image(), &changes);
+        }
+        cluster.announce(&changes);
         changes.iter().for_each(|change| self.parts.own_coordinators.on_leadership(change));
     }
 }

@@ -9,6 +9,7 @@ use chronik_wire::types::NodeId;
 
 use crate::interception::Interceptions;
 use crate::produce::producer_id_base::ProducerIdBase;
+use crate::timeline::Timeline;
 
 /// A node's fixed configuration.
 #[derive(Debug, Clone)]
@@ -56,6 +57,8 @@ pub struct BrokerConfig {
     pub interceptions: Arc<Interceptions>,
     /// Where the producer ids of this cluster begin.
     pub producer_id_base: Arc<ProducerIdBase>,
+    /// Where it notes what happens; one for all nodes of a cluster that somebody may look back at.
+    pub timeline: Option<Arc<Timeline>>,
 }
 
 /// What the directory of a node is called that keeps everything in memory.

@@ -1,31 +1,30 @@
 //! From a frame to a handler and back. One table has the handler of every API that this broker speaks.
 
-use std::future::Future;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, planted};
-use chronik_wire::api::{ApiKey, Request};
-use chronik_wire::codec::{EncodeError, Message, Reader};
-use chronik_wire::header::{
-    HeaderError, RequestHeader, decode_request, response_pieces, unsupported_version_pieces,
-};
+use chronik_security::ANONYMOUS;
+use chronik_wire::api::ApiKey;
+use chronik_wire::codec::Reader;
+use chronik_wire::header::{HeaderError, RequestHeader, unsupported_version_pieces};
 
 use crate::apis::api_versions;
 use crate::authentication::take_bare_token;
-use crate::authorization::{Authorized, Rights, within_rights};
+use crate::authorization::Rights;
 use crate::connection::{CloseReason, Connection, RequestClass};
 use crate::counters::{BrokerCounters, count};
+use crate::execution::{Encoded, UNENCODABLE, malformed, run, run_unless_refused};
 use crate::handlers;
-use crate::interception::intercept;
 use crate::parts::BrokerParts;
-use crate::request::{Answer, Context, Outcome};
+use crate::request::{Context, Outcome};
 use crate::runtime::{LocalFuture, until};
+use crate::timeline::UnderWay;
 
 /// One row of the table: a key and what serves it. The versions are those of [`ApiKey::versions`].
 struct Api {
     key: ApiKey,
-    run: fn(Context, RequestHeader, Reader) -> LocalFuture<Outcome>,
+    run: fn(Context, RequestHeader, Reader) -> LocalFuture<Encoded>,
 }
 
 macro_rules! apis {
@@ -150,20 +149,45 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         // Boxed, as it is rare and every request's future would have room for it.
         Box::pin(catch_up(&broker, header.api)).await?;
     }
+    let arrived_us = broker.runtime.now_us();
+    let under_way = begin_story(&broker, connection, &header, arrived_us);
     let context = Context {
         rights: Rights::of(&broker.node, connection, header.api),
-        broker,
+        broker: Rc::clone(&broker),
         connection: connection.clone(),
         version: header.version,
         client_id: header.client_id.clone(),
         arrived_ms,
         frame_bytes,
+        story: under_way.as_ref().map(|under_way| under_way.story.clone()),
     };
-    let answer = (api.run)(context, header, reader).await?;
+    let encoded = (api.run)(context, header, reader).await;
+    let end_us = broker.runtime.now_us();
+    if let Some(under_way) = under_way {
+        under_way.end(end_us, encoded.as_ref().map(|(_, error)| *error).map_err(CloseReason::to_string));
+    }
+    let (answer, _) = encoded?;
     match answer {
         Some(answer) if connection.login.is_refused() => Err(CloseReason::LoginRefused { answer }),
         answer => Ok(answer),
     }
+}
+
+/// Puts a client's request on the timeline, where there is one.
+fn begin_story<'a>(
+    broker: &'a BrokerParts,
+    connection: &Connection,
+    header: &RequestHeader,
+    at_us: u64,
+) -> Option<UnderWay<'a>> {
+    let config = &broker.node.config;
+    let timeline = config.timeline.as_ref().filter(|_| !connection.between_nodes)?;
+    let under_way =
+        UnderWay::begin(timeline, Rc::clone(&broker.runtime), at_us, (config.node, connection.id), header);
+    if connection.login.principal() != ANONYMOUS {
+        under_way.story.note("user", connection.login.principal());
+    }
+    Some(under_way)
 }
 
 /// Waits until the node knows the users and rights of the time of its start. By older ones it would let in who has been
@@ -207,63 +231,6 @@ fn answer_bad_header(counters: &BrokerCounters, error: &HeaderError) -> Outcome 
         }
         HeaderError::Malformed(error) => Err(malformed(counters, &error)),
     }
-}
-
-fn malformed(counters: &BrokerCounters, error: &dyn std::fmt::Display) -> CloseReason {
-    count(&counters.requests_malformed);
-    CloseReason::Malformed(error.to_string())
-}
-
-const UNENCODABLE: CloseReason = CloseReason::Unanswerable("the response cannot be encoded");
-
-/// Decodes, handles, encodes. The frame's buffer is released before the handler runs, so that a produced batch can
-/// have it to itself. There is a copy of this for every API, so it holds only what depends on the request's type.
-async fn run<Q, F>(
-    context: Context,
-    header: RequestHeader,
-    reader: Reader,
-    handler: impl FnOnce(Context, Q) -> F,
-) -> Outcome
-where
-    Q: Authorized,
-    F: Future<Output = Answer<Q::Response>>,
-{
-    let request = decode::<Q>(&context, &header, reader)?;
-    encode(&header, within_rights(context, request, handler).await?)
-}
-
-/// The same for requests that a test may want delayed or refused before they are handled.
-async fn run_unless_refused<Q, F>(
-    mut context: Context,
-    header: RequestHeader,
-    reader: Reader,
-    handler: impl FnOnce(Context, Q) -> F,
-) -> Outcome
-where
-    Q: Authorized,
-    F: Future<Output = Answer<Q::Response>>,
-{
-    let request = decode::<Q>(&context, &header, reader)?;
-    let response = match intercept(&mut context, Q::KEY, &|| request.topics_named(header.version)).await {
-        Some(refused) => Some(request.error_response(header.version, refused.code)),
-        None => within_rights(context, request, handler).await?,
-    };
-    encode(&header, response)
-}
-
-fn decode<Q: Request>(context: &Context, header: &RequestHeader, reader: Reader) -> Result<Q, CloseReason> {
-    decode_request(reader, header.version).map_err(|error| malformed(&context.broker.node.counters, &error))
-}
-
-fn encode<R: Message>(header: &RequestHeader, response: Option<R>) -> Outcome {
-    let Some(response) = response else { return Ok(None) };
-    let pieces = response_pieces(header.api, header.version, header.correlation_id, &response);
-    pieces.map(Some).map_err(|error| unencodable(header, &error))
-}
-
-fn unencodable(header: &RequestHeader, error: &EncodeError) -> CloseReason {
-    tracing::error!(api = %header.api, version = header.version, %error, "response cannot be encoded");
-    UNENCODABLE
 }
 
 #[cfg(test)]

@@ -113,3 +113,16 @@ pub const ARRIVALS_PER_REPORT_MAX: usize = 1_000;
 pub const INTERCEPTIONS_MAX: usize = 1_024;
 /// Longest delay that such a rule may want.
 pub const INTERCEPTION_DELAY_MS_MAX: u64 = 600_000;
+
+/// Events of each of its six classes that a timeline keeps; the oldest make room.
+pub const TIMELINE_EVENTS_PER_CLASS_MAX: usize = 4_096;
+/// Leaders that a timeline remembers of the time before its oldest event.
+pub const TIMELINE_LEADERS_MAX: usize = 16_384;
+/// Partitions of one request that a timeline keeps.
+pub const TIMELINE_PARTITIONS_MAX: usize = 16;
+/// Steps of one request that a timeline keeps.
+pub const TIMELINE_STEPS_MAX: usize = 8;
+/// Members of one generation of a group that a timeline keeps.
+pub const TIMELINE_MEMBERS_MAX: usize = 128;
+/// Bytes of a name or a message of a request that a timeline keeps: the longest name of a topic fits.
+pub const TIMELINE_NAME_BYTES_MAX: usize = 256;

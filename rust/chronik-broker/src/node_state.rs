@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use chronik_coord::{BrokerSettings, CommandId, MetaImage};
 use chronik_log::Members;
@@ -23,6 +23,7 @@ use crate::counters::BrokerCounters;
 use crate::internal_rpc::calls::Calls;
 use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
+use crate::lock::lock;
 use crate::metadata::state::MetadataState;
 use crate::share_groups::ShareTable;
 
@@ -209,8 +210,4 @@ impl NodeState {
             sequence: self.next_command.fetch_add(1, Ordering::Relaxed),
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

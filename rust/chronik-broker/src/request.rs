@@ -8,6 +8,7 @@ use crate::authorization::Rights;
 use crate::connection::{CloseReason, Connection};
 use crate::limits;
 use crate::parts::BrokerParts;
+use crate::timeline::Story;
 
 /// What a handler gets beside the request.
 #[derive(Clone)]
@@ -26,6 +27,8 @@ pub(crate) struct Context {
     pub(crate) arrived_ms: u64,
     /// The request's size, its header included.
     pub(crate) frame_bytes: usize,
+    /// Its place on the timeline, where there is one.
+    pub(crate) story: Option<Story>,
 }
 
 /// What comes back for a frame: the pieces of the answer, if there is one.
@@ -35,6 +38,13 @@ pub(crate) type Outcome = Result<Option<Vec<Bytes>>, CloseReason>;
 pub(crate) type Answer<T> = Result<Option<T>, CloseReason>;
 
 impl Context {
+    /// Tells the timeline what the request does or waits for from now on.
+    pub(crate) fn step(&self, text: &'static str) {
+        if let Some(story) = &self.story {
+            story.step(text);
+        }
+    }
+
     /// The deadline of a request that names its own time-out. Negative and absurd values are cut to the bounds.
     pub(crate) fn deadline_ms(&self, timeout_ms: i32) -> u64 {
         let timeout_ms = u64::try_from(timeout_ms).unwrap_or(0).min(limits::REQUEST_TIMEOUT_MS_MAX);

@@ -14,6 +14,10 @@ pub type LocalFuture<T> = Pin<Box<dyn Future<Output = T>>>;
 pub trait Runtime {
     /// Monotonic milliseconds; decides every deadline.
     fn now_ms(&self) -> u64;
+    /// Microseconds of a clock that all nodes with one timeline share; only measures, and decides nothing.
+    fn now_us(&self) -> u64 {
+        self.now_ms().saturating_mul(1_000)
+    }
     /// The broker clock in milliseconds since the Unix epoch: real time plus a test's offset. Never decides a read.
     fn wall_ms(&self) -> i64;
     /// The clock that time-outs of groups and transactions run on, in milliseconds: monotonic time plus what a test has

@@ -18,6 +18,7 @@
 mod apply;
 mod assignment;
 mod broker_settings;
+mod changes;
 pub mod codec;
 pub mod command;
 pub mod config_catalogue;
@@ -40,6 +41,7 @@ pub use apply::quotas::is_quota;
 pub use apply::topics::{INTERNAL_TOPICS, check_legal_topic_name, check_topic_name};
 pub use assignment::{Assignment, Member};
 pub use broker_settings::{BrokerSettings, ConnectionSettings};
+pub use changes::CoordinatorChange;
 pub use command::acls as acl_kinds;
 pub use command::{
     Acl, AclFilter, Action, AlterConfigs, AlterQuotas, AlterReassignment, AlterReassignments,

@@ -26,6 +26,10 @@ impl Runtime for BrokerRuntime {
         self.clock.now_ms()
     }
 
+    fn now_us(&self) -> u64 {
+        self.clock.now_us()
+    }
+
     fn wall_ms(&self) -> i64 {
         self.clock.wall_ms()
     }

@@ -26,6 +26,11 @@ impl Clock {
         u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
+    /// The same in microseconds.
+    pub(crate) fn now_us(&self) -> u64 {
+        u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
+
     /// The instant at which `now_ms` reads `at_ms`.
     pub(crate) fn instant(&self, at_ms: u64) -> Instant {
         // A deadline of "never" must not overflow the instant; a day is longer than any wait here.

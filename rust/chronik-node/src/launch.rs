@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_broker::coord::Endpoint;
-use chronik_broker::{BrokerConfig, Interceptions, LocalFuture, NodeState, ProducerIdBase};
+use chronik_broker::{BrokerConfig, Interceptions, LocalFuture, NodeState, ProducerIdBase, Timeline};
 use chronik_log::Disk;
 use chronik_replica::{Faults, GateMode, HostConfig, SyncMode};
 use chronik_wire::types::NodeId;
@@ -57,6 +57,7 @@ pub(crate) struct NodeSetup {
     pub(crate) log: Arc<NodeLog>,
     pub(crate) interceptions: Arc<Interceptions>,
     pub(crate) producer_id_base: Arc<ProducerIdBase>,
+    pub(crate) timeline: Option<Arc<Timeline>>,
 }
 
 impl NodeSetup {
@@ -122,6 +123,7 @@ impl NodeSetup {
             shards: shards.len(),
             interceptions: Arc::clone(&self.interceptions),
             producer_id_base: Arc::clone(&self.producer_id_base),
+            timeline: self.timeline.clone(),
         };
         let bell = Arc::clone(&shards[0]);
         let state = NodeState::new(config, Arc::clone(&self.counters.broker), Arc::new(move || bell.wake()));
@@ -295,6 +297,7 @@ mod tests {
             counters: NodeCounters::default(),
             log: NodeLog::new("c", None),
             interceptions: Arc::default(),
+            timeline: None,
             producer_id_base: Arc::default(),
         };
         let keys = [

@@ -107,7 +107,7 @@ pub(crate) fn leave_running() {
 impl Cluster {
     /// Starts the nodes; returns when every node's Metadata shows every node.
     #[staticmethod]
-    #[pyo3(signature = (*, nodes, racks, ports, host, data_dir, durability, transport, shards, config, first_node_id, name, read_gate, security, users, acls))]
+    #[pyo3(signature = (*, nodes, racks, ports, host, data_dir, durability, transport, shards, config, first_node_id, name, read_gate, security, users, acls, timeline))]
     #[expect(
         clippy::too_many_arguments,
         reason = "they are keywords, checked and gathered by the Python side"
@@ -129,6 +129,7 @@ impl Cluster {
         security: Option<&str>,
         users: BTreeMap<String, String>,
         acls: Option<Vec<PlainAcl>>,
+        timeline: bool,
     ) -> PyResult<Cluster> {
         let durability = match durability {
             "os" => Durability::Os,
@@ -151,6 +152,7 @@ impl Cluster {
             first_node_id,
             name,
             read_gate,
+            timeline,
             security: security.and_then(SecurityProtocol::from_name),
             users: users.into_iter().map(|(user, password)| (user, Secret::new(password))).collect(),
             acls: acls.map(|acls| acls.into_iter().map(acl_entry).collect()),
@@ -283,6 +285,17 @@ impl Cluster {
     /// A token by which a client is `user`.
     fn token(&self, py: Python<'_>, user: &str, lifetime_ms: i64) -> PyResult<String> {
         self.glance(py, |cluster| cluster.token(user, lifetime_ms))
+    }
+
+    /// Lets the timeline begin now. Holds the interpreter, so that the caller's clock can be read at the same moment.
+    fn begin_timeline(&self, py: Python<'_>) -> PyResult<()> {
+        self.engine(py)?.begin_timeline();
+        Ok(())
+    }
+
+    /// What the timeline holds, as lines of JSON.
+    fn timeline_events(&self, py: Python<'_>) -> PyResult<Option<String>> {
+        self.call(py, |cluster| Ok(cluster.timeline_events()))
     }
 
     /// Takes the state of all nodes.

@@ -79,6 +79,10 @@ impl Engine {
         ended.and(self.cluster.stop())
     }
 
+    pub(crate) fn begin_timeline(&self) {
+        self.cluster.begin_timeline();
+    }
+
     /// A call that may wait.
     pub(crate) fn call<T: Send + 'static>(
         self: &Arc<Self>,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_history::{History, Verdict, check};
+use chronik_history::{History, Verdict, check, timeline};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 
@@ -16,6 +16,22 @@ type PlainVerdict = (u64, BTreeMap<String, u64>, String);
 #[pyfunction]
 pub(crate) fn check_history(py: Python<'_>, lines: PyBackedBytes) -> PyResult<PlainVerdict> {
     crossing::leave(py, move || Ok::<_, Failure>(plain(&check(&History::read(&*lines)?))))
+}
+
+/// The page of a timeline, from its events and from histories, each with the time of its clock at which the timeline
+/// began.
+#[pyfunction]
+pub(crate) fn timeline_page(
+    py: Python<'_>,
+    events: String,
+    histories: Vec<(PyBackedBytes, i64)>,
+) -> PyResult<String> {
+    crossing::leave(py, move || {
+        let read =
+            histories.iter().map(|(lines, _)| History::read(&**lines)).collect::<Result<Vec<_>, _>>()?;
+        let placed: Vec<_> = read.iter().zip(histories.iter().map(|(_, began_ns)| *began_ns)).collect();
+        Ok::<_, Failure>(timeline::page(&events, &placed))
+    })
 }
 
 fn plain(verdict: &Verdict) -> PlainVerdict {

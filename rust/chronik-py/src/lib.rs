@@ -43,6 +43,7 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(messages::decode_membership, module)?)?;
     module.add_function(wrap_pyfunction!(messages::error_name, module)?)?;
     module.add_function(wrap_pyfunction!(history::check_history, module)?)?;
+    module.add_function(wrap_pyfunction!(history::timeline_page, module)?)?;
     module.add_function(wrap_pyfunction!(server::run_server, module)?)?;
     Ok(())
 }

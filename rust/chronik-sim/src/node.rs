@@ -241,6 +241,7 @@ impl Node {
                 peer_timeout_ms: timers.peer_timeout_ms,
                 shards: 1,
                 interceptions: Arc::default(),
+                timeline: None,
                 producer_id_base: Arc::default(),
             },
             Arc::clone(start.broker_counters),

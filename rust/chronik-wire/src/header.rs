@@ -141,16 +141,19 @@ pub fn response_frame<M: Message>(
     writer.finish_frame()
 }
 
-/// A response's header and body as pieces, without the length; [`crate::frame::length_prefix`] makes that.
+/// A response's header and body as pieces, without the length; [`crate::frame::length_prefix`] makes that. Beside them
+/// the first error that the response tells of.
 pub fn response_pieces<M: Message>(
     api: ApiKey,
     version: i16,
     correlation_id: i32,
     body: &M,
-) -> Result<Vec<Bytes>, EncodeError> {
+) -> Result<(Vec<Bytes>, ErrorCode), EncodeError> {
     let mut writer = Writer::with_capacity(SMALL_MESSAGE_BYTES);
     write_response_header(&mut writer, api, version, correlation_id);
-    body.encode(&mut writer, version).map(|()| writer.finish())
+    body.encode(&mut writer, version)?;
+    let first_error = writer.first_error();
+    Ok((writer.finish(), first_error))
 }
 
 /// Reads a whole response frame (without its length): the correlation id and the body.
@@ -174,5 +177,5 @@ pub fn unsupported_version_pieces(
         api_keys,
         ..ApiVersionsResponse::default()
     };
-    response_pieces(ApiKey::ApiVersions, 0, correlation_id, &body)
+    response_pieces(ApiKey::ApiVersions, 0, correlation_id, &body).map(|(pieces, _)| pieces)
 }

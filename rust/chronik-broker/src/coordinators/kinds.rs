@@ -1,6 +1,7 @@
 //! The kinds of coordinators, and where each kind's partitions and active coordinators are.
 
-use chronik_coord::coordinator::{Coordinator, MarkerOrder};
+use chronik_coord::CoordinatorChange;
+use chronik_coord::coordinator::{Coordinator, CoordinatorRecord, MarkerOrder};
 use chronik_coord::groups::{GroupReply, GroupRequest, Groups, GroupsConfig};
 use chronik_coord::share::{ShareConfig, ShareCoordinator, ShareReply, ShareRequest};
 use chronik_coord::transactions::{TransactionReply, TransactionRequest, Transactions, TransactionsConfig};
@@ -19,6 +20,9 @@ pub(crate) trait Kind:
 {
     /// The topic whose partitions are its logs.
     const TOPIC: InternalTopic;
+
+    /// What one of its records changes, for a timeline.
+    const CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange>;
 
     /// Where its hard states are, on one shard.
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State>;
@@ -41,6 +45,7 @@ pub(crate) trait Kind:
 
 impl Kind for Groups {
     const TOPIC: InternalTopic = InternalTopic::ConsumerOffsets;
+    const CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> = CoordinatorChange::of_group;
 
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State> {
         &shard.groups
@@ -66,6 +71,7 @@ impl Kind for Groups {
 
 impl Kind for Transactions {
     const TOPIC: InternalTopic = InternalTopic::TransactionState;
+    const CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> = CoordinatorChange::of_transaction;
 
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State> {
         &shard.transactions
@@ -99,6 +105,7 @@ impl Kind for Transactions {
 
 impl Kind for ShareCoordinator {
     const TOPIC: InternalTopic = InternalTopic::ShareGroupState;
+    const CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> = |_| None;
 
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State> {
         &shard.share_states

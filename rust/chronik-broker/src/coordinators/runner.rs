@@ -281,6 +281,12 @@ impl<K: Kind> CoordinatorRunner<K> {
                 return Next::Close;
             };
             count(&self.shard.node.counters.coordinator_batches);
+            let config = &self.shard.node.config;
+            if let Some(timeline) = &config.timeline {
+                for change in batch.records.iter().filter_map(K::CHANGE) {
+                    timeline.note_coordinator(self.shard.runtime.now_us(), config.node, change);
+                }
+            }
             // Without a deadline: an append whose fate is open would leave a machine that does not know its own log.
             let outcome = self.host().append(self.key, bytes, Acks::All, u64::MAX);
             let proof = Proof::Append(outcome);

@@ -68,7 +68,7 @@ fn replicas(host: &mut Host) -> Vec<(PartitionKey, DescribeLogDirsPartition)> {
             partition_index: key.partition.0,
             partition_size: i64::try_from(log.size_bytes()).unwrap_or(i64::MAX),
             offset_lag: (replica.high_watermark().0 - log.log_end().0).max(0),
-            is_future_key: false,
+            ..DescribeLogDirsPartition::default()
         };
         Some((key, described))
     };

@@ -105,12 +105,14 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Answe
         fetch.refuse(&refused);
     }
     fetch.check_rights();
+    fetch.tell_timeline();
     fetch.admit((0..fetch.parts.len()).collect()).await;
     fetch.look_up_unknown().await;
     fetch.pass_gates().await;
     if !fetch.is_answer() {
         fetch.park().await;
     }
+    fetch.tell_timeline();
     Ok(Some(fetch.respond(plan.session)))
 }
 
@@ -211,6 +213,15 @@ impl Fetch {
         self.admit(unknown).await;
     }
 
+    fn tell_timeline(&self) {
+        if let Some(story) = &self.context.story {
+            let partitions = self.parts.iter().map(|Part { topic, spec, result, .. }| {
+                (topic, spec.wanted.partition, spec.wanted.fetch_offset, result)
+            });
+            story.note_fetch(&self.broker().node.image(), partitions);
+        }
+    }
+
     fn broker(&self) -> &BrokerParts {
         &self.context.broker
     }
@@ -251,6 +262,9 @@ impl Fetch {
     /// Waits at the gates and serves each partition as it gets through.
     async fn pass_gates(&mut self) {
         let mut limit_ms = self.gate_deadline_ms + GATE_GRACE_MS;
+        if self.parts.iter().any(|part| matches!(part.state, State::Gated(..))) {
+            self.context.step("waits at the read gate");
+        }
         while self.parts.iter().any(|part| matches!(part.state, State::Gated(..))) {
             if planted(Mutant::PendingGateAnswered) && self.holds_an_answer() {
                 return self.serve_ungated().await;
@@ -360,6 +374,7 @@ impl Fetch {
             return;
         }
         count(&self.broker().node.counters.fetches_parked);
+        self.context.step("waits for records");
         let keys: Vec<PartitionKey> =
             open.iter().filter_map(|index| self.parts.get(*index)).map(|part| part.spec.key).collect();
         let parked = Parked::new(self.broker().hosts.clone(), keys).await;

@@ -84,6 +84,11 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Ans
         return Err(CloseReason::Unanswerable("a produce request names too many partitions"));
     }
     let pending = start_all(&context, &wanted, &mut records, &common).await;
+    match pending.iter().find(|step| !matches!(step, Pending::Refused(_))) {
+        Some(Pending::Forwarded(..)) => context.step("is carried to the leader"),
+        Some(_) if acks == Acks::All => context.step("waits for a majority of the replicas"),
+        _ => {}
+    }
 
     let mut results = Vec::with_capacity(pending.len());
     for ((topic, partition), step) in wanted.into_iter().zip(pending) {
@@ -258,6 +263,9 @@ async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionPr
     match outcome {
         Ok(appended) => {
             assert!(appended.base_offset >= Offset::ZERO, "records were appended without an offset");
+            if appended.duplicate {
+                context.step("is a duplicate, and gets the offset of the original");
+            }
             count(if appended.duplicate {
                 &counters.batches_deduplicated
             } else {

@@ -30,10 +30,14 @@ pub(crate) async fn intercept(
         Named::Topics(topics) => topics.iter().any(|name| name_of(node, name).as_deref() == Some(topic)),
     });
     if verdict.delay_ms > 0 {
+        context.step("is delayed by the test");
         let runtime = Rc::clone(&context.broker.runtime);
         context.connection.mute_until(runtime.now_ms() + verdict.delay_ms);
         context.connection.unmuted(&*runtime).await;
         context.arrived_ms = runtime.now_ms();
+    }
+    if verdict.refused.is_some() {
+        context.step("is refused by the test");
     }
     verdict.refused
 }

@@ -16,7 +16,8 @@ use std::sync::Arc;
 use chronik_coord::{Assignment, MetaImage, Topic, TopicConfig};
 use chronik_log::LogConfig;
 use chronik_replica::{
-    CompactionRules, Host, MemberId, ReplicaError, ReplicaSpec, TargetMember, TopicSettings, VoterStatus,
+    CompactionRules, Host, LeaderChange, MemberId, ReplicaError, ReplicaSpec, TargetMember, TopicSettings,
+    VoterStatus,
 };
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
@@ -168,6 +169,12 @@ impl Partitions {
 
     fn remove_replica(&self, host: &mut Host, key: PartitionKey, topic: &str) {
         self.coordinators.remove(key);
+        if let Some(timeline) = &self.node.config.timeline
+            && let Some(replica) = host.replica(key).filter(|replica| replica.leads())
+        {
+            let change = LeaderChange { key, leader: None, epoch: replica.leader_epoch(), isr: Vec::new() };
+            timeline.note_removed_leader(self.runtime.now_us(), self.node.config.node, topic, change);
+        }
         match host.remove_replica(key, true) {
             // One that was never created leaves nothing behind.
             Ok(()) | Err(ReplicaError::NotHosted(_)) => {}

@@ -22,7 +22,7 @@ fn cluster() -> TestCluster {
 fn the_directory_shows_every_replica_with_its_size() {
     let mut cluster = cluster();
     let sizes = |cluster: &mut TestCluster, version, topics| {
-        let request = DescribeLogDirsRequest { topics };
+        let request = DescribeLogDirsRequest { topics, ..DescribeLogDirsRequest::default() };
         let mut response = cluster.call(NodeId(2), version, &request);
         assert_eq!((response.error_code, response.results.len()), (ErrorCode::NONE, 1));
         let directory = response.results.remove(0);

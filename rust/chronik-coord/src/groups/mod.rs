@@ -46,5 +46,7 @@ pub use request::{
     Caller, GroupCall, GroupReply, GroupRequest, ShareBeginning, ShareReport, refused_transactional_commit,
 };
 pub use settings::{Isolation, ShareSettings};
+pub(crate) use share::ShareGroupRecord;
 pub use state::GroupsState;
+pub(crate) use streams::StreamsGroupRecord;
 pub use topic_filter::TopicFilter;

@@ -96,6 +96,11 @@ impl GroupRecord {
         }
     }
 
+    /// Whether a record that was encoded here is a committed offset.
+    pub(crate) fn is_offset(record: &CoordinatorRecord) -> bool {
+        record.key.starts_with(&OFFSET.to_be_bytes())
+    }
+
     /// The record as it is appended.
     pub(crate) fn encode(&self) -> CoordinatorRecord {
         let text = |part: &Arc<str>| part.to_string();

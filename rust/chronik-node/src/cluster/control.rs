@@ -75,16 +75,7 @@ impl Cluster {
             return Err(ClusterError::InvalidOption(text));
         }
         let node = self.nodes.new_id();
-        let (record, held) = record::prepare_node(
-            node,
-            newcomer,
-            &self.options,
-            &self.name,
-            self.seed,
-            &self.config,
-            &self.access.security,
-        )?;
-        let record = record.sharing(&self.interceptions, &self.producer_id_base);
+        let (record, held) = record::prepare_node(node, newcomer, &self.options, &self.common)?;
         membership::join(&self.runner, Arc::new(record), held)?;
         Ok(node)
     }
@@ -224,7 +215,7 @@ impl Cluster {
         if let Some(node) = wanted.node {
             self.nodes.get(node)?;
         }
-        let added = self.interceptions.add(wanted.rule()?);
+        let added = self.common.interceptions.add(wanted.rule()?);
         added.map_err(|error| ClusterError::InvalidOption(error.to_string()))
     }
 }

@@ -46,6 +46,18 @@ pub struct PartitionLeader {
 }
 
 impl Cluster {
+    /// Lets the timeline begin now: of the past it keeps who runs and who leads.
+    pub fn begin_timeline(&self) {
+        if let Some(timeline) = &self.common.timeline {
+            timeline.begin(self.common.clock.now_us());
+        }
+    }
+
+    /// What the timeline holds, as lines of JSON; also after the cluster has stopped. `None` if it keeps none.
+    pub fn timeline_events(&self) -> Option<String> {
+        Some(self.common.timeline.as_ref()?.to_json_lines(self.common.clock.now_us()))
+    }
+
     /// The certificate that clients have to trust, in PEM.
     ///
     /// # Errors
@@ -73,7 +85,7 @@ impl Cluster {
     /// # Errors
     /// Clients do not log in here, or with tokens of somebody else.
     pub fn token(&self, user: &str, lifetime_ms: i64) -> Result<String, ClusterError> {
-        let now_ms = self.clock.wall_ms();
+        let now_ms = self.common.clock.wall_ms();
         self.access.token(
             user,
             now_ms.min(now_ms.saturating_add(lifetime_ms)),

@@ -20,13 +20,11 @@ mod shards;
 mod snapshots;
 mod topics;
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use chronik_broker::coord::config_catalogue;
-use chronik_broker::{Interceptions, ProducerIdBase};
 use parking_lot::Mutex;
 
 use self::access::Access;
@@ -38,7 +36,7 @@ pub use self::intercept::Intercept;
 use self::links::NodeLinks;
 use self::nodes::Nodes;
 pub use self::options::{ClusterOptions, Durability, NewNode, Transport, Unsynced};
-use self::record::NodeRecord;
+use self::record::{Common, NodeRecord};
 use self::runner::NodeRunner;
 use self::shards::Shards;
 pub use self::snapshots::Snapshot;
@@ -53,13 +51,9 @@ static NEXT_CLUSTER: AtomicU64 = AtomicU64::new(1);
 
 /// A running cluster. Dropping it stops it.
 pub struct Cluster {
-    name: String,
-    seed: u64,
+    common: Common,
     warnings: Vec<String>,
-    clock: Clock,
     options: ClusterOptions,
-    /// Kafka configuration, checked by the catalogue.
-    config: BTreeMap<String, String>,
     access: Access,
     shards: Arc<Shards>,
     nodes: Arc<Nodes>,
@@ -69,16 +63,12 @@ pub struct Cluster {
     threads: Mutex<Vec<ShardThread>>,
     /// What its disks held when it had started; for [`Cluster::reset`].
     first_state: OnceLock<Arc<Snapshot>>,
-    /// Requests to be counted, delayed or refused; asked by every node.
-    interceptions: Arc<Interceptions>,
-    /// Where producer ids begin: it does not go back with the state of a snapshot.
-    producer_id_base: Arc<ProducerIdBase>,
 }
 
 impl std::fmt::Debug for Cluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Cluster")
-            .field("name", &self.name)
+            .field("name", &self.common.name)
             .field("bootstrap_servers", &self.bootstrap_servers())
             .finish()
     }
@@ -100,13 +90,21 @@ impl Cluster {
         let log = NodeLog::new(&name, None);
         let _scope = LogScope::enter(&log);
         let seed = options.seed.unwrap_or_else(os_random_u64);
-        let (interceptions, producer_id_base) = (Arc::default(), Arc::default());
-        let (nodes, bound) = record::prepare(&options, &name, seed, &config, &access.security)?;
-        let clock = Clock::new();
+        let common = Common {
+            name,
+            seed,
+            clock: Clock::new(),
+            config,
+            security: Arc::clone(&access.security),
+            interceptions: Arc::default(),
+            producer_id_base: Arc::default(),
+            timeline: options.timeline.then(Arc::default),
+        };
+        let (records, bound) = record::prepare(&options, &common)?;
         let shards = Arc::new(Shards::new(options.shards));
         let shard_config = ShardConfig {
-            clock: clock.clone(),
-            profile: options.profile.with_config(&config),
+            clock: common.clock.clone(),
+            profile: options.profile.with_config(&common.config),
             carrier: match options.transport {
                 Transport::InProcess => Carrier::InProcess,
                 Transport::Tcp => Carrier::Tcp,
@@ -114,8 +112,7 @@ impl Cluster {
             seed,
             ports: Arc::clone(shards.ports()),
         };
-        let cluster_key = cluster_key(seed, &nodes);
-        let records = nodes.into_iter().map(|node| node.sharing(&interceptions, &producer_id_base)).collect();
+        let cluster_key = cluster_key(seed, &records);
         let nodes = Arc::new(Nodes::new(records, options.first_node_id + options.nodes as i32));
         let links = Arc::new(NodeLinks::new(Arc::clone(&shards)));
         let runner = NodeRunner {
@@ -126,12 +123,9 @@ impl Cluster {
             admission: Admission::new(Clients::InThisProcess, options.data_dir.is_some()),
         };
         let cluster = Cluster {
-            name,
-            seed,
+            common,
             warnings,
-            clock,
             options,
-            config,
             access,
             shards,
             nodes,
@@ -140,11 +134,9 @@ impl Cluster {
             log: Arc::clone(&log),
             threads: Mutex::new(Vec::new()),
             first_state: OnceLock::new(),
-            interceptions,
-            producer_id_base,
         };
         for index in 0..cluster.shards.ports().len() {
-            let thread = ShardThread::start(index, &cluster.name, shard_config.clone())
+            let thread = ShardThread::start(index, &cluster.common.name, shard_config.clone())
                 .map_err(|source| ClusterError::System { what: "a thread", source })?;
             cluster.threads.lock().push(thread);
         }
@@ -190,12 +182,12 @@ impl Cluster {
 
     /// The cluster's name in log lines.
     pub fn name(&self) -> &str {
-        &self.name
+        &self.common.name
     }
 
     /// The seed that elections and lossy links were given.
     pub fn seed(&self) -> u64 {
-        self.seed
+        self.common.seed
     }
 
     /// Configuration names that are accepted and change nothing, one line each.
@@ -206,8 +198,8 @@ impl Cluster {
     /// Puts the broker clock of all nodes forward by `by_ms` and lets retention look at once. Sessions, transactions
     /// and records are that much older; Raft's time and the time-outs of requests stay as they are.
     pub fn advance(&self, by_ms: i64) -> Result<(), ClusterError> {
-        self.clock.advance(by_ms);
-        let wall_ms = self.clock.wall_ms();
+        self.common.clock.advance(by_ms);
+        let wall_ms = self.common.clock.wall_ms();
         self.shards.on_every(move |shard| {
             for hosted in shard.hosted_nodes() {
                 hosted.run_retention(wall_ms);
@@ -231,7 +223,7 @@ impl Cluster {
     pub fn restore(&self, snapshot: &Snapshot) -> Result<(), ClusterError> {
         snapshot.check_nodes(&self.nodes.ids())?;
         self.runner.take_all_down()?;
-        self.producer_id_base.move_on();
+        self.common.producer_id_base.move_on();
         let mut ran = Vec::new();
         for record in self.nodes.all() {
             if snapshot.load(&record)? {
@@ -248,7 +240,7 @@ impl Cluster {
     pub fn reset(&self) -> Result<(), ClusterError> {
         let first = self.first_state.get().map(Arc::clone);
         self.restore(&*first.ok_or(ClusterError::NotInMemory)?)?;
-        self.interceptions.clear();
+        self.common.interceptions.clear();
         self.access.reset()
     }
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
-use chronik_broker::NodeState;
 use chronik_broker::coord::{MetaImage, Topic};
+use chronik_broker::{NodeState, NodeStatus};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 use parking_lot::RwLock;
 
@@ -58,6 +58,7 @@ impl Nodes {
         let mut records = self.records.write();
         for record in records.iter().filter(|record| record.node() == node) {
             record.forget();
+            record.note(NodeStatus::Removed, "removed");
         }
         records.retain(|record| record.node() != node);
     }

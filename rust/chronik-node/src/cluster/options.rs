@@ -95,6 +95,8 @@ pub struct ClusterOptions {
     pub gate_cap_ms: u64,
     /// Switches the read gate off, so that a test can show that it fails without it.
     pub read_gate: bool,
+    /// Whether it keeps a timeline of what happens.
+    pub timeline: bool,
 }
 
 impl Default for ClusterOptions {
@@ -119,6 +121,7 @@ impl Default for ClusterOptions {
             fetch_from_followers: true,
             gate_cap_ms: 5_000,
             read_gate: true,
+            timeline: true,
         }
     }
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use chronik_broker::coord::Endpoint;
-use chronik_broker::{Interceptions, NodeState, ProducerIdBase};
+use chronik_broker::{Interceptions, NodeState, NodeStatus, ProducerIdBase, Timeline};
 use chronik_replica::SyncMode;
 use chronik_wire::types::NodeId;
 use parking_lot::{Mutex, MutexGuard};
@@ -15,6 +15,7 @@ use super::error::ClusterError;
 use super::options::{ClusterOptions, Durability, NewNode, Transport};
 use crate::address::HostPort;
 use crate::client_security::ClientSecurity;
+use crate::clock::Clock;
 use crate::kafka_listeners::{kafka_listeners, reaches_nobody};
 use crate::launch::{BoundListeners, NodeSetup};
 use crate::logs::{LogScope, NodeLog};
@@ -69,6 +70,22 @@ pub(crate) enum Presence {
     Down(Option<HeldPorts>),
 }
 
+/// What all nodes of a cluster have in common, in all their incarnations.
+pub(crate) struct Common {
+    /// Names the cluster in log lines.
+    pub(crate) name: String,
+    pub(crate) seed: u64,
+    pub(crate) clock: Clock,
+    /// Kafka configuration, checked by the catalogue.
+    pub(crate) config: BTreeMap<String, String>,
+    pub(crate) security: Arc<ClientSecurity>,
+    /// Requests to be counted, delayed or refused.
+    pub(crate) interceptions: Arc<Interceptions>,
+    /// Where producer ids begin: it does not go back with the state of a snapshot.
+    pub(crate) producer_id_base: Arc<ProducerIdBase>,
+    pub(crate) timeline: Option<Arc<Timeline>>,
+}
+
 /// One node of the cluster.
 pub(crate) struct NodeRecord {
     pub(crate) setup: NodeSetup,
@@ -77,6 +94,7 @@ pub(crate) struct NodeRecord {
     pub(crate) addresses: Addresses,
     pub(crate) disk: NodeDisk,
     presence: Mutex<Presence>,
+    clock: Clock,
 }
 
 impl NodeRecord {
@@ -84,15 +102,11 @@ impl NodeRecord {
         self.setup.node
     }
 
-    /// The same node, to whose requests these rules apply and whose producer ids have this base, in all incarnations.
-    pub(crate) fn sharing(
-        mut self,
-        interceptions: &Arc<Interceptions>,
-        producer_id_base: &Arc<ProducerIdBase>,
-    ) -> NodeRecord {
-        self.setup.interceptions = Arc::clone(interceptions);
-        self.setup.producer_id_base = Arc::clone(producer_id_base);
-        self
+    /// Tells the timeline what has become of the node.
+    pub(crate) fn note(&self, status: NodeStatus, text: &'static str) {
+        if let Some(timeline) = &self.setup.timeline {
+            timeline.note_node(self.clock.now_us(), self.node(), status, text);
+        }
     }
 
     /// Whether it runs; held while that changes.
@@ -125,6 +139,7 @@ impl NodeRecord {
         self.disk.release();
         if let Presence::Running { .. } = std::mem::replace(&mut *self.presence(), Presence::Down(None)) {
             self.say("stopped");
+            self.note(NodeStatus::Down, "stopped");
         }
     }
 }
@@ -132,10 +147,7 @@ impl NodeRecord {
 /// Everything about the nodes that can be known before a thread runs: ids, ports, disks.
 pub(crate) fn prepare(
     options: &ClusterOptions,
-    cluster: &str,
-    seed: u64,
-    config: &BTreeMap<String, String>,
-    security: &Arc<ClientSecurity>,
+    common: &Common,
 ) -> Result<(Vec<NodeRecord>, Vec<HeldPorts>), ClusterError> {
     let initial_members = options.initial_members();
     let mut records = Vec::with_capacity(initial_members.len());
@@ -144,7 +156,7 @@ pub(crate) fn prepare(
         let port = options.ports.as_ref().and_then(|ports| ports.get(place)).copied();
         let rack = options.racks.as_ref().and_then(|racks| racks.get(place)).cloned();
         let newcomer = NewNode { rack, port };
-        let (record, held) = prepare_node(*node, &newcomer, options, cluster, seed, config, security)?;
+        let (record, held) = prepare_node(*node, &newcomer, options, common)?;
         records.push(record);
         bound.push(held);
     }
@@ -156,11 +168,9 @@ pub(crate) fn prepare_node(
     node: NodeId,
     newcomer: &NewNode,
     options: &ClusterOptions,
-    cluster: &str,
-    seed: u64,
-    config: &BTreeMap<String, String>,
-    security: &Arc<ClientSecurity>,
+    common: &Common,
 ) -> Result<(NodeRecord, HeldPorts), ClusterError> {
+    let Common { name: cluster, seed, config, security, .. } = common;
     let place = node.0 - options.first_node_id;
     let port = newcomer.port.unwrap_or(0);
     let (named, listeners) = further_listeners(config, &options.host, place)?;
@@ -215,8 +225,9 @@ pub(crate) fn prepare_node(
         gate: options.gate_mode(),
         profile: options.profile,
         sync,
-        interceptions: Arc::default(),
-        producer_id_base: Arc::default(),
+        interceptions: Arc::clone(&common.interceptions),
+        producer_id_base: Arc::clone(&common.producer_id_base),
+        timeline: common.timeline.clone(),
         seed: seed.wrapping_add(place as u64),
         disk: disk.handle(),
         counters: NodeCounters::default(),
@@ -225,7 +236,18 @@ pub(crate) fn prepare_node(
     .with_config(config.clone())
     .with_folder(folder.as_deref());
     let presence = Mutex::new(Presence::Down(None));
-    Ok((NodeRecord { setup, rack, host: options.host.clone(), addresses, disk, presence }, held))
+    Ok((
+        NodeRecord {
+            setup,
+            rack,
+            host: options.host.clone(),
+            addresses,
+            disk,
+            presence,
+            clock: common.clock.clone(),
+        },
+        held,
+    ))
 }
 
 type NamedPorts = (Vec<(Arc<str>, BoundPort)>, BTreeMap<String, Endpoint>);

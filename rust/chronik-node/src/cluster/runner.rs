@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_broker::NodeStatus;
 use chronik_wire::types::NodeId;
 
 use super::error::{ClusterError, timed_out};
@@ -103,6 +104,7 @@ impl NodeRunner {
         })?;
         for record in &running {
             *record.presence() = Presence::Down(record.addresses.hold().ok());
+            record.note(NodeStatus::Down, "ended with all others");
         }
         Ok(running)
     }
@@ -123,11 +125,13 @@ impl NodeRunner {
             End::Crash(unsynced) => record.disk.crash(unsynced, os_random_u64()),
             End::Wipe => record.disk.kill(),
         }
-        record.say(match end {
+        let text = match end {
             End::Kill => "killed",
             End::Crash(_) => "crashed",
             End::Wipe => "lost with its disk",
-        });
+        };
+        record.say(text);
+        record.note(NodeStatus::Down, text);
         let wiped = if matches!(end, End::Wipe) { record.wipe_disk() } else { Ok(()) };
         // If somebody snatched a port in between, the restart will say so.
         *presence = Presence::Down(record.addresses.hold().ok());
@@ -169,7 +173,10 @@ impl NodeRunner {
             }
         })?;
         *was_frozen = frozen;
-        record.say(if frozen { "frozen" } else { "thawed" });
+        let (status, text) =
+            if frozen { (NodeStatus::Frozen, "frozen") } else { (NodeStatus::Running, "thawed") };
+        record.say(text);
+        record.note(status, text);
         Ok(())
     }
 
@@ -195,6 +202,7 @@ impl NodeRunner {
             peers.push(held.peer.map(|port| PeerStart { plan: peer_plan, port }));
             plans.push(plan);
             listeners.push(held.listeners);
+            record.note(NodeStatus::Running, "started");
         }
         for index in (0..self.shards.ports().len()).rev() {
             let plans = plans.clone();

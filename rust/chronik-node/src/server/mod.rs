@@ -135,6 +135,7 @@ impl NodeServer {
             counters: NodeCounters::default(),
             log: NodeLog::new(&options.cluster_name, Some(options.node)),
             interceptions: Arc::default(),
+            timeline: None,
             producer_id_base: Arc::default(),
         }
         .with_config(config)

@@ -41,33 +41,42 @@ fixed_width! {
     f64, Float64: read_f64, put_f64;
 }
 
-/// A type that travels as another one.
-macro_rules! travels_as {
-    ($($type:ty, $kind:ident as $inner:ty: $from:expr, $to:expr;)*) => {
-        $(impl Field for $type {
-            const KIND: Kind = Kind::$kind;
+impl Field for bool {
+    const KIND: Kind = Kind::Bool;
 
-            fn smallest(layout: Layout) -> usize {
-                <$inner>::smallest(layout)
-            }
+    fn smallest(_: Layout) -> usize {
+        size_of::<i8>()
+    }
 
-            #[inline(never)]
-            fn read(reader: &mut Reader, layout: Layout) -> Result<Self, DecodeError> {
-                <$inner>::read(reader, layout).map($from)
-            }
+    #[inline(never)]
+    fn read(reader: &mut Reader, _: Layout) -> Result<Self, DecodeError> {
+        reader.read_i8().map(|byte| byte != 0)
+    }
 
-            #[inline(never)]
-            fn write(&self, writer: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
-                let to: fn(&$type) -> $inner = $to;
-                to(self).write(writer, layout)
-            }
-        })*
-    };
+    #[inline(never)]
+    fn write(&self, writer: &mut Writer, _: Layout) -> Result<(), EncodeError> {
+        writer.put_i8(i8::from(*self));
+        Ok(())
+    }
 }
 
-travels_as! {
-    bool, Bool as i8: |byte| byte != 0, |flag| i8::from(*flag);
-    ErrorCode, Int16 as i16: ErrorCode, |code| code.0;
+impl Field for ErrorCode {
+    const KIND: Kind = Kind::Int16;
+
+    fn smallest(_: Layout) -> usize {
+        size_of::<i16>()
+    }
+
+    #[inline(never)]
+    fn read(reader: &mut Reader, _: Layout) -> Result<Self, DecodeError> {
+        reader.read_i16().map(ErrorCode)
+    }
+
+    #[inline(never)]
+    fn write(&self, writer: &mut Writer, _: Layout) -> Result<(), EncodeError> {
+        writer.put_error_code(*self);
+        Ok(())
+    }
 }
 
 impl Field for TopicId {

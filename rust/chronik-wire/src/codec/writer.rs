@@ -5,6 +5,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::EncodeError;
+use crate::error_code::ErrorCode;
 use crate::limits::{SHARE_BYTES, SMALL_MESSAGE_BYTES};
 
 const LENGTH_PREFIX_BYTES: usize = 4;
@@ -22,6 +23,7 @@ pub struct Writer {
     framed: bool,
     /// The first small piece of a frame, kept writable for its length.
     head: Option<BytesMut>,
+    first_error: ErrorCode,
 }
 
 macro_rules! fixed_width {
@@ -59,6 +61,19 @@ impl Writer {
     /// Whether nothing was written.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Appends an error code.
+    pub fn put_error_code(&mut self, code: ErrorCode) {
+        if !self.first_error.is_error() {
+            self.first_error = code;
+        }
+        self.put_i16(code.0);
+    }
+
+    /// The first error among the codes written, however deep in the message it stood; NONE without one.
+    pub fn first_error(&self) -> ErrorCode {
+        self.first_error
     }
 
     fixed_width! {

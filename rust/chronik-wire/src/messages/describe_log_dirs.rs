@@ -1,5 +1,7 @@
 //! DescribeLogDirs (key 35), versions 1-5: where replicas are stored and how large they are. Versions: 2 flexible · 3
 //! an error of the request · 4 the size of the directory · 5 cordoned directories.
+//!
+//! The tags from 10,000 on are chronik's own. Other brokers pass over the question, and who does not ask gets none.
 
 use crate::error_code::ErrorCode;
 use crate::error_response::{ErrorResponse, Named};
@@ -11,6 +13,8 @@ message! {
     pub struct DescribeLogDirsRequest [1..=5, flexible 2..] {
         /// The topics; null asks for all.
         topics: Option<Vec<DescribableLogDirTopic>> [1..],
+        /// Whether the answer is to say how far long work is, and each replica.
+        include_progress: bool [2.., tag 10_000],
     }
 
     /// The partitions of one topic.
@@ -29,6 +33,26 @@ message! {
         error_code: ErrorCode [3..],
         /// One result per directory.
         results: Vec<DescribeLogDirsResult> [1..],
+        /// Long work that the broker does, or sees to as a leader.
+        progress: Vec<WorkProgress> [2.., tag 10_000],
+    }
+
+    /// How far one piece of long work is.
+    pub struct WorkProgress {
+        /// The node whose replica is worked on.
+        node: i32 [2..],
+        /// What is done.
+        kind: String [2..],
+        /// The topic; empty for work on many.
+        topic: String [2..],
+        /// The partition; -1 for work on many.
+        partition: i32 [2..],
+        /// How much is done.
+        done: i64 [2..],
+        /// How much there is in all.
+        total: i64 [2..],
+        /// What these two count.
+        unit: String [2..],
     }
 
     /// One directory.
@@ -65,6 +89,10 @@ message! {
         offset_lag: i64 [1..],
         /// Whether the replica is being moved here from another directory.
         is_future_key: bool [1..],
+        /// The high watermark as this replica knows it, without a look at the leader.
+        high_watermark: i64 [2.., tag 10_000] = -1,
+        /// Its first offset.
+        log_start_offset: i64 [2.., tag 10_001] = -1,
     }
 }
 

@@ -37,7 +37,7 @@ fn exchange<R: Request>() {
         }
         let response = R::Response::default();
         let frame = body(response_frame(R::KEY, version, 78, &response).unwrap());
-        assert_eq!(joined(response_pieces(R::KEY, version, 78, &response).unwrap()), frame);
+        assert_eq!(joined(response_pieces(R::KEY, version, 78, &response).unwrap().0), frame);
         let theirs = TheirResponseHeader::decode(&mut frame.clone(), R::KEY.response_header_version(version));
         assert_eq!(theirs.unwrap().correlation_id, 78);
         decode_response::<R>(frame.clone(), version).unwrap();

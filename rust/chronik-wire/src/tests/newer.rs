@@ -123,12 +123,13 @@ fn write_txn_markers_2() {
 #[test]
 fn describe_log_dirs_5() {
     use describe_log_dirs::*;
-    check(&DescribeLogDirsRequest { topics: None }, 5, &[&[0, 0]]);
+    check(&DescribeLogDirsRequest::default(), 5, &[&[0, 0]]);
     let partition = DescribeLogDirsPartition {
         partition_index: 2,
         partition_size: 100,
         offset_lag: 4,
         is_future_key: false,
+        ..DescribeLogDirsPartition::default()
     };
     let topic = DescribeLogDirsTopic { name: "t".into(), partitions: vec![partition] };
     let directory = DescribeLogDirsResult {

@@ -1,0 +1,48 @@
+"""What a test does to its cluster, and its own steps: the part of a timeline that the nodes do not know of."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from .node import LogLine
+
+STEPS_MAX = 4096
+TEXT_CHARACTERS_MAX = 1000
+
+
+class Steps:
+    """The newest marks and faults since a timeline began."""
+
+    def __init__(self) -> None:
+        """The timeline begins now."""
+        self.began_ns = time.monotonic_ns()
+        self._began_at = time.time()
+        self._events: deque[dict[str, object]] = deque(maxlen=STEPS_MAX)
+        self._count = 0
+
+    def add(self, kind: str, text: str, **fields: object) -> None:
+        """Notes an event of this moment; fields that are empty or false are left out."""
+        at_us = (time.monotonic_ns() - self.began_ns) // 1000
+        given = {name: value for name, value in fields.items() if value}
+        # Python's texts may hold half a surrogate pair, JSON's may not.
+        text = text[:TEXT_CHARACTERS_MAX].encode(errors="replace").decode()
+        self._events.append({"kind": kind, "at_us": at_us, "text": text, **given})
+        self._count += 1
+
+    def among(self, lines_of_nodes: str, logs: Mapping[int, Sequence[LogLine]]) -> str:
+        """All events as lines of JSON: those of the nodes, these, and the log lines since the beginning."""
+        import json
+
+        first, _, others = lines_of_nodes.partition("\n")
+        events = list(self._events)
+        header = json.loads(first) | {"unix_ms": round(self._began_at * 1000)}
+        header["changes_left_out"] += self._count - len(events)
+        for node, lines in logs.items():
+            for line in lines:
+                if (at_us := round((line.at_ms / 1000 - self._began_at) * 1e6)) >= 0:
+                    events.append({"kind": "log", "at_us": at_us, "node": node, "level": line.level, "text": line.text})
+        return "".join(json.dumps(event) + "\n" for event in [header, *events]) + others

@@ -1,0 +1,101 @@
+//! One request from its bytes to the bytes of its response: decoded, intercepted, authorized, handled, encoded.
+
+use std::any::Any;
+use std::future::Future;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use chronik_coord::MetaImage;
+use chronik_wire::api::Request;
+use chronik_wire::codec::{EncodeError, Message, Reader};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::error_response::Named;
+use chronik_wire::header::{RequestHeader, decode_request, response_pieces};
+
+use crate::authorization::{Authorized, within_rights};
+use crate::connection::CloseReason;
+use crate::counters::{BrokerCounters, count};
+use crate::interception::intercept;
+use crate::request::{Answer, Context};
+use crate::timeline::Story;
+
+/// The pieces of an answer, if there is one, and the first error that it tells of.
+pub(crate) type Encoded = Result<(Option<Vec<Bytes>>, ErrorCode), CloseReason>;
+
+pub(crate) const UNENCODABLE: CloseReason = CloseReason::Unanswerable("the response cannot be encoded");
+
+/// Decodes, handles, encodes. The frame's buffer is released before the handler runs, so that a produced batch can
+/// have it to itself. There is a copy of this for every API, so it holds only what depends on the request's type.
+pub(crate) async fn run<Q, F>(
+    context: Context,
+    header: RequestHeader,
+    reader: Reader,
+    handler: impl FnOnce(Context, Q) -> F,
+) -> Encoded
+where
+    Q: Authorized<Response: 'static> + 'static,
+    F: Future<Output = Answer<Q::Response>>,
+{
+    let request = decode::<Q>(&context, &header, reader)?;
+    let observer = Observer::of(&context, &request, &|| request.topics_named(header.version));
+    encode(&header, observer, within_rights(context, request, handler).await?)
+}
+
+/// The same for requests that a test may want delayed or refused before they are handled.
+pub(crate) async fn run_unless_refused<Q, F>(
+    mut context: Context,
+    header: RequestHeader,
+    reader: Reader,
+    handler: impl FnOnce(Context, Q) -> F,
+) -> Encoded
+where
+    Q: Authorized<Response: 'static> + 'static,
+    F: Future<Output = Answer<Q::Response>>,
+{
+    let request = decode::<Q>(&context, &header, reader)?;
+    let observer = Observer::of(&context, &request, &|| request.topics_named(header.version));
+    let response = match intercept(&mut context, Q::KEY, &|| request.topics_named(header.version)).await {
+        Some(refused) => Some(request.error_response(header.version, refused.code)),
+        None => within_rights(context, request, handler).await?,
+    };
+    encode(&header, observer, response)
+}
+
+fn decode<Q: Request>(context: &Context, header: &RequestHeader, reader: Reader) -> Result<Q, CloseReason> {
+    decode_request(reader, header.version).map_err(|error| malformed(&context.broker.node.counters, &error))
+}
+
+fn encode<R: Message + 'static>(header: &RequestHeader, observer: Observer, response: Option<R>) -> Encoded {
+    let Some(response) = response else { return Ok((None, ErrorCode::NONE)) };
+    observer.note_response(&response);
+    let pieces = response_pieces(header.api, header.version, header.correlation_id, &response);
+    pieces.map(|(pieces, error)| (Some(pieces), error)).map_err(|error| unencodable(header, &error))
+}
+
+fn unencodable(header: &RequestHeader, error: &EncodeError) -> CloseReason {
+    tracing::error!(api = %header.api, version = header.version, %error, "response cannot be encoded");
+    UNENCODABLE
+}
+
+pub(crate) fn malformed(counters: &BrokerCounters, error: &dyn std::fmt::Display) -> CloseReason {
+    count(&counters.requests_malformed);
+    CloseReason::Malformed(error.to_string())
+}
+
+/// Shows a request and its response to the timeline, where there is one, with the metadata that names their topics.
+struct Observer(Option<(Story, Arc<MetaImage>)>);
+
+impl Observer {
+    #[inline(never)]
+    fn of(context: &Context, request: &dyn Any, named: &dyn Fn() -> Named) -> Observer {
+        let observing = context.story.clone().map(|story| (story, context.broker.node.image()));
+        Observer(observing.inspect(|(story, image)| story.note_request(image, request, named)))
+    }
+
+    #[inline(never)]
+    fn note_response(self, response: &dyn Any) {
+        if let Some((story, image)) = self.0 {
+            story.note_response(&image, response);
+        }
+    }
+}

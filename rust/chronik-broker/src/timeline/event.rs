@@ -1,0 +1,110 @@
+//! The events of a timeline.
+
+use std::sync::{Arc, Mutex};
+
+use chronik_coord::CoordinatorChange;
+use chronik_replica::LeaderChange;
+use chronik_wire::api::ApiKey;
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::types::NodeId;
+
+use crate::limits;
+
+/// Whether a node runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NodeStatus {
+    /// It does.
+    Running,
+    /// It stands still.
+    Frozen,
+    /// It does not, and may start again.
+    Down,
+    /// It has left the cluster.
+    Removed,
+}
+
+/// Something that happened at a node.
+#[derive(Debug, Clone)]
+pub(super) struct Event {
+    pub(super) at_us: u64,
+    pub(super) node: NodeId,
+    pub(super) what: What,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum What {
+    /// Shared with the handler, which adds to it.
+    Request(Arc<Mutex<Request>>),
+    /// The topic's name, and what the node says of a partition of it.
+    Leader(Arc<str>, Box<LeaderChange>),
+    Node(NodeStatus, &'static str),
+    Coordinator(Box<CoordinatorChange>),
+}
+
+/// A client's request, as far as it has come.
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) api: ApiKey,
+    pub(super) version: i16,
+    pub(super) connection: u64,
+    pub(super) client: Box<str>,
+    pub(super) about: About,
+    pub(super) end_us: Option<u64>,
+    pub(super) error: ErrorCode,
+    /// Why it has no answer.
+    pub(super) closed: Option<String>,
+    pub(super) steps: Vec<(u64, &'static str)>,
+}
+
+/// What a request and its response say.
+#[derive(Debug, Default)]
+pub(super) struct About {
+    pub(super) group: Option<Box<str>>,
+    pub(super) transaction: Option<Box<str>>,
+    pub(super) numbers: Vec<(&'static str, i64)>,
+    pub(super) texts: Vec<(&'static str, Box<str>)>,
+    pub(super) partitions: Vec<Partition>,
+    pub(super) partitions_left_out: usize,
+}
+
+/// One partition of a request. Numbers are negative where they are not known, as in Kafka's messages.
+#[derive(Debug)]
+pub(super) struct Partition {
+    pub(super) topic: Box<str>,
+    pub(super) index: i32,
+    pub(super) offset: i64,
+    pub(super) records: i64,
+    pub(super) high_watermark: i64,
+    pub(super) error: ErrorCode,
+}
+
+impl About {
+    /// The entry of a partition; `None` if it has none and there is no room for more.
+    pub(super) fn partition(&mut self, topic: &str, index: i32) -> Option<&mut Partition> {
+        let known = self.partitions.iter().position(|known| known.index == index && *known.topic == *topic);
+        if let Some(at) = known {
+            return self.partitions.get_mut(at);
+        }
+        if self.partitions.len() >= limits::TIMELINE_PARTITIONS_MAX {
+            return None;
+        }
+        let (topic, error) = (shortened(topic), ErrorCode::NONE);
+        self.partitions.push(Partition { topic, index, offset: -1, records: -1, high_watermark: -1, error });
+        self.partitions.last_mut()
+    }
+
+    /// The same where a message first names the partition: one without room is counted.
+    pub(super) fn add_partition(&mut self, topic: &str, index: i32) -> Option<&mut Partition> {
+        if self.partitions.len() >= limits::TIMELINE_PARTITIONS_MAX {
+            self.partitions_left_out += 1;
+            return None;
+        }
+        self.partition(topic, index)
+    }
+}
+
+/// A name that a client has chosen, within the bound.
+pub(super) fn shortened(name: &str) -> Box<str> {
+    let mut ends = (0..=name.len().min(limits::TIMELINE_NAME_BYTES_MAX)).rev();
+    ends.find_map(|end| name.get(..end)).unwrap_or_default().into()
+}

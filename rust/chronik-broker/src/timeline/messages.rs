@@ -1,0 +1,221 @@
+//! Which fields of requests and responses a timeline keeps. Of a message that is not named here it keeps the topics.
+
+use std::any::Any;
+
+use bytes::Bytes;
+use chronik_coord::MetaImage;
+use chronik_wire::batch::{BatchHeader, split_batches};
+use chronik_wire::error_response::{Named, TopicName};
+use chronik_wire::messages::fetch::PartitionData;
+use chronik_wire::messages::*;
+use chronik_wire::types::TopicId;
+
+use super::event::{About, shortened};
+
+const GROUP_KEY: i8 = 0;
+const TRANSACTION_KEY: i8 = 1;
+
+pub(super) fn note_request(
+    about: &mut About,
+    image: &MetaImage,
+    message: &dyn Any,
+    named: &dyn Fn() -> Named,
+) {
+    if let Some(request) = message.downcast_ref::<ProduceRequest>() {
+        return note_produce(about, image, request);
+    }
+    if let Some(request) = message.downcast_ref::<FetchRequest>() {
+        about.numbers.push(("max_wait_ms", request.max_wait_ms.into()));
+        return about.text("rack", &request.rack_id);
+    }
+    note_group(about, image, message);
+    note_transaction(about, message);
+    if about.partitions.is_empty()
+        && let Named::Topics(topics) = named()
+    {
+        for topic in &topics {
+            about.add_partition(name_of(image, topic), -1);
+        }
+    }
+}
+
+fn note_produce(about: &mut About, image: &MetaImage, request: &ProduceRequest) {
+    about.transaction = request.transactional_id.as_deref().map(shortened);
+    about.numbers.push(("acks", request.acks.into()));
+    let mut first = None;
+    for topic in &request.topic_data {
+        for data in &topic.partition_data {
+            let name = name_or_id(image, &topic.name, topic.topic_id);
+            let Some(partition) = about.add_partition(name, data.index) else { continue };
+            let Some(Ok(header)) = data.records.as_deref().map(BatchHeader::parse) else { continue };
+            partition.records = header.record_count.into();
+            first.get_or_insert(header);
+        }
+    }
+    if let Some(header) = first.filter(|header| header.producer_id >= 0) {
+        about.producer(header.producer_id, header.producer_epoch);
+        about.numbers.push(("sequence", header.base_sequence.into()));
+    }
+}
+
+fn note_group(about: &mut About, image: &MetaImage, message: &dyn Any) {
+    if let Some(request) = message.downcast_ref::<OffsetCommitRequest>() {
+        about.member(&request.group_id, &request.member_id, request.generation_id_or_member_epoch);
+        for topic in &request.topics {
+            let name = name_or_id(image, &topic.name, topic.topic_id);
+            for committed in &topic.partitions {
+                if let Some(partition) = about.add_partition(name, committed.partition_index) {
+                    partition.offset = committed.committed_offset;
+                }
+            }
+        }
+    } else if let Some(request) = message.downcast_ref::<OffsetFetchRequest>() {
+        about.member(request.groups.first().map_or(&request.group_id, |group| &group.group_id), "", -1);
+    } else if let Some(request) = message.downcast_ref::<JoinGroupRequest>() {
+        about.member(&request.group_id, &request.member_id, -1);
+        about.text("reason", request.reason.as_deref().unwrap_or_default());
+    } else if let Some(request) = message.downcast_ref::<SyncGroupRequest>() {
+        about.member(&request.group_id, &request.member_id, request.generation_id);
+    } else if let Some(request) = message.downcast_ref::<HeartbeatRequest>() {
+        about.member(&request.group_id, &request.member_id, request.generation_id);
+    } else if let Some(request) = message.downcast_ref::<LeaveGroupRequest>() {
+        let member = request.members.first().map_or(&request.member_id, |member| &member.member_id);
+        about.member(&request.group_id, member, -1);
+    } else if let Some(request) = message.downcast_ref::<ConsumerGroupHeartbeatRequest>() {
+        about.member(&request.group_id, &request.member_id, request.member_epoch);
+    } else if let Some(request) = message.downcast_ref::<ShareGroupHeartbeatRequest>() {
+        about.member(&request.group_id, &request.member_id, request.member_epoch);
+    } else if let Some(request) = message.downcast_ref::<StreamsGroupHeartbeatRequest>() {
+        about.member(&request.group_id, &request.member_id, request.member_epoch);
+    } else if let Some(ShareFetchRequest { group_id: Some(group), member_id, .. }) = message.downcast_ref() {
+        about.member(group, member_id.as_deref().unwrap_or_default(), -1);
+    } else if let Some(ShareAcknowledgeRequest { group_id: Some(group), member_id, .. }) =
+        message.downcast_ref()
+    {
+        about.member(group, member_id.as_deref().unwrap_or_default(), -1);
+    } else if let Some(request @ FindCoordinatorRequest { key_type: GROUP_KEY, .. }) = message.downcast_ref()
+    {
+        about.member(request.coordinator_keys.first().unwrap_or(&request.key), "", -1);
+    }
+}
+
+fn note_transaction(about: &mut About, message: &dyn Any) {
+    let id = if let Some(InitProducerIdRequest { transactional_id: Some(id), .. }) = message.downcast_ref() {
+        id
+    } else if let Some(request) = message.downcast_ref::<AddPartitionsToTxnRequest>() {
+        &request.v3_and_below_transactional_id
+    } else if let Some(request) = message.downcast_ref::<AddOffsetsToTxnRequest>() {
+        about.member(&request.group_id, "", -1);
+        &request.transactional_id
+    } else if let Some(request) = message.downcast_ref::<TxnOffsetCommitRequest>() {
+        about.member(&request.group_id, &request.member_id, request.generation_id);
+        &request.transactional_id
+    } else if let Some(request) = message.downcast_ref::<EndTxnRequest>() {
+        about.producer(request.producer_id, request.producer_epoch);
+        about.text("result", if request.committed { "commit" } else { "abort" });
+        &request.transactional_id
+    } else if let Some(request @ FindCoordinatorRequest { key_type: TRANSACTION_KEY, .. }) =
+        message.downcast_ref()
+    {
+        request.coordinator_keys.first().unwrap_or(&request.key)
+    } else {
+        return;
+    };
+    about.transaction = Some(shortened(id));
+}
+
+pub(super) fn note_response(about: &mut About, image: &MetaImage, message: &dyn Any) {
+    if let Some(response) = message.downcast_ref::<ProduceResponse>() {
+        for topic in &response.responses {
+            let name = name_or_id(image, &topic.name, topic.topic_id);
+            for result in &topic.partition_responses {
+                if let Some(partition) = about.partition(name, result.index) {
+                    (partition.offset, partition.error) = (result.base_offset, result.error_code);
+                    about.text("message", result.error_message.as_deref().unwrap_or_default());
+                }
+            }
+        }
+    } else if let Some(response) = message.downcast_ref::<ListOffsetsResponse>() {
+        (about.partitions, about.partitions_left_out) = Default::default();
+        for topic in &response.topics {
+            for result in &topic.partitions {
+                if let Some(partition) = about.add_partition(&topic.name, result.partition_index) {
+                    (partition.offset, partition.error) = (result.offset, result.error_code);
+                }
+            }
+        }
+    } else if let Some(response) = message.downcast_ref::<ShareFetchResponse>() {
+        (about.partitions, about.partitions_left_out) = Default::default();
+        for topic in &response.responses {
+            let name = name_or_id(image, "", topic.topic_id);
+            for result in &topic.partitions {
+                let Some(partition) = about.add_partition(name, result.partition_index) else { continue };
+                let acquired = &result.acquired_records;
+                partition.offset = acquired.first().map_or(-1, |first| first.first_offset);
+                partition.records = acquired.iter().map(|run| run.last_offset - run.first_offset + 1).sum();
+                partition.error = result.error_code;
+            }
+        }
+    } else if let Some(response) = message.downcast_ref::<JoinGroupResponse>() {
+        about.text("member", &response.member_id);
+        about.numbers.push(("generation", response.generation_id.into()));
+    } else if let Some(response) = message.downcast_ref::<InitProducerIdResponse>() {
+        about.producer(response.producer_id, response.producer_epoch);
+    }
+}
+
+pub(super) fn note_fetched(
+    about: &mut About,
+    image: &MetaImage,
+    (topic, index, offset): (&TopicName, i32, i64),
+    data: &PartitionData,
+) {
+    let Some(partition) = about.add_partition(name_of(image, topic), index) else { return };
+    (partition.offset, partition.high_watermark, partition.error) =
+        (offset, data.high_watermark, data.error_code);
+    // Counted by offsets, so that not every batch is looked at.
+    partition.records = data.records.pieces().last().and_then(end_offset).map_or(0, |end| end - offset);
+    if data.preferred_read_replica >= 0 {
+        about.numbers.push(("preferred_read_replica", data.preferred_read_replica.into()));
+    }
+}
+
+/// The offset after the last of these batches.
+fn end_offset(batches: &Bytes) -> Option<i64> {
+    let last = split_batches(batches.clone()).map_while(Result::ok).last()?;
+    Some(last.header().last_offset().0 + 1)
+}
+
+fn name_of<'a>(image: &'a MetaImage, topic: &'a TopicName) -> &'a str {
+    match topic {
+        TopicName::Name(name) => name,
+        TopicName::Id(id) => name_or_id(image, "", *id),
+    }
+}
+
+/// The name of a topic of which a message has either the name or the id.
+fn name_or_id<'a>(image: &'a MetaImage, name: &'a str, id: TopicId) -> &'a str {
+    if name.is_empty() { image.topic_by_id(id).map_or("(unknown id)", |topic| &topic.name) } else { name }
+}
+
+impl About {
+    #[inline(never)]
+    fn text(&mut self, name: &'static str, text: &str) {
+        if !text.is_empty() && self.texts.iter().all(|(known, _)| *known != name) {
+            self.texts.push((name, shortened(text)));
+        }
+    }
+
+    #[inline(never)]
+    fn member(&mut self, group: &str, member: &str, generation: i32) {
+        self.group = Some(shortened(group));
+        self.text("member", member);
+        if generation >= 0 {
+            self.numbers.push(("generation", generation.into()));
+        }
+    }
+
+    fn producer(&mut self, id: i64, epoch: i16) {
+        self.numbers.extend([("producer_id", id), ("producer_epoch", epoch.into())]);
+    }
+}
