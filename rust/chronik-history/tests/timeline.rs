@@ -76,3 +76,10 @@ fn the_command_writes_the_page_or_says_why_not() {
     assert_eq!(refused.status.code(), Some(2));
     assert!(refused.stderr.starts_with(b"cannot write"));
 }
+
+#[test]
+fn a_wrong_error_code_stands_where_it_came() {
+    let lines = include_bytes!("../corpus/bad/wrong-code-not-leader-but-stored.jsonl");
+    let history = History::read(&lines[..]).expect("a history");
+    assert_eq!(events(&page("", &[(&history, 0)]), "anomaly")[0]["at_us"], 2_000);
+}

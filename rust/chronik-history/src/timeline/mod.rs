@@ -1,7 +1,8 @@
 //! The timeline of a run as one HTML file that needs nothing else.
 //!
 //! Events come as JSON lines, which `page/types.d.ts` describes; the page itself lays them out. This module adds what
-//! histories know, and puts events, style and scripts together.
+//! histories know, and puts events, style and scripts together. Tests: `tests/timeline.rs`, and in a browser
+//! `tests/test_timeline_page.py`.
 
 mod error_names;
 mod of_history;

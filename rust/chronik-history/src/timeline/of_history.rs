@@ -9,7 +9,7 @@ use crate::check::check;
 use crate::event::{Event, History};
 use crate::limits::{TIMELINE_AROUND_ANOMALY_NS, TIMELINE_CHANGES_MAX};
 use crate::operation::{ACKS_ALL, Operation};
-use crate::verdict::Anomaly;
+use crate::verdict::{Anomaly, Rule};
 
 #[derive(Debug, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
@@ -74,16 +74,15 @@ fn notes<'a>(converter: &Converter<'a>, events: &[&'a Event], with_faults: bool)
     events.iter().filter_map(note).collect()
 }
 
-/// A node that acknowledges a write leads. Offsets give the order, because the answer of an old leader may come late.
+/// A node that acknowledges a write leads. Invocations give the order: the answer of an old leader may come late.
 fn leaders<'a>(converter: &Converter<'a>, events: &[&'a Event]) -> Vec<Line<'a>> {
     let mut writes = BTreeMap::new();
     for &event in events {
         if let (Operation::Send(call), Some(node)) = (&event.operation, event.node)
-            && let Some(offset @ 0..) = call.result.and_then(|result| result.offset)
             && event.is_ok()
             && call.args.acks == ACKS_ALL
         {
-            writes.entry((event.key.as_str(), offset)).or_insert((node, event));
+            writes.insert((event.key.as_str(), event.invoked_ns), (node, event));
         }
     }
     let writes: Vec<(i32, &Event)> = writes.into_values().collect();
@@ -111,14 +110,15 @@ fn cited<'a>(history: &'a History, anomalies: &[Anomaly]) -> BTreeMap<u64, &'a E
     cited
 }
 
-/// An anomaly stands where its proof is complete.
+/// An anomaly stands where its proof is complete; a wrong error code, which may be disproved much later, where it came.
 fn anomaly<'a>(converter: &Converter<'a>, found: &Anomaly, cited: &BTreeMap<u64, &'a Event>) -> Line<'a> {
     let proof = || found.events.iter().filter_map(|number| cited.get(number));
-    let ends = proof().map(|event| converter.us(event.returned_ns.unwrap_or(event.invoked_ns)));
+    let refusal = proof().find(|event| found.rule == Rule::WrongCode && event.error != 0);
+    let end_us = |event: &&Event| converter.us(event.returned_ns.unwrap_or(event.invoked_ns));
     // The indented lines are the proof again, with times of another clock.
     let sentences: Vec<&str> = found.explanation.lines().filter(|line| !line.starts_with("  #")).collect();
     Line::Anomaly {
-        at_us: ends.max().unwrap_or(0),
+        at_us: refusal.map(end_us).or(proof().map(end_us).max()).unwrap_or(0),
         rule: found.rule.name(),
         meaning: found.rule.meaning(),
         text: sentences.join("\n"),

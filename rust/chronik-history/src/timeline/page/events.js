@@ -33,9 +33,38 @@ export const partitionName = (of) => (typeof of.partition === "number" ? `${of.t
 /** @param {string} [id] */
 export const clientName = (id) => id || "(no client id)";
 
+/** The spans in which a node does not run. */
+export const outages = [...groupBy(eventsOf("node"), (event) => event.node).values()].flatMap((events) =>
+  events.flatMap((event, place) => {
+    const { node, state, text } = event;
+    if (state === "running") return [];
+    const to = events[place + 1]?.at_us ?? end;
+    return itemAt(event, "fault", `node ${node} is ${state}`, { to, label: state, facts: [["cause", text]] });
+  }),
+);
+
+/** Errors that are steps of the protocol, and reads that clients leave behind whenever they close a connection. */
+const ROUTINE_ERRORS = [
+  "JoinGroup MEMBER_ID_REQUIRED",
+  "Heartbeat REBALANCE_IN_PROGRESS",
+  "ApiVersions UNSUPPORTED_VERSION",
+];
+const ROUTINE_READS = /Fetch|Metadata|FindCoordinator|Telemetry/;
+/** A node drops its requests just before it is known to be down. */
+const STOPPING_US = 50_000;
+
 /** @param {Exchange} request */
-function colourOf({ api, error, closed, partitions, transaction, group }) {
-  if (error || closed) return "error";
+function hasFailed({ api, error, closed, node, at_us, end_us = at_us, asked }) {
+  if (error) return !ROUTINE_ERRORS.includes(`${api} ${error}`);
+  if (!closed) return false;
+  if (asked || !ROUTINE_READS.test(api) || !closed.includes("connection")) return true;
+  return outages.some((outage) => outage.node === node && outage.from <= end_us + STOPPING_US && at_us <= outage.to);
+}
+
+/** @param {Exchange} request */
+function colourOf(request) {
+  const { api, partitions, transaction, group } = request;
+  if (hasFailed(request)) return "error";
   if (api === "Produce") return "produce";
   if (api === "Fetch" || api === "ShareFetch") return partitions?.some((part) => part.records) ? "fetch" : "empty";
   if (transaction || api.includes("Txn")) return "transaction";
@@ -59,20 +88,45 @@ function requestItem(request) {
   });
 }
 
+export const requests = eventsOf("request").map(requestItem);
+const recorded = groupBy(
+  requests.filter((item) => !item.request?.asked),
+  (item) => item.request?.api,
+);
+
+/** An operation of a history joins the request that a node recorded of it, if that is beyond doubt. @param {Exchange} operation */
+function proofItem(operation) {
+  const own = requestItem(operation);
+  const [same, other] = (recorded.get(operation.api) ?? []).filter(
+    (item) =>
+      own.from <= item.from &&
+      item.from <= own.to &&
+      item.node === own.node &&
+      own.client?.startsWith(`${item.client}`),
+  );
+  if (!same?.request || same.request.asked || other) {
+    requests.push(own);
+    return own;
+  }
+  const { number, asked, answered } = operation;
+  Object.assign(same.request, { number, asked, answered });
+  return same;
+}
+
 /** One operation may prove several anomalies. @type {Map<string, Item>} */
 const proofs = new Map();
 export const anomalies = eventsOf("anomaly").map((event) => {
   const proof = event.proof.map((request) => {
     const key = `${request.number} ${request.at_us}`;
-    const item = proofs.get(key) ?? requestItem(request);
+    const item = proofs.get(key) ?? proofItem(request);
     proofs.set(key, item);
     return item;
   });
   const { rule, meaning, text } = event;
   return itemAt(event, "error", `${rule}: ${meaning}`, { label: rule, text, parts: () => proof });
 });
+inOrder(requests);
 
-export const requests = inOrder([...eventsOf("request").map(requestItem), ...proofs.values()]);
 export const marks = eventsOf("mark").map((event) => itemAt(event, "ink", event.text));
 export const failures = eventsOf("failure").map((event) => itemAt(event, "error", event.text, { text: event.details }));
 
@@ -81,18 +135,12 @@ export const logs = eventsOf("log").map((event) => {
   return itemAt(event, colour, `${event.level} ${event.text}`);
 });
 
-const heals = eventsOf("fault").filter((event) => event.heals);
-export const faults = eventsOf("fault").map((event) => {
-  const until = event.lasts ? (heals.find((heal) => heal.at_us > event.at_us)?.at_us ?? end) : event.at_us;
+/** A delay or a loss ends with the next one of its link. @param {Kinds["fault"]} fault */
+const settingOf = ({ text, nodes = [] }) => /^(delay|loss) /.exec(text)?.[0].concat([...nodes].sort().join());
+
+export const faults = eventsOf("fault").map((event, place, all) => {
+  const setting = settingOf(event);
+  const endsIt = (/** @type {Kinds["fault"]} */ later) => later.heals || (setting && setting === settingOf(later));
+  const until = event.lasts ? (all.slice(place + 1).find(endsIt)?.at_us ?? end) : event.at_us;
   return itemAt(event, event.heals ? "produce" : "fault", event.text, { to: event.end_us ?? until });
 });
-
-/** The spans in which a node does not run. */
-export const outages = [...groupBy(eventsOf("node"), (event) => event.node).values()].flatMap((events) =>
-  events.flatMap((event, place) => {
-    const { node, state, text } = event;
-    if (state === "running") return [];
-    const to = events[place + 1]?.at_us ?? end;
-    return itemAt(event, "fault", `node ${node} is ${state}`, { to, label: state, facts: [["cause", text]] });
-  }),
-);

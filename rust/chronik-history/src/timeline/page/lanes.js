@@ -8,7 +8,7 @@ import { elections, leaderships, leadershipsOf, summed } from "./leaders.js";
 export const HEADING_PX = 24;
 const LANES_PER_SECTION_MAX = 200;
 const ROWS_MAX = 3;
-const SPAN_ROWS_MAX = 12;
+const SPAN_ROWS_MAX = 50;
 /** About what a letter takes while the whole run is shown. */
 const LETTER_US = end / 120;
 

@@ -52,7 +52,7 @@ function readLeaders() {
           topic,
           parts: () => [before, span],
         });
-        election.facts = [...span.facts, ["no leader for", gap]];
+        election.facts = [...span.facts, [epoch === undefined ? "no write for" : "no leader for", gap]];
         elections.push(election);
       }
       leaderships.push(span);

@@ -38,7 +38,8 @@ function* requestFacts(item, request) {
   for (const step of request.steps ?? []) yield [`after ${duration(step.at_us - request.at_us)}`, step.text];
   const answer =
     typeof request.end_us === "number" ? `answered ${request.error ?? "without error"}` : "still unanswered";
-  yield [`after ${duration(item.to - item.from)}`, request.closed ? `no answer: ${request.closed}` : answer];
+  const silence = request.closed ?? (request.facts?.acks === 0 && "acks=0 asks for none");
+  yield [`after ${duration(item.to - item.from)}`, silence ? `no answer: ${silence}` : answer];
   for (const part of request.partitions ?? []) {
     const name = partitionName(part);
     const leader = leaders
