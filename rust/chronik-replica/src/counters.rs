@@ -92,6 +92,8 @@ counters! {
     leaderships_lost,
     /// Elections started here.
     campaigns,
+    /// Ticks that partitions did not get, because too many of them waited for a turn.
+    ticks_skipped,
     /// Leaderships handed over on request.
     leader_transfers,
     /// Times the entries of another leader replaced the end of a log here.

@@ -15,6 +15,7 @@ mod catch_up;
 mod compaction;
 mod config;
 mod counters;
+mod dirty;
 mod election;
 mod entry;
 mod error;

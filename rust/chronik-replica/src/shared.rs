@@ -13,6 +13,7 @@ use crate::LeaderChange;
 use crate::catch_up::CatchUp;
 use crate::config::{HostConfig, VoterStatus};
 use crate::counters::ReplicaCounters;
+use crate::dirty::DirtyReplicas;
 use crate::ids::RoundIds;
 use crate::limits;
 use crate::message::ReplicaMessage;
@@ -38,9 +39,7 @@ pub(crate) struct Shared {
     /// Nodes known to be down.
     pub(crate) down: BTreeSet<NodeId>,
     /// Replicas with something to do in the next turn.
-    pub(crate) dirty: BTreeSet<PartitionKey>,
-    /// From where on replicas have their turn next, when they are too many for one.
-    next_in_turn: PartitionKey,
+    pub(crate) dirty: DirtyReplicas,
     /// Replicas that want ticks.
     pub(crate) awake: BTreeSet<PartitionKey>,
     /// When the last ticks came, as many as make an election timeout; none while everybody sleeps.
@@ -85,8 +84,7 @@ impl Shared {
             voter_status: VoterStatus::default(),
             ids,
             down: BTreeSet::new(),
-            dirty: BTreeSet::new(),
-            next_in_turn: PartitionKey::META,
+            dirty: DirtyReplicas::new(),
             awake: BTreeSet::new(),
             ticked_ms: VecDeque::new(),
             arrivals: BTreeSet::new(),
@@ -154,22 +152,10 @@ impl Shared {
         !self.dirty.is_empty() || !self.messages.is_empty()
     }
 
-    /// The I/O layer calls `turn`: whose turn it is. Of thousands only some: between turns a node shows the others that
-    /// it is there. From now on the next piece of work fires `wake` again.
+    /// The I/O layer calls `turn`: whose turn it is. Work that comes during it does not fire `wake`.
     pub(crate) fn begin_turn(&mut self) -> Vec<PartitionKey> {
         self.woken = true;
-        let mut before = std::mem::take(&mut self.dirty);
-        if before.len() <= limits::REPLICAS_PER_TURN_MAX {
-            return before.into_iter().collect();
-        }
-        let metadata = before.take(&PartitionKey::META);
-        let after = before.split_off(&self.next_in_turn);
-        let mut keys = after.into_iter().chain(before);
-        let chosen: Vec<PartitionKey> =
-            metadata.into_iter().chain(keys.by_ref().take(limits::REPLICAS_PER_TURN_MAX)).collect();
-        self.dirty = keys.collect();
-        self.next_in_turn = chosen.last().copied().unwrap_or(PartitionKey::META);
-        chosen
+        self.dirty.take_turn()
     }
 
     /// The turn is over: takes its messages and wakes the I/O layer again if work is left.
@@ -216,7 +202,7 @@ impl Shared {
     /// A replica is gone.
     pub(crate) fn forget(&mut self, key: PartitionKey) {
         self.forget_work(key);
-        self.dirty.remove(&key);
+        self.dirty.remove(key);
         self.arrivals.remove(&key);
         self.damaged.retain(|damaged| *damaged != key);
         self.leader_changes.remove(&key);

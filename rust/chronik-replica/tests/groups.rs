@@ -44,6 +44,35 @@ fn a_turn_looks_at_some_of_thousands_and_passes_none_over() {
 }
 
 #[test]
+fn groups_that_wait_longer_than_an_election_timeout_for_a_turn_elect_once() {
+    let mut world = World::with(3, |config| HostConfig { election_ticks: 10, ..config });
+    let groups = 12 * limits::REPLICAS_PER_TURN_MAX as i32;
+    for node in world.ids() {
+        (0..groups).for_each(|at| world.open(node, key(at), TopicSettings::default()));
+    }
+    let at_rest = (0..300).any(|_| {
+        world.busy_tick();
+        (1..=3).all(|node| !world.host(node).needs_ticks())
+    });
+    assert!(at_rest, "{} campaigns and no end", world.sum(|counters| &counters.campaigns));
+    assert_eq!(world.sum(|counters| &counters.elections_won), groups as u64);
+    assert!(world.sum(|counters| &counters.ticks_skipped) > 0);
+}
+
+#[test]
+fn a_candidate_whose_vote_waits_for_the_disk_does_not_begin_again() {
+    let mut world = World::with(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
+    world.node(1).hold_syncs = true;
+    world.no_ticks.extend([NodeId(2), NodeId(3)]);
+    world.create_all(KEY, TopicSettings::default());
+    world.ticks(100);
+    world.node(1).hold_syncs = false;
+    world.settle();
+    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
+    assert_eq!(world.counters(1).campaigns.get(), 1);
+}
+
+#[test]
 fn batches_get_offsets_and_reach_every_replica() {
     let mut world = World::elected();
     assert_eq!(world.produce(1, batch(&["a", "b", "c"])), ok(0));

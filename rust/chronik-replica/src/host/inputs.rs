@@ -16,14 +16,24 @@ impl Host {
     pub fn on_tick(&mut self, now_ms: u64) {
         let shared = &mut self.replicas.shared;
         shared.see_time(now_ms);
-        shared.see_tick();
         self.early.on_tick(now_ms, &shared.counters);
+        // Raft's time must not run faster than turns come round: votes and heartbeats would be too late before they
+        // leave, and each election would cause the next. The metadata group has a place in every turn.
+        if shared.dirty.is_behind() {
+            shared.counters.ticks_skipped.increment();
+            if shared.awake.contains(&PartitionKey::META) {
+                self.replicas.with(PartitionKey::META, |replica, shared| replica.tick(shared));
+            }
+            return;
+        }
+        shared.see_tick();
         self.untold.tell_sleepers(&mut self.replicas);
         self.feed_followers();
         let awake: Vec<PartitionKey> = self.replicas.shared.awake.iter().copied().collect();
         for key in awake {
             self.replicas.with(key, |replica, shared| replica.tick(shared));
         }
+        self.replicas.shared.dirty.on_ticked();
     }
 
     /// A message from another node's replica. Messages for a group that does not exist here yet are kept for a

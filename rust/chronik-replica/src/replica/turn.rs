@@ -41,7 +41,10 @@ impl Replica {
         }
         // Raft stands still until the disk takes the ready; only deadlines go on.
         if !self.readies.is_stalled() {
-            self.member.tick_raft(shared);
+            // A vote that waits for its sync has not left yet, so nobody is late with an answer.
+            if self.member.leader().is_some() || self.readies.is_idle() {
+                self.member.tick_raft(shared);
+            }
             self.tick_leader(shared);
             if let Err(error) = write_commit(&mut self.member) {
                 stop(self, format!("log write failed: {error}"), shared);

@@ -494,6 +494,23 @@ impl World {
 
     /// One tick everywhere, then rest.
     pub fn tick(&mut self) {
+        self.pass_time();
+        self.settle();
+    }
+
+    /// One tick everywhere, and one turn: hosts that are so busy that a turn takes as long as a tick.
+    pub fn busy_tick(&mut self) {
+        self.pass_time();
+        for id in self.ids() {
+            self.turn(id);
+            self.run_sync(id);
+        }
+        while let Some(flight) = self.queue.pop_front() {
+            self.deliver(flight);
+        }
+    }
+
+    fn pass_time(&mut self) {
         let tick_ms = self.nodes.values().next().unwrap().config.tick_ms;
         self.now_ms += tick_ms;
         let now_ms = self.now_ms;
@@ -511,7 +528,6 @@ impl World {
                 host.on_tick(now_ms);
             }
         }
-        self.settle();
     }
 
     pub fn ticks(&mut self, count: usize) {

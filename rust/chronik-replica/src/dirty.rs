@@ -1,0 +1,64 @@
+//! The replicas of a host that have something to do, and whose turn it is when they are too many for one.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use chronik_wire::types::PartitionKey;
+
+use crate::limits;
+
+/// Replicas that wait for a turn.
+#[derive(Debug)]
+pub(crate) struct DirtyReplicas {
+    keys: BTreeSet<PartitionKey>,
+    /// Who came last in a turn that could not take all; the next one goes on behind it.
+    last_taken: PartitionKey,
+    /// Turns until everybody has had one who waited at the last tick.
+    turns_owed: usize,
+}
+
+impl DirtyReplicas {
+    pub(crate) fn new() -> DirtyReplicas {
+        DirtyReplicas { keys: BTreeSet::new(), last_taken: PartitionKey::META, turns_owed: 0 }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    pub(crate) fn insert(&mut self, key: PartitionKey) {
+        self.keys.insert(key);
+    }
+
+    pub(crate) fn remove(&mut self, key: PartitionKey) {
+        self.keys.remove(&key);
+    }
+
+    /// Whose turn it is. Of thousands only some: between turns a node shows the others that it is there.
+    pub(crate) fn take_turn(&mut self) -> Vec<PartitionKey> {
+        if self.keys.len() <= limits::REPLICAS_PER_TURN_MAX {
+            self.turns_owed = 0;
+            return std::mem::take(&mut self.keys).into_iter().collect();
+        }
+        self.turns_owed = self.turns_owed.saturating_sub(1);
+        let metadata = self.keys.take(&PartitionKey::META);
+        let behind = self.keys.range((Bound::Excluded(self.last_taken), Bound::Unbounded));
+        let others = behind.chain(self.keys.range(..=self.last_taken)).take(limits::REPLICAS_PER_TURN_MAX);
+        let taken: Vec<PartitionKey> = metadata.into_iter().chain(others.copied()).collect();
+        for key in &taken {
+            self.keys.remove(key);
+            self.last_taken = *key;
+        }
+        taken
+    }
+
+    /// All replicas have had a tick.
+    pub(crate) fn on_ticked(&mut self) {
+        self.turns_owed = self.keys.len().div_ceil(limits::REPLICAS_PER_TURN_MAX);
+    }
+
+    /// Whether some have not had a turn since that tick, and the next turn cannot take them all.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.turns_owed > 0 && self.keys.len() > limits::REPLICAS_PER_TURN_MAX
+    }
+}
