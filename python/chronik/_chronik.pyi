@@ -69,6 +69,7 @@ class Cluster:
         users: dict[str, str],
         acls: list[tuple[int, str, bool, str, str, int, bool]] | None,
         timeline: bool,
+        http: int | None,
     ) -> Cluster:
         """Starts the nodes; returns when every node's Metadata shows every node."""
 
@@ -86,6 +87,9 @@ class Cluster:
 
     def bootstrap_servers(self) -> str:
         """The addresses of all nodes, comma-separated."""
+
+    def http_url(self) -> str | None:
+        """Where the live page is."""
 
     def node_ids(self) -> list[int]:
         """The ids of all nodes."""

@@ -47,6 +47,8 @@ class Options(NamedTuple):
     # None allows everything, an empty list nothing.
     acls: list[tuple[int, str, bool, str, str, int, bool]] | None
     timeline: bool
+    # A port; 0 lets the system choose.
+    http: int | None
 
 
 def integer(argument: str, value: object, low: int, high: int) -> int:
@@ -159,6 +161,14 @@ def _ports(value: object, nodes: int) -> list[int] | None:
     return ports
 
 
+def _http(value: object) -> int | None:
+    if isinstance(value, bool):
+        return 0 if value else None
+    if not isinstance(value, int):
+        raise InvalidTypeError(f"http={value!r} is neither a bool nor an int; allowed is True or a port")
+    return integer("http", value, 0, PORT_MAX)
+
+
 def _data_dir(value: object) -> str | None:
     if value is None:
         return None
@@ -185,6 +195,7 @@ def cluster_options(
     users: dict[str, str] | None = None,
     acls: list[tuple[int, str, bool, str, str, int, bool]] | None = None,
     timeline: object = True,
+    http: object = False,
 ) -> Options:
     """Checks the options of a cluster; raises at the first that is not allowed."""
     node_count = integer("nodes", nodes, 1, NODES_MAX)
@@ -209,4 +220,5 @@ def cluster_options(
         users=users or {},
         acls=acls,
         timeline=flag("timeline", timeline),
+        http=_http(http),
     )

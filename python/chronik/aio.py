@@ -210,6 +210,11 @@ class AsyncCluster(Twin[Cluster]):
         return self._blocking.bootstrap_servers
 
     @property
+    def http_url(self) -> str:
+        """Where the live page is."""
+        return self._blocking.http_url
+
+    @property
     def nodes(self) -> list[AsyncNode]:
         """All nodes by id, stopped ones included."""
         return [AsyncNode(node) for node in self._blocking.nodes]

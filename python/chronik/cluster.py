@@ -57,6 +57,7 @@ class Cluster:
       are made in memory, and :meth:`client_config` has what a client needs.
     - ``users``: their passwords, ``{"alice": "secret"}``.
     - ``acls``: what they may do, a list of :class:`chronik.Acl`; without it everything.
+    - ``http``: ``True`` or a port serves a live page, metrics and health at :attr:`http_url`.
     - ``timeline``: ``False`` records nothing for :meth:`timeline`.
     - ``name``: shown in logs.
     """
@@ -91,6 +92,7 @@ class Cluster:
         users: Mapping[str, str] | None = None,
         acls: Sequence[Acl] | None = None,
         timeline: bool = True,
+        http: bool | int = False,
     ) -> None:
         """Checks the options; starts nothing."""
         __tracebackhide__ = True  # pytest would show the passwords
@@ -116,6 +118,7 @@ class Cluster:
             users=self._users,
             acls=None if acls is None else _security.acls("acls", acls),
             timeline=timeline,
+            http=http,
         )
         # A signal handler may stop the cluster that its thread is just starting or stopping.
         self._lock = threading.RLock()
@@ -258,6 +261,14 @@ class Cluster:
         """The addresses of all nodes, ``host:port,host:port``. Can be read in the child of a fork, too."""
         self._running_engine()
         return ",".join(node.bootstrap_servers for node in self._nodes.values())
+
+    @property
+    def http_url(self) -> str:
+        """Where the live page is, ``http://host:port``; below it are ``/metrics``, ``/healthz`` and ``/readyz``."""
+        url = self._running_engine().http_url()
+        if url is None:
+            raise ClusterStateError("the cluster serves no HTTP; make it with http=True")
+        return url
 
     @property
     def nodes(self) -> list[Node]:

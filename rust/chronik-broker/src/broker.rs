@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_coord::{Action, CommandReply, NewTopic};
 use chronik_replica::{LogTaskReport, ReplicaError};
+use chronik_wire::messages::describe_log_dirs::WorkProgress;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, TopicId};
 
 use crate::admin::topics::Created;
@@ -16,9 +17,10 @@ use crate::cluster::removal::RemovalError;
 use crate::connection::{Connection, RequestClass};
 use crate::dispatch;
 use crate::hosts::Hosts;
+use crate::inspection::{self, Inventory};
 use crate::internal_rpc::controller::ControllerError;
 use crate::internal_rpc::incoming;
-use crate::internal_rpc::message::NodeMessage;
+use crate::internal_rpc::message::{ForwardedClient, NodeMessage};
 use crate::internal_rpc::peer_requests::ServeHere;
 use crate::metadata::replica;
 use crate::node_state::NodeState;
@@ -80,6 +82,28 @@ impl Broker {
     /// length prefix, or nothing for a produce with `acks=0`.
     pub async fn handle(&self, connection: &Connection, frame: Bytes) -> Outcome {
         dispatch::handle(Rc::clone(&self.parts), connection, frame).await
+    }
+
+    /// Has a node, which may be this one, serve a request frame with the rights of a client, or with all. It counts as
+    /// no client's request. `None` if there is no answer within `wait_ms`.
+    pub async fn ask(
+        &self,
+        node: NodeId,
+        client: Option<ForwardedClient>,
+        frame: Bytes,
+        wait_ms: u64,
+    ) -> Option<Bytes> {
+        self.parts.peers.frame_served_by(node, client, frame, self.parts.runtime.now_ms() + wait_ms).await
+    }
+
+    /// The replicas of this node, and its disk.
+    pub async fn inventory(&self) -> Inventory {
+        inspection::inventory(&self.parts.hosts).await
+    }
+
+    /// The long work that this node does, or sees to as a leader.
+    pub async fn progress(&self) -> Vec<WorkProgress> {
+        inspection::all_progress(&self.parts.node, &self.parts.hosts).await
     }
 
     /// How the I/O layer may order a request; malformed ones are ordinary.

@@ -5,12 +5,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use chronik_wire::error_code::ErrorCode;
 
+use crate::timings::{Histogram, RequestTimings};
+
 macro_rules! counters {
     ($($(#[$meta:meta])* $name:ident,)*) => {
         /// One node's counters; shared with whoever reads them from outside.
         #[derive(Debug, Default)]
         pub struct BrokerCounters {
             $($(#[$meta])* pub $name: AtomicU64,)*
+            /// How long requests of clients take, and how they fail.
+            pub request_timings: RequestTimings,
+            /// How long fetches wait at the read gate.
+            pub gate_timings: Histogram,
         }
 
         impl BrokerCounters {
@@ -41,6 +47,12 @@ counters! {
     fetch_sessions_evicted,
     /// Batches appended by produce requests at this node.
     batches_appended,
+    /// Records in these batches.
+    records_appended,
+    /// Bytes of these batches.
+    bytes_appended,
+    /// Bytes of batches that fetches of clients were served.
+    bytes_fetched,
     /// Repeated idempotent batches answered with their original offset.
     batches_deduplicated,
     /// Batches whose transaction's coordinator was asked first.
@@ -122,5 +134,9 @@ impl BrokerCounters {
 
 /// Adds one.
 pub(crate) fn count(counter: &AtomicU64) {
-    counter.fetch_add(1, Ordering::Relaxed);
+    add(counter, 1);
+}
+
+pub(crate) fn add(counter: &AtomicU64, more: usize) {
+    counter.fetch_add(more as u64, Ordering::Relaxed);
 }

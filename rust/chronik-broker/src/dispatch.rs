@@ -145,7 +145,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         return Err(CloseReason::NotLoggedIn(header.api));
     }
     let is_judged = !connection.is_logged_in() || !Rights::are_full_on(&broker.node, connection);
-    if is_judged && !broker.node.start.registered_by(broker.node.image().offset) {
+    if is_judged && !broker.node.has_caught_up() {
         // Boxed, as it is rare and every request's future would have room for it.
         Box::pin(catch_up(&broker, header.api)).await?;
     }
@@ -163,6 +163,10 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     };
     let encoded = (api.run)(context, header, reader).await;
     let end_us = broker.runtime.now_us();
+    if !connection.between_nodes {
+        let error = encoded.as_ref().map(|(_, error)| *error).unwrap_or_default();
+        broker.node.counters.request_timings.add(api.key, end_us.saturating_sub(arrived_us), error);
+    }
     if let Some(under_way) = under_way {
         under_way.end(end_us, encoded.as_ref().map(|(_, error)| *error).map_err(CloseReason::to_string));
     }

@@ -24,6 +24,7 @@ use crate::internal_rpc::calls::Calls;
 use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
 use crate::lock::lock;
+use crate::long_work::LongWork;
 use crate::metadata::state::MetadataState;
 use crate::share_groups::ShareTable;
 
@@ -33,6 +34,8 @@ pub struct NodeState {
     pub config: BrokerConfig,
     /// Counters of this node.
     pub counters: Arc<BrokerCounters>,
+    /// How far it is with opening and compacting its logs.
+    pub long_work: Arc<LongWork>,
     pub(crate) metadata: Arc<MetadataState>,
     view: Mutex<ClusterView>,
     view_changed: watch::Sender<u64>,
@@ -68,6 +71,7 @@ impl NodeState {
             known_passwords: Arc::default(),
             config,
             counters,
+            long_work: Arc::default(),
             metadata: Arc::new(MetadataState::default()),
             view: Mutex::new(view),
             view_changed: watch::channel(0).0,
@@ -194,6 +198,11 @@ impl NodeState {
     /// Whether this start of the node is registered.
     pub fn is_registered(&self) -> bool {
         self.start.is_registered()
+    }
+
+    /// Whether its metadata is at least of the time of its start.
+    pub fn has_caught_up(&self) -> bool {
+        self.start.registered_by(self.image().offset)
     }
 
     /// Waits until the node has to start again, because it was configured as one of the first nodes of a cluster that

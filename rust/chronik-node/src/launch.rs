@@ -19,6 +19,7 @@ use crate::memory::MemoryBudget;
 use crate::peers::tcp::{PeerPlan, Peers, directory};
 use crate::ports::BoundPort;
 use crate::profile::Profile;
+use crate::progress;
 use crate::random::os_random_u64;
 use crate::shard::Shard;
 use crate::shard::hosted::{HostedNode, NodePlan};
@@ -191,6 +192,9 @@ pub(crate) fn start_broker(shard: &Shard, node: NodeId) {
     if let Some(hosted) = shard.hosted(node) {
         let _scope = hosted.scope.log_scope();
         hosted.broker.start();
+        if shard.index() == 0 {
+            hosted.scope.spawn(progress::tell_forever(Rc::clone(&hosted.broker)));
+        }
         shard.port().wake();
     }
 }

@@ -196,3 +196,8 @@ pub const LOG_TASK_BYTES_PER_SECOND_MAX: u64 = 320 << 20;
 /// Bytes that are read per second at most to find damage before a reader does. Nobody waits for that, and readers may
 /// wait for the disk.
 pub const CHECK_BYTES_PER_SECOND_MAX: u64 = 32 << 20;
+
+/// Time between the log lines that say how far long work is.
+pub const PROGRESS_NOTICE: Duration = Duration::from_secs(10);
+/// Connections that one HTTP listener serves at a time; more wait to be accepted.
+pub const HTTP_CONNECTIONS_MAX: usize = 64;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use chronik_broker::BrokerCounters;
+use chronik_broker::{BrokerCounters, Histogram};
 use chronik_replica::ReplicaCounters;
 
 /// A number that only goes up, or a level that goes both ways.
@@ -31,6 +31,8 @@ macro_rules! io_counters {
         #[derive(Debug, Default)]
         pub(crate) struct IoCounters {
             $($(#[$meta])* pub(crate) $name: Counter,)*
+            /// How long the jobs of the disk thread take.
+            pub(crate) sync_timings: Histogram,
         }
 
         impl IoCounters {

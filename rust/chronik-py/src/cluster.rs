@@ -107,7 +107,7 @@ pub(crate) fn leave_running() {
 impl Cluster {
     /// Starts the nodes; returns when every node's Metadata shows every node.
     #[staticmethod]
-    #[pyo3(signature = (*, nodes, racks, ports, host, data_dir, durability, transport, shards, config, first_node_id, name, read_gate, security, users, acls, timeline))]
+    #[pyo3(signature = (*, nodes, racks, ports, host, data_dir, durability, transport, shards, config, first_node_id, name, read_gate, security, users, acls, timeline, http))]
     #[expect(
         clippy::too_many_arguments,
         reason = "they are keywords, checked and gathered by the Python side"
@@ -130,6 +130,7 @@ impl Cluster {
         users: BTreeMap<String, String>,
         acls: Option<Vec<PlainAcl>>,
         timeline: bool,
+        http: Option<u16>,
     ) -> PyResult<Cluster> {
         let durability = match durability {
             "os" => Durability::Os,
@@ -153,6 +154,7 @@ impl Cluster {
             name,
             read_gate,
             timeline,
+            http,
             security: security.and_then(SecurityProtocol::from_name),
             users: users.into_iter().map(|(user, password)| (user, Secret::new(password))).collect(),
             acls: acls.map(|acls| acls.into_iter().map(acl_entry).collect()),
@@ -186,6 +188,11 @@ impl Cluster {
     /// The addresses of all nodes, comma-separated.
     fn bootstrap_servers(&self, py: Python<'_>) -> PyResult<String> {
         self.glance(py, |cluster| Ok(cluster.bootstrap_servers()))
+    }
+
+    /// Where the live page is.
+    fn http_url(&self, py: Python<'_>) -> PyResult<Option<String>> {
+        self.glance(py, |cluster| Ok(cluster.http_url()))
     }
 
     /// The ids of all nodes.

@@ -74,6 +74,15 @@ struct Options {
     /// Port of a second listener through which all reads are served by this node
     #[arg(long, global = true, value_name = "PORT")]
     pinned_port: Option<String>,
+    /// Port, or host:port, of the live page, metrics and health; a port alone is on loopback
+    #[arg(long, global = true, value_name = "PORT")]
+    http: Option<String>,
+    /// Names by which HTTP is called, beside the bound and the advertised one
+    #[arg(long, global = true, value_name = "NAMES")]
+    http_hosts: Option<String>,
+    /// Port of metrics and health alone, on the host of the Kafka listener
+    #[arg(long, global = true, value_name = "PORT")]
+    metrics_port: Option<String>,
     /// This node's rack
     #[arg(long, global = true, value_name = "NAME")]
     rack: Option<String>,
@@ -150,6 +159,9 @@ impl From<Options> for Invocation {
             ("--raft-addr", options.raft_addr),
             ("--join", options.join),
             ("--pinned-port", options.pinned_port),
+            ("--http", options.http),
+            ("--http-hosts", options.http_hosts),
+            ("--metrics-port", options.metrics_port),
             ("--rack", options.rack),
             ("--data-dir", options.data_dir),
             ("--durability", options.durability),

@@ -79,9 +79,12 @@ variables! {
     SHARDS = "CHRONIK_SHARDS", "threads that serve partitions (one per core, at most 64)";
     /// Log lines.
     RUST_LOG = "RUST_LOG", "log filter: info, or target=level,... (info)";
+    /// The live page.
+    HTTP = "CHRONIK_HTTP", "port, or host:port, of the live page, metrics and health (off; a port alone is on loopback)";
+    /// Its names.
+    HTTP_HOSTS = "CHRONIK_HTTP_HOSTS", "names by which HTTP is called, beside the bound and the advertised one";
     /// A metrics listener.
-    METRICS_PORT = "CHRONIK_METRICS_PORT", "port of the metrics listener (off)",
-        no effect: "this version has no metrics listener";
+    METRICS_PORT = "CHRONIK_METRICS_PORT", "port of metrics and health alone, on the host of the Kafka listener (off)";
     /// The WAL profile.
     WAL_PROFILE = "CHRONIK_WAL_PROFILE", "profile of the old write-ahead log",
         no effect: "the log has one profile; CHRONIK_DURABILITY decides when it syncs";

@@ -26,6 +26,9 @@ const KEYS: &[&str] = &[
     "shards",
     "kafka_port",
     "pinned_port",
+    "http",
+    "http_hosts",
+    "metrics_port",
     "fetch_from_followers",
     "fetch_follower_max_wait_ms",
     "log",
@@ -34,7 +37,7 @@ const KEYS: &[&str] = &[
     "advertise.kafka",
 ];
 /// Those that may be a list as well.
-const LIST_KEYS: &[&str] = &["join"];
+const LIST_KEYS: &[&str] = &["join", "http_hosts"];
 /// Keys of older files that are read and mean nothing here.
 const IGNORED_KEYS: &[&str] =
     &["bind.wal", "bind.metrics", "bind.admin", "bind.search", "advertise.wal", "advertise.raft"];

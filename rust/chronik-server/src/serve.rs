@@ -185,7 +185,9 @@ fn listeners(settings: &Settings) -> Vec<(&'static str, HostPort)> {
     let kafka = host_port(&settings.kafka.value);
     let pinned = settings.pinned_port.as_ref().map(|port| HostPort { port: port.value, ..kafka.clone() });
     let raft = settings.raft.as_ref().map(|raft| host_port(&raft.value));
-    let all = [("--kafka-port", Some(kafka)), ("--pinned-port", pinned), ("--raft-addr", raft)];
+    let http = settings.http.address.as_ref().map(|http| host_port(&http.value));
+    let all =
+        [("--http", http), ("--kafka-port", Some(kafka)), ("--pinned-port", pinned), ("--raft-addr", raft)];
     all.into_iter().filter_map(|(flag, listener)| Some((flag, listener?))).collect()
 }
 
@@ -222,6 +224,7 @@ async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
             if !out_of_reach.is_empty() {
                 return Err(out_of_reach);
             }
+            node.tell_opening();
             tracing::info!("node {} still looks for enough of its peers", node.node());
         }
     }
@@ -268,6 +271,9 @@ fn options(settings: &Settings) -> NodeOptions {
         kafka: host_port(&settings.kafka.value),
         advertised: Some(HostPort { host: advertised.host.clone(), port: advertised.port.unwrap_or(0) }),
         pinned_port: settings.pinned_port.as_ref().map(|port| port.value),
+        http: settings.http.address.as_ref().map(|http| host_port(&http.value)),
+        metrics_port: settings.http.metrics_port.as_ref().map(|port| port.value),
+        http_hosts: settings.http.hosts.iter().flat_map(|hosts| hosts.value.clone()).collect(),
         raft: settings.raft.as_ref().map(|raft| host_port(&raft.value)),
         raft_advertised: settings.raft_advertised.as_ref().map(host_port),
         join: settings.join.value.clone(),

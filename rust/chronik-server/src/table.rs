@@ -43,6 +43,15 @@ pub fn table(settings: &Settings) -> String {
     if let Some((value, from)) = settings.raft.as_ref().map(shown) {
         row("raft listener", value, from);
     }
+    if let Some((value, from)) = settings.http.address.as_ref().map(shown) {
+        row("http listener", value, from);
+    }
+    if let Some(hosts) = &settings.http.hosts {
+        row("http hosts", hosts.value.join(","), &hosts.source);
+    }
+    if let Some((value, from)) = settings.http.metrics_port.as_ref().map(shown) {
+        row("metrics port", value, from);
+    }
     if let Some((value, from)) = settings.rack.as_ref().map(shown) {
         row("rack", value, from);
     }

@@ -7,8 +7,7 @@ use chronik_security::{
     Credentials, DelegationKey, KnownPasswords, Mechanism, SaslSettings, Secret, TokenRules, salt_of,
 };
 
-use super::login::Login;
-use crate::parts::BrokerParts;
+use crate::node_state::NodeState;
 
 /// The credentials that count on one listener at this moment.
 pub(crate) struct ClusterCredentials {
@@ -20,14 +19,17 @@ pub(crate) struct ClusterCredentials {
 }
 
 impl ClusterCredentials {
-    pub(crate) fn new(broker: &BrokerParts, login: &Login) -> ClusterCredentials {
-        let node = &broker.node;
+    pub(crate) fn new(
+        node: &NodeState,
+        settings: Option<&Arc<SaslSettings>>,
+        wall_ms: i64,
+    ) -> ClusterCredentials {
         ClusterCredentials {
-            settings: login.settings().cloned(),
+            settings: settings.cloned(),
             image: node.image(),
             known_passwords: Arc::clone(&node.known_passwords),
             delegation_key: DelegationKey::of(&node.config.broker_config),
-            wall_ms: broker.runtime.wall_ms(),
+            wall_ms,
         }
     }
 }

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_security::{LoginError, Step};
 
-use self::credentials::ClusterCredentials;
+pub(crate) use self::credentials::ClusterCredentials;
 pub(crate) use self::login::{Login, Refusal};
 use crate::connection::{CloseReason, Connection};
 use crate::parts::BrokerParts;
@@ -37,7 +37,8 @@ pub(crate) async fn take_token(
     connection: &Connection,
     token: &[u8],
 ) -> Result<(Bytes, u64), Refusal> {
-    let credentials = ClusterCredentials::new(broker, &connection.login);
+    let credentials =
+        ClusterCredentials::new(&broker.node, connection.login.settings(), broker.runtime.wall_ms());
     let taken = connection.login.take_token(token, &credentials, broker.runtime.now_ms());
     match &taken {
         // Logged and delayed at its challenge, which some clients never answer.

@@ -33,7 +33,7 @@ use super::{Answer, Context};
 use crate::admin::quotas::{Direction, Quota};
 use crate::admin::throttling::{charge, quota_of};
 use crate::connection::CloseReason;
-use crate::counters::count;
+use crate::counters::{add, count};
 use crate::fetch::leader_hint::endpoints;
 use crate::fetch::parked::Parked;
 use crate::fetch::partition::{
@@ -108,7 +108,12 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Answe
     fetch.tell_timeline();
     fetch.admit((0..fetch.parts.len()).collect()).await;
     fetch.look_up_unknown().await;
-    fetch.pass_gates().await;
+    if fetch.is_gated() {
+        fetch.context.step("waits at the read gate");
+        let entered_us = broker.runtime.now_us();
+        fetch.pass_gates().await;
+        broker.node.counters.gate_timings.add(broker.runtime.now_us().saturating_sub(entered_us));
+    }
     if !fetch.is_answer() {
         fetch.park().await;
     }
@@ -259,13 +264,14 @@ impl Fetch {
         self.serve(&open).await;
     }
 
+    fn is_gated(&self) -> bool {
+        self.parts.iter().any(|part| matches!(part.state, State::Gated(..)))
+    }
+
     /// Waits at the gates and serves each partition as it gets through.
     async fn pass_gates(&mut self) {
         let mut limit_ms = self.gate_deadline_ms + GATE_GRACE_MS;
-        if self.parts.iter().any(|part| matches!(part.state, State::Gated(..))) {
-            self.context.step("waits at the read gate");
-        }
-        while self.parts.iter().any(|part| matches!(part.state, State::Gated(..))) {
+        while self.is_gated() {
             if planted(Mutant::PendingGateAnswered) && self.holds_an_answer() {
                 return self.serve_ungated().await;
             }
@@ -429,6 +435,9 @@ impl Fetch {
             },
             ..FetchResponse::default()
         };
+        if !self.context.connection.between_nodes {
+            add(&broker.node.counters.bytes_fetched, self.byte_count());
+        }
         let mut served = HashSet::new();
         let mut hints = Vec::new();
         for mut part in std::mem::take(&mut self.parts) {

@@ -33,7 +33,7 @@ use crate::admin::quotas::Direction;
 use crate::admin::throttling::{charge, quota_of};
 use crate::connection::CloseReason;
 use crate::coordinators::may_be_produced_to;
-use crate::counters::count;
+use crate::counters::{add, count};
 use crate::errors;
 use crate::fetch::leader_hint::{endpoints, hint};
 use crate::interception::{Refused, intercept};
@@ -204,6 +204,7 @@ fn start(
         .transaction
         .as_ref()
         .is_some_and(|transaction| transaction.adds || context.broker.transactions.is_enabled());
+    let records_and_bytes = (usize::try_from(header.record_count).unwrap_or(0), batch.len());
     let reply = context.broker.hosts.with(key, move |host| {
         if transactional && verified {
             begin_transactional(host, key, batch, &header, acks, deadline_ms)
@@ -212,7 +213,12 @@ fn start(
         }
     });
     let by_broker = settings.timestamp_type == TimestampType::LogAppendTime;
-    Pending::Appending { target, reply, append_time_ms: if by_broker { wall_ms } else { -1 } }
+    Pending::Appending {
+        target,
+        reply,
+        records_and_bytes,
+        append_time_ms: if by_broker { wall_ms } else { -1 },
+    }
 }
 
 /// A batch that would keep the buffer of a much larger request, for as long as it is kept itself, is copied out of it.
@@ -240,7 +246,7 @@ fn checked(
 
 async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionProduceResponse {
     let counters = &context.broker.node.counters;
-    let (target, reply, append_time_ms) = match step {
+    let (target, reply, (records, bytes), append_time_ms) = match step {
         Pending::Refused(refusal) => {
             count(&counters.batches_refused);
             counters.count_code(refusal.code);
@@ -250,7 +256,9 @@ async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionPr
             count(&counters.produces_forwarded);
             return forwarded.result(&context.broker.peers, target.key).await;
         }
-        Pending::Appending { target, reply, append_time_ms } => (target, reply, append_time_ms),
+        Pending::Appending { target, reply, records_and_bytes, append_time_ms } => {
+            (target, reply, records_and_bytes, append_time_ms)
+        }
     };
     // A replica or shard that is gone answers nobody any more; whether the batch commits is open.
     let outcome = match reply.await {
@@ -265,12 +273,12 @@ async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionPr
             assert!(appended.base_offset >= Offset::ZERO, "records were appended without an offset");
             if appended.duplicate {
                 context.step("is a duplicate, and gets the offset of the original");
-            }
-            count(if appended.duplicate {
-                &counters.batches_deduplicated
+                count(&counters.batches_deduplicated);
             } else {
-                &counters.batches_appended
-            });
+                count(&counters.batches_appended);
+                add(&counters.records_appended, records);
+                add(&counters.bytes_appended, bytes);
+            }
             PartitionProduceResponse {
                 index: partition,
                 base_offset: appended.base_offset.0,

@@ -136,12 +136,28 @@ impl PeerRequests {
         request: &Q,
         deadline_ms: u64,
     ) -> Option<Q::Response> {
-        if node != self.node.config.node {
-            return self.response(self.send(node, version, request)?, deadline_ms).await;
-        }
-        let served = (self.serve_here)(None, request_frame(version, None, request)?);
-        let answer = until(&*self.runtime, deadline_ms, served).await??;
+        let answer =
+            self.frame_served_by(node, None, request_frame(version, None, request)?, deadline_ms).await?;
         response::<Q>(CallAnswer::Bytes(answer), version)
+    }
+
+    /// The same for a request that is encoded already, and for a client if it may not do everything.
+    pub(crate) async fn frame_served_by(
+        &self,
+        node: NodeId,
+        client: Option<ForwardedClient>,
+        frame: Bytes,
+        deadline_ms: u64,
+    ) -> Option<Bytes> {
+        if node == self.node.config.node {
+            return until(&*self.runtime, deadline_ms, (self.serve_here)(client, frame)).await?;
+        }
+        let (call, answer) = self.node.calls.open()?;
+        self.node.send(node, NodeMessage::ForwardRequest { call, client, frame });
+        let CallAnswer::Bytes(frame) = self.answer_of_call(call, answer, deadline_ms).await? else {
+            return None;
+        };
+        Some(frame)
     }
 
     /// Serves a request that another node has sent, for itself or for one of its clients. One that comes twice is

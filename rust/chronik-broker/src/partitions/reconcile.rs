@@ -54,7 +54,13 @@ impl Partitions {
     /// Follows the image until the node stops.
     pub(crate) async fn reconcile_forever(self: Rc<Self>) {
         let mut images = self.node.metadata.subscribe();
-        let mut done = Reconciled { found: Some(self.found_directories()), ..Reconciled::default() };
+        let found = self.found_directories();
+        let keys = found.iter().filter_map(|directory| partition_of(directory)).map(|(key, _)| key);
+        let is_own = |key: &PartitionKey| {
+            *key != PartitionKey::META && Hosts::shard_of(*key, self.node.config.shards) == self.shard
+        };
+        self.node.long_work.begin_opening(self.shard, keys.filter(is_own).count() as u64);
+        let mut done = Reconciled { found: Some(found), ..Reconciled::default() };
         loop {
             let image = Arc::clone(&images.borrow_and_update());
             if self.node.start.registered_by(image.offset) && done.found.take().is_some() {
@@ -63,6 +69,10 @@ impl Partitions {
                 self.remove_unplaced(&image);
             }
             self.reconcile(&image, &mut done);
+            if done.found.is_none() {
+                // What is not open by now belongs to no topic any more.
+                self.node.long_work.note_opened(self.shard, u64::MAX);
+            }
             self.damaged_replicas.replace();
             if done.held_back.is_empty() {
                 self.node.set_placed(self.shard, image.offset);
@@ -245,6 +255,7 @@ impl Partitions {
                     placement = Placement::TryAgain;
                 }
             }
+            self.node.long_work.note_opened(self.shard, 1);
             if found.is_none() {
                 host.set_target(key, wanted(assignment));
             }

@@ -15,7 +15,12 @@ pub(crate) enum Pending {
     /// Carried to the leader for a client of the pinned address.
     Forwarded(Target, Forwarded),
     /// Waiting for the replica. The broker's timestamp is part of it where the topic wants one.
-    Appending { target: Target, reply: HostReply<Begun>, append_time_ms: i64 },
+    Appending {
+        target: Target,
+        reply: HostReply<Begun>,
+        records_and_bytes: (usize, usize),
+        append_time_ms: i64,
+    },
     /// Decided without a replica.
     Refused(Refusal),
 }

@@ -127,6 +127,23 @@ impl CompactionJob {
         self.moved_bytes
     }
 
+    /// How many bytes of its files the present pass has read, and how many it will: the part that is not compacted yet
+    /// for its keys, then all of them to copy.
+    pub fn read_and_total_bytes(&self) -> (u64, u64) {
+        let sources = &self.input.sources;
+        let size = |source: &Source| source.size_bytes;
+        let all: u64 = sources.iter().map(size).sum();
+        let compacted: u64 = sources.iter().filter(|source| source.compacted).map(size).sum();
+        let position = sources.iter().take(self.reading.at).map(size).sum::<u64>() + self.reading.position;
+        let total = 2 * all - compacted;
+        let read = match self.stage {
+            Stage::Keys => position.saturating_sub(compacted),
+            Stage::Copy { .. } => all - compacted + position,
+            Stage::Ended => total,
+        };
+        (read.min(total), total)
+    }
+
     /// Works until `bytes` were read and written, and to the end of the batch at hand; blocks on the disk, and lets
     /// other threads go first between its reads, writes and runs of records. After an error the job is over.
     ///

@@ -23,7 +23,7 @@ pub(crate) struct ListenerSecurity {
     /// Encryption; `None` in the clear.
     pub(crate) tls: Option<Tls>,
     /// The login; `None` where nobody is asked.
-    sasl: Option<Arc<SaslSettings>>,
+    pub(crate) sasl: Option<Arc<SaslSettings>>,
     /// Its clients see this node alone.
     pub(crate) is_pinned: bool,
 }
@@ -52,7 +52,7 @@ impl ListenerSecurity {
     }
 
     /// Whether clients can prove who they are.
-    fn authenticates(&self) -> bool {
+    pub(crate) fn authenticates(&self) -> bool {
         self.sasl.is_some() || self.tls.as_ref().is_some_and(Tls::knows_clients)
     }
 

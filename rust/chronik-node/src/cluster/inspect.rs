@@ -46,6 +46,11 @@ pub struct PartitionLeader {
 }
 
 impl Cluster {
+    /// Where its live page is, if it has one.
+    pub fn http_url(&self) -> Option<String> {
+        self.http.lock().as_ref().map(|listener| listener.url().to_owned())
+    }
+
     /// Lets the timeline begin now: of the past it keeps who runs and who leads.
     pub fn begin_timeline(&self) {
         if let Some(timeline) = &self.common.timeline {

@@ -7,6 +7,7 @@ mod access;
 mod control;
 mod disk;
 mod error;
+mod http;
 mod inspect;
 mod intercept;
 mod links;
@@ -42,6 +43,7 @@ use self::shards::Shards;
 pub use self::snapshots::Snapshot;
 use crate::admission::{Admission, Clients};
 use crate::clock::Clock;
+use crate::http::HttpListener;
 use crate::limits;
 use crate::logs::{self, LogScope, NodeLog};
 use crate::random::os_random_u64;
@@ -61,6 +63,7 @@ pub struct Cluster {
     runner: NodeRunner,
     log: Arc<NodeLog>,
     threads: Mutex<Vec<ShardThread>>,
+    http: Mutex<Option<HttpListener>>,
     /// What its disks held when it had started; for [`Cluster::reset`].
     first_state: OnceLock<Arc<Snapshot>>,
 }
@@ -122,6 +125,7 @@ impl Cluster {
             cluster_key,
             admission: Admission::new(Clients::InThisProcess, options.data_dir.is_some()),
         };
+        let http = options.http.map(|port| http::listen((&options.host, port), &common, &nodes, &shards));
         let cluster = Cluster {
             common,
             warnings,
@@ -133,6 +137,7 @@ impl Cluster {
             runner,
             log: Arc::clone(&log),
             threads: Mutex::new(Vec::new()),
+            http: Mutex::new(http.transpose()?),
             first_state: OnceLock::new(),
         };
         for index in 0..cluster.shards.ports().len() {
@@ -165,6 +170,7 @@ impl Cluster {
     }
 
     fn stop_within(&self, limit: Duration) -> bool {
+        *self.http.lock() = None;
         let mut threads = std::mem::take(&mut *self.threads.lock());
         for thread in &mut threads {
             thread.begin_stop();

@@ -97,6 +97,8 @@ pub struct ClusterOptions {
     pub read_gate: bool,
     /// Whether it keeps a timeline of what happens.
     pub timeline: bool,
+    /// Port of the live page, metrics and health of all nodes, 0 for any; `None` for no such listener.
+    pub http: Option<u16>,
 }
 
 impl Default for ClusterOptions {
@@ -122,6 +124,7 @@ impl Default for ClusterOptions {
             gate_cap_ms: 5_000,
             read_gate: true,
             timeline: true,
+            http: None,
         }
     }
 }

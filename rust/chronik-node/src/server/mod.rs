@@ -1,5 +1,6 @@
 //! One node per process, its peers elsewhere: what `chronik-server` runs.
 
+mod http;
 mod joining;
 mod options;
 mod space;
@@ -26,6 +27,7 @@ use crate::admission::{Admission, Clients};
 use crate::client_security::ClientSecurity;
 use crate::clock::Clock;
 use crate::cluster::{ClusterError, Durability, FolderLock, open_data_dir};
+use crate::http::{HttpListener, RunningNode};
 use crate::kafka_listeners::{KafkaListener, kafka_listeners};
 use crate::launch::{self, BoundListeners, NodeSetup, PeerStart};
 use crate::limits;
@@ -51,6 +53,7 @@ pub struct NodeServer {
     ports: Arc<[Arc<ShardPort>]>,
     threads: Mutex<Vec<ShardThread>>,
     lock: Mutex<Option<FolderLock>>,
+    http: Mutex<Vec<HttpListener>>,
 }
 
 impl std::fmt::Debug for NodeServer {
@@ -156,6 +159,13 @@ impl NodeServer {
             silence_limit: options.profile.peer_silence_limit(),
             removed: removed.clone(),
         };
+        let clock = Clock::new();
+        let running = RunningNode {
+            state: Arc::clone(&plan.node),
+            counters: setup.counters.clone(),
+            clock: clock.clone(),
+            port: Arc::clone(&ports[0]),
+        };
         let server = NodeServer {
             node: options.node,
             kafka: HostPort { host: advertised.host, port: advertised.port },
@@ -168,9 +178,10 @@ impl NodeServer {
             ports: Arc::clone(&ports),
             threads: Mutex::new(Vec::new()),
             lock: Mutex::new(lock),
+            http: Mutex::new(http::listen(&options, &setup.security, running)?),
         };
         let shard_config = ShardConfig {
-            clock: Clock::new(),
+            clock,
             profile: options.profile.with_config(&setup.config),
             carrier: Carrier::Tcp,
             seed: setup.seed,
@@ -215,12 +226,13 @@ impl NodeServer {
                 .map_err(|problem| ClusterError::NodeStart { node: self.node, problem })?;
         }
         let node = self.node;
-        for port in self.ports.iter() {
-            self.await_start(&port.call(move |shard| {
-                launch::start_broker(&shard, node);
-                launch::ready(())
-            }))?;
-        }
+        // All at once: each opens its logs before it answers.
+        let start = move |shard: Rc<Shard>| {
+            launch::start_broker(&shard, node);
+            launch::ready(())
+        };
+        let started: Vec<_> = self.ports.iter().map(|port| port.call(start)).collect();
+        started.iter().try_for_each(|started| self.await_start(started))?;
         let opened = self.ports[0].call(move |shard| {
             launch::ready(launch::open_listeners(&shard, node, bound.listeners, &admission))
         });
@@ -234,12 +246,17 @@ impl NodeServer {
             match answer.recv_timeout(limits::START_NOTICE) {
                 Ok(answer) => return Ok(answer),
                 Err(RecvTimeoutError::Disconnected) => return Err(ClusterError::Stopped),
-                Err(RecvTimeoutError::Timeout) => {
-                    let opened = self.counters.replica.replicas_opened.get();
-                    tracing::info!("node {} still reads its logs, {opened} replicas are open", self.node);
-                }
+                Err(RecvTimeoutError::Timeout) if self.tell_opening() => {}
+                Err(RecvTimeoutError::Timeout) => tracing::info!("node {} still reads its logs", self.node),
             }
         }
+    }
+
+    /// Says in the log how far the node is with opening its logs. False if it is not at that.
+    pub fn tell_opening(&self) -> bool {
+        let Some((open, all)) = self.state.long_work.opening() else { return false };
+        tracing::info!("node {} still reads its logs, {open} of {all} replicas are open", self.node);
+        true
     }
 
     /// Whom the cluster's access control entries restrict; `None` if there are none.
@@ -249,6 +266,10 @@ impl NodeServer {
 
     /// Waits until this node is registered and knows a controller. False when that takes longer than `limit`.
     pub fn wait_ready(&self, limit: Duration) -> Result<bool, ClusterError> {
+        // A shard that opens logs would keep waiting who has no time.
+        if limit.is_zero() && self.state.long_work.opening().is_some() {
+            return Ok(false);
+        }
         let answer = self.ports[0].call(move |shard| {
             Box::pin(async move {
                 shard.find(limit, |shard| launch::all_joined(shard).then_some(())).await.is_some()
@@ -312,6 +333,7 @@ impl NodeServer {
     }
 
     fn end(&self, limit: Duration) -> Result<(), ClusterError> {
+        self.http.lock().clear();
         let mut threads = std::mem::take(&mut *self.threads.lock());
         threads.iter_mut().for_each(ShardThread::begin_stop);
         let mut ended = true;

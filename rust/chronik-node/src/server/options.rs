@@ -21,6 +21,12 @@ pub struct NodeOptions {
     pub advertised: Option<HostPort>,
     /// Port of the pinned listener, on the host of `kafka`; `None` for no such listener.
     pub pinned_port: Option<u16>,
+    /// Where the live page, metrics and health are served; `None` for nowhere.
+    pub http: Option<HostPort>,
+    /// Port for metrics and health alone, on the host of `kafka`; `None` for no such listener.
+    pub metrics_port: Option<u16>,
+    /// Names by which these two may be called, beside the node's own.
+    pub http_hosts: Vec<String>,
     /// Where the peers of this node call it; `None` for a node without peers.
     pub raft: Option<HostPort>,
     /// Where the peers are told to call this node; `None` for the bound address. A port of 0 means the bound one.
@@ -59,6 +65,9 @@ impl NodeOptions {
             kafka: HostPort { host: "127.0.0.1".to_owned(), port: 0 },
             advertised: None,
             pinned_port: None,
+            http: None,
+            metrics_port: None,
+            http_hosts: Vec::new(),
             raft: None,
             raft_advertised: None,
             peers: BTreeMap::new(),

@@ -4,6 +4,7 @@ use std::iter;
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
+use std::time::Instant;
 
 use chronik_replica::{LogSync, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
@@ -49,7 +50,9 @@ impl DiskThread {
         let reports_of_jobs = reports.clone();
         let work = move || {
             for job in queue {
+                let began = Instant::now();
                 let report = run(job, limits::SYNC_THREADS_MAX);
+                counters.sync_timings.add(began.elapsed().as_micros() as u64);
                 counters.disk_syncs.add(1);
                 reports_of_jobs.send(report);
             }

@@ -221,7 +221,12 @@ impl HostedNode {
         }
         let mut thread = self.log_thread.borrow_mut();
         if thread.is_none() {
-            match LogThread::start(self.node, self.incarnation, Arc::clone(&self.port)) {
+            match LogThread::start(
+                self.node,
+                self.incarnation,
+                Arc::clone(&self.port),
+                Arc::clone(&self.state.long_work),
+            ) {
                 Ok(started) => *thread = Some(started),
                 Err(error) => return tracing::warn!(node = %self.node, %error, "no thread for work on logs"),
             }

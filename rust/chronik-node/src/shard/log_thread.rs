@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, s
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use chronik_broker::LongWork;
 use chronik_replica::LogTask;
 use chronik_wire::types::NodeId;
 
@@ -26,16 +27,22 @@ struct Worker {
     node: NodeId,
     incarnation: u64,
     port: Arc<ShardPort>,
+    long_work: Arc<LongWork>,
     /// Nothing ever comes here: it tells when the owner has gone.
     going_on: Receiver<()>,
 }
 
 impl LogThread {
     /// Starts the thread. Finished tasks are reported to `port`.
-    pub(crate) fn start(node: NodeId, incarnation: u64, port: Arc<ShardPort>) -> std::io::Result<LogThread> {
+    pub(crate) fn start(
+        node: NodeId,
+        incarnation: u64,
+        port: Arc<ShardPort>,
+        long_work: Arc<LongWork>,
+    ) -> std::io::Result<LogThread> {
         let (tasks, queue) = channel::<LogTask>();
         let (going_on, ended) = sync_channel::<()>(1);
-        let worker = Worker { node, incarnation, port, going_on: ended };
+        let worker = Worker { node, incarnation, port, long_work, going_on: ended };
         let work = move || {
             for task in queue {
                 if !worker.run(task) {
@@ -67,7 +74,9 @@ impl Worker {
         };
         loop {
             let (began, moved_bytes) = (Instant::now(), task.moved_bytes());
+            self.long_work.note_compaction(task.key(), task.compaction_progress());
             if let Some(report) = task.step(limits::LOG_TASK_STEP_BYTES) {
+                self.long_work.note_compaction(task.key(), None);
                 let Worker { node, incarnation, .. } = *self;
                 self.port.send(Event::LogTaskDone { node, incarnation, report });
                 return true;

@@ -60,6 +60,14 @@ impl LogTask {
         }
     }
 
+    /// Of a compaction: how many bytes it has read, and how many it will.
+    pub fn compaction_progress(&self) -> Option<(u64, u64)> {
+        match &self.work {
+            Work::Compaction(job) => Some(job.read_and_total_bytes()),
+            Work::Segment(_) => None,
+        }
+    }
+
     /// Reads and writes `bytes`, and to the end of the batch at hand; blocks on the disk. The report, once it is over.
     /// A panic is a failure of the disk.
     pub fn step(&mut self, bytes: u64) -> Option<LogTaskReport> {

@@ -13,7 +13,7 @@ use crate::layers::{Layers, Setting, Source, Sourced, port};
 
 const KAFKA_PORT_DEFAULT: u16 = 9092;
 const RAFT_PORT_DEFAULT: u16 = 5001;
-const LOOPBACK: &str = "127.0.0.1";
+pub(super) const LOOPBACK: &str = "127.0.0.1";
 const LISTENERS: &str = "listeners";
 const ADVERTISED_LISTENERS: &str = "advertised.listeners";
 const ALL_INTERFACES: &str = "0.0.0.0";

@@ -3,6 +3,7 @@
 //! Every mistake is collected, so that a user sees all of them at once and before anything is bound. Each value keeps
 //! where it came from, for the table that is printed at the start.
 
+mod http;
 mod kafka_config;
 mod listeners;
 mod membership;
@@ -22,6 +23,7 @@ use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Sourced, number, switch};
 use crate::logging;
 
+pub use http::Http;
 use kafka_config::KafkaConfig;
 pub use listeners::Advertised;
 pub use membership::Peer;
@@ -58,6 +60,8 @@ pub struct Settings {
     pub advertised: Sourced<Advertised>,
     /// Port of the listener whose reads are all served by this node.
     pub pinned_port: Option<Sourced<u16>>,
+    /// The live page, metrics and health.
+    pub http: Http,
     /// Where the Raft listener is bound; `None` for a single node that nobody gave one.
     pub raft: Option<Sourced<HostPort>>,
     /// Where the other nodes are told to call it.
@@ -148,6 +152,7 @@ impl Settings {
         });
         let (membership, listeners, replication) = (membership?, listeners?, replication?);
         Some(Settings {
+            http: http::resolve(layers, &listeners, &membership.peers, findings),
             node_id: membership.node_id,
             peers: membership.peers,
             join: membership.join,

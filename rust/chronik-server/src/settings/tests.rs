@@ -383,10 +383,32 @@ fn kafka_configuration_is_checked_and_flags_win_over_the_file() {
 }
 
 #[test]
+fn the_live_page_is_on_loopback_unless_a_host_is_named() {
+    for (given, meant) in [("8080", "127.0.0.1:8080"), ("0.0.0.0:8080", "0.0.0.0:8080")] {
+        let settings = resolve(&[("--http", given)], &[], "").0.unwrap();
+        assert_eq!(settings.http.address.unwrap().value.to_string(), meant);
+    }
+    let settings = resolve(&[], &[], "http = 8080\nhttp_hosts = [\"a.test\", \"b.test\"]").0.unwrap();
+    assert_eq!(settings.http.hosts.unwrap().value, ["a.test", "b.test"]);
+    assert!(mistakes(&[("--http", "9092")], &[], "")[0].contains("another listener"));
+}
+
+#[test]
+fn a_metrics_port_that_earlier_releases_ignored_keeps_no_node_from_starting() {
+    let peers = ("CHRONIK_CLUSTER_PEERS", "localhost:9092:5001,localhost:9093:5002,localhost:9094:5003");
+    for (value, port) in [("9404", Some(9404)), ("9093", None), ("auto", None)] {
+        let (settings, findings) =
+            resolve(&[("--node-id", "1")], &[peers, ("CHRONIK_METRICS_PORT", value)], "");
+        assert_eq!(settings.unwrap().http.metrics_port.map(|port| port.value), port);
+        assert_eq!(findings.warnings.len(), usize::from(port.is_none()), "{value}");
+    }
+}
+
+#[test]
 fn old_variables_give_notes_and_unknown_ones_warnings() {
     let env = [
         ("CHRONIK_SNAPSHOT_ENABLED", "true"),
-        ("CHRONIK_METRICS_PORT", "9093"),
+        ("CHRONIK_ADMIN_PORT", "9093"),
         ("CHRONIK_NODEID", "3"),
         ("CHRONIK_CONFIG", "node.toml"),
         ("CHRONIK_PEERS", "a:1:2"),
@@ -396,7 +418,7 @@ fn old_variables_give_notes_and_unknown_ones_warnings() {
     let (settings, findings) = resolve(&[], &env, "");
     assert!(settings.is_some());
     let notes: Vec<&str> = findings.notes.iter().map(|note| note.place.as_str()).collect();
-    assert_eq!(notes, ["CHRONIK_METRICS_PORT", "CHRONIK_SNAPSHOT_ENABLED"]);
+    assert_eq!(notes, ["CHRONIK_ADMIN_PORT", "CHRONIK_SNAPSHOT_ENABLED"]);
     let warnings: Vec<String> = findings.warnings.iter().map(ToString::to_string).collect();
     assert_eq!(
         warnings,

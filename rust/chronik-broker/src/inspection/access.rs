@@ -1,0 +1,53 @@
+//! Who looks, and what they may see: the users and rights of Kafka's clients.
+
+use std::sync::Arc;
+
+use chronik_security::{
+    CLUSTER_NAME, Exchange, LoginError, Mechanism, Operation, ResourceType, SaslSettings, Step, USER,
+};
+use chronik_wire::api::ApiKey;
+
+use crate::authentication::ClusterCredentials;
+use crate::authorization::Rights;
+use crate::connection::Connection;
+use crate::internal_rpc::message::ForwardedClient;
+use crate::node_state::NodeState;
+
+/// Checks the one token of PLAIN or OAUTHBEARER as a listener with these settings would; who it is, as `User:name`.
+///
+/// # Errors
+/// It proves nothing.
+pub fn log_in(
+    node: &NodeState,
+    settings: &Arc<SaslSettings>,
+    (mechanism, token): (Mechanism, &[u8]),
+    wall_ms: i64,
+) -> Result<String, LoginError> {
+    let credentials = ClusterCredentials::new(node, Some(settings), wall_ms);
+    match Exchange::new(mechanism, String::new()).step(token, &credentials)? {
+        Step::Done { user, .. } => Ok(format!("{USER}{user}")),
+        Step::ErrorChallenge(_, error) => Err(error),
+        Step::Challenge(_) => Err(LoginError::Malformed("the mechanism needs more than one token")),
+    }
+}
+
+/// What one client may know of.
+pub struct Visibility(Rights);
+
+impl Visibility {
+    /// `None` while the node does not know the rights of the time of its start.
+    pub fn of(node: &Arc<NodeState>, client: &ForwardedClient) -> Option<Visibility> {
+        let rights = Rights::of(node, &Connection::between_nodes(Some(client.clone())), ApiKey::Metadata);
+        (rights.are_full() || node.has_caught_up()).then_some(Visibility(rights))
+    }
+
+    /// Whether it may describe a topic.
+    pub fn of_topic(&self, name: &str) -> bool {
+        self.0.include(Operation::Describe, ResourceType::Topic, name)
+    }
+
+    /// Whether it may describe the cluster.
+    pub fn of_cluster(&self) -> bool {
+        self.0.include(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME)
+    }
+}

@@ -1,0 +1,12 @@
+//! A node as it is seen from outside Kafka's protocol: by the live page, by metrics, in the log.
+//!
+//! Nothing here changes a cluster, wakes a sleeping partition or passes a read gate.
+
+mod access;
+mod progress;
+mod replicas;
+
+pub use self::access::{Visibility, log_in};
+pub(crate) use self::progress::all_progress;
+pub(crate) use self::replicas::inventory;
+pub use self::replicas::{Inventory, ReplicaFacts};

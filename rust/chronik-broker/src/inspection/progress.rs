@@ -1,0 +1,47 @@
+//! How far replicas are that move or catch up. Only their leader knows, so it tells.
+
+use std::sync::Arc;
+
+use chronik_coord::MetaImage;
+use chronik_replica::Host;
+use chronik_wire::messages::describe_log_dirs::WorkProgress;
+use chronik_wire::types::NodeId;
+
+use crate::hosts::Hosts;
+use crate::long_work::WorkKind;
+use crate::node_state::NodeState;
+
+/// The long work that a node does, and that which it sees to as a leader.
+pub(crate) async fn all_progress(node: &NodeState, hosts: &Hosts) -> Vec<WorkProgress> {
+    let (image, live) = (node.image(), Arc::new(node.view(|view| view.live())));
+    let mut all = node.long_work.progress(node.config.node, &image);
+    for of_shard in hosts.ask_each(move |host| of_followers(host, &image, &live)) {
+        all.extend(of_shard.await.unwrap_or_default());
+    }
+    all
+}
+
+fn of_followers(host: &Host, image: &MetaImage, live: &[NodeId]) -> Vec<WorkProgress> {
+    let mut found = Vec::new();
+    for key in host.keys() {
+        let Some(replica) = host.replica(key).filter(|replica| replica.leads()) else { continue };
+        let Some(topic) = image.topic_by_id(key.topic) else { continue };
+        let (Some(assignment), Ok(view)) = (topic.partition(key.partition), host.view(key)) else { continue };
+        // What retention has dropped is not sent.
+        let dropped = replica.log().first_index().0.saturating_sub(1);
+        let total = replica.log().last_index().0.saturating_sub(dropped);
+        for node in assignment.replicas.iter().filter(|node| **node != host.config().node) {
+            let follower = view.followers.iter().find(|follower| follower.node == *node);
+            let done = follower.map_or(0, |follower| follower.matched.0.saturating_sub(dropped));
+            let kind = if assignment.adding.contains(node) {
+                WorkKind::Moving
+            } else if done < total && live.contains(node) && !view.in_sync.contains(node) {
+                WorkKind::CatchingUp
+            } else {
+                continue;
+            };
+            found.push(kind.progress(*node, (&topic.name, key.partition.0), (done, total)));
+        }
+    }
+    found
+}

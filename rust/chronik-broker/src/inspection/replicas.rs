@@ -1,0 +1,61 @@
+//! The replicas of a node and its disk, as they are at this moment.
+
+use chronik_replica::Host;
+use chronik_wire::types::{Offset, PartitionKey};
+
+use crate::hosts::Hosts;
+
+/// One replica, by its own word.
+#[derive(Debug, Clone, Copy)]
+pub struct ReplicaFacts {
+    /// Its partition.
+    pub key: PartitionKey,
+    /// The size of its log.
+    pub bytes: u64,
+    /// Its first offset.
+    pub log_start: Offset,
+    /// The offset after its last record, committed or not.
+    pub log_end: Offset,
+    /// The offset after the last record that it knows to be committed.
+    pub high_watermark: Offset,
+    /// Whether it leads.
+    pub leads: bool,
+    /// Whether its group is quiet and gets no ticks.
+    pub is_asleep: bool,
+    /// Whether it has stopped after a fault.
+    pub is_stopped: bool,
+}
+
+/// What a node holds.
+#[derive(Debug, Default)]
+pub struct Inventory {
+    /// The replicas of topics.
+    pub replicas: Vec<ReplicaFacts>,
+    /// The size of its volume and what is free of it, in bytes; `None` in memory.
+    pub volume: Option<(u64, u64)>,
+}
+
+/// Asks every shard. One that is gone holds nothing any more: the node is stopping.
+pub(crate) async fn inventory(hosts: &Hosts) -> Inventory {
+    let mut replicas = Vec::new();
+    for of_shard in hosts.ask_each(facts) {
+        replicas.extend(of_shard.await.unwrap_or_default());
+    }
+    let volume = hosts.with(PartitionKey::META, |host| host.volume_bytes()).await;
+    Inventory { replicas, volume: volume.ok().flatten() }
+}
+
+fn facts(host: &mut Host) -> Vec<ReplicaFacts> {
+    let replicas = host.keys().filter(|key| *key != PartitionKey::META).filter_map(|key| host.replica(key));
+    let facts = replicas.map(|replica| ReplicaFacts {
+        key: replica.key(),
+        bytes: replica.log().size_bytes(),
+        log_start: replica.log().log_start(),
+        log_end: replica.log().log_end(),
+        high_watermark: replica.high_watermark(),
+        leads: replica.leads(),
+        is_asleep: replica.is_asleep(),
+        is_stopped: replica.stop_reason().is_some(),
+    });
+    facts.collect()
+}

@@ -1,0 +1,126 @@
+//! How far a node is with work that takes long. Whoever does it says so here, and any thread may ask: a shard that
+//! opens logs answers nobody.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use chronik_coord::MetaImage;
+use chronik_wire::messages::describe_log_dirs::WorkProgress;
+use chronik_wire::types::{NodeId, PartitionKey};
+
+use crate::lock::lock;
+
+/// Work that takes long.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WorkKind {
+    /// A node that starts opens its logs.
+    Opening,
+    /// A replica that a reassignment adds gets the log.
+    Moving,
+    /// A replica that fell behind gets what it has missed.
+    CatchingUp,
+    /// A log is compacted.
+    Compacting,
+}
+
+impl WorkKind {
+    /// Every kind.
+    pub const ALL: [WorkKind; 4] =
+        [WorkKind::Opening, WorkKind::Moving, WorkKind::CatchingUp, WorkKind::Compacting];
+
+    /// Its name in answers, metrics and the log.
+    pub fn name(self) -> &'static str {
+        match self {
+            WorkKind::Opening => "opening",
+            WorkKind::Moving => "moving",
+            WorkKind::CatchingUp => "catching_up",
+            WorkKind::Compacting => "compacting",
+        }
+    }
+
+    /// What its progress is counted in.
+    pub fn unit(self) -> &'static str {
+        match self {
+            WorkKind::Opening => "replicas",
+            WorkKind::Moving | WorkKind::CatchingUp => "entries",
+            WorkKind::Compacting => "bytes",
+        }
+    }
+
+    /// How many of these are of this kind, how much of them is done, and how much there is in all.
+    pub fn sums(self, all: &[WorkProgress]) -> (usize, i64, i64) {
+        let own = all.iter().filter(|work| work.kind == self.name());
+        own.fold((0, 0, 0), |(count, done, total), work| (count + 1, done + work.done, total + work.total))
+    }
+
+    pub(crate) fn progress(
+        self,
+        node: NodeId,
+        (topic, partition): (&str, i32),
+        (done, total): DoneOf,
+    ) -> WorkProgress {
+        WorkProgress {
+            node: node.0,
+            kind: self.name().to_owned(),
+            topic: topic.to_owned(),
+            partition,
+            done: done.cast_signed(),
+            total: total.cast_signed(),
+            unit: self.unit().to_owned(),
+        }
+    }
+}
+
+/// How much is done, of how much.
+type DoneOf = (u64, u64);
+
+/// What a node does to its own logs; of each kind a shard has one piece of work at most.
+#[derive(Debug, Default)]
+pub struct LongWork {
+    opening: Mutex<BTreeMap<usize, DoneOf>>,
+    compactions: Mutex<BTreeMap<PartitionKey, DoneOf>>,
+}
+
+impl LongWork {
+    /// A shard has found so many replicas on the disk.
+    pub(crate) fn begin_opening(&self, shard: usize, replicas: u64) {
+        lock(&self.opening).insert(shard, (0, replicas));
+    }
+
+    /// It is through with so many more of them.
+    pub(crate) fn note_opened(&self, shard: usize, replicas: u64) {
+        if let Some((done, total)) = lock(&self.opening).get_mut(&shard) {
+            *done = done.saturating_add(replicas).min(*total);
+        }
+    }
+
+    /// How many of the replicas on the disk are open, and how many there are; `None` when all are.
+    pub fn opening(&self) -> Option<DoneOf> {
+        let (done, total) =
+            lock(&self.opening).values().fold((0, 0), |sum, shard| (sum.0 + shard.0, sum.1 + shard.1));
+        (done < total).then_some((done, total))
+    }
+
+    /// How far the compaction of a partition is; `None` when it is over.
+    pub fn note_compaction(&self, key: PartitionKey, progress: Option<DoneOf>) {
+        let mut compactions = lock(&self.compactions);
+        match progress {
+            Some(progress) => compactions.insert(key, progress),
+            None => compactions.remove(&key),
+        };
+    }
+
+    /// All that is under way.
+    pub fn progress(&self, node: NodeId, image: &MetaImage) -> Vec<WorkProgress> {
+        let opening = self.opening().map(|progress| WorkKind::Opening.progress(node, ("", -1), progress));
+        let compactions = lock(&self.compactions);
+        let compactions = compactions.iter().filter_map(|(key, progress)| {
+            Some(WorkKind::Compacting.progress(
+                node,
+                (&image.topic_by_id(key.topic)?.name, key.partition.0),
+                *progress,
+            ))
+        });
+        opening.into_iter().chain(compactions).collect()
+    }
+}

@@ -1,0 +1,37 @@
+// Questions to the node that serves the page.
+
+const ANSWER_WAIT_MS = 30_000;
+
+/** @typedef {Record<string, string | number | null | undefined>} Query */
+
+export class ApiError extends Error {
+  /** @param {string} message @param {number} status of HTTP, or 0 without an answer */
+  constructor(message, status) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/** @param {unknown} error */
+export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
+
+/** A path with the parameters that have a value. @param {string} path @param {Query} query */
+export function withQuery(path, query) {
+  const pairs = Object.entries(query).flatMap(([name, value]) =>
+    value == null || value === "" ? [] : `${encodeURIComponent(name)}=${encodeURIComponent(value)}`,
+  );
+  return pairs.length ? `${path}?${pairs.join("&")}` : path;
+}
+
+/** @param {string} path below api/ @param {Query} query */
+export async function ask(path, query = {}) {
+  // The page's own address may hold a user and password, which fetch refuses.
+  const url = new URL(withQuery(`api/${path}`, query), location.origin + location.pathname);
+  const response = await fetch(url, { signal: AbortSignal.timeout(ANSWER_WAIT_MS) }).catch(() => {
+    throw new ApiError("the node does not answer; check that it runs", 0);
+  });
+  const body = await response.json().catch(() => null);
+  if (response.ok && body) return body;
+  const unreadable = `the answer (status ${response.status}) is not JSON; check the node and any proxy before it`;
+  throw new ApiError(body?.error ?? unreadable, response.status);
+}

@@ -1,0 +1,138 @@
+// Shows the view that the address names and keeps it up to date.
+
+import { ApiError, messageOf } from "./api.js";
+import { configs, quotas } from "./configs.js";
+import { find, patch, tag } from "./dom.js";
+import { group, groups } from "./groups.js";
+import { overview } from "./overview.js";
+import { records } from "./records.js";
+import { address, changed, route, stored } from "./session.js";
+import { topic, topics } from "./topics.js";
+
+const REFRESH_MS = 2000;
+const MAX_REFRESH_MS = 15_000;
+/** A slow node rests this many times as long as it took to answer. */
+const REST_FACTOR = 4;
+const TYPING_MS = 200;
+
+const VIEWS = new Map(Object.entries({ "": overview, topics, topic, records, groups, group, quotas, configs }));
+const SECTIONS = new Map(Object.entries({ topic: "topics", records: "topics", group: "groups" }));
+
+const main = find("main");
+let timer = 0;
+let newestRequest = 0;
+let isPaused = false;
+/** The view, and the topic or group, that `main` shows. */
+let shown = "";
+
+/** Why the page must not change under the user now. */
+function reasonToHold() {
+  if (isPaused || document.hidden) return "Paused";
+  if (getSelection()?.isCollapsed === false) return "Paused: text selected";
+  return main.querySelector(".record[open], .record :focus-visible") && "Paused: record selected";
+}
+
+/** @param {string} text */
+function setStatus(text) {
+  patch(find("#status"), tag("span", text));
+  find("#status").dataset.state = text;
+}
+
+/** @param {boolean} byUser whether the user asked for it, not the timer */
+async function refresh(byUser) {
+  clearTimeout(timer);
+  const [request, began] = [++newestRequest, performance.now()];
+  const mayChange = () => request === newestRequest && (byUser || !reasonToHold());
+  const { view, choices } = route();
+  const subject = address(view, { kind: choices.kind, name: choices.name });
+  if (byUser) main.ariaBusy = "true";
+  try {
+    const load = VIEWS.get(view);
+    if (!load) throw new ApiError("there is no such page; choose one above", 404);
+    if (mayChange()) {
+      const content = await load(choices);
+      if (mayChange()) show(subject, content);
+    }
+  } catch (error) {
+    if (!(error instanceof ApiError)) reportError(error);
+    if (request === newestRequest) showError(subject, error);
+  }
+  if (request !== newestRequest) return;
+  main.ariaBusy = null;
+  setStatus(reasonToHold() ?? (find("#error").hidden ? "Live" : "Retrying"));
+  const rest = Math.min(MAX_REFRESH_MS, REST_FACTOR * (performance.now() - began));
+  timer = setTimeout(refresh, Math.max(REFRESH_MS, rest), false);
+}
+
+/** @param {string} subject @param {import("./dom.js").Child} content */
+function show(subject, content) {
+  const hasMoved = shown !== "" && shown !== subject;
+  if (hasMoved) main.replaceChildren();
+  patch(main, tag("main", content));
+  if (hasMoved) {
+    main.focus();
+    scrollTo(0, 0);
+  }
+  shown = subject;
+  find("#error").hidden = true;
+  document.title = `${main.querySelector("h1")?.textContent ?? "Error"} · chronik`;
+}
+
+/** @param {string} subject @param {unknown} error */
+function showError(subject, error) {
+  const isGone = error instanceof ApiError && [401, 403, 404].includes(error.status);
+  if (isGone || subject !== shown) show(subject, null);
+  patch(find("#error"), tag("p", messageOf(error), main.hasChildNodes() && ". What you see below is out of date."));
+  find("#error").hidden = false;
+}
+
+function navigate() {
+  const { view, choices } = route();
+  const section = address(SECTIONS.get(choices.kind ?? view) ?? view);
+  for (const link of find("nav").querySelectorAll("a")) link.ariaCurrent = link.hash === section ? "page" : null;
+  // The fields follow the address again, not what was typed into them.
+  for (const form of document.forms) form.reset();
+  refresh(true);
+}
+
+// A field with a name sets that choice in the address, and drops the choices in its `data-resets`.
+main.addEventListener("input", (event) => {
+  const field = /** @type {HTMLInputElement} */ (event.target);
+  if (field.name) {
+    if (!field.reportValidity()) return;
+    const resets = (field.dataset.resets ?? "start").split(" ");
+    for (const other of main.querySelectorAll("input")) if (resets.includes(other.name)) other.value = "";
+    const value = field.type === "checkbox" && !field.checked ? null : field.value;
+    const changes = Object.fromEntries([...resets.map((name) => [name, null]), [field.name, value]]);
+    history.replaceState(null, "", changed(changes));
+  }
+  newestRequest++;
+  clearTimeout(timer);
+  timer = setTimeout(refresh, TYPING_MS, true);
+});
+main.addEventListener("submit", (event) => event.preventDefault());
+
+addEventListener("keydown", (event) => {
+  const search = main.querySelector("input[type=search]");
+  if (event.key === "/" && search instanceof HTMLElement && search !== event.target) {
+    event.preventDefault();
+    search.focus();
+  }
+});
+
+find("#pause").addEventListener("click", () => {
+  isPaused = !isPaused;
+  find("#pause").textContent = isPaused ? "Resume" : "Pause";
+  if (isPaused) setStatus("Paused");
+  else refresh(true);
+});
+
+find("#theme").addEventListener("click", () => {
+  const isDark = stored.theme ? stored.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+  stored.theme = isDark ? "light" : "dark";
+  find("html").style.colorScheme = stored.theme;
+});
+
+find("html").style.colorScheme = stored.theme ?? "";
+addEventListener("hashchange", navigate);
+navigate();

@@ -1,0 +1,100 @@
+// Finds out what the bytes of a key or value are: Avro, JSON, text, or none of these.
+
+import { messageOf } from "./api.js";
+import { Decoder } from "./avro.js";
+import { CONTAINER_MAGIC, readContainer } from "./avro-container.js";
+import { EndOfData, hex, LimitReached, Reader } from "./bytes.js";
+
+/** @import { Schema } from "./avro.js" */
+/** @typedef {{size: number, base64: string}} Payload its whole size, and its first bytes */
+/** @typedef {{format: string, text: string, isJson?: boolean, problem?: string}} Decoded */
+
+export const FORMATS = ["auto", "text", "hex"];
+const PREVIEW_BYTES = 64;
+/** Confluent's wire format: a zero, then the id of the schema in four bytes. */
+const CONFLUENT_HEADER = 5;
+/** Avro's single-object encoding: C3 01, then the fingerprint of the schema in eight bytes. */
+const SINGLE_OBJECT_HEADER = 10;
+
+/** @param {Payload} payload */
+export function bytesOf({ base64 }) {
+  const characters = atob(base64);
+  return new Uint8Array(characters.length).map((_, index) => characters.charCodeAt(index));
+}
+
+/** @param {Uint8Array} bytes @param {boolean} isCut @param {string} format @returns {Decoded} */
+function withoutSchema(bytes, isCut, format) {
+  const binary = { format: "hex", text: hex(bytes.subarray(0, PREVIEW_BYTES), " ") };
+  if (format === "hex") return binary;
+  let text;
+  try {
+    // As a stream, a character that was cut in two is no error.
+    text = new TextDecoder("utf-8", { fatal: format !== "text", ignoreBOM: true }).decode(bytes, { stream: isCut });
+  } catch {
+    return binary;
+  }
+  if (format === "text") return { format, text };
+  if (/[^\P{Cc}\t\n\r]/u.test(text)) return binary;
+  try {
+    if (/^\s*[[{]/.test(text) && JSON.parse(text)) return { format: "JSON", text, isJson: true };
+  } catch {
+    // Text that only begins like JSON.
+  }
+  return { format: text || isCut ? "text" : "empty", text };
+}
+
+/** @param {?Payload} payload @returns {Decoded} */
+export function decodePlain(payload, format = "auto") {
+  if (!payload) return { format: "null", text: "" };
+  const bytes = bytesOf(payload);
+  return withoutSchema(bytes, bytes.length < payload.size, format);
+}
+
+/**
+ * @param {?Payload} payload
+ * @param {string} format one of FORMATS
+ * @param {?Schema} chosen the schema that the user gave
+ * @param {(id: number) => Promise<Schema>} lookUp
+ * @returns {Promise<Decoded>}
+ */
+export async function decode(payload, format, chosen, lookUp) {
+  if (!payload || format !== "auto") return decodePlain(payload, format);
+  const bytes = bytesOf(payload);
+  const isCut = bytes.length < payload.size;
+  /** @type {[format: string, read: (decoder: Decoder) => unknown][]} */
+  const attempts = [];
+  /** @type {(header: number, schema: Schema, decoder: Decoder) => void} */
+  const readAfter = (header, schema, decoder) => {
+    const reader = new Reader(bytes.subarray(header));
+    decoder.value(schema, reader);
+    if (reader.left || isCut) throw new Error("bytes are left over; give the schema that it was written with");
+  };
+  if (CONTAINER_MAGIC.every((byte, index) => bytes[index] === byte)) {
+    attempts.push(["Avro file", (decoder) => readContainer(bytes, decoder)]);
+  }
+  const id = bytes.length >= CONFLUENT_HEADER && bytes[0] === 0 ? new DataView(bytes.buffer).getInt32(1) : 0;
+  if (id > 0) {
+    const body = withoutSchema(bytes.subarray(CONFLUENT_HEADER), isCut, format);
+    if (body.isJson && body.text.startsWith("{")) return { ...body, format: `JSON, schema ${id}` };
+    attempts.push([`Avro, schema ${id}`, async (decoder) => readAfter(CONFLUENT_HEADER, await lookUp(id), decoder)]);
+  }
+  if (chosen) {
+    const header = id > 0 ? CONFLUENT_HEADER : bytes[0] === 0xc3 && bytes[1] === 1 ? SINGLE_OBJECT_HEADER : 0;
+    // Data without a header may happen to begin like one.
+    for (const skip of new Set([header, 0])) attempts.push(["Avro", (decoder) => readAfter(skip, chosen, decoder)]);
+  }
+  let problem;
+  for (const [format, read] of attempts) {
+    const decoder = new Decoder();
+    try {
+      await read(decoder);
+      return { format, text: decoder.text, isJson: true };
+    } catch (error) {
+      if (decoder.text && (error instanceof LimitReached || (isCut && error instanceof EndOfData))) {
+        return { format, text: decoder.text, isJson: true, problem: `Only the beginning is shown: ${error.message}` };
+      }
+      problem = `Not read as ${format}: ${messageOf(error)}`;
+    }
+  }
+  return { ...withoutSchema(bytes, isCut, format), problem };
+}

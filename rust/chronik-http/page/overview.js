@@ -1,0 +1,81 @@
+// The cluster at a glance: its health, its nodes, and how far long work is.
+
+import { ApiError, ask, messageOf } from "./api.js";
+import { element, tag } from "./dom.js";
+import { badge, cards, leftOut, link, note, number, size, table } from "./widgets.js";
+
+/**
+ * @typedef {{id: number, host: string, port: number, rack: ?string, alive: boolean, leaders: number,
+ *   replicas: number}} Broker
+ * @typedef {{version: string, cluster_id: string, node: number, controller: ?number, user: ?string, nodes: Broker[],
+ *   topics: number, partitions: number, offline_partitions: number, under_replicated_partitions: number}} Cluster
+ * @typedef {{node: number, kind: keyof typeof KINDS, topic: ?string, partition: ?number, done: number, total: number,
+ *   unit: string}} Work
+ */
+
+const KINDS = { opening: "Opening logs", moving: "Moving", catching_up: "Catching up", compacting: "Compacting" };
+
+/** @type {import("./session.js").View} */
+export async function overview() {
+  const work = ask("progress").then(progress, (error) => note(`Work in progress is not shown: ${messageOf(error)}`));
+  /** @type {Cluster} */
+  let cluster;
+  try {
+    cluster = await ask("cluster");
+  } catch (error) {
+    // A node that opens its logs knows nothing of the cluster yet, but it knows how far it is.
+    if (!(error instanceof ApiError && error.status === 503)) throw error;
+    return [tag("h1", "Overview"), tag("p.banner.warn", error.message), await work];
+  }
+  const { nodes, offline_partitions: offline, under_replicated_partitions: behind } = cluster;
+  const alive = nodes.filter((node) => node.alive).length;
+  return [
+    tag("h1", "Overview"),
+    note(
+      `Cluster ${cluster.cluster_id} as node ${cluster.node} sees it · chronik ${cluster.version}`,
+      cluster.user && ` · logged in as ${cluster.user}`,
+    ),
+    cluster.controller == null && tag("p.banner.bad", "No controller is known; check that a majority of nodes runs."),
+    cards(
+      ["Nodes up", tag(alive < nodes.length ? "span.bad" : "span", `${alive} of ${nodes.length}`)],
+      ["Topics", link(number(cluster.topics), "topics")],
+      ["Partitions", number(cluster.partitions)],
+      ["Under-replicated", tag(behind ? "span.warn" : "span", number(behind))],
+      ["Offline", tag(offline ? "span.bad" : "span", number(offline))],
+    ),
+    tag("h2", "Nodes"),
+    table("nodes", nodes, {
+      Node: ({ id }) => `Node ${id}`,
+      State: ({ id, alive }) => [
+        alive ? badge("up", "good") : badge("down", "bad"),
+        id === cluster.controller && badge("controller"),
+      ],
+      Address: ({ host, port }) => tag("code", host.includes(":") ? `[${host}]` : host, `:${port}`),
+      Rack: (node) => node.rack || "–",
+      "#Leaders": (node) => number(node.leaders),
+      "#Replicas": (node) => number(node.replicas),
+    }),
+    await work,
+  ];
+}
+
+/** @param {{total: number, work: Work[]}} answer */
+function progress({ total, work }) {
+  return [
+    tag("h2", "Work in progress"),
+    table("tasks in progress", work, {
+      Task: ({ kind, topic, partition }) => [
+        KINDS[kind],
+        topic && [" ", link(`${topic}-${partition}`, "topic", { name: topic })],
+      ],
+      Node: (task) => task.node,
+      Progress: ({ kind, done, total }) => [
+        element("progress", { value: done, max: total, "aria-label": KINDS[kind] }),
+        total > 0 && ` ${Math.floor((100 * done) / total)}%`,
+      ],
+      "#Done": ({ done, total, unit }) =>
+        unit === "bytes" ? `${size(done)} of ${size(total)}` : `${number(done)} of ${number(total)} ${unit}`,
+    }),
+    leftOut(work.length, total, "task"),
+  ];
+}

@@ -1,0 +1,90 @@
+// Where Avro schemas come from: the topic of a schema registry, or the user.
+
+import { ask, messageOf } from "./api.js";
+import { parseSchema } from "./avro.js";
+import { element, tag } from "./dom.js";
+import { stored } from "./session.js";
+import { note, size } from "./widgets.js";
+
+/** @import { Schema } from "./avro.js" */
+
+const MAX_SCHEMA_BYTES = 1 << 20;
+/** Binary data can look as if each record named another schema. */
+const MAX_IDS_PER_PAGE = 16;
+const MAX_CACHED_SCHEMAS = 64;
+const MAX_AGE_MS = 30_000;
+
+/** @type {Map<number, {at: number, schema: Promise<Schema>}>} */
+const cache = new Map();
+
+/** Counts the user's changes, after each of which records are decoded again. */
+export let schemaEdits = 0;
+
+/** Looks up the schemas of one page of records. @returns {(id: number) => Promise<Schema>} */
+export function registry() {
+  const ids = new Set();
+  return (id) => {
+    if (!ids.has(id) && ids.size >= MAX_IDS_PER_PAGE) {
+      throw new Error(`these records name more than ${MAX_IDS_PER_PAGE} schemas; begin at this record's offset`);
+    }
+    ids.add(id);
+    let entry = cache.get(id);
+    if (!entry || Date.now() - entry.at > MAX_AGE_MS) {
+      if (cache.size >= MAX_CACHED_SCHEMAS) cache.clear();
+      entry = { at: Date.now(), schema: ask("schema", { id }).then(({ schema }) => parseSchema(schema)) };
+      cache.set(id, entry);
+    }
+    return entry.schema;
+  };
+}
+
+/** @param {string} topic @param {"key" | "value"} part */
+export function chosenSchema(topic, part) {
+  const text = stored[`${topic}-${part}`];
+  return text ? parseSchema(text) : null;
+}
+
+/** @param {string} topic */
+export const schemaEditor = (topic) =>
+  element(
+    "details.schemas",
+    { "data-fixed": true },
+    tag("summary", "Avro schemas"),
+    note("For records whose schema is not in the topic _schemas. What you give here stays in this tab."),
+    tag("div", editor(topic, "key"), editor(topic, "value")),
+  );
+
+/** @param {string} topic @param {"key" | "value"} part */
+function editor(topic, part) {
+  const subject = `${topic}-${part}`;
+  const text = /** @type {HTMLTextAreaElement} */ (element("textarea", { spellcheck: "false" }, stored[subject]));
+  const picker = /** @type {HTMLInputElement} */ (
+    element("input", { type: "file", "aria-label": `File for ${part}s` })
+  );
+  const verdict = tag("output.bad");
+  const tooLarge = `it is larger than ${size(MAX_SCHEMA_BYTES)}; give a schema (.avsc), not data`;
+  text.addEventListener("input", () => {
+    schemaEdits++;
+    delete stored[subject];
+    verdict.textContent = "";
+    if (!text.value.trim()) return;
+    try {
+      if (text.value.length > MAX_SCHEMA_BYTES) throw new Error(tooLarge);
+      parseSchema(text.value);
+      stored[subject] = text.value;
+    } catch (error) {
+      verdict.textContent = `Not used: ${messageOf(error)}`;
+    }
+  });
+  picker.addEventListener("change", async () => {
+    const file = picker.files?.[0];
+    if (file && file.size > MAX_SCHEMA_BYTES) verdict.textContent = `Not used: ${tooLarge}`;
+    else if (file) {
+      const bytes = new Uint8Array(await file.arrayBuffer());
+      const encoding = { 255: "utf-16le", 254: "utf-16be" }[bytes[0]] ?? "utf-8";
+      text.value = new TextDecoder(encoding).decode(bytes);
+      text.dispatchEvent(new Event("input", { bubbles: true }));
+    }
+  });
+  return tag("div", tag("label", `Schema of ${part}s`, text), picker, verdict);
+}

@@ -1,0 +1,73 @@
+// The list of topics, and the partitions of one.
+
+import { ask } from "./api.js";
+import { tag } from "./dom.js";
+import { address } from "./session.js";
+import { badge, checkbox, count, link, note, number, pager, search, size, table, tabs } from "./widgets.js";
+
+/**
+ * @typedef {{name: string, internal: boolean, partitions: number, replication_factor: number, offline: number,
+ *   under_replicated: number}} TopicSummary
+ * @typedef {{partition: number, leader: ?number, epoch: number, in_sync: number[], start_offset: ?number,
+ *   end_offset: ?number, replicas: {node: number, bytes: ?number, lag: ?number}[]}} Partition
+ * @typedef {{id: string, total: number, partitions: Partition[]}} Topic
+ */
+
+/** @type {import("./session.js").View} */
+export async function topics(choices) {
+  /** @type {{total: number, topics: TopicSummary[]}} */
+  const { total, topics } = await ask("topics", choices);
+  return [
+    tag("h1", "Topics"),
+    tag("form", search(), checkbox("Internal topics", "internal"), pager(topics.length, total)),
+    table("topics", topics, {
+      Topic: ({ name, internal }) => [link(name, "topic", { name }), internal && [" ", badge("internal")]],
+      State: ({ offline, under_replicated: behind }) => [
+        offline > 0 && badge(`${number(offline)} offline`, "bad"),
+        behind > 0 && badge(`${number(behind)} under-replicated`, "warn"),
+        !offline && !behind && badge("in sync", "good"),
+      ],
+      "#Partitions": (row) => number(row.partitions),
+      "#Replication factor": (row) => row.replication_factor,
+    }),
+  ];
+}
+
+/** @param {string} name @param {string} tab */
+export const topicHeading = (name, tab) => [
+  tag("h1", name),
+  tabs(tab, {
+    Partitions: address("topic", { name }),
+    Records: address("records", { name }),
+    Configuration: address("configs", { kind: "topic", name }),
+  }),
+];
+
+/** @type {import("./session.js").View} */
+export async function topic({ name = "", start }) {
+  /** @type {Topic} */
+  const { id, total, partitions } = await ask("topic", { name, start });
+  return [
+    topicHeading(name, "Partitions"),
+    note(`${count(total, "partition")} · topic id ${id}`),
+    pager(partitions.length, total),
+    table("partitions", partitions, {
+      Partition: ({ partition }) => link(`Partition ${partition}`, "records", { name, partition }),
+      Leader: (row) => row.leader ?? badge("none", "bad"),
+      Epoch: (row) => row.epoch,
+      "In sync": (row) => row.in_sync.join(", ") || "–",
+      "Replicas and their lag": replicas,
+      "#Start offset": (row) => number(row.start_offset),
+      "#End offset": (row) => number(row.end_offset),
+      "#Size": (row) => size(row.replicas.find(({ node }) => node === row.leader)?.bytes ?? null),
+    }),
+  ];
+}
+
+/** @param {Partition} partition */
+function replicas({ replicas, leader, in_sync }) {
+  return replicas.map(({ node, lag }) => {
+    const text = `${node}: ${node === leader ? "leader" : `lag ${lag == null ? "unknown" : number(lag)}`}`;
+    return in_sync.includes(node) ? badge(text, lag == null ? "plain" : "good") : badge(`${text}, out of sync`, "warn");
+  });
+}

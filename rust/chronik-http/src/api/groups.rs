@@ -1,0 +1,66 @@
+//! Groups, and the members and offsets of one.
+
+use chronik_wire::error_code::ErrorCode;
+use serde_json::{Value, json};
+
+use crate::groups::{self, Committed, Group, Member};
+use crate::limits;
+use crate::request::Request;
+use crate::response::{Refusal, Status};
+use crate::visit::Visit;
+
+pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+    let all = all_groups(visit, &request.search()).await?;
+    let mut shown = request.part_of(&all)?.to_vec();
+    groups::describe(visit, &mut shown).await;
+    let groups = shown.iter().map(|group| {
+        let members = group.members.as_ref().map(Vec::len);
+        json!({ "name": group.name, "type": group.kind, "state": group.state, "members": members, "lag": group.lag() })
+    });
+    Ok(json!({ "total": all.len(), "groups": groups.collect::<Value>() }))
+}
+
+pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+    let name = request.required("name")?;
+    let mut found = all_groups(visit, &|other| other == name).await?;
+    groups::describe(visit, &mut found).await;
+    let group = found
+        .first()
+        .ok_or_else(|| visit.refusal(ErrorCode::GROUP_ID_NOT_FOUND, &format!("group {name}")))?;
+    let (Some(members), Some(offsets)) = (&group.members, &group.offsets) else {
+        let text =
+            format!("the coordinator does not describe group {name}; check your rights to it, or try again");
+        return Err(Status::UNAVAILABLE.because(text));
+    };
+    Ok(json!({
+        "name": group.name,
+        "type": group.kind,
+        "state": group.state,
+        "coordinator": group.coordinator.0,
+        "lag": group.lag(),
+        "members_total": members.len(),
+        "members": members.iter().take(limits::LIST_MAX).map(member).collect::<Value>(),
+        "total": offsets.len(),
+        "offsets": request.part_of(offsets)?.iter().map(offset).collect::<Value>(),
+    }))
+}
+
+/// The groups of all coordinators whose names fit, by name.
+async fn all_groups(visit: &Visit<'_>, fits: &dyn Fn(&str) -> bool) -> Result<Vec<Group>, Refusal> {
+    let mut all = Vec::new();
+    for node in visit.live_nodes() {
+        all.extend(groups::list(visit, node).await?.into_iter().filter(|group| fits(&group.name)));
+    }
+    all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+    Ok(all)
+}
+
+fn member(Member { id, client, host, assignment }: &Member) -> Value {
+    let assignment =
+        assignment.iter().map(|(topic, partitions)| json!({ "topic": topic, "partitions": partitions }));
+    json!({ "id": id, "client": client, "host": host, "assignment": assignment.collect::<Value>() })
+}
+
+fn offset(Committed { topic, partition, offset, end, lag }: &Committed) -> Value {
+    json!({ "topic": topic, "partition": partition, "committed": offset, "end_offset": end, "lag": lag })
+}

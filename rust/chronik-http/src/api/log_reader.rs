@@ -1,0 +1,136 @@
+//! Reads one partition at its leader, as a consumer with the client's rights would.
+
+use std::ops::{ControlFlow, Range};
+
+use bytes::Bytes;
+use chronik_wire::batch::{BatchError, BatchView, Record, split_batches};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use chronik_wire::types::NodeId;
+
+use crate::response::Refusal;
+use crate::visit::Visit;
+use crate::{limits, partitions};
+
+/// The last version that names topics.
+const FETCH_VERSION: i16 = 12;
+const LIST_OFFSETS_VERSION: i16 = 7;
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+
+/// Takes a record, and whether it is a marker; says whether it wants more.
+type Take<'a> = &'a mut dyn FnMut(&Record, bool) -> ControlFlow<()>;
+
+pub(super) struct LogReader<'a> {
+    visit: &'a Visit<'a>,
+    topic: &'a str,
+    partition: i32,
+    pub(super) leader: NodeId,
+}
+
+/// How far a read has come.
+pub(super) struct Reached {
+    pub(super) next_offset: i64,
+    /// Why it has ended early.
+    pub(super) note: Option<String>,
+    bytes: usize,
+}
+
+impl<'a> LogReader<'a> {
+    pub(super) fn of(visit: &'a Visit<'a>, topic: &'a str, partition: i64) -> Result<LogReader<'a>, Refusal> {
+        let count = visit.topic(topic)?.partitions.len();
+        let refused = |code| visit.refusal(code, &format!("partition {partition} of {topic}"));
+        let partition = i32::try_from(partition).ok().filter(|partition| (*partition as usize) < count);
+        let partition = partition.ok_or_else(|| refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))?;
+        let (leader, _) = partitions::leader(visit, topic, partition)
+            .ok_or_else(|| refused(ErrorCode::LEADER_NOT_AVAILABLE))?;
+        Ok(LogReader { visit, topic, partition, leader })
+    }
+
+    /// The offsets that there are.
+    pub(super) async fn offsets(&self) -> Result<Range<i64>, Refusal> {
+        Ok(self.offset_at(EARLIEST).await?..self.offset_at(LATEST).await?)
+    }
+
+    /// The first offset at or after a time; negative if there is none.
+    pub(super) async fn offset_at(&self, timestamp: i64) -> Result<i64, Refusal> {
+        let partitions =
+            vec![ListOffsetsPartition { partition_index: self.partition, timestamp, ..Default::default() }];
+        let topics = vec![ListOffsetsTopic { name: self.topic.to_owned(), partitions }];
+        let request = ListOffsetsRequest { topics, ..ListOffsetsRequest::default() };
+        let mut response = self.visit.ask(self.leader, LIST_OFFSETS_VERSION, &request).await?;
+        let result = response.topics.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default();
+        self.check(result.error_code).map(|()| result.offset)
+    }
+
+    /// Hands over the records at these offsets, until `take` has enough or so many bytes are read as one answer may.
+    pub(super) async fn read(&self, offsets: Range<i64>, take: Take<'_>) -> Result<Reached, Refusal> {
+        let mut reached = Reached { next_offset: offsets.start, note: None, bytes: 0 };
+        while reached.next_offset < offsets.end {
+            let from = reached.next_offset;
+            let batches = self.fetch(from).await?;
+            if reached.go_through(batches, offsets.end, take).is_break() || reached.next_offset == from {
+                break;
+            }
+        }
+        Ok(reached)
+    }
+
+    async fn fetch(&self, fetch_offset: i64) -> Result<Bytes, Refusal> {
+        let (partition, partition_max_bytes) = (self.partition, limits::FETCH_BYTES);
+        let partitions =
+            vec![FetchPartition { partition, fetch_offset, partition_max_bytes, ..Default::default() }];
+        let topics = vec![FetchTopic { topic: self.topic.to_owned(), partitions, ..FetchTopic::default() }];
+        let mut response = self
+            .visit
+            .ask(self.leader, FETCH_VERSION, &FetchRequest { topics, ..FetchRequest::default() })
+            .await?;
+        self.check(response.error_code)?;
+        let result =
+            response.responses.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default();
+        self.check(result.error_code).map(|()| result.records.to_bytes())
+    }
+
+    fn check(&self, code: ErrorCode) -> Result<(), Refusal> {
+        self.visit.check(code, &format!("records of {}", self.topic))
+    }
+}
+
+impl Reached {
+    fn go_through(&mut self, batches: Bytes, end: i64, take: Take<'_>) -> ControlFlow<()> {
+        for batch in split_batches(batches).map_while(Result::ok) {
+            let (first, last) = (batch.header().base_offset.0, batch.header().last_offset().0);
+            if first >= end {
+                self.next_offset = end;
+                break;
+            }
+            match self.take_records(&batch, take) {
+                Ok(flow) => flow?,
+                Err(error) => self.note = Some(format!("offsets {first} to {last} are left out: {error}")),
+            }
+            self.next_offset = last + 1;
+            if self.bytes > limits::READ_BYTES_MAX && self.next_offset < end {
+                self.note = Some(format!("reading stopped after {} MiB, at offset {last}", self.bytes >> 20));
+            }
+            if self.note.is_some() {
+                return ControlFlow::Break(());
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn take_records(&mut self, batch: &BatchView, take: Take<'_>) -> Result<ControlFlow<()>, BatchError> {
+        for record in batch.records()? {
+            let record = record?;
+            self.bytes += record.key.iter().chain(&record.value).map(Bytes::len).sum::<usize>();
+            if record.offset.0 >= self.next_offset {
+                self.next_offset = record.offset.0 + 1;
+                if take(&record, batch.header().attributes.is_control()).is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}

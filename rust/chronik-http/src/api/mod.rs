@@ -1,0 +1,41 @@
+//! The data of the live page, as JSON. A list comes in parts and says how long it is in all.
+
+mod cluster;
+mod groups;
+mod log_reader;
+mod records;
+mod settings;
+mod topics;
+
+use serde_json::Value;
+use tokio::sync::Mutex;
+
+use crate::request::Request;
+use crate::response::{Refusal, Status};
+use crate::visit::Visit;
+
+pub(crate) async fn answer(
+    visit: &Visit<'_>,
+    request: &Request,
+    reading: &Mutex<()>,
+) -> Result<Value, Refusal> {
+    match request.path.as_str() {
+        "/api/cluster" => Ok(cluster::overview(visit)),
+        "/api/progress" => cluster::progress(visit, request).await,
+        "/api/topics" => topics::list(visit, request),
+        "/api/topic" => topics::describe(visit, request).await,
+        "/api/groups" => groups::list(visit, request).await,
+        "/api/group" => groups::describe(visit, request).await,
+        "/api/quotas" => settings::quotas(visit, request).await,
+        "/api/configs" => settings::configs(visit, request).await,
+        "/api/records" => {
+            let _alone = reading.lock().await;
+            records::list(visit, request).await
+        }
+        "/api/schema" => {
+            let _alone = reading.lock().await;
+            records::schema(visit, request).await
+        }
+        path => Err(Status::NOT_FOUND.because(format!("there is nothing at {path}; the page is at /"))),
+    }
+}

@@ -1,0 +1,78 @@
+//! Quotas, and configuration with where each value comes from.
+
+use chronik_wire::messages::describe_configs::DescribeConfigsResource;
+use chronik_wire::messages::{DescribeClientQuotasRequest, DescribeConfigsRequest};
+use chronik_wire::types::NodeId;
+use serde_json::{Value, json};
+
+use crate::request::Request;
+use crate::response::{Refusal, Status};
+use crate::visit::Visit;
+
+const QUOTAS_VERSION: i16 = 1;
+const CONFIGS_VERSION: i16 = 4;
+// Kafka's numbers of what has configuration.
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+const GROUP: i8 = 32;
+
+pub(super) async fn quotas(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+    let response = visit.ask(visit.id(), QUOTAS_VERSION, &DescribeClientQuotasRequest::default()).await?;
+    visit.check(response.error_code, "the quotas")?;
+    let all = response.entries.unwrap_or_default();
+    let quotas = request.part_of(&all)?.iter().map(|entry| {
+        let mut quota = json!({ "entity": {}, "values": {} });
+        entry.entity.iter().for_each(|part| quota["entity"][&part.entity_type] = json!(part.entity_name));
+        entry.values.iter().for_each(|limit| quota["values"][&limit.key] = json!(limit.value));
+        quota
+    });
+    Ok(json!({ "total": all.len(), "quotas": quotas.collect::<Value>() }))
+}
+
+pub(super) async fn configs(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+    let (kind, name) = (request.required("kind")?, request.required("name")?);
+    let (resource_type, node) = match (kind.as_str(), name.parse()) {
+        ("topic", _) => (TOPIC, visit.id()),
+        ("group", _) => (GROUP, visit.id()),
+        // Only a broker itself knows what it was started with.
+        ("broker", Ok(id)) => (BROKER, NodeId(id)),
+        _ => {
+            let text =
+                format!("{kind} {name} has no configuration; name a topic, a group, or a broker by its id");
+            return Err(Status::BAD_REQUEST.because(text));
+        }
+    };
+    let what = format!("configuration of {kind} {name}");
+    let resources =
+        vec![DescribeConfigsResource { resource_type, resource_name: name, configuration_keys: None }];
+    let request = DescribeConfigsRequest { resources, include_synonyms: true, include_documentation: false };
+    let result = visit.ask(node, CONFIGS_VERSION, &request).await?.results.pop().unwrap_or_default();
+    visit.check(result.error_code, &what)?;
+    let configs = result.configs.iter().map(|config| {
+        let synonyms = config.synonyms.iter();
+        let synonyms =
+            synonyms.map(|one| json!({ "name": one.name, "value": one.value, "source": source(one.source) }));
+        json!({
+            "name": config.name,
+            "value": config.value,
+            "source": source(config.config_source),
+            "sensitive": config.is_sensitive,
+            "read_only": config.read_only,
+            "synonyms": synonyms.collect::<Value>(),
+        })
+    });
+    Ok(json!({ "configs": configs.collect::<Value>() }))
+}
+
+/// Kafka's name of where a value comes from.
+fn source(number: i8) -> &'static str {
+    match number {
+        1 => "DYNAMIC_TOPIC_CONFIG",
+        2 => "DYNAMIC_BROKER_CONFIG",
+        3 => "DYNAMIC_DEFAULT_BROKER_CONFIG",
+        4 => "STATIC_BROKER_CONFIG",
+        5 => "DEFAULT_CONFIG",
+        8 => "DYNAMIC_GROUP_CONFIG",
+        _ => "UNKNOWN",
+    }
+}

@@ -1,0 +1,64 @@
+//! Topics, and the partitions of one.
+
+use chronik_broker::coord::{INTERNAL_TOPICS, Topic};
+use serde_json::{Value, json};
+
+use crate::partitions;
+use crate::request::Request;
+use crate::response::Refusal;
+use crate::visit::Visit;
+
+pub(super) fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+    let is_internal = |topic: &Topic| INTERNAL_TOPICS.contains(&&*topic.name);
+    let (fits, with_internal) = (request.search(), request.text("internal").as_deref() == Some("true"));
+    let all: Vec<&Topic> =
+        visit.topics().filter(|topic| fits(&topic.name) && (with_internal || !is_internal(topic))).collect();
+    let topics = request.part_of(&all)?.iter().map(|topic| {
+        let partitions = partitions::of(visit, topic);
+        json!({
+            "name": *topic.name,
+            "internal": is_internal(topic),
+            "partitions": partitions.len(),
+            "replication_factor": topic.partitions.first().map_or(0, |first| first.target_members().count()),
+            "offline": partitions.iter().filter(|partition| partition.leader.is_none()).count(),
+            "under_replicated": partitions.iter().filter(|partition| partition.is_under_replicated()).count(),
+        })
+    });
+    Ok(json!({ "total": all.len(), "topics": topics.collect::<Value>() }))
+}
+
+pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+    let topic = visit.topic(&request.required("name")?)?;
+    let all = partitions::of(visit, topic);
+    let shown = request.part_of(&all)?;
+    let wanted = shown.iter().flat_map(|one| one.assignment.replicas.iter().map(|node| (*node, one.key)));
+    let replicas = partitions::replicas(visit, wanted.collect()).await;
+    // As with DescribeLogDirs.
+    let shows_sizes = visit.visibility.of_cluster();
+    let partitions = shown.iter().map(|partition| {
+        // A node of an earlier release tells no offsets.
+        let replica = |node| replicas.get(&(node, partition.key)).filter(|replica| replica.high_watermark >= 0);
+        let leader = partition.leader.and_then(replica);
+        let replicas = partition.assignment.replicas.iter().map(|node| {
+            let own = replica(*node);
+            json!({
+                "node": node.0,
+                "bytes": own.filter(|_| shows_sizes).map(|own| own.partition_size),
+                "lag": leader.zip(own).map(|(leader, own)| (leader.high_watermark - own.high_watermark).max(0)),
+            })
+        });
+        json!({
+            "partition": partition.key.partition.0,
+            "leader": partition.leader.map(|leader| leader.0),
+            "epoch": partition.epoch,
+            "in_sync": partition.in_sync.iter().map(|node| node.0).collect::<Value>(),
+            "start_offset": leader.map(|leader| leader.log_start_offset),
+            "end_offset": leader.map(|leader| leader.high_watermark),
+            "replicas": replicas.collect::<Value>(),
+        })
+    });
+    let partitions: Value = partitions.collect();
+    Ok(
+        json!({ "name": *topic.name, "id": topic.id.to_base64(), "total": all.len(), "partitions": partitions }),
+    )
+}

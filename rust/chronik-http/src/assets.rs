@@ -1,0 +1,46 @@
+//! The files of the live page, which are part of the program.
+
+use crate::response::Response;
+
+macro_rules! files {
+    ($($name:literal),* $(,)?) => {
+        &[$(($name, include_str!(concat!("../page/", $name)))),*]
+    };
+}
+
+static FILES: &[(&str, &str)] = files![
+    "api.js",
+    "app.js",
+    "avro-container.js",
+    "avro.js",
+    "bytes.js",
+    "configs.js",
+    "decode.js",
+    "dom.js",
+    "groups.js",
+    "icon.svg",
+    "index.html",
+    "layout.css",
+    "overview.js",
+    "pretty.js",
+    "records.js",
+    "schemas.js",
+    "session.js",
+    "topics.js",
+    "widgets.css",
+    "widgets.js"
+];
+
+/// The file at this path.
+pub(crate) fn at(path: &str) -> Option<Response> {
+    let wanted = if path == "/" { "index.html" } else { path.strip_prefix('/')? };
+    let (name, content) = FILES.iter().find(|(name, _)| *name == wanted)?;
+    let content_type = match name.rsplit_once('.')?.1 {
+        "html" => "text/html",
+        "css" => "text/css",
+        "js" => "text/javascript",
+        "svg" => "image/svg+xml",
+        _ => return None,
+    };
+    Some(Response::of(content_type, (*content).to_owned()))
+}

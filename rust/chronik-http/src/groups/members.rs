@@ -1,0 +1,91 @@
+//! The members of groups. Each type of group has a request of its own for them.
+
+use std::collections::BTreeMap;
+
+use chronik_wire::messages::consumer_protocol::{ConsumerProtocolAssignment, read_versioned};
+use chronik_wire::messages::{
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest,
+    StreamsGroupDescribeRequest,
+};
+use chronik_wire::types::NodeId;
+
+use super::group::Member;
+use crate::response::Refusal;
+use crate::visit::Visit;
+
+/// The four responses are alike but for how they say what a member was assigned.
+macro_rules! members_by_group {
+    ($response:expr, |$group:ident, $member:ident| $assignment:expr) => {{
+        let mut found = BTreeMap::new();
+        for $group in $response.groups.into_iter().filter(|group| !group.error_code.is_error()) {
+            let members = $group.members.into_iter().map(|$member| Member {
+                assignment: $assignment.collect(),
+                id: $member.member_id,
+                client: $member.client_id,
+                host: $member.client_host,
+            });
+            found.insert($group.group_id, members.collect());
+        }
+        found
+    }};
+}
+
+/// The members of groups of one type at one coordinator, by group.
+pub(super) async fn of(
+    visit: &Visit<'_>,
+    node: NodeId,
+    kind: &str,
+    group_ids: Vec<String>,
+) -> Result<BTreeMap<String, Vec<Member>>, Refusal> {
+    let include_authorized_operations = false;
+    Ok(match kind {
+        "consumer" => {
+            let request = ConsumerGroupDescribeRequest { group_ids, include_authorized_operations };
+            members_by_group!(visit.ask(node, 1, &request).await?, |group, member| {
+                member
+                    .assignment
+                    .topic_partitions
+                    .into_iter()
+                    .map(|given| (given.topic_name, given.partitions))
+            })
+        }
+        "share" => {
+            let request = ShareGroupDescribeRequest { group_ids, include_authorized_operations };
+            members_by_group!(visit.ask(node, 1, &request).await?, |group, member| {
+                member
+                    .assignment
+                    .topic_partitions
+                    .into_iter()
+                    .map(|given| (given.topic_name, given.partitions))
+            })
+        }
+        "streams" => {
+            let request = StreamsGroupDescribeRequest { group_ids, include_authorized_operations };
+            members_by_group!(visit.ask(node, 0, &request).await?, |group, member| {
+                // A task reads one partition of each source of its subtopology.
+                member.assignment.active_tasks.iter().flat_map(|tasks| {
+                    let all =
+                        group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
+                    let sources =
+                        all.filter(|one| one.subtopology_id == tasks.subtopology_id).flat_map(|own| {
+                            own.source_topics
+                                .iter()
+                                .chain(own.repartition_source_topics.iter().map(|topic| &topic.name))
+                        });
+                    sources.map(|topic| (topic.clone(), tasks.partitions.clone()))
+                })
+            })
+        }
+        _ => {
+            let request = DescribeGroupsRequest { groups: group_ids, include_authorized_operations };
+            members_by_group!(visit.ask(node, 5, &request).await?, |group, member| {
+                // Groups of other programs than consumers put anything there.
+                let read = read_versioned(member.member_assignment)
+                    .ok()
+                    .filter(|_| group.protocol_type == "consumer");
+                let assignment: ConsumerProtocolAssignment = read.unwrap_or_default();
+                assignment.assigned_partitions.into_iter().map(|given| (given.topic, given.partitions))
+            })
+        }
+    })
+}

@@ -1,0 +1,25 @@
+//! What a node answers over HTTP: the live page and its data, metrics, health.
+//!
+//! A [`Site`] serves one `request` on each connection: `origin` turns other sites away, `login` finds out who asks,
+//! and `assets`, `api`, `metrics` or `health` answers. What the metadata does not know they learn by Kafka requests in
+//! the name of who asks (`visit`), so rights are judged where those of every client are.
+//!
+//! Must not: change anything, or open a socket or a thread. The I/O layer brings streams and [`LocalNodes`].
+
+mod api;
+mod assets;
+mod groups;
+mod health;
+mod limits;
+mod login;
+mod metrics;
+mod node;
+mod origin;
+mod partitions;
+mod request;
+mod response;
+mod site;
+mod visit;
+
+pub use node::{BrokerWork, LocalNode, LocalNodes};
+pub use site::{Offer, Site, Stream};

@@ -1,0 +1,60 @@
+//! Who asks: as on the Kafka listener, by a password or a token where that has SASL, else by a certificate.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use chronik_broker::inspection::log_in;
+use chronik_broker::security::{Mechanism, SaslSettings};
+
+use crate::health;
+use crate::node::LocalNode;
+use crate::request::Request;
+use crate::response::{Refusal, Status};
+
+/// The principal that the request's `Authorization` proves.
+pub(crate) async fn principal(
+    request: &Request,
+    client: IpAddr,
+    node: &dyn LocalNode,
+    settings: &Arc<SaslSettings>,
+) -> Result<String, Refusal> {
+    let offered = request.header("authorization").and_then(|header| sasl_token(header, &settings.mechanisms));
+    let Some((mechanism, token)) = offered else {
+        return Err(Status::UNAUTHORIZED
+            .because("this cluster asks for a login; give a Kafka user's password or token"));
+    };
+    // By older metadata it would let in who has been removed.
+    if !node.state().has_caught_up() {
+        return Err(health::unavailable(node.state()));
+    }
+    match log_in(node.state(), settings, (mechanism, &token), node.wall_ms()) {
+        Ok(principal) => Ok(principal),
+        Err(error) => {
+            tracing::info!(%client, %error, "HTTP login refused");
+            tokio::time::sleep(Duration::from_millis(settings.refusal_delay_ms)).await;
+            Err(Status::UNAUTHORIZED
+                .because("the login is refused; check the user and the password or token"))
+        }
+    }
+}
+
+/// What a Kafka client would send in place of the header, if the listener takes that kind of proof.
+fn sasl_token(header: &str, enabled: &[Mechanism]) -> Option<(Mechanism, Vec<u8>)> {
+    let (scheme, credentials) = header.split_once(' ')?;
+    if scheme.eq_ignore_ascii_case("bearer") && enabled.contains(&Mechanism::OauthBearer) {
+        return Some((
+            Mechanism::OauthBearer,
+            format!("n,,\x01auth=Bearer {}\x01\x01", credentials.trim()).into(),
+        ));
+    }
+    // Browsers have no SCRAM; PLAIN checks a password against the same credentials.
+    if !scheme.eq_ignore_ascii_case("basic") || enabled.iter().all(|one| *one == Mechanism::OauthBearer) {
+        return None;
+    }
+    let decoded = String::from_utf8(STANDARD.decode(credentials.trim()).ok()?).ok()?;
+    let (user, password) = decoded.split_once(':')?;
+    Some((Mechanism::Plain, format!("\0{user}\0{password}").into()))
+}

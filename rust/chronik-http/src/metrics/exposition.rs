@@ -1,0 +1,85 @@
+//! The text format of Prometheus, in which the series of one metric stand together.
+
+use std::collections::BTreeMap;
+use std::fmt::{Display, Write};
+
+use chronik_broker::Histogram;
+
+/// The name of a metric and what it means. That of a counter ends with `_total`.
+pub(super) type Metric = (&'static str, &'static str);
+
+type Labels<'a> = &'a [(&'a str, &'a str)];
+
+const LEFT_OUT: Metric =
+    ("chronik_series_left_out", "Partitions, groups or offsets beyond the bound, which have no series.");
+
+#[derive(Default)]
+pub(super) struct Exposition {
+    /// Whose series are written.
+    pub(super) node: i32,
+    /// The lines of each metric.
+    metrics: BTreeMap<&'static str, String>,
+}
+
+impl Exposition {
+    /// A counter or a gauge without labels of its own.
+    pub(super) fn add(&mut self, metric: Metric, value: impl Display) {
+        self.add_with(metric, &[], &value);
+    }
+
+    pub(super) fn add_with(&mut self, metric: Metric, labels: Labels<'_>, value: &dyn Display) {
+        let kind = if metric.0.ends_with("_total") { "counter" } else { "gauge" };
+        self.line(metric, kind, "", labels, value);
+    }
+
+    /// Says that so many of something have no series.
+    pub(super) fn left_out(&mut self, of: &str, count: usize) {
+        self.add_with(LEFT_OUT, &[("of", of)], &count);
+    }
+
+    /// Durations, in seconds.
+    pub(super) fn histogram(&mut self, metric: Metric, labels: Labels<'_>, histogram: &Histogram) {
+        let seconds = |us: u64| us as f64 / 1e6;
+        let bounds =
+            Histogram::BOUNDS_US.iter().map(|us| seconds(*us).to_string()).chain(["+Inf".to_owned()]);
+        let mut count = 0;
+        for (bound, more) in bounds.zip(histogram.buckets()) {
+            count += more;
+            self.line(metric, "histogram", "_bucket", &[labels, &[("le", &bound)]].concat(), &count);
+        }
+        self.line(metric, "histogram", "_sum", labels, &seconds(histogram.sum_us()));
+        self.line(metric, "histogram", "_count", labels, &count);
+    }
+
+    fn line(
+        &mut self,
+        (name, help): Metric,
+        kind: &str,
+        suffix: &str,
+        labels: Labels<'_>,
+        value: &dyn Display,
+    ) {
+        let lines = self
+            .metrics
+            .entry(name)
+            .or_insert_with(|| format!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
+        // Writing to a string cannot fail.
+        let _ = write!(lines, "{name}{suffix}{{node_id=\"{}\"", self.node);
+        for (label, text) in labels {
+            lines.extend([",", label, "=\""]);
+            for character in text.chars() {
+                match character {
+                    '\n' => lines.push_str("\\n"),
+                    '\\' | '"' => lines.extend(['\\', character]),
+                    _ => lines.push(character),
+                }
+            }
+            lines.push('"');
+        }
+        let _ = writeln!(lines, "}} {value}");
+    }
+
+    pub(super) fn finish(self) -> String {
+        self.metrics.into_values().collect()
+    }
+}

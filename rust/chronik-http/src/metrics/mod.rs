@@ -1,0 +1,32 @@
+//! `/metrics`. A name that begins with `kafka_` is that of the JMX exporter or of kafka_exporter, and means the same.
+//!
+//! Each node tells of what it holds, leads and coordinates, so that a sum over all nodes counts everything once.
+
+mod counters;
+mod exposition;
+mod groups;
+mod replicas;
+
+use chronik_wire::error_code::ErrorCode;
+
+use self::exposition::Exposition;
+use crate::node::LocalNode;
+use crate::response::{Refusal, Response};
+use crate::visit::Visit;
+
+pub(crate) async fn scrape(visit: &Visit<'_>, nodes: &[Box<dyn LocalNode>]) -> Result<Response, Refusal> {
+    if !visit.visibility.of_cluster() {
+        return Err(visit.refusal(
+            ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+            "metrics, which need DESCRIBE on the cluster",
+        ));
+    }
+    let mut out = Exposition::default();
+    for visit in nodes.iter().filter_map(|node| Visit::of(&**node, visit.client.clone()).ok()) {
+        out.node = visit.id().0;
+        counters::write(&mut out, visit.node);
+        replicas::write(&mut out, &visit).await;
+        groups::write(&mut out, &visit).await;
+    }
+    Ok(Response::of("text/plain; version=0.0.4", out.finish()))
+}

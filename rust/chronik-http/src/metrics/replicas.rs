@@ -1,0 +1,117 @@
+//! What a node holds and leads at this moment, and what the controller knows of the whole.
+
+use chronik_broker::WorkKind;
+use chronik_broker::inspection::Inventory;
+use chronik_wire::types::PartitionKey;
+
+use super::exposition::{Exposition, Metric};
+use crate::node::on_shard;
+use crate::visit::Visit;
+use crate::{limits, partitions};
+
+const CONTROLLER: Metric =
+    ("kafka_controller_kafkacontroller_activecontrollercount", "Whether this node is the controller.");
+const BROKERS: Metric =
+    ("kafka_controller_kafkacontroller_activebrokercount", "Live nodes; from the controller.");
+const DOWN: Metric = (
+    "kafka_controller_kafkacontroller_fencedbrokercount",
+    "Registered nodes that are not live; from the controller.",
+);
+const TOPICS: Metric = ("kafka_controller_kafkacontroller_globaltopiccount", "Topics; from the controller.");
+const PARTITIONS: Metric =
+    ("kafka_controller_kafkacontroller_globalpartitioncount", "Partitions; from the controller.");
+const OFFLINE: Metric = (
+    "kafka_controller_kafkacontroller_offlinepartitionscount",
+    "Partitions without a leader; from the controller.",
+);
+const LEADERS: Metric = ("kafka_server_replicamanager_leadercount", "Partitions led here.");
+const UNDER_REPLICATED: Metric = (
+    "kafka_server_replicamanager_underreplicatedpartitions",
+    "Partitions led here with a replica out of sync.",
+);
+const REASSIGNING: Metric =
+    ("kafka_server_replicamanager_reassigningpartitions", "Partitions led here whose replicas move.");
+const REPLICAS: Metric = ("kafka_server_replicamanager_partitioncount", "Replicas here.");
+const STOPPED: Metric =
+    ("kafka_server_replicamanager_offlinereplicacount", "Replicas that have stopped after a fault.");
+const AWAKE: Metric = ("chronik_raft_groups_awake", "Replicas whose group is not idle.");
+const LOG_BYTES: Metric = ("chronik_log_bytes", "Size of the logs of all topics.");
+const DISK_BYTES: Metric = ("chronik_disk_size_bytes", "Size of the volume of the data directory.");
+const DISK_FREE: Metric = ("chronik_disk_free_bytes", "Free space on that volume.");
+const SIZE: Metric = ("kafka_log_log_size", "Bytes of a replica's log.");
+const START: Metric = ("kafka_log_log_logstartoffset", "First offset of a replica.");
+const END: Metric = ("kafka_log_log_logendoffset", "Offset after the last record of a replica.");
+const HIGH_WATERMARK: Metric =
+    ("kafka_topic_partition_current_offset", "High watermark of a partition; from its leader.");
+const WORK: Metric =
+    ("chronik_work_in_progress", "Pieces of long work: opening, moving, catching_up, compacting.");
+const WORK_DONE: Metric = ("chronik_work_done_ratio", "Which part of that work is done; 1 without any.");
+
+pub(super) async fn write(out: &mut Exposition, visit: &Visit<'_>) {
+    write_leaders(out, visit);
+    let work = match on_shard(visit.node, async |broker| (broker.inventory().await, broker.progress().await))
+        .await
+    {
+        Some((inventory, work)) => {
+            write_inventory(out, visit, &inventory);
+            work
+        }
+        None => visit.state().long_work.progress(visit.id(), &visit.image),
+    };
+    for kind in WorkKind::ALL {
+        let (count, done, total) = kind.sums(&work);
+        out.add_with(WORK, &[("kind", kind.name())], &count);
+        out.add_with(
+            WORK_DONE,
+            &[("kind", kind.name())],
+            &if total > 0 { done as f64 / total as f64 } else { 1.0 },
+        );
+    }
+}
+
+fn write_leaders(out: &mut Exposition, visit: &Visit<'_>) {
+    let all: Vec<_> = visit.image.topics().flat_map(|topic| partitions::of(visit, topic)).collect();
+    let led = || all.iter().filter(|partition| partition.leader == Some(visit.id()));
+    out.add(LEADERS, led().count());
+    out.add(UNDER_REPLICATED, led().filter(|partition| partition.is_under_replicated()).count());
+    out.add(REASSIGNING, led().filter(|partition| partition.assignment.is_moving()).count());
+    let controller = visit.state().view(|view| view.leader(PartitionKey::META));
+    let is_controller = controller.is_some_and(|(controller, _)| controller == visit.id());
+    out.add(CONTROLLER, u8::from(is_controller));
+    if is_controller {
+        let (live, registered) = (visit.live_nodes(), &visit.image.brokers);
+        let down = registered.keys().filter(|node| !live.contains(node)).count();
+        out.add(BROKERS, registered.len() - down);
+        out.add(DOWN, down);
+        out.add(TOPICS, visit.image.topic_count());
+        out.add(PARTITIONS, all.len());
+        out.add(OFFLINE, all.iter().filter(|partition| partition.leader.is_none()).count());
+    }
+}
+
+fn write_inventory(out: &mut Exposition, visit: &Visit<'_>, Inventory { replicas, volume }: &Inventory) {
+    out.add(REPLICAS, replicas.len());
+    out.add(STOPPED, replicas.iter().filter(|replica| replica.is_stopped).count());
+    out.add(AWAKE, replicas.iter().filter(|replica| !replica.is_asleep).count());
+    out.add(LOG_BYTES, replicas.iter().map(|replica| replica.bytes).sum::<u64>());
+    if let Some((bytes, free_bytes)) = *volume {
+        out.add(DISK_BYTES, bytes);
+        out.add(DISK_FREE, free_bytes);
+    }
+    let named = replicas
+        .iter()
+        .filter_map(|replica| Some((&*visit.image.topic_by_id(replica.key.topic)?.name, replica)));
+    let mut named: Vec<_> = named.filter(|(topic, _)| visit.visibility.of_topic(topic)).collect();
+    // The same ones in every scrape, and those of users before the cluster's own.
+    named.sort_unstable_by_key(|(topic, replica)| (topic.starts_with("__"), *topic, replica.key.partition));
+    out.left_out("partitions", named.len().saturating_sub(limits::PARTITION_SERIES_MAX));
+    for (topic, replica) in named.into_iter().take(limits::PARTITION_SERIES_MAX) {
+        let labels = [("topic", topic), ("partition", &replica.key.partition.to_string())];
+        out.add_with(SIZE, &labels, &replica.bytes);
+        out.add_with(START, &labels, &replica.log_start.0);
+        out.add_with(END, &labels, &replica.log_end.0);
+        if replica.leads {
+            out.add_with(HIGH_WATERMARK, &labels, &replica.high_watermark.0);
+        }
+    }
+}

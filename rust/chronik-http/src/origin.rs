@@ -1,0 +1,41 @@
+//! Keeps pages of other sites from reading through the browser of somebody who can reach this one.
+
+use std::net::IpAddr;
+
+use crate::request::Request;
+use crate::response::{Refusal, Status};
+
+/// Refuses what another site may have caused. `hosts` are the names that this one is known by.
+pub(crate) fn check(request: &Request, hosts: &[String]) -> Result<(), Refusal> {
+    let authority = request.header("host").unwrap_or_default();
+    let host = without_port(authority);
+    // A site can have its own name resolve to this address, and would then be the same origin.
+    if is_public_name(host) && !hosts.iter().any(|known| known.eq_ignore_ascii_case(host)) {
+        let text = format!(
+            "this node is not known as {host}; use its address, or start it with --http-hosts {host}"
+        );
+        return Err(Status::FORBIDDEN.because(text));
+    }
+    let is_foreign = match request.header("sec-fetch-site") {
+        Some(site) => !matches!(site, "same-origin" | "none"),
+        None => request.header("origin").is_some_and(|origin| origin.split("://").nth(1) != Some(authority)),
+    };
+    // Anybody may link to the page itself, which holds no data.
+    if is_foreign && request.path != "/" {
+        return Err(Status::FORBIDDEN.because("the request comes from another site; open the address itself"));
+    }
+    Ok(())
+}
+
+fn without_port(authority: &str) -> &str {
+    match authority.strip_prefix('[') {
+        Some(bracketed) => bracketed.split(']').next(),
+        None => authority.split(':').next(),
+    }
+    .unwrap_or_default()
+}
+
+/// Whether a stranger could own the name. One without a dot is `localhost`, a container or a service.
+fn is_public_name(host: &str) -> bool {
+    host.contains('.') && host.parse::<IpAddr>().is_err()
+}

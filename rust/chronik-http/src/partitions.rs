@@ -1,0 +1,79 @@
+//! Who leads partitions, and how far their replicas are.
+
+use std::collections::BTreeMap;
+
+use chronik_broker::coord::{Assignment, Topic};
+use chronik_wire::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsPartition};
+use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
+
+use crate::visit::Visit;
+
+/// A partition, as the node believes it to be.
+pub(crate) struct Partition<'a> {
+    pub(crate) key: PartitionKey,
+    pub(crate) assignment: &'a Assignment,
+    pub(crate) leader: Option<NodeId>,
+    pub(crate) epoch: Option<i32>,
+    pub(crate) in_sync: Vec<NodeId>,
+}
+
+impl Partition<'_> {
+    /// As in Kafka a replica that is being added is not missed.
+    pub(crate) fn is_under_replicated(&self) -> bool {
+        self.leader.is_some()
+            && self.in_sync.len() + self.assignment.adding.len() < self.assignment.replicas.len()
+    }
+}
+
+/// The partitions of a topic.
+pub(crate) fn of<'a>(visit: &Visit<'_>, topic: &'a Topic) -> Vec<Partition<'a>> {
+    // The shards need the view too, so it is held for one partition at a time.
+    let look = |(key, assignment)| {
+        visit.state().view(|view| {
+            let (known, leader) = (view.leadership(key), view.leader(key).map(|(leader, _)| leader));
+            let in_sync = leader.and(known).map(|known| known.isr.clone()).unwrap_or_default();
+            Partition { key, assignment, leader, epoch: known.map(|known| known.epoch.0), in_sync }
+        })
+    };
+    topic.keyed_partitions().map(look).collect()
+}
+
+/// A replica: where it is, and of which partition.
+pub(crate) type ReplicaKey = (NodeId, PartitionKey);
+
+/// What replicas say of themselves; those that cannot be asked are missing. Unlike ListOffsets this wakes none.
+pub(crate) async fn replicas(
+    visit: &Visit<'_>,
+    mut wanted: Vec<ReplicaKey>,
+) -> BTreeMap<ReplicaKey, DescribeLogDirsPartition> {
+    wanted.sort_unstable();
+    wanted.dedup();
+    let mut found = BTreeMap::new();
+    for of_node in wanted.chunk_by(|one, other| one.0 == other.0) {
+        let node = of_node[0].0;
+        let topics = of_node.chunk_by(|one, other| one.1.topic == other.1.topic).filter_map(|of_topic| {
+            let topic = visit.image.topic_by_id(of_topic[0].1.topic)?.name.to_string();
+            Some(DescribableLogDirTopic {
+                topic,
+                partitions: of_topic.iter().map(|(_, key)| key.partition.0).collect(),
+            })
+        });
+        let Some(response) = visit.log_dirs(node, topics.collect()).await else { continue };
+        for described in response.results.into_iter().flat_map(|directory| directory.topics) {
+            let Some(topic) = visit.image.topic(&described.name) else { continue };
+            for replica in described.partitions {
+                found.insert(
+                    (node, PartitionKey::new(topic.id, PartitionIndex(replica.partition_index))),
+                    replica,
+                );
+            }
+        }
+    }
+    found
+}
+
+/// The replica that leads a partition.
+pub(crate) fn leader(visit: &Visit<'_>, topic: &str, partition: i32) -> Option<ReplicaKey> {
+    let key = PartitionKey::new(visit.image.topic(topic)?.id, PartitionIndex(partition));
+    Some((visit.state().view(|view| view.leader(key))?.0, key))
+}

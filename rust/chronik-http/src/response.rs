@@ -1,0 +1,80 @@
+//! Answers, and the headers that keep browsers from doing more with them than showing them.
+
+use serde_json::{Value, json};
+
+/// The code and the reason of a status line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Status(&'static str);
+
+impl Status {
+    pub(crate) const OK: Status = Status("200 OK");
+    pub(crate) const BAD_REQUEST: Status = Status("400 Bad Request");
+    pub(crate) const UNAUTHORIZED: Status = Status("401 Unauthorized");
+    pub(crate) const FORBIDDEN: Status = Status("403 Forbidden");
+    pub(crate) const NOT_FOUND: Status = Status("404 Not Found");
+    pub(crate) const METHOD_NOT_ALLOWED: Status = Status("405 Method Not Allowed");
+    pub(crate) const HEADERS_TOO_LARGE: Status = Status("431 Request Header Fields Too Large");
+    pub(crate) const UNAVAILABLE: Status = Status("503 Service Unavailable");
+
+    /// A refusal that says the cause, then the remedy.
+    pub(crate) fn because(self, text: impl Into<String>) -> Refusal {
+        Refusal { status: self, text: text.into() }
+    }
+}
+
+/// Why a request is not served.
+#[derive(Debug)]
+pub(crate) struct Refusal {
+    pub(crate) status: Status,
+    pub(crate) text: String,
+}
+
+const OF_EVERY_RESPONSE: &str = "Connection: close\r\n\
+    Cache-Control: no-store\r\n\
+    Content-Security-Policy: default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'self'; \
+    frame-ancestors 'none'\r\n\
+    Cross-Origin-Resource-Policy: same-origin\r\n\
+    Referrer-Policy: same-origin\r\n\
+    X-Content-Type-Options: nosniff\r\n";
+
+pub(crate) struct Response {
+    status: Status,
+    content_type: &'static str,
+    pub(crate) body: String,
+}
+
+impl Response {
+    pub(crate) fn of(content_type: &'static str, body: String) -> Response {
+        Response { status: Status::OK, content_type, body }
+    }
+
+    pub(crate) fn json(value: &Value) -> Response {
+        Response::of("application/json", format!("{value}\n"))
+    }
+
+    pub(crate) fn line(status: Status, text: &str) -> Response {
+        Response { status, content_type: "text/plain", body: format!("{text}\n") }
+    }
+
+    /// What comes before the body.
+    pub(crate) fn head(&self) -> String {
+        let Response { status, content_type, body } = self;
+        let further = match *status {
+            Status::UNAUTHORIZED => "WWW-Authenticate: Basic realm=\"chronik\", charset=\"UTF-8\"\r\n",
+            Status::METHOD_NOT_ALLOWED => "Allow: GET, HEAD\r\n",
+            _ => "",
+        };
+        format!(
+            "HTTP/1.1 {}\r\nContent-Type: {content_type}; charset=utf-8\r\nContent-Length: {}\r\n\
+             {OF_EVERY_RESPONSE}{further}\r\n",
+            status.0,
+            body.len()
+        )
+    }
+}
+
+impl From<Refusal> for Response {
+    fn from(Refusal { status, text }: Refusal) -> Response {
+        Response { status, ..Response::json(&json!({ "error": text })) }
+    }
+}

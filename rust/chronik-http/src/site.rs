@@ -1,0 +1,128 @@
+//! One connection from its first byte to its last, and which part answers which path.
+
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use chronik_broker::ForwardedClient;
+use chronik_broker::security::{ANONYMOUS, SaslSettings};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use crate::node::LocalNodes;
+use crate::request::Request;
+use crate::response::{Refusal, Response, Status};
+use crate::visit::Visit;
+use crate::{api, assets, health, limits, login, metrics, origin};
+
+/// A client's connection.
+pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
+
+/// What a listener serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Offer {
+    /// The live page with its data, metrics and health.
+    Everything,
+    /// `/metrics`, `/healthz` and `/readyz`.
+    MetricsAndHealth,
+}
+
+/// What is behind one HTTP listener.
+pub struct Site {
+    offer: Offer,
+    hosts: Vec<String>,
+    sasl: Option<Arc<SaslSettings>>,
+    nodes: LocalNodes,
+    /// Held by whoever reads records: a batch may have many megabytes, so one is in memory at a time.
+    reading: Mutex<()>,
+}
+
+impl Site {
+    /// A site that is known by the names `hosts`, and asks for a login where there is `sasl`.
+    pub fn new(offer: Offer, hosts: Vec<String>, sasl: Option<Arc<SaslSettings>>, nodes: LocalNodes) -> Site {
+        Site { offer, hosts, sasl, nodes, reading: Mutex::new(()) }
+    }
+
+    /// Answers one request and ends the stream. `certified` is who the client's certificate says that it is.
+    // Boxed, so that all of it is compiled here, for size, and not with the caller.
+    pub fn serve<'a>(
+        &'a self,
+        stream: &'a mut dyn Stream,
+        client: IpAddr,
+        certified: Option<String>,
+    ) -> Pin<Box<dyn Future<Output = ()> + 'a>> {
+        Box::pin(async move {
+            let Ok(Some(request)) = timeout(limits::READ_TIMEOUT, read(stream)).await else { return };
+            let has_body = !request.as_ref().is_ok_and(|request| request.method == "HEAD");
+            let answer =
+                timeout(limits::ANSWER_TIMEOUT, async { self.answer(&request?, client, certified).await });
+            let late = |_| Err(Status::UNAVAILABLE.because("the answer takes too long; try again"));
+            let response = answer.await.unwrap_or_else(late).unwrap_or_else(Response::from);
+            // A client that has gone needs no answer.
+            let _ = timeout(limits::ANSWER_TIMEOUT, write(stream, &response, has_body)).await;
+            // Closing with bytes unread would reset the connection, and the answer might be lost with it.
+            let _ = timeout(limits::CLOSE_TIMEOUT, tokio::io::copy(stream, &mut tokio::io::sink())).await;
+        })
+    }
+
+    async fn answer(
+        &self,
+        request: &Request,
+        address: IpAddr,
+        certified: Option<String>,
+    ) -> Result<Response, Refusal> {
+        if !matches!(request.method.as_str(), "GET" | "HEAD") {
+            return Err(Status::METHOD_NOT_ALLOWED.because("nothing can be changed here; use a Kafka client"));
+        }
+        let nodes = (self.nodes)();
+        // In the cluster of a test some may be cut off; one that is ready speaks for all.
+        let best = nodes.iter().min_by_key(|node| health::not_ready(node.state()).is_some());
+        let node = &**best.ok_or_else(|| Status::UNAVAILABLE.because("no node runs; start or thaw one"))?;
+        match request.path.as_str() {
+            "/healthz" => return Ok(health::alive(node).await),
+            "/readyz" => return Ok(health::ready(node.state())),
+            "/metrics" => {}
+            _ if self.offer == Offer::Everything => {}
+            _ => {
+                return Err(Status::NOT_FOUND
+                    .because("this port has /metrics, /healthz and /readyz; --http has the page"));
+            }
+        }
+        origin::check(request, &self.hosts)?;
+        let principal = match &self.sasl {
+            Some(settings) => login::principal(request, address, node, settings).await?,
+            None => certified.unwrap_or_else(|| ANONYMOUS.to_owned()),
+        };
+        if let Some(file) = assets::at(&request.path) {
+            return Ok(file);
+        }
+        let visit = Visit::of(node, ForwardedClient { principal, address })?;
+        match request.path.as_str() {
+            "/metrics" => metrics::scrape(&visit, &nodes).await,
+            _ => api::answer(&visit, request, &self.reading).await.map(|value| Response::json(&value)),
+        }
+    }
+}
+
+/// `None` if the client goes before it has asked.
+async fn read(stream: &mut dyn Stream) -> Option<Result<Request, Refusal>> {
+    let mut bytes = Vec::new();
+    let mut stream = stream.take(limits::HEAD_BYTES_MAX as u64);
+    while stream.read_buf(&mut bytes).await.ok()? > 0 {
+        if let Some(request) = Request::parse(&bytes).transpose() {
+            return Some(request);
+        }
+    }
+    None
+}
+
+async fn write(stream: &mut dyn Stream, response: &Response, has_body: bool) -> std::io::Result<()> {
+    stream.write_all(response.head().as_bytes()).await?;
+    if has_body {
+        stream.write_all(response.body.as_bytes()).await?;
+    }
+    stream.shutdown().await
+}

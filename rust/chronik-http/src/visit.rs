@@ -1,0 +1,137 @@
+//! One client at one node: what it may see there, and Kafka requests in its name.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use chronik_broker::coord::{MetaImage, Topic};
+use chronik_broker::inspection::Visibility;
+use chronik_broker::{ForwardedClient, NodeState};
+use chronik_wire::api::Request;
+use chronik_wire::codec::EncodeError;
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::header::{decode_response, request_frame};
+use chronik_wire::messages::describe_log_dirs::{
+    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse,
+};
+use chronik_wire::types::NodeId;
+
+use crate::node::{LocalNode, on_shard};
+use crate::response::{Refusal, Status};
+use crate::{health, limits};
+
+const CLIENT_ID: Option<&str> = Some("chronik-http");
+const FRAME_LENGTH_BYTES: usize = 4;
+const LOG_DIRS_VERSION: i16 = 4;
+
+pub(crate) struct Visit<'a> {
+    pub(crate) node: &'a dyn LocalNode,
+    pub(crate) client: ForwardedClient,
+    pub(crate) visibility: Visibility,
+    /// The metadata as the node knows it. It is not confirmed: the page is needed most when there is no quorum.
+    pub(crate) image: Arc<MetaImage>,
+}
+
+impl<'a> Visit<'a> {
+    pub(crate) fn of(node: &'a dyn LocalNode, client: ForwardedClient) -> Result<Visit<'a>, Refusal> {
+        let state = node.state();
+        let visibility = Visibility::of(state, &client).ok_or_else(|| health::unavailable(state))?;
+        Ok(Visit { node, client, visibility, image: state.image() })
+    }
+
+    pub(crate) fn state(&self) -> &NodeState {
+        self.node.state()
+    }
+
+    pub(crate) fn id(&self) -> NodeId {
+        self.state().config.node
+    }
+
+    pub(crate) fn live_nodes(&self) -> Vec<NodeId> {
+        self.state().view(|view| view.live())
+    }
+
+    /// The topics that the client may know of, by name.
+    pub(crate) fn topics(&self) -> impl Iterator<Item = &Topic> {
+        self.image.topics().map(Arc::as_ref).filter(|topic| self.visibility.of_topic(&topic.name))
+    }
+
+    /// One of them. Who has no right does not learn whether it exists.
+    pub(crate) fn topic(&self, name: &str) -> Result<&Topic, Refusal> {
+        let found = if self.visibility.of_topic(name) {
+            self.image.topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+        } else {
+            Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+        };
+        found.map(Arc::as_ref).map_err(|code| self.refusal(code, &format!("topic {name}")))
+    }
+
+    /// Turns Kafka's error about something into a refusal.
+    pub(crate) fn check(&self, code: ErrorCode, what: &str) -> Result<(), Refusal> {
+        if code.is_error() { Err(self.refusal(code, what)) } else { Ok(()) }
+    }
+
+    pub(crate) fn refusal(&self, code: ErrorCode, what: &str) -> Refusal {
+        match code {
+            ErrorCode::TOPIC_AUTHORIZATION_FAILED
+            | ErrorCode::GROUP_AUTHORIZATION_FAILED
+            | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Status::FORBIDDEN.because(format!(
+                "{} may not see {what}; ask for an ACL that allows it",
+                self.client.principal
+            )),
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            | ErrorCode::INVALID_TOPIC_EXCEPTION
+            | ErrorCode::GROUP_ID_NOT_FOUND => {
+                Status::NOT_FOUND.because(format!("there is no {what}; choose one from the list"))
+            }
+            _ => Status::UNAVAILABLE.because(format!("the request for {what} failed with {code}; try again")),
+        }
+    }
+
+    /// Has a node serve a request with the rights of the client.
+    pub(crate) async fn ask<Q: Request>(
+        &self,
+        to: NodeId,
+        version: i16,
+        request: &Q,
+    ) -> Result<Q::Response, Refusal> {
+        let answer = self
+            .exchange(to, Some(self.client.clone()), request_frame(version, 0, CLIENT_ID, request))
+            .await?;
+        decode_response::<Q>(answer, version).map(|(_, response)| response).map_err(|_| silent(to))
+    }
+
+    /// What a node says of these replicas and of its long work. Asked with all rights: the caller shows what the client
+    /// may see of it.
+    pub(crate) async fn log_dirs(
+        &self,
+        to: NodeId,
+        topics: Vec<DescribableLogDirTopic>,
+    ) -> Option<DescribeLogDirsResponse> {
+        let request = DescribeLogDirsRequest { topics: Some(topics), include_progress: true };
+        let answer =
+            self.exchange(to, None, request_frame(LOG_DIRS_VERSION, 0, CLIENT_ID, &request)).await.ok()?;
+        Some(decode_response::<DescribeLogDirsRequest>(answer, LOG_DIRS_VERSION).ok()?.1)
+    }
+
+    async fn exchange(
+        &self,
+        to: NodeId,
+        client: Option<ForwardedClient>,
+        frame: Result<Vec<Bytes>, EncodeError>,
+    ) -> Result<Bytes, Refusal> {
+        let frame = frame.map_err(|error| Status::BAD_REQUEST.because(error.to_string()))?;
+        let frame = Bytes::from(frame.concat()).split_off(FRAME_LENGTH_BYTES);
+        if !self.state().view(|view| view.is_alive(to)) {
+            return Err(silent(to));
+        }
+        let answer = on_shard(self.node, async move |broker| {
+            broker.ask(to, client, frame, limits::KAFKA_WAIT_MS).await
+        });
+        answer.await.ok_or_else(|| health::unavailable(self.state()))?.ok_or_else(|| silent(to))
+    }
+}
+
+fn silent(node: NodeId) -> Refusal {
+    Status::UNAVAILABLE
+        .because(format!("node {node} does not answer; try again when it runs and reaches the others"))
+}

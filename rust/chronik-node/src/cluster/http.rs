@@ -1,0 +1,37 @@
+//! One HTTP listener for all nodes of a cluster: it outlives whatever a test does to them.
+
+use std::sync::Arc;
+
+use chronik_http::{LocalNode, Offer};
+
+use super::error::ClusterError;
+use super::nodes::Nodes;
+use super::record::{Common, bind};
+use super::shards::Shards;
+use crate::http::{HttpListener, RunningNode};
+
+pub(super) fn listen(
+    (host, port): (&str, u16),
+    common: &Common,
+    nodes: &Arc<Nodes>,
+    shards: &Shards,
+) -> Result<HttpListener, ClusterError> {
+    let (nodes, clock, first_shard) =
+        (Arc::clone(nodes), common.clock.clone(), Arc::clone(&shards.ports()[0]));
+    let awake = move || {
+        let running = nodes.all().into_iter().filter_map(|record| {
+            let (counters, port) = (record.setup.counters.clone(), Arc::clone(&first_shard));
+            Some(Box::new(RunningNode { state: record.awake()?, counters, clock: clock.clone(), port })
+                as Box<dyn LocalNode>)
+        });
+        running.collect()
+    };
+    HttpListener::start(
+        bind(host, port)?,
+        Offer::Everything,
+        vec![host.to_owned()],
+        &common.security,
+        Arc::new(awake),
+    )
+    .map_err(|source| ClusterError::Bind { address: format!("{host}:{port}"), source })
+}

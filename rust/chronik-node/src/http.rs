@@ -1,0 +1,156 @@
+//! The HTTP listeners of a server or a cluster, on a thread of their own: what a page or a scrape costs is not taken
+//! from a shard, and they answer while shards open logs.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use chronik_broker::{Histogram, NodeState};
+use chronik_http::{BrokerWork, LocalNode, LocalNodes, Offer, Site};
+use tokio::net::TcpStream;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::task::{LocalSet, spawn_local};
+
+use crate::address::HostPort;
+use crate::client_security::{ClientSecurity, ListenerSecurity};
+use crate::clock::Clock;
+use crate::limits;
+use crate::listener::ListenerKind;
+use crate::ports::{BoundPort, OpenPort};
+use crate::shard::port::{Event, ShardPort};
+use crate::stats::NodeCounters;
+
+/// A node that runs in this process.
+#[derive(Clone)]
+pub(crate) struct RunningNode {
+    pub(crate) state: Arc<NodeState>,
+    pub(crate) counters: NodeCounters,
+    pub(crate) clock: Clock,
+    /// Its first shard.
+    pub(crate) port: Arc<ShardPort>,
+}
+
+impl LocalNode for RunningNode {
+    fn state(&self) -> &Arc<NodeState> {
+        &self.state
+    }
+
+    fn stats(&self) -> BTreeMap<String, u64> {
+        self.counters.snapshot()
+    }
+
+    fn sync_timings(&self) -> &Histogram {
+        &self.counters.io.sync_timings
+    }
+
+    fn wall_ms(&self) -> i64 {
+        self.clock.wall_ms()
+    }
+
+    fn run(&self, work: BrokerWork) {
+        let node = self.state.config.node;
+        self.port.send(Event::Run(Box::new(move |shard| {
+            if let Some(hosted) = shard.hosted(node) {
+                hosted.scope.spawn(work(Rc::clone(&hosted.broker)));
+            }
+        })));
+    }
+}
+
+/// One listener and its thread. Ends, and is waited for, on drop.
+pub(crate) struct HttpListener {
+    url: String,
+    end: Option<oneshot::Sender<()>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl HttpListener {
+    /// Serves on a port, secured as the ordinary Kafka listener is. `hosts` are the names by which it may be called,
+    /// the one to show first.
+    pub(crate) fn start(
+        port: BoundPort,
+        offer: Offer,
+        hosts: Vec<String>,
+        security: &ClientSecurity,
+        nodes: LocalNodes,
+    ) -> io::Result<HttpListener> {
+        let security = security.of(&ListenerKind::Ordinary);
+        let address =
+            HostPort { host: hosts.first().cloned().unwrap_or_default(), port: port.address().port() };
+        let url = format!("{}://{address}", if security.tls.is_some() { "https" } else { "http" });
+        if !port.address().ip().is_loopback() {
+            warn_of_exposure(&url, offer, &security);
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let listeners = {
+            let _inside = runtime.enter();
+            port.listen()?
+        };
+        let (end, ended) = oneshot::channel();
+        let work = move || {
+            let site = Rc::new(Site::new(offer, hosts, security.sasl.clone(), nodes));
+            let tasks = LocalSet::new();
+            for listener in listeners {
+                tasks.spawn_local(accept(listener, Rc::clone(&site), Arc::clone(&security)));
+            }
+            // Nothing is ever sent: the owner's end is the signal.
+            let _ = tasks.block_on(&runtime, ended);
+        };
+        let thread = std::thread::Builder::new().name("chronik-http".to_owned()).spawn(work)?;
+        Ok(HttpListener { url, end: Some(end), thread: Some(thread) })
+    }
+
+    pub(crate) fn url(&self) -> &str {
+        &self.url
+    }
+}
+
+impl Drop for HttpListener {
+    fn drop(&mut self) {
+        self.end = None;
+        if let Some(thread) = self.thread.take() {
+            // A request that panics ends its own task only.
+            let _ = thread.join();
+        }
+    }
+}
+
+fn warn_of_exposure(url: &str, offer: Offer, security: &ListenerSecurity) {
+    if security.sasl.is_some() && security.tls.is_none() {
+        tracing::warn!(
+            "passwords reach {url} in the clear; give the Kafka listener TLS, or keep HTTP on loopback"
+        );
+    } else if offer == Offer::Everything && !security.authenticates() {
+        tracing::warn!(
+            "{url} shows records without a login; secure the Kafka listener, or keep HTTP on loopback"
+        );
+    }
+}
+
+async fn accept(listener: OpenPort, site: Rc<Site>, security: Arc<ListenerSecurity>) {
+    let places = Arc::new(Semaphore::new(limits::HTTP_CONNECTIONS_MAX));
+    while let Ok(place) = Arc::clone(&places).acquire_owned().await {
+        let Ok((stream, client)) = listener.accept().await else {
+            tokio::time::sleep(limits::ACCEPT_PAUSE).await;
+            continue;
+        };
+        let (site, security) = (Rc::clone(&site), Arc::clone(&security));
+        spawn_local(async move {
+            serve(stream, client, &site, &security).await;
+            drop(place);
+        });
+    }
+}
+
+async fn serve(mut stream: TcpStream, client: SocketAddr, site: &Site, security: &ListenerSecurity) {
+    // Without it the answer only comes later.
+    let _ = stream.set_nodelay(true);
+    let Some(tls) = &security.tls else { return site.serve(&mut stream, client.ip(), None).await };
+    match tls.accept(stream).await {
+        Ok((mut stream, certified)) => site.serve(&mut stream, client.ip(), certified).await,
+        Err(error) => tracing::debug!(%client, %error, "HTTP connection closed"),
+    }
+}

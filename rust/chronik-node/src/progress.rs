@@ -1,0 +1,31 @@
+//! Says in the log how far long work is: one line for each kind, for as long as it lasts.
+
+use std::rc::Rc;
+
+use chronik_broker::{Broker, WorkKind};
+
+use crate::limits;
+
+/// Tells of moves, catching up and compactions. Of logs that are being opened the server tells, whose shards are busy
+/// with them.
+pub(crate) async fn tell_forever(broker: Rc<Broker>) {
+    let mut kinds = [
+        (WorkKind::Moving, "moving replicas", false),
+        (WorkKind::CatchingUp, "replicas catch up", false),
+        (WorkKind::Compacting, "compacting logs", false),
+    ];
+    loop {
+        tokio::time::sleep(limits::PROGRESS_NOTICE).await;
+        let all = broker.progress().await;
+        for (kind, what, was_told) in &mut kinds {
+            let (replicas, done, total) = kind.sums(&all);
+            if replicas > 0 {
+                let percent = (100 * done).checked_div(total).unwrap_or(0);
+                tracing::info!("{what}: {replicas} left, {percent} % of their {total} {} done", kind.unit());
+            } else if *was_told {
+                tracing::info!("{what}: none left");
+            }
+            *was_told = replicas > 0;
+        }
+    }
+}

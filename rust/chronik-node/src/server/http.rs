@@ -1,0 +1,46 @@
+//! The HTTP listeners that a server's options ask for.
+
+use std::sync::Arc;
+
+use chronik_http::{LocalNodes, Offer};
+
+use super::options::NodeOptions;
+use crate::address::HostPort;
+use crate::client_security::ClientSecurity;
+use crate::cluster::ClusterError;
+use crate::http::{HttpListener, RunningNode};
+use crate::ports::BoundPort;
+
+/// Starts them, before the node's logs are opened.
+pub(super) fn listen(
+    options: &NodeOptions,
+    security: &ClientSecurity,
+    node: RunningNode,
+) -> Result<Vec<HttpListener>, ClusterError> {
+    let (id, advertised) = (options.node, node.state.config.advertised.host.clone());
+    let nodes: LocalNodes = Arc::new(move || vec![Box::new(node.clone())]);
+    let start = |address: &HostPort, offer| {
+        let bound = Some(&address.host).filter(|_| !address.is_unspecified());
+        let hosts = bound.into_iter().chain([&advertised]).chain(&options.http_hosts).cloned().collect();
+        BoundPort::bind(&address.host, address.port)
+            .and_then(|port| HttpListener::start(port, offer, hosts, security, Arc::clone(&nodes)))
+            .map_err(|source| ClusterError::Bind { address: address.to_string(), source })
+    };
+    let mut listeners = Vec::new();
+    if let Some(address) = &options.http {
+        let listener = start(address, Offer::Everything)?;
+        tracing::info!("node {id} serves its live page at {}", listener.url());
+        listeners.push(listener);
+    }
+    if let Some(port) = options.metrics_port {
+        match start(&HostPort { host: options.kafka.host.clone(), port }, Offer::MetricsAndHealth) {
+            Ok(listener) => {
+                tracing::info!("node {id} serves metrics at {}/metrics", listener.url());
+                listeners.push(listener);
+            }
+            // Earlier releases ignored the setting, and nodes that share its value have to go on starting.
+            Err(error) => tracing::warn!("node {id} serves no metrics on port {port}: {error}"),
+        }
+    }
+    Ok(listeners)
+}

@@ -1,0 +1,72 @@
+//! Where the live page, metrics and health are served. The page shows records, so it is on loopback unless asked.
+
+use chronik_node::address::HostPort;
+
+use super::listeners::{LOOPBACK, Listeners};
+use super::membership::Peer;
+use crate::env;
+use crate::findings::Findings;
+use crate::layers::{Layers, Setting, Sourced, port};
+
+const HTTP: Setting = Setting { flag: Some("--http"), variable: Some(env::HTTP), key: Some("http") };
+const HOSTS: Setting =
+    Setting { flag: Some("--http-hosts"), variable: Some(env::HTTP_HOSTS), key: Some("http_hosts") };
+const METRICS_PORT: Setting =
+    Setting { flag: Some("--metrics-port"), variable: Some(env::METRICS_PORT), key: Some("metrics_port") };
+
+/// The HTTP listeners.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Http {
+    /// Where the live page, metrics and health are served.
+    pub address: Option<Sourced<HostPort>>,
+    /// Port for metrics and health alone, on the host of the Kafka listener.
+    pub metrics_port: Option<Sourced<u16>>,
+    /// Further names by which they are called.
+    pub hosts: Option<Sourced<Vec<String>>>,
+}
+
+pub(super) fn resolve(
+    layers: &Layers<'_>,
+    listeners: &Listeners,
+    peers: &[Peer],
+    findings: &mut Findings,
+) -> Http {
+    let kafka = &listeners.kafka.value;
+    let beside_kafka = |port: u16| HostPort { host: kafka.host.clone(), port };
+    let mut taken = vec![kafka.clone()];
+    taken.extend(listeners.pinned_port.as_ref().map(|port| beside_kafka(port.value)));
+    taken.extend(listeners.raft.as_ref().map(|raft| raft.value.clone()));
+    // Nodes on this machine that start later need their ports.
+    let of_peers = peers.iter().flat_map(|peer| peer.kafka.iter().chain([&peer.raft]));
+    taken.extend(of_peers.filter(|address| address.is_loopback()).cloned());
+    let free = |address: HostPort| match taken
+        .iter()
+        .find(|other| address.port != 0 && other.collides_with(&address))
+    {
+        Some(other) => Err(format!("{other} is the address of another listener; choose another port")),
+        None => Ok(address),
+    };
+    let address = layers.value(HTTP, findings, |text| free(port_or_address(text)?));
+    // No mistake: earlier releases started with any value.
+    let metrics_port = layers.text(METRICS_PORT).and_then(|Sourced { value, source }| {
+        match port(&value).and_then(|port| free(beside_kafka(port))) {
+            Ok(address) => Some(Sourced { value: address.port, source }),
+            Err(problem) => {
+                findings.warn(source.to_string(), format!("no metrics are served there: {problem}"));
+                None
+            }
+        }
+    });
+    let hosts = layers.text(HOSTS).map(|Sourced { value, source }| {
+        let names = value.split(',').map(str::trim).filter(|name| !name.is_empty());
+        Sourced { value: names.map(str::to_owned).collect(), source }
+    });
+    Http { address, metrics_port, hosts }
+}
+
+fn port_or_address(text: &str) -> Result<HostPort, String> {
+    if text.contains(':') {
+        return HostPort::parse(text).map_err(|error| error.to_string());
+    }
+    Ok(HostPort { host: LOOPBACK.to_owned(), port: port(text)? })
+}
