@@ -147,7 +147,7 @@ class Connection:
 
     def _exactly(self, length: int) -> bytes:
         try:
-            data = self.socket.recv(length)
+            data = bytearray(self.socket.recv(length))
             while len(data) < length:
                 more = self.socket.recv(min(length - len(data), 1 << 20))
                 if not more:
@@ -159,7 +159,7 @@ class Connection:
             raise
         except OSError as error:
             raise AddressError(f"lost the connection to {self.address}: {error}") from error
-        return data
+        return bytes(data)
 
     def api_versions(self) -> dict[int, tuple[int, int]]:
         """Lowest and highest version per API key."""
@@ -285,4 +285,4 @@ class Connection:
 def raise_for(error_code: int, doing: str) -> None:
     """Raises KafkaError unless the code is 0."""
     if error_code != 0:
-        raise KafkaError(f"{doing}: Kafka error {error_code}", error_code)
+        raise KafkaError(f"{doing}: {_chronik.error_name(error_code)}", error_code)
