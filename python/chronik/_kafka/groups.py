@@ -15,7 +15,14 @@ _UNSUPPORTED_VERSION = 35
 _DEAD = "Dead"
 _READERS = ("consumer", "streams")
 _CONSUMER_GROUP_DESCRIBE = 69
+_SHARE_GROUP_DESCRIBE = 77
 _STREAMS_GROUP_DESCRIBE = 89
+_TYPES = {
+    "DescribeGroups": "classic",
+    "ConsumerGroupDescribe": "consumer",
+    "ShareGroupDescribe": "share",
+    "StreamsGroupDescribe": "streams",
+}
 
 
 @dataclass(frozen=True)
@@ -36,6 +43,7 @@ class Group:
     name: str
     state: str
     members: tuple[Member, ...] = ()
+    type: str = "classic"
 
 
 def find_coordinator(connection: Connection, group: str) -> str:
@@ -75,6 +83,13 @@ def describe_group(connection: Connection, group: str) -> Group:
     return described
 
 
+def describe_share_group(connection: Connection, group: str) -> Group:
+    """The same of a share group, which has no committed offsets."""
+    if connection.api_versions().get(_SHARE_GROUP_DESCRIBE, (0, 0))[1] < 1:
+        return Group(group, _DEAD)
+    return _describe(connection, group, "ShareGroupDescribe", 1, _consumer_members, group_ids=[group])
+
+
 def _describe(
     connection: Connection,
     group: str,
@@ -87,11 +102,15 @@ def _describe(
     if described["error_code"] in (GROUP_ID_NOT_FOUND, _UNSUPPORTED_VERSION):
         return Group(group, _DEAD)
     raise_for(described["error_code"], f"describing group {group!r}")
-    return Group(group, described["group_state"], tuple(members(described)))
+    return Group(group, described["group_state"], tuple(members(described)), _TYPES[api])
 
 
 def _classic_members(group: Answer) -> Iterable[Member]:
     for member in group["members"]:
+        if group["protocol_type"] != "consumer":
+            # Kafka Connect and others put bytes of their own there.
+            yield _member(member, (), ())
+            continue
         topics, given = _chronik.decode_membership(member["member_metadata"], member["member_assignment"])
         yield _member(member, topics, given)
 
