@@ -1,0 +1,155 @@
+"""``chronik cluster describe``: nodes, the controller, partitions in trouble and long work, once or every second."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+import sys
+import time
+from argparse import Namespace
+from collections import Counter
+
+from .._kafka.messages import Answer
+from ..errors import AddressError, ChronikError, ClusterTimeoutError
+from . import limits
+from .brokers import Brokers
+from .failures import UsageError, explain
+from .terminal import bar, can_redraw, counted, report, size, table
+from .topics import partition_row
+from .work import Storage, all_work, read_storage, work_by_http
+
+_CLEAR_SCREEN = "\x1b[H\x1b[J"
+_BAR_WIDTH = 10
+
+
+def describe(brokers: Brokers, options: Namespace) -> None:
+    """Prints the state; with ``--watch`` again whenever it changes, also through a restart of the cluster."""
+    if not options.watch:
+        report(options.json, *_look(brokers, options))
+        return
+    shown = None
+    while True:
+        try:
+            state, lines = _look(brokers, options)
+        except UsageError:
+            raise
+        except ChronikError as error:
+            state, lines = {"error": explain(error)}, [explain(error)]
+        if (state, lines) != shown:
+            shown = state, lines
+            lines = [f"as of {time.strftime('%H:%M:%S')}; Ctrl-C ends", *lines]
+            if can_redraw(sys.stdout) and not options.json:
+                sys.stdout.write(_CLEAR_SCREEN)
+                room = max(1, shutil.get_terminal_size().lines - 2)
+                if len(lines) > room + 1:
+                    lines[room:] = [f"({counted(len(lines) - room, 'more line')} without --watch)"]
+            report(options.json, state, lines)
+            sys.stdout.flush()
+        time.sleep(limits.WATCH_SECONDS)
+
+
+def _look(brokers: Brokers, options: Namespace) -> tuple[Answer, list[str]]:
+    if options.url is not None:
+        state = work_by_http(options.url, brokers.settings)
+        return state, _work_lines(state["work"], state["total"]) if state["work"] else ["no long work is going on"]
+    state = _state(brokers)
+    return state, _lines(state)
+
+
+def _state(brokers: Brokers) -> Answer:
+    metadata = brokers.metadata()
+    topics = sorted(metadata["topics"], key=lambda topic: (topic["is_internal"], topic["name"]))
+    partitions = [{"topic": topic["name"], **partition_row(one)} for topic in topics for one in topic["partitions"]]
+    troubled = sorted((row for row in partitions if row["state"] != "ok"), key=lambda row: row["state"] != "offline")
+    leaders = Counter(row["leader"] for row in partitions)
+    replicas = Counter(node for row in partitions for node in row["replicas"])
+    controller, voters = _quorum(brokers)
+    storages: dict[int, Storage] = {}
+    nodes, notes = [], set()
+    # Metadata does not list a node that is down, but its replicas still name it.
+    for node in sorted({*brokers.nodes, *replicas}):
+        state = "up"
+        try:
+            storages[node] = read_storage(brokers, node)
+        except (AddressError, ClusterTimeoutError):
+            state = "unreachable" if node in brokers.nodes else "down"
+        except ChronikError as error:
+            notes.add(explain(error))
+        nodes.append(
+            {
+                "node": node,
+                "state": state,
+                "address": brokers.address(node) if node in brokers.nodes else None,
+                "rack": brokers.nodes.get(node, {}).get("rack"),
+                "leaders": leaders[node],
+                "replicas": replicas[node],
+                "bytes": sum(storages[node].sizes.values()) if node in storages else None,
+            }
+        )
+    return {
+        "cluster_id": metadata["cluster_id"],
+        "controller": controller if controller >= 0 else None,
+        "voters": voters,
+        "nodes": nodes,
+        "topics": len(topics),
+        "partitions": len(partitions),
+        "partitions_in_trouble": troubled,
+        "work": all_work(brokers, storages, troubled),
+        "notes": sorted(notes),
+    }
+
+
+def _quorum(brokers: Brokers) -> tuple[int, list[int]]:
+    """The controller and who votes for one. Kafka's Metadata names just any broker as the controller."""
+    with contextlib.suppress(ChronikError):
+        asked = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
+        for topic in brokers.ask(brokers.controller, "DescribeQuorum", topics=asked)["topics"]:
+            for quorum in topic["partitions"]:
+                if quorum["error_code"] == 0:
+                    return quorum["leader_id"], sorted(voter["replica_id"] for voter in quorum["current_voters"])
+    return brokers.controller, []
+
+
+def _lines(state: Answer) -> list[str]:
+    troubled = state["partitions_in_trouble"]
+    controller = "no controller" if state["controller"] is None else f"controller {state['controller']}"
+    voters = f", voters {','.join(map(str, state['voters']))}" if state["voters"] else ""
+    health = ", ".join(f"{count:,} {name}" for name, count in Counter(row["state"] for row in troubled).items())
+    nodes = [node | {"size": None if node["bytes"] is None else size(node["bytes"])} for node in state["nodes"]]
+    lines = [
+        f"cluster {state['cluster_id']}: {controller}{voters}",
+        f"{counted(state['topics'], 'topic')}, {counted(state['partitions'], 'partition')}: {health or 'all in sync'}",
+        *state["notes"],
+        "",
+        *table(nodes, "node", "state", "address", "rack", "leaders", "replicas", "size"),
+    ]
+    if state["work"]:
+        lines += ["", *_work_lines(state["work"], len(state["work"]))]
+    if troubled:
+        lines += [
+            "",
+            *_first_rows(troubled, len(troubled), "topic", "partition", "state", "leader", "replicas", "in_sync"),
+        ]
+    return lines
+
+
+def _work_lines(work: list[Answer], total: int) -> list[str]:
+    rows = [
+        {
+            "node": one["node"],
+            "work": one["kind"].replace("_", " "),
+            "partition": one["topic"] and f"{one['topic']}/{one['partition']}",
+            "progress": bar(one["done"], one["total"], _BAR_WIDTH),
+            "of": size(one["total"]) if one["unit"] == "bytes" else f"{one['total']:,} {one['unit']}",
+        }
+        for one in work
+    ]
+    return _first_rows(rows, total, "node", "work", "partition", "progress", "of")
+
+
+def _first_rows(rows: list[Answer], total: int, *names: str) -> list[str]:
+    shown = rows[: limits.SHOWN_ROWS_MAX] if sys.stdout.isatty() else rows
+    lines = table(shown, *names)
+    if len(shown) < total:
+        lines.append(f"({total - len(shown):,} more{' with --json' if len(rows) == total else ''})")
+    return lines

@@ -1,0 +1,137 @@
+"""Completion in bash, zsh and fish. Each script hands the line to ``chronik``, so that none gets out of date."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import itertools
+import os
+import shlex
+import sys
+
+from ..errors import ChronikError
+from . import limits
+from .brokers import Brokers
+from .groups import all_names
+from .parsing import Parser
+from .settings import Settings
+from .times import POSITION_WORDS
+
+# What the scripts call, and the exit code by which it leaves the word to the shell's completion of files.
+COMMAND = "__complete"
+_EXIT_FILES = 3
+
+SCRIPTS = {
+    "bash": r"""_chronik() {
+    local found word
+    COMPREPLY=()
+    found=$(chronik __complete "${COMP_LINE:0:COMP_POINT}" 2>/dev/null)
+    if [[ $? == 3 ]]; then
+        compopt -o default 2>/dev/null
+        return 0
+    fi
+    # bash replaces only what follows the last = or : of a word.
+    local typed=${COMP_LINE:0:COMP_POINT}
+    typed=${typed##* }
+    local kept=${typed%"$2"}
+    while IFS=$'\t' read -r word _; do
+        [[ -n $word ]] || continue
+        printf -v word %q "${word#"$kept"}"
+        COMPREPLY+=("$word")
+    done <<<"$found"
+}
+complete -F _chronik chronik
+""",
+    "zsh": r"""#compdef chronik
+_chronik() {
+    local found
+    local -a described
+    found=$(chronik __complete "${words[1,CURRENT-1]} $PREFIX" 2>/dev/null)
+    if (( $? == 3 )); then
+        compset -P '--*='
+        _files
+        return
+    fi
+    found=${${found//\\/\\\\}//:/\\:}
+    described=(${(f)${found//$'\t'/:}})
+    _describe chronik described
+}
+if [[ $funcstack[1] == _chronik ]]; then _chronik; else compdef _chronik chronik; fi
+""",
+    "fish": r"""function __chronik_complete
+    chronik __complete (commandline --current-process --cut-at-cursor | string collect) 2>/dev/null
+    if test $status = 3
+        __fish_complete_path (commandline --current-token)
+    end
+end
+complete --command chronik --no-files --arguments '(__chronik_complete)'
+""",
+}
+
+
+def complete(top: Parser, line: str) -> int:
+    """Prints what the last word of the line may become, each with a tab and its description if it has one."""
+    *before, typed = _split(line)
+    command, words = top.find(before[1:])
+    action = command.meant(words)
+    flag, equals, _ = typed.partition("=") if typed.startswith("--") else ("", "", "")
+    argument = action.options().get(flag if equals else "".join(words[-1:]))
+    found: dict[str, str | None] = {}
+    if argument is None or argument.nargs == 0:
+        argument = None
+        if typed.startswith("-"):
+            found = {name: option.help for name, option in action.options().items() if name.startswith("--")}
+        elif command.children:
+            found = {name: child.description for name, child in command.children.items()}
+        elif positionals := action.positionals():
+            at = len(action.bare(words))
+            if at < len(positionals) or positionals[-1].nargs in ("*", "+"):
+                argument = positionals[min(at, len(positionals) - 1)]
+    if argument is not None:
+        if argument.metavar in ("FILE", "DIRECTORY"):
+            return _EXIT_FILES
+        found = {f"{flag}={value}" if equals else value: None for value in _values(argument, action, words)}
+    for word, description in found.items():
+        if word.startswith(typed) and word.isprintable():
+            sys.stdout.write(f"{word}\t{description}\n" if description else f"{word}\n")
+    return 0
+
+
+def _split(line: str) -> list[str]:
+    """The words of a line whose last one may be empty or in an open quote."""
+    for closing in ("", "'", '"'):
+        with contextlib.suppress(ValueError):
+            *before, last = shlex.split(f"{line}.{closing}")
+            return [*map(os.path.expandvars, before), last[:-1]]
+    return [""]
+
+
+def _values(argument: argparse.Action, action: Parser, words: list[str]) -> list[str]:
+    kind = argument.metavar
+    if kind == "POSITION":
+        return list(POSITION_WORDS)
+    if kind not in ("TOPIC", "GROUP", "RACK", "NODE"):
+        return list(argument.choices or ())
+    with contextlib.suppress(ChronikError), contextlib.closing(Brokers(_settings(action, words))) as brokers:
+        if kind == "TOPIC":
+            return sorted(topic["name"] for topic in brokers.metadata()["topics"] if not topic["is_internal"])
+        if kind == "GROUP":
+            return all_names(brokers)
+        nodes = brokers.metadata([])["brokers"]
+        return sorted({(kind == "RACK" and node["rack"]) or str(node["node_id"]) for node in nodes})
+    return []
+
+
+def _settings(action: Parser, words: list[str]) -> Settings:
+    """Those of a line that is not whole yet, and that argparse would refuse."""
+    options = argparse.Namespace(
+        bootstrap_server=None, command_config=None, properties=[], timeout=limits.COMPLETION_SECONDS
+    )
+    parts = [part for word in words for part in (word.split("=", 1) if word.startswith("--") else [word])]
+    names = {flag: option.dest for flag, option in action.options().items()}
+    for flag, value in itertools.pairwise(parts):
+        if names.get(flag) == "properties":
+            options.properties.append(value)
+        elif names.get(flag) in ("bootstrap_server", "command_config"):
+            setattr(options, names[flag], value)
+    return Settings(options)

@@ -1,0 +1,109 @@
+"""``chronik configs``: the settings of a topic, a group, a broker or all brokers, and where each value comes from."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from .._kafka.messages import Answer
+from ..errors import NotFoundError
+from .brokers import Brokers
+from .failures import UsageError, check
+from .terminal import note, report, table
+
+# Kafka's numbers.
+_TYPES = {"topic": 2, "broker": 4, "group": 32}
+_SET, _DELETE = 0, 1
+_SOURCES = {
+    1: "DYNAMIC_TOPIC_CONFIG",
+    2: "DYNAMIC_BROKER_CONFIG",
+    3: "DYNAMIC_DEFAULT_BROKER_CONFIG",
+    4: "STATIC_BROKER_CONFIG",
+    5: "DEFAULT_CONFIG",
+    8: "DYNAMIC_GROUP_CONFIG",
+}
+# Kafka's names would leave a terminal no room for those of the settings.
+_SHORT_SOURCES = dict(zip(_SOURCES.values(), ("topic", "broker", "cluster", "static", "default", "group"), strict=True))
+
+
+class _Resource:
+    """What the options name."""
+
+    def __init__(self, brokers: Brokers, options: Namespace, *, is_required: bool) -> None:
+        named = [(kind, str(name)) for kind in _TYPES if (name := getattr(options, kind)) is not None]
+        if options.cluster:
+            named.append(("broker", ""))
+        if len(named) > 1 or (is_required and not named):
+            raise UsageError(
+                "it is not clear whose settings are meant; give one of --topic, --group, --broker, --cluster"
+            )
+        brokers.metadata([])
+        kind, name = named[0] if named else ("broker", str(min(brokers.nodes, default=0)))
+        self.title = "all brokers" if options.cluster else f"{kind} {name}"
+        self._brokers = brokers
+        self._fields = {"resource_type": _TYPES[kind], "resource_name": name}
+        # Only a broker itself knows its settings.
+        self._node = int(name) if kind == "broker" and name else None
+        if self._node is not None and self._node not in brokers.nodes:
+            raise NotFoundError(
+                f"no broker {name} is running; allowed are {', '.join(map(str, sorted(brokers.nodes)))}"
+            )
+        if kind == "topic":
+            brokers.partitions(name)
+
+    def ask(self, doing: str, api: str, results: str, **fields: object) -> Answer:
+        def attempt() -> Answer:
+            resources = [self._fields | fields]
+            if self._node is None:
+                answer = self._brokers.ask_any(api, resources=resources)
+            else:
+                answer = self._brokers.ask(self._node, api, resources=resources)
+            result: Answer = answer[results][0]
+            check(result["error_code"], f"{doing} the settings of {self.title}", result["error_message"])
+            return result
+
+        return self._brokers.retry(attempt)
+
+
+def list_all(brokers: Brokers, options: Namespace) -> None:
+    """The settings that somebody has set; with ``--all`` or a search also the defaults."""
+    resource = _Resource(brokers, options, is_required=False)
+    configs = resource.ask("reading", "DescribeConfigs", "results")["configs"]
+    rows = [
+        {
+            "name": config["name"],
+            "value": None if config["is_sensitive"] else config["value"],
+            "source": _SOURCES.get(config["config_source"], "UNKNOWN"),
+            "sensitive": config["is_sensitive"],
+            "read_only": config["read_only"],
+        }
+        for config in sorted(configs, key=lambda config: config["name"])
+        if options.search in config["name"]
+    ]
+    shown = [row for row in rows if options.all or options.search or row["source"] != "DEFAULT_CONFIG"]
+    report(options.json, shown, table(list(map(_for_people, shown)), "name", "value", "source"))
+    if len(shown) < len(rows) and not options.json:
+        note(f"{resource.title} has {len(rows) - len(shown)} more at their defaults; --all shows them")
+
+
+def _for_people(row: Answer) -> Answer:
+    source = _SHORT_SOURCES.get(row["source"], "unknown")
+    return row | {"value": "(hidden)" if row["sensitive"] else row["value"], "source": source}
+
+
+def set_values(brokers: Brokers, options: Namespace) -> None:
+    """Sets some values and leaves the others."""
+    changes = [{"name": name, "config_operation": _SET, "value": value} for name, value in options.settings]
+    _alter(brokers, options, "set", changes)
+
+
+def unset(brokers: Brokers, options: Namespace) -> None:
+    """Lets settings have their inherited values again."""
+    _alter(brokers, options, "unset", [{"name": name, "config_operation": _DELETE} for name in options.names])
+
+
+def _alter(brokers: Brokers, options: Namespace, done: str, changes: list[Answer]) -> None:
+    resource = _Resource(brokers, options, is_required=True)
+    resource.ask("changing", "IncrementalAlterConfigs", "responses", configs=changes)
+    # A value may be a password.
+    names = [change["name"] for change in changes]
+    report(options.json, {done: names}, [f"{done} {', '.join(names)} for {resource.title}"])

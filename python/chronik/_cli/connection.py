@@ -1,0 +1,134 @@
+"""A connection to a broker of any make: TLS, the versions both sides know, and the login."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import hmac
+import re
+import secrets
+import ssl
+
+from .. import _chronik
+from .._kafka import Connection, parse_address
+from .._kafka.messages import Answer
+from .._security import BY_TOKEN
+from ..errors import AddressError, ChronikError, DecodeError
+from . import limits
+from .failures import check
+from .settings import Settings
+
+# The first and last version that have the fields which the commands use. Kafka 2.4 has all but those of share groups
+# and of the quorum.
+_VERSIONS = {
+    "AlterShareGroupOffsets": (0, 0),
+    "CreatePartitions": (0, 3),
+    "CreateTopics": (4, 7),
+    "DeleteGroups": (0, 2),
+    "DeleteTopics": (1, 5),
+    "DescribeConfigs": (1, 4),
+    "DescribeLogDirs": (1, 4),
+    "DescribeQuorum": (0, 1),
+    "DescribeShareGroupOffsets": (0, 1),
+    "Fetch": (4, 12),
+    "FindCoordinator": (1, 3),
+    "IncrementalAlterConfigs": (0, 1),
+    "InitProducerId": (0, 4),
+    "ListGroups": (0, 5),
+    "ListOffsets": (2, 7),
+    "ListPartitionReassignments": (0, 0),
+    "Metadata": (4, 12),
+    "OffsetCommit": (2, 8),
+    "Produce": (3, 11),
+    "SaslAuthenticate": (0, 2),
+    "SaslHandshake": (1, 1),
+}
+
+
+class BrokerConnection(Connection):
+    """A connection that is ready for requests."""
+
+    def __init__(self, address: str, settings: Settings) -> None:
+        """Connects and logs in."""
+        super().__init__(address, timeout=min(settings.timeout, limits.ANSWER_SECONDS), client_id=settings.client_id)
+        try:
+            if settings.tls is not None:
+                self._encrypt(settings.tls)
+            self._offered = super().api_versions()
+            if settings.mechanism is not None:
+                self._authenticate(settings.mechanism, settings)
+        except DecodeError:
+            self.close()
+            raise AddressError(f"{address} does not answer in Kafka's protocol") from None
+        except BaseException:
+            self.close()
+            raise
+
+    def api_versions(self) -> dict[int, tuple[int, int]]:
+        """What the broker offered when the connection was made."""
+        return self._offered
+
+    def version(self, api: str) -> int:
+        """The newest version of a request that both sides know."""
+        first, last = _VERSIONS[api]
+        key, _ = _chronik.encode_request(api, first, {})
+        oldest, newest = self._offered.get(key, (0, -1))
+        if max(first, oldest) > min(last, newest):
+            raise ChronikError(
+                f"{self.address} offers no {api} of version {first} to {last}; use that broker's own tools"
+            )
+        return min(last, newest)
+
+    def request(self, api: str, /, **fields: object) -> Answer:
+        """One request and its answer."""
+        return self.ask(api, self.version(api), **fields)
+
+    def _encrypt(self, context: ssl.SSLContext) -> None:
+        try:
+            self.socket = context.wrap_socket(self.socket, server_hostname=parse_address(self.address)[0])
+        except ssl.SSLCertVerificationError as error:
+            raise ChronikError(
+                f"the certificate of {self.address} is not trusted: {error.verify_message.rstrip('.')}; "
+                "check it, the host name and ssl.ca.location"
+            ) from None
+        except OSError as error:
+            raise AddressError(f"no TLS with {self.address}: {error}") from None
+
+    def _authenticate(self, mechanism: str, settings: Settings) -> None:
+        answer = self.request("SaslHandshake", mechanism=mechanism)
+        offered = ", ".join(answer["mechanisms"]) or "no login"
+        check(answer["error_code"], f"logging in at {self.address} by {mechanism}", f"it offers {offered}")
+        if mechanism == "PLAIN":
+            self._exchange(f"\0{settings.user}\0{settings.password}")
+        elif mechanism == BY_TOKEN:
+            if self._exchange(f"n,,\x01auth=Bearer {settings.token()}\x01\x01"):
+                # A challenge is a refusal, whose error follows once it is acknowledged (RFC 7628).
+                self._exchange("\x01")
+        else:
+            self._scram(mechanism.replace("SCRAM-SHA-", "sha"), settings)
+
+    def _exchange(self, message: str) -> str:
+        answer = self.request("SaslAuthenticate", auth_bytes=message.encode(errors="surrogateescape"))
+        check(answer["error_code"], f"logging in at {self.address}", answer["error_message"])
+        return str(answer["auth_bytes"] or b"", "utf-8", "replace")
+
+    def _scram(self, digest: str, settings: Settings) -> None:
+        """RFC 5802; like Kafka, without normalising the password."""
+        nonce = secrets.token_hex(16)
+        user = settings.user.replace("=", "=3D").replace(",", "=2C")
+        first = f"n={user},r={nonce}{',tokenauth=true' if settings.is_delegation_token else ''}"
+        challenge = self._exchange(f"n,,{first}")
+        parts = re.match(rf"r=({nonce}[^,]*),s=([A-Za-z0-9+/]+=?=?),i=(\d{{1,9}})", challenge)
+        if not parts or len(parts[2]) % 4 or int(parts[3]) not in limits.SCRAM_ITERATIONS:
+            raise ChronikError(f"{self.address} sent an invalid SCRAM challenge; check that it is the broker you mean")
+        password = settings.password.encode(errors="surrogateescape")
+        salted = hashlib.pbkdf2_hmac(digest, password, base64.b64decode(parts[2]), int(parts[3]))
+        final = f"c=biws,r={parts[1]}"
+        signed = f"{first},{challenge},{final}".encode(errors="surrogateescape")
+        client_key = hmac.digest(salted, b"Client Key", digest)
+        signature = hmac.digest(hashlib.new(digest, client_key).digest(), signed, digest)
+        proof = bytes(left ^ right for left, right in zip(client_key, signature, strict=True))
+        verifier = self._exchange(f"{final},p={base64.b64encode(proof).decode()}").partition(",")[0]
+        expected = base64.b64encode(hmac.digest(hmac.digest(salted, b"Server Key", digest), signed, digest))
+        if not hmac.compare_digest(verifier.encode(), b"v=" + expected):
+            raise ChronikError(f"{self.address} does not know the password; check that it is the broker you mean")

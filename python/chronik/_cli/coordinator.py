@@ -1,0 +1,99 @@
+"""What is asked of a group's coordinator, wherever that is at the moment."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple, TypeVar
+
+from .._kafka.groups import Group, committed_offsets, describe_group, describe_share_group
+from ..errors import ChronikError
+from .brokers import Brokers
+from .connection import BrokerConnection
+from .failures import check
+from .offsets import Offsets, by_topic
+
+T = TypeVar("T")
+
+
+class GroupState(NamedTuple):
+    """A group and how far it has read."""
+
+    group: Group
+    offsets: Offsets
+    # Of a share group, which is done with some records beyond its offsets.
+    lags: Offsets
+
+    def require_empty(self) -> None:
+        """Members would overwrite offsets that are committed for them."""
+        if self.group.members:
+            raise ChronikError(f"group {self.group.name!r} has members; stop its consumers first")
+
+
+def group_names(brokers: Brokers, node: int) -> list[str]:
+    """The groups that a node coordinates."""
+    answer = brokers.ask(node, "ListGroups")
+    check(answer["error_code"], f"listing the groups of node {node}")
+    return [group["group_id"] for group in answer["groups"]]
+
+
+def read_group(brokers: Brokers, name: str) -> GroupState:
+    """A group of any type; one that does not exist is ``Dead``."""
+
+    def ask(connection: BrokerConnection) -> GroupState:
+        group = describe_group(connection, name)
+        if group.state == "Dead":
+            group = describe_share_group(connection, name)
+        if group.type != "share":
+            return GroupState(group, committed_offsets(connection, name), {})
+        (answer,) = connection.request("DescribeShareGroupOffsets", groups=[{"group_id": name}])["groups"]
+        check(answer["error_code"], f"reading the offsets of group {name!r}", answer["error_message"])
+        found = {
+            (topic["topic_name"], partition["partition_index"]): partition
+            for topic in answer["topics"]
+            for partition in topic["partitions"]
+            if partition["start_offset"] >= 0 and not partition["error_code"]
+        }
+        lags = {key: partition["lag"] for key, partition in found.items() if partition.get("lag", -1) >= 0}
+        return GroupState(group, {key: partition["start_offset"] for key, partition in found.items()}, lags)
+
+    return _at_coordinator(brokers, name, ask)
+
+
+def commit(brokers: Brokers, group: Group, offsets: Offsets) -> None:
+    """Sets offsets of a group without members."""
+    doing = f"committing offsets of group {group.name!r}"
+
+    def ask(connection: BrokerConnection) -> None:
+        if group.type == "share":
+            topics = by_topic(((key, {"start_offset": offset}) for key, offset in offsets.items()), "topic_name")
+            answer = connection.request("AlterShareGroupOffsets", group_id=group.name, topics=topics)
+            check(answer["error_code"], doing, answer["error_message"])
+            results = answer["responses"]
+        else:
+            topics = by_topic((key, {"committed_offset": offset}) for key, offset in offsets.items())
+            results = connection.request("OffsetCommit", group_id=group.name, topics=topics)["topics"]
+        for topic in results:
+            for partition in topic["partitions"]:
+                check(partition["error_code"], doing)
+
+    _at_coordinator(brokers, group.name, ask)
+
+
+def delete_group(brokers: Brokers, name: str) -> None:
+    """Deletes a group without members."""
+
+    def ask(connection: BrokerConnection) -> None:
+        (result,) = connection.request("DeleteGroups", groups_names=[name])["results"]
+        check(result["error_code"], f"deleting group {name!r}")
+
+    _at_coordinator(brokers, name, ask)
+
+
+def _at_coordinator(brokers: Brokers, name: str, ask: Callable[[BrokerConnection], T]) -> T:
+    def attempt() -> T:
+        found = brokers.ask_any("FindCoordinator", key=name)
+        check(found["error_code"], f"looking for the coordinator of group {name!r}")
+        with brokers.at(f"{found['host']}:{found['port']}") as connection:
+            return ask(connection)
+
+    return brokers.retry(attempt)

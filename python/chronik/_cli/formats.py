@@ -1,0 +1,164 @@
+"""What ``produce`` makes of its input: which format it has, and the records in it."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+import os
+import re
+import time
+from argparse import Namespace
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+from . import limits
+from .failures import UsageError
+from .lines import Line, LineError, read_lines
+from .producer import NewRecord
+from .record_json import SIGNATURE, as_bytes, from_json
+from .tables import read_rows
+from .times import timestamp
+
+FORMATS = ("lines", "jsonl", "csv", "records", "raw")
+_BY_SUFFIX = {".csv": "csv", ".tsv": "csv", ".json": "jsonl", ".jsonl": "jsonl", ".ndjson": "jsonl"}
+# The formats in which an option means something.
+_APPLIES = {
+    "key_separator": ("lines",),
+    "keep_empty": ("lines",),
+    "key_field": ("jsonl", "csv"),
+    "timestamp_field": ("jsonl", "csv"),
+    "delimiter": ("csv",),
+    "columns": ("csv",),
+    "keep_partitions": ("records",),
+}
+_ENCODING_REMEDY = "give --encoding, such as windows-1252, or --format raw for binary data"
+_HEADER_ROW = re.compile(r'"?[^\W\d][\w ]*"?([,;\t]"?[^\W\d][\w ]*"?)+\s*')
+
+
+def read_records(chunks: Iterable[bytes], path: str, options: Namespace) -> Iterator[NewRecord]:
+    """The records of one file, each as soon as it is whole; LineError at the first that cannot be read."""
+    if options.format == "raw":
+        _check_options("raw", options)
+        yield _record(1, _whole(chunks), options)
+        return
+    lines: Iterator[Line] = read_lines(chunks, options.encoding, _ENCODING_REMEDY)
+    lines = itertools.islice(lines, options.skip_lines, None)
+    first = next((line for line in lines if options.keep_empty or line[1].strip()), None)
+    if first is None:
+        return
+    format = options.format or _detect(path, first[1], options)
+    _check_options(format, options)
+    lines = itertools.chain([first], lines)
+    items: Iterable[tuple[int, Any]]
+    if format == "csv":
+        items = read_rows(lines, options.delimiter, options.columns)
+    else:
+        items = ((number, text.rstrip("\r\n")) for number, text in lines if options.keep_empty or text.strip())
+    converters: dict[str, Callable[[int, Any, Namespace], NewRecord]] = {
+        "lines": _from_line,
+        "jsonl": _from_json,
+        "csv": _from_row,
+        "records": _from_record,
+    }
+    for number, item in items:
+        try:
+            record = converters[format](number, item, options)
+        except ValueError as error:
+            raise LineError(number, str(error)) from None
+        yield record
+
+
+def looks_like_header(record: NewRecord) -> bool:
+    """Whether the value is names between delimiters: a pipe has no suffix to say that it is CSV."""
+    return bool(_HEADER_ROW.fullmatch((record.value or b"")[: limits.SHOWN_BYTES_MAX].decode(errors="replace")))
+
+
+def _detect(path: str, first: str, options: Namespace) -> str:
+    for option, formats in _APPLIES.items():
+        if len(formats) == 1 and getattr(options, option):
+            return formats[0]
+    with contextlib.suppress(ValueError):
+        if isinstance(fields := _parse(first), dict):
+            return "records" if fields.keys() >= SIGNATURE else "jsonl"
+    if format := _BY_SUFFIX.get(os.path.splitext(path)[1].lower()):
+        return format
+    # JSON that is broken or spread over lines is refused, not sent in pieces.
+    if re.match(r'\s*([\[{]\s*$|\{\s*")', first):
+        return "jsonl"
+    return "csv" if options.key_field or options.timestamp_field else "lines"
+
+
+def _check_options(format: str, options: Namespace) -> None:
+    for option, formats in _APPLIES.items():
+        if getattr(options, option) and format not in formats:
+            flag = option.replace("_", "-")
+            raise UsageError(f"--{flag} has no meaning in the format {format}; give --format {' or '.join(formats)}")
+
+
+def _whole(chunks: Iterable[bytes]) -> bytes:
+    data = bytearray()
+    for chunk in chunks:
+        data += chunk
+        if len(data) > limits.RECORD_BYTES_MAX:
+            raise LineError(1, f"a record cannot have more than {limits.RECORD_BYTES_MAX >> 20} MiB; split the file")
+    return bytes(data)
+
+
+def _record(number: int, value: bytes | None, options: Namespace) -> NewRecord:
+    timestamp_ms = time.time_ns() // 1_000_000 if options.timestamp is None else options.timestamp
+    return NewRecord(number, timestamp_ms, options.key, value, options.headers, options.partition)
+
+
+def _from_line(number: int, text: str, options: Namespace) -> NewRecord:
+    if not options.key_separator:
+        return _record(number, text.encode(), options)
+    key, separator, value = text.partition(options.key_separator)
+    if not separator:
+        raise ValueError(f"there is no {options.key_separator!r} after a key; add one, or change --key-separator")
+    return _record(number, value.encode(), options)._replace(key=key.encode())
+
+
+def _from_json(number: int, text: str, options: Namespace) -> NewRecord:
+    return _with_fields(_record(number, text.strip().encode(), options), _parse(text), options)
+
+
+def _from_row(number: int, row: Any, options: Namespace) -> NewRecord:
+    record = _with_fields(_record(number, as_bytes(row), options), row, options)
+    if options.key_field and not record.key:
+        raise ValueError(f"the key {options.key_field!r} is empty; fill it in, or take the row out")
+    return record
+
+
+def _from_record(number: int, text: str, options: Namespace) -> NewRecord:
+    record = from_json(_parse(text), _record(number, None, options), keep_partition=options.keep_partitions)
+    return record if options.timestamp is None else record._replace(timestamp_ms=options.timestamp)
+
+
+def _parse(text: str) -> Any:
+    try:
+        return json.loads(text)
+    except json.JSONDecodeError as error:
+        cause = f"{error.msg.removesuffix(' at')} at column {error.colno}"
+    except RecursionError:
+        cause = "nested too deeply"
+    raise ValueError(f"this is not JSON ({cause}); give one value per line, as `jq -c` does, or --format lines")
+
+
+def _with_fields(record: NewRecord, fields: Any, options: Namespace) -> NewRecord:
+    if options.key_field:
+        record = record._replace(key=as_bytes(_look_up(fields, options.key_field)))
+    if options.timestamp_field:
+        record = record._replace(timestamp_ms=timestamp(str(_look_up(fields, options.timestamp_field))))
+    return record
+
+
+def _look_up(fields: Any, path: str) -> Any:
+    for name in [path] if isinstance(fields, dict) and path in fields else path.split("."):
+        if not isinstance(fields, dict):
+            raise ValueError(f"there is no object with a field {path!r}; give one object per line")
+        found = [name] if name in fields else [other for other in fields if other.lower() == name.lower()]
+        if len(found) != 1:
+            raise ValueError(f"there is no field {path!r}; add it, or name one of {', '.join(fields)[:200]}")
+        fields = fields[found[0]]
+    return fields

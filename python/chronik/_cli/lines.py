@@ -1,0 +1,87 @@
+"""Text as people save it, line by line: byte-order marks, other encodings, any system's line ends."""
+
+from __future__ import annotations
+
+import codecs
+import itertools
+import re
+from collections.abc import Iterable, Iterator
+
+from ..errors import ChronikError
+from . import limits
+
+# A line with its number. It keeps its end, which inside a quoted field of CSV is data.
+Line = tuple[int, str]
+
+_ENCODINGS = (
+    (rb"\xff\xfe\0\0|\0\0\xfe\xff", "utf-32"),
+    (rb"\xff\xfe|\xfe\xff", "utf-16"),
+    (rb"\xef\xbb\xbf", "utf-8"),
+    (rb"([\t-~]\0){2}", "utf-16-le"),
+    (rb"(\0[\t-~]){2}", "utf-16-be"),
+)
+_NO_TEXT = {
+    b"\x1f\x8b": "this is compressed with gzip; pipe it through `gzip -dc`",
+    b"PK\x03\x04": "this is a spreadsheet or another ZIP archive; save it as CSV, or unpack it",
+}
+_MIXED_ENDS = "lines end with CR at first and with LF here; use one kind of line end"
+_SIGNATURE_BYTES = 4
+# No decoder gives half a surrogate pair, so it can mark bytes that are no text until their line is known.
+_UNDECODED = "\udcff"
+codecs.register_error("chronik-mark", lambda error: (_UNDECODED, getattr(error, "end", 0)))
+
+
+class LineError(ChronikError):
+    """A line that cannot be read."""
+
+    def __init__(self, number: int, cause: str) -> None:
+        """Lines count from 1."""
+        super().__init__(f"line {number}: {cause}")
+
+
+def read_lines(
+    chunks: Iterable[bytes], encoding: str | None = None, remedy: str = "save it as UTF-8"
+) -> Iterator[Line]:
+    """Each line as soon as it is whole. ``encoding`` holds where the first bytes tell none."""
+    chunks, head = iter(chunks), b""
+    while len(head) < _SIGNATURE_BYTES and not (head.isascii() and head.endswith(b"\n")):
+        if not (chunk := next(chunks, b"")):
+            break
+        head += chunk
+    for signature, cause in _NO_TEXT.items():
+        if head.startswith(signature):
+            raise LineError(1, cause)
+    encoding = next((name for start, name in _ENCODINGS if re.match(start, head)), encoding or "utf-8")
+    try:
+        for number, line in _split(codecs.iterdecode(itertools.chain([head], chunks), encoding, "chronik-mark")):
+            if _UNDECODED in line:
+                raise LineError(number, f"this is no text in {encoding.upper()}; {remedy}")
+            if "\0" in line:
+                raise LineError(number, f"it has a NUL character; take that out, or {remedy}")
+            # Files that `cat` has joined have their byte-order marks in the middle.
+            yield number, line.lstrip("\ufeff")
+    except UnicodeError as error:
+        raise LineError(1, f"{error}; {remedy}") from None
+
+
+def _split(texts: Iterable[str]) -> Iterator[Line]:
+    number, rest, end = 1, "", ""
+    for text in texts:
+        # The first line says how lines end: where that is with a line feed, a lone carriage return is data.
+        if not end and (first := re.search(r"\n|\r(?=[^\r\n])", rest[-1:] + text)):
+            end = first[0]
+        rest += text
+        if end and end in rest[-len(text) - 1 :]:
+            *whole, rest = rest.split(end)
+            for line in whole:
+                if "\n" in line:
+                    raise LineError(number, _MIXED_ENDS)
+                yield number, line + end
+                number += 1
+        if len(rest) > limits.RECORD_BYTES_MAX:
+            raise LineError(number, f"it is longer than {limits.RECORD_BYTES_MAX >> 20} MiB; give a record per line")
+    if "\n" in rest.rstrip():
+        raise LineError(number, _MIXED_ENDS)
+    # DOS ends a file with Ctrl-Z.
+    if rest := rest.removesuffix("\x1a"):
+        yield number, rest

@@ -1,0 +1,85 @@
+"""Where logs begin and end, and which offset a position stands for."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Collection, Iterable
+
+from .._kafka.client import EARLIEST, LATEST
+from .._kafka.messages import Answer
+from ..errors import ChronikError, KafkaError
+from . import limits
+from .brokers import Brokers
+from .failures import GaveUpError, refusal
+from .times import Position
+
+TopicPartition = tuple[str, int]
+Offsets = dict[TopicPartition, int]
+
+
+def by_topic(entries: Iterable[tuple[TopicPartition, Answer]], name: str = "name") -> list[Answer]:
+    """Fields of partitions, nested as requests have them."""
+    topics: dict[str, list[Answer]] = {}
+    for (topic, partition), fields in entries:
+        topics.setdefault(topic, []).append({"partition_index": partition, **fields})
+    return [{name: topic, "partitions": partitions} for topic, partitions in topics.items()]
+
+
+def list_offsets(brokers: Brokers, wanted: Collection[TopicPartition], timestamp: int, isolation: int = 0) -> Offsets:
+    """The offset of each partition at a time, ``EARLIEST`` or ``LATEST``; -1 where no record is as late."""
+    found: Offsets = {}
+    brokers.retry(lambda: _ask_leaders(brokers, wanted, timestamp, isolation, found))
+    return found
+
+
+def known_offsets(brokers: Brokers, wanted: Collection[TopicPartition], timestamp: int) -> Offsets:
+    """Those that can be had soon: a table is needed most when a partition is offline."""
+    found: Offsets = {}
+    with contextlib.suppress(GaveUpError, KafkaError):
+        brokers.retry(lambda: _ask_leaders(brokers, wanted, timestamp, 0, found), limits.OPTIONAL_SECONDS)
+    return found
+
+
+def resolve(brokers: Brokers, wanted: Collection[TopicPartition], position: Position, isolation: int = 0) -> Offsets:
+    """The offset that a position has in each partition, or the nearest that its log has."""
+    starts, ends = (list_offsets(brokers, wanted, edge, isolation) for edge in (EARLIEST, LATEST))
+    if position.kind == "time":
+        found = list_offsets(brokers, wanted, position.value, isolation)
+        offsets = {key: ends[key] if offset < 0 else offset for key, offset in found.items()}
+    elif position.kind == "before_end":
+        offsets = {key: end - position.value for key, end in ends.items()}
+    else:
+        offsets = dict.fromkeys(wanted, position.value)
+    return {key: max(starts[key], min(offsets[key], ends[key])) for key in wanted}
+
+
+def _ask_leaders(
+    brokers: Brokers, wanted: Collection[TopicPartition], timestamp: int, isolation: int, found: Offsets
+) -> None:
+    """Adds to ``found`` what the leaders tell, and raises if anything is missing after that."""
+    missing = set(wanted) - found.keys()
+    leaders = {
+        (topic["name"], partition["partition_index"]): partition["leader_id"]
+        for topic in brokers.metadata({topic for topic, _ in missing})["topics"]
+        for partition in topic["partitions"]
+    }
+    by_leader: dict[int, list[TopicPartition]] = {}
+    for key in missing:
+        by_leader.setdefault(leaders.get(key, -1), []).append(key)
+    failure: ChronikError | None = None
+    for leader, led in by_leader.items():
+        topics = by_topic((key, {"timestamp": timestamp}) for key in led)
+        try:
+            answer = brokers.ask(leader, "ListOffsets", isolation_level=isolation, topics=topics)
+        except ChronikError as error:
+            failure = error
+            continue
+        for topic in answer["topics"]:
+            for partition in topic["partitions"]:
+                name, number = topic["name"], partition["partition_index"]
+                if partition["error_code"]:
+                    failure = refusal(partition["error_code"], f"looking up an offset of {name}/{number}")
+                else:
+                    found[name, number] = partition["offset"]
+    if failure is not None:
+        raise failure

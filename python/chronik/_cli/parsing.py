@@ -1,0 +1,177 @@
+"""How the words of a command are read: commands with actions, and the types of values."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import re
+import textwrap
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, NoReturn, TypeVar
+
+from . import limits
+from .terminal import printable
+
+if TYPE_CHECKING:
+    from _typeshed import SupportsWrite
+
+T = TypeVar("T")
+
+
+class Parser(argparse.ArgumentParser):
+    """A command, or an action of one. Options may stand anywhere, also before the action, which argparse forbids."""
+
+    def __init__(self, prog: str, description: str) -> None:
+        """One without options."""
+        super().__init__(prog, description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+        self.children: dict[str, Parser] = {}
+        # The action that is meant where none is named.
+        self.implied: Parser | None = None
+
+    def child(self, name: str, description: str) -> Parser:
+        """Adds a command or an action."""
+        self.children[name] = Parser(f"{self.prog} {name}", description)
+        return self.children[name]
+
+    def options(self) -> dict[str, argparse.Action]:
+        """The options by their flags."""
+        return {flag: action for action in self._actions for flag in action.option_strings}
+
+    def positionals(self) -> list[argparse.Action]:
+        """The arguments without a flag."""
+        return [action for action in self._actions if not action.option_strings]
+
+    def _with_value(self) -> set[str]:
+        own = {flag for flag, action in self.options().items() if action.nargs != 0}
+        return own.union(*(child._with_value() for child in self.children.values()))
+
+    def bare(self, words: Sequence[str]) -> list[int]:
+        """Where the words are that are neither a flag nor its value."""
+        flags = self._with_value()
+        return [at for at, word in enumerate(words) if not word.startswith("-") and not (at and words[at - 1] in flags)]
+
+    def find(self, words: list[str]) -> tuple[Parser, list[str]]:
+        """The command or action that the words name, and the other words."""
+        for at in self.bare(words)[:1]:
+            if words[at] in self.children:
+                return self.children[words[at]].find(words[:at] + words[at + 1 :])
+        return self, words
+
+    def meant(self, words: list[str]) -> Parser:
+        """Where no action is named: the implied one, or the only one if the words have an option that only it has."""
+        if len(self.children) == 1:
+            (only,) = self.children.values()
+            flags = {word.partition("=")[0] if word.startswith("--") else word[:2] for word in words}
+            if flags & (only.options().keys() - self.options().keys()):
+                return only
+        return self.implied or self
+
+    def format_help(self) -> str:
+        """With the commands, or with the actions and what each takes."""
+        text = self.implied.format_help() if self.implied else super().format_help()
+        if self.children:
+            is_top = " " not in self.prog
+            text += "\ncommands, each with its own --help:\n" if is_top else "\nactions, each with its own --help:\n"
+            for name, child in self.children.items():
+                text += f"  {name:<12}{child.description}{' (the default)' if child is self.implied else ''}\n"
+                if not is_top:
+                    text += (
+                        textwrap.indent(textwrap.fill(child._synopsis(), 64, break_on_hyphens=False), " " * 14) + "\n"
+                    )
+        return text
+
+    def _synopsis(self) -> str:
+        flags = [action.option_strings[-1] for action in self._optionals._group_actions if action.dest != "help"]
+        return " ".join([*(str(action.metavar) for action in self.positionals()), *flags])
+
+    def error(self, message: str) -> NoReturn:
+        """Says what is wrong in a line; argparse quotes the words it cannot place, and one may be a password."""
+        message = re.sub(r"(?is)((?:password|secret|token|jaas\.config|\.key(?:\.pem)?)[= ]).*", r"\1...", message)
+        self.exit(2, f"{self.prog}: {printable(message)}; see `{self.prog} --help`\n")
+
+    def _print_message(self, message: str, file: SupportsWrite[str] | None = None) -> None:
+        # Before Python 3.11 a closed pipe would decide about the exit code.
+        with contextlib.suppress(BrokenPipeError):
+            super()._print_message(message, file)
+
+
+def checked(convert: Callable[[str], T]) -> Callable[[str], T]:
+    """A type whose ValueError is shown; argparse would replace its text."""
+
+    def converted(text: str) -> T:
+        try:
+            return convert(text)
+        except ValueError as error:
+            raise argparse.ArgumentTypeError(str(error)) from None
+
+    return converted
+
+
+def number(least: int, most: int = 2**31 - 1) -> Callable[[str], int]:
+    """The type of whole numbers in a range."""
+
+    def converted(text: str) -> int:
+        if not (text.isdecimal() and least <= int(text) <= most):
+            raise ValueError(f"{text!r} is no whole number from {least} to {most:,}")
+        return int(text)
+
+    return checked(converted)
+
+
+def numbers(text: str) -> list[int]:
+    """``0,3,4``."""
+    return [number(0)(part.strip()) for part in text.split(",")]
+
+
+def seconds(text: str) -> float:
+    """A time-out."""
+    with contextlib.suppress(ValueError):
+        if 0 < float(text) <= limits.TIMEOUT_SECONDS_MAX:
+            return float(text)
+    raise argparse.ArgumentTypeError(f"{text!r} is no number of seconds between 0 and {limits.TIMEOUT_SECONDS_MAX:g}")
+
+
+def pair(text: str) -> tuple[str, str]:
+    """``NAME=VALUE``."""
+    name, equals, value = text.partition("=")
+    if not (name and equals and name.isprintable()):
+        raise argparse.ArgumentTypeError("a name or its value is missing; allowed is NAME=VALUE")
+    return name, value
+
+
+def header(text: str) -> tuple[str, bytes]:
+    """``NAME=VALUE``, with the bytes that the shell gave."""
+    name, value = pair(text)
+    return name, os.fsencode(value)
+
+
+def separator(text: str) -> str:
+    """Text between two fields; a tab is hard to type."""
+    if not text:
+        raise argparse.ArgumentTypeError("it is empty; give a character, or \\t for a tab")
+    return text.replace("\\t", "\t")
+
+
+def delimiter(text: str) -> str:
+    """One character between the fields of CSV."""
+    if len(letter := separator(text)) != 1 or letter in '"\r\n':
+        raise argparse.ArgumentTypeError(f"{text!r} cannot part fields; give one character, or \\t for a tab")
+    return letter
+
+
+def columns(text: str) -> list[str]:
+    """``id,name``."""
+    names = [name.strip() for name in text.split(",")]
+    if len(set(names) - {""}) < len(names):
+        raise argparse.ArgumentTypeError("a name is empty or there twice; give each column its own")
+    return names
+
+
+def encoding(name: str) -> str:
+    """The name of an encoding of text."""
+    try:
+        "a".encode(name)
+    except (LookupError, ValueError):
+        raise argparse.ArgumentTypeError(f"{name!r} is no known encoding; give one like windows-1252") from None
+    return name

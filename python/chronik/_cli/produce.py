@@ -1,0 +1,119 @@
+"""``chronik produce``: files, a pipe or typed lines become records."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import select
+import stat
+import sys
+from argparse import Namespace
+from collections.abc import Callable, Iterator
+
+from ..errors import ChronikError
+from . import limits
+from .brokers import Brokers
+from .formats import looks_like_header, read_records
+from .lines import LineError
+from .producer import NewRecord, Producer
+from .terminal import Progress, counted, note, report
+
+_STANDARD_INPUT = "-"
+
+
+class _InputError(ChronikError):
+    """The input is at fault, not the cluster."""
+
+
+def produce(brokers: Brokers, options: Namespace) -> None:
+    """Writes all input, and says how much is written also where it fails."""
+    paths = options.files or [_STANDARD_INPUT]
+    # A wrong address is told before a large file is read.
+    brokers.metadata([])
+    total = _check(paths, options)
+    producer = Producer(brokers, options.topic, options.compression)
+    is_typed = _STANDARD_INPUT in paths and sys.stdin.isatty()
+    if is_typed and not options.quiet:
+        note("Type a record per line; Ctrl-D ends.")
+    try:
+        with Progress("writing", "record", total, wanted=not (is_typed or options.quiet)) as progress:
+            _write(producer, paths, options, progress)
+    except BaseException:
+        uncertain = sum(producer.uncertain.values())
+        more = f"; {uncertain:,} more may have been written" if uncertain else ""
+        note(f"stopped after writing {counted(producer.written, 'record')} to {options.topic}{more}")
+        raise
+    report(options.json, {"topic": options.topic, "records": producer.written}, [])
+    if not (options.json or options.quiet):
+        note(f"wrote {counted(producer.written, 'record')} to {options.topic}")
+
+
+def _check(paths: list[str], options: Namespace) -> int | None:
+    """Reads files before anything is written, so that none is loaded by half. Their count; None with a pipe."""
+    count, is_whole = 0, True
+    with Progress("checking", "record", None, wanted=not options.quiet) as progress:
+        for path in paths:
+            with _reading(path):
+                mode = os.stat(sys.stdin.fileno() if path == _STANDARD_INPUT else path).st_mode
+            if not (stat.S_ISREG(mode) or stat.S_ISDIR(mode)):
+                is_whole = False
+                continue
+            with _opened(path) as descriptor:
+                start = os.lseek(descriptor, 0, os.SEEK_CUR)
+                for _ in read_records(_chunks(descriptor, lambda: None), path, options):
+                    count += 1
+                    progress.show(count)
+                os.lseek(descriptor, start, os.SEEK_SET)
+    return count if is_whole else None
+
+
+def _write(producer: Producer, paths: list[str], options: Namespace, progress: Progress) -> None:
+    def flush() -> None:
+        producer.flush()
+        progress.show(producer.written)
+
+    try:
+        for path in paths:
+            with _opened(path) as descriptor:
+                for record in read_records(_chunks(descriptor, flush), path, options):
+                    _warn_of_header(record, options)
+                    producer.send(record)
+                    progress.show(producer.written)
+    except _InputError:
+        # Then exactly the lines before the bad one are written.
+        flush()
+        raise
+    flush()
+
+
+def _warn_of_header(record: NewRecord, options: Namespace) -> None:
+    if record.line == 1 and not (options.format or options.key_separator) and looks_like_header(record):
+        note("line 1 looks like a header row and is written as a record; --format csv reads it as names")
+
+
+@contextlib.contextmanager
+def _reading(path: str) -> Iterator[None]:
+    name = "standard input" if path == _STANDARD_INPUT else path
+    try:
+        yield
+    except LineError as error:
+        raise _InputError(f"{name}, {error}") from None
+    except OSError as error:
+        raise _InputError(f"cannot read {name}: {error.strerror}; name a file, or pipe the records in") from None
+
+
+@contextlib.contextmanager
+def _opened(path: str) -> Iterator[int]:
+    with _reading(path), open(os.dup(sys.stdin.fileno()) if path == _STANDARD_INPUT else path, "rb", 0) as file:
+        yield file.fileno()
+
+
+def _chunks(descriptor: int, before_waiting: Callable[[], None]) -> Iterator[bytes]:
+    """What can be read. No record is held while the input is silent, as that of `tail -f` may be for hours."""
+    while True:
+        if not select.select([descriptor], [], [], 0)[0]:
+            before_waiting()
+            select.select([descriptor], [], [])
+        if not (chunk := os.read(descriptor, limits.READ_BYTES)):
+            return
+        yield chunk

@@ -1,0 +1,165 @@
+"""An idempotent producer for one topic: every record once and in order, whoever leads meanwhile."""
+
+from __future__ import annotations
+
+import random
+import struct
+from collections import defaultdict, deque
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from .. import _chronik
+from .._kafka.messages import Answer
+from ..errors import ChronikError
+from . import limits
+from .brokers import Brokers, require_partitions
+from .failures import Backoff, check, is_retriable, refusal
+
+Header = tuple[str, bytes | None]
+# At most what a record takes beside its content.
+_RECORD_OVERHEAD = 32
+_SEQUENCES = 1 << 31
+
+
+class NewRecord(NamedTuple):
+    """A record to be written, with the line that it comes from."""
+
+    line: int
+    timestamp_ms: int
+    key: bytes | None
+    value: bytes | None
+    headers: list[Header]
+    partition: int | None
+
+
+@dataclass
+class _Queue:
+    """The batches of a partition. Only the first is ever on its way, and it is sent again as it was."""
+
+    identity: tuple[int, int]
+    sequence: int = 0
+    batches: deque[list[NewRecord]] = field(default_factory=deque)
+    last_bytes: int = 0
+
+
+def murmur2(key: bytes) -> int:
+    """The hash by which Java's producer chooses a partition, without its sign bit."""
+    factor, mask = 0x5BD1E995, 0xFFFFFFFF
+    words, rest = divmod(len(key), 4)
+    state = 0x9747B28C ^ len(key)
+    for word in struct.unpack_from(f"<{words}I", key):
+        mixed = word * factor & mask
+        state = (state * factor ^ (mixed ^ mixed >> 24) * factor) & mask
+    if rest:
+        state = (state ^ int.from_bytes(key[-rest:], "little")) * factor & mask
+    state = (state ^ state >> 13) * factor & mask
+    return int(state ^ state >> 15) & 0x7FFFFFFF
+
+
+class Producer:
+    """Holds records up to a bound, and writes them with ``acks=all``."""
+
+    def __init__(self, brokers: Brokers, topic: str, compression: str) -> None:
+        """Looks the topic up; brokers that make topics for producers make it."""
+        self._brokers, self._topic, self._compression = brokers, topic, compression
+        self._partitions = brokers.new_partitions(topic, create=True)
+        # Stays, so that a key keeps its partition within one run.
+        self._count = len(self._partitions)
+        identity = brokers.retry(self._new_identity)
+        self._queues: dict[int, _Queue] = defaultdict(lambda: _Queue(identity))
+        self._keyless = random.randrange(self._count)
+        self._pending_bytes = 0
+        # How many records are acknowledged, and by partition how many were sent without a final answer.
+        self.written = 0
+        self.uncertain: dict[int, int] = {}
+
+    def send(self, record: NewRecord) -> None:
+        """Takes a record; waits while too many are held."""
+        if record.partition is None:
+            partition = self._keyless if record.key is None else murmur2(record.key) % self._count
+        else:
+            partition = record.partition
+            require_partitions(self._topic, [partition], self._count)
+        size = _RECORD_OVERHEAD + len(record.key or b"") + len(record.value or b"")
+        for name, value in record.headers:
+            size += _RECORD_OVERHEAD + len(name) + len(value or b"")
+        queue = self._queues[partition]
+        if not queue.batches or queue.last_bytes + size > limits.BATCH_BYTES:
+            queue.batches.append([])
+            queue.last_bytes = 0
+        queue.batches[-1].append(record)
+        queue.last_bytes += size
+        self._pending_bytes += size
+        if self._pending_bytes >= limits.PENDING_BYTES_MAX:
+            self.flush()
+
+    def flush(self) -> None:
+        """Returns when all that is held is acknowledged."""
+        backoff = Backoff(self._brokers.settings.timeout)
+        while waiting := [number for number, queue in self._queues.items() if queue.batches]:
+            by_leader = defaultdict(list)
+            for number in waiting:
+                by_leader[self._partitions.get(number, {}).get("leader_id", -1)].append(number)
+            failures = [failure for leader, led in by_leader.items() for failure in self._write(leader, led)]
+            if failures:
+                # One that is final comes first.
+                backoff.wait(min(failures, key=is_retriable))
+                self._partitions = self._brokers.new_partitions(self._topic)
+            else:
+                backoff = Backoff(self._brokers.settings.timeout)
+        if self._pending_bytes:
+            self._keyless = (self._keyless + 1) % self._count
+        self._pending_bytes = 0
+
+    def _write(self, leader: int, partitions: list[int]) -> list[ChronikError]:
+        data = [{"index": number, "records": self._encode(self._queues[number])} for number in partitions]
+        # The broker gives up before the connection does, and so can say why.
+        timeout_ms = int(min(self._brokers.settings.timeout, limits.ANSWER_SECONDS) * 1000 / 2)
+        repeated = set(self.uncertain)
+        self.uncertain |= {number: len(self._queues[number].batches[0]) for number in partitions}
+        try:
+            topics = [{"name": self._topic, "partition_data": data}]
+            answer = self._brokers.ask(leader, "Produce", acks=-1, timeout_ms=timeout_ms, topic_data=topics)
+        except ChronikError as error:
+            return [error]
+        failures = []
+        for result in answer["responses"][0]["partition_responses"]:
+            failure = self._settle(result, is_repeated=result["index"] in repeated)
+            if failure is None or not (is_retriable(failure) or result["index"] in repeated):
+                del self.uncertain[result["index"]]
+            if failure is not None:
+                failures.append(failure)
+        return failures
+
+    def _encode(self, queue: _Queue) -> bytes:
+        records = [(record.timestamp_ms, record.key, record.value, record.headers) for record in queue.batches[0]]
+        sequence = queue.sequence if self._brokers.settings.is_idempotent else -1
+        return _chronik.encode_records(records, (*queue.identity, sequence), self._compression)
+
+    def _settle(self, result: Answer, *, is_repeated: bool) -> ChronikError | None:
+        queue = self._queues[result["index"]]
+        batch, error = queue.batches[0], _chronik.error_name(result["error_code"])
+        if result["error_code"] == 0 or error == "DUPLICATE_SEQUENCE_NUMBER":
+            queue.batches.popleft()
+            queue.sequence = (queue.sequence + len(batch)) % _SEQUENCES
+            self.written += len(batch)
+        elif error in ("MESSAGE_TOO_LARGE", "RECORD_LIST_TOO_LARGE") and len(batch) > 1:
+            queue.batches[0] = batch[len(batch) // 2 :]
+            queue.batches.appendleft(batch[: len(batch) // 2])
+        elif error == "UNKNOWN_PRODUCER_ID" and queue.sequence > 0 and not is_repeated:
+            # The broker has forgotten a producer that was idle for long.
+            queue.identity, queue.sequence = self._brokers.retry(self._new_identity), 0
+        else:
+            culprit = (result.get("record_errors") or [{}])[0]
+            line = batch[culprit.get("batch_index", 0)].line
+            which = f"line {line}" if culprit or len(batch) == 1 else f"lines {line} to {batch[-1].line}"
+            message = culprit.get("batch_index_error_message") or result.get("error_message")
+            return refusal(result["error_code"], f"writing {which} to {self._topic}/{result['index']}", message)
+        return None
+
+    def _new_identity(self) -> tuple[int, int]:
+        if not self._brokers.settings.is_idempotent:
+            return -1, -1
+        answer = self._brokers.ask_any("InitProducerId", transaction_timeout_ms=60_000)
+        check(answer["error_code"], f"asking for a producer id to write to topic {self._topic!r}")
+        return answer["producer_id"], answer["producer_epoch"]

@@ -1,0 +1,82 @@
+"""A whole record as JSON: what ``consume --json`` prints and ``produce`` reads back, byte for byte."""
+
+from __future__ import annotations
+
+import base64
+import json
+from typing import Any
+
+from .._kafka import Record
+from .._kafka.messages import Answer
+from .producer import Header, NewRecord
+from .times import timestamp
+
+# By these a line is known to come from `consume --json`.
+SIGNATURE = {"topic", "partition", "offset", "timestamp", "headers", "served_by"}
+_FIELDS = SIGNATURE | {"key", "key_base64", "value", "value_base64"}
+
+
+def to_json(topic: str, partition: int, node: int, record: Record) -> Answer:
+    """The fields of a record that ``node`` has served."""
+    return {
+        "topic": topic,
+        "partition": partition,
+        "offset": record.offset,
+        "timestamp": record.timestamp_ms,
+        **_field("key", record.key),
+        **_field("value", record.value),
+        "headers": [{"name": name, **_field("value", value)} for name, value in record.headers],
+        "served_by": node,
+    }
+
+
+def _field(name: str, data: bytes | None) -> Answer:
+    if data is None:
+        return {name: None}
+    try:
+        return {name: data.decode()}
+    except UnicodeDecodeError:
+        return {f"{name}_base64": base64.b64encode(data).decode()}
+
+
+def from_json(fields: Any, defaults: NewRecord, *, keep_partition: bool) -> NewRecord:
+    """The record that the fields describe; ValueError where they describe none."""
+    # A missing value is not taken for null, which deletes the key from a compacted topic.
+    if not isinstance(fields, dict) or not fields.keys() & {"value", "value_base64"}:
+        raise ValueError('this is no object with a "value"; give --format jsonl to send each line as it is')
+    if unknown := fields.keys() - _FIELDS:
+        raise ValueError(f"a record has no field {min(unknown)!r}; allowed are {', '.join(sorted(_FIELDS))}")
+    time = fields.get("timestamp", defaults.timestamp_ms)
+    if type(time) is not int or not -1 <= time < 1 << 63:
+        time = timestamp(str(time))
+    partition = fields.get("partition") if keep_partition else defaults.partition
+    if keep_partition and type(partition) is not int:
+        raise ValueError('"partition" is no number; give one, or leave --keep-partitions out')
+    key = _bytes(fields, "key") if defaults.key is None else defaults.key
+    headers = _headers(fields.get("headers") or []) + defaults.headers
+    return NewRecord(defaults.line, time, key, _bytes(fields, "value"), headers, partition)
+
+
+def _headers(given: Any) -> list[Header]:
+    if isinstance(given, dict):
+        given = [{"name": name, "value": value} for name, value in given.items()]
+    if not isinstance(given, list) or not all(isinstance(one, dict) and type(one.get("name")) is str for one in given):
+        raise ValueError('"headers" cannot be read; allowed is [{"name": "...", "value": "..."}]')
+    # Encoding refuses half a surrogate pair while the line is still known.
+    return [(header["name"].encode().decode(), _bytes(header, "value")) for header in given]
+
+
+def _bytes(fields: Answer, name: str) -> bytes | None:
+    if f"{name}_base64" not in fields:
+        return as_bytes(fields.get(name))
+    try:
+        return base64.b64decode(fields[f"{name}_base64"], validate=True)
+    except (TypeError, ValueError):
+        raise ValueError(f'"{name}_base64" is not Base64; give text as "{name}"') from None
+
+
+def as_bytes(value: object) -> bytes | None:
+    """Text as UTF-8, null as null, anything else as JSON."""
+    if value is None:
+        return None
+    return (value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":"))).encode()

@@ -1,0 +1,183 @@
+"""All that the commands print: lines, tables, JSON and progress bars, none with a control character of the data."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import stat
+import sys
+import time
+import unicodedata
+from collections.abc import Iterable, Mapping, Sequence
+from typing import TextIO
+
+from . import limits
+
+_GAP = "  "
+_COLUMN_WIDTH_MIN = 17
+_BAR_WIDTH = 20
+_CLEAR_LINE = "\r\x1b[K"
+
+
+def printable(text: str) -> str:
+    """The text with everything escaped that a terminal would act on or hide."""
+    if text.isprintable():
+        return text
+    return "".join(letter if letter.isprintable() else ascii(letter)[1:-1] for letter in text)
+
+
+def say(*lines: str) -> None:
+    """Prints results."""
+    sys.stdout.writelines(f"{printable(line)}\n" for line in lines)
+
+
+def note(text: str) -> None:
+    """Prints what is no result, so that it stays out of a pipe. Where nobody reads it the command goes on."""
+    with contextlib.suppress(BrokenPipeError):
+        sys.stderr.write(f"{_CLEAR_LINE if can_redraw(sys.stderr) else ''}{printable(text)}\n")
+
+
+def json_line(value: object) -> bytes:
+    """One line of JSON, in UTF-8 whatever the locale."""
+    text = json.dumps(value, ensure_ascii=False)
+    return f"{text if text.isprintable() else json.dumps(value)}\n".encode()
+
+
+def report(as_json: bool, value: object, lines: Iterable[str]) -> None:
+    """Prints a result for programs or for people."""
+    if as_json:
+        sys.stdout.buffer.write(json_line(value))
+    else:
+        say(*lines)
+
+
+def confirm(question: str) -> bool:
+    """Asks a person at a terminal; a script means what it says."""
+    if not (sys.stdin.isatty() and sys.stderr.isatty()):
+        return True
+    sys.stderr.write(f"{printable(question)} [y/N] ")
+    sys.stderr.flush()
+    return sys.stdin.readline().strip().lower() in ("y", "yes")
+
+
+def can_redraw(stream: TextIO) -> bool:
+    """Whether the stream is a terminal that moves its cursor."""
+    return stream.isatty() and os.environ.get("TERM") != "dumb"
+
+
+def is_file(stream: TextIO) -> bool:
+    """Whether the stream goes to a file on disk."""
+    return stat.S_ISREG(os.fstat(stream.fileno()).st_mode)
+
+
+def _columns(stream: TextIO) -> int:
+    return (os.get_terminal_size(stream.fileno()).columns or 80) if stream.isatty() else sys.maxsize
+
+
+def counted(count: int, thing: str) -> str:
+    """``1 record``, ``2,000 records``."""
+    return f"{count:,} {thing}{'' if count == 1 else 's'}"
+
+
+def size(count: float) -> str:
+    """Bytes, in the unit that suits."""
+    units = ["B", "KiB", "MiB", "GiB", "TiB"]
+    while count >= 1024 and len(units) > 1:
+        count, units = count / 1024, units[1:]
+    return f"{count:.{0 if units[0] == 'B' else 1}f} {units[0]}"
+
+
+def table(rows: Sequence[Mapping[str, object]], *names: str) -> list[str]:
+    """These fields of the rows under their names. In a terminal text is shortened to fit; a number never is."""
+    columns = [[name.upper().replace("_", "-"), *(_cell(row[name]) for row in rows)] for name in names]
+    numeric = [any(type(row[name]) is int for row in rows) for name in names]
+    whole = [max(map(_width, column)) for column in columns]
+    least = [whole[at] if numeric[at] else min(whole[at], _COLUMN_WIDTH_MIN) for at in range(len(names))]
+    widths = _fit(whole, least, _columns(sys.stdout))
+    padded = [
+        [_pad(_shorten(cell, width), width, is_number) for cell in column]
+        for column, width, is_number in zip(columns, widths, numeric, strict=False)
+    ]
+    lines = [_GAP.join(cells).rstrip() for cells in zip(*padded, strict=True)]
+    if len(widths) < len(names):
+        lines.append(f"({counted(len(names) - len(widths), 'more column')} with --json)")
+    return lines
+
+
+def _fit(whole: list[int], least: list[int], room: int) -> list[int]:
+    """The widths of the columns that have room: the last ones go, the widest shrink, and the first, a name, last."""
+    count = len(whole)
+    while count > 1 and sum(least[:count]) + len(_GAP) * (count - 1) > room:
+        count -= 1
+    widths = [min(width, room) for width in whole[:count]]
+    while sum(widths) + len(_GAP) * (count - 1) > room:
+        shrinkable = [at for at in range(1, count) if widths[at] > least[at]]
+        widths[max(shrinkable, key=lambda at: widths[at], default=0)] -= 1
+    return widths
+
+
+def _cell(value: object) -> str:
+    if isinstance(value, list):
+        value = ",".join(map(str, value)) or None
+    return "-" if value is None else printable(str(value))
+
+
+def _width(text: str) -> int:
+    if text.isascii():
+        return len(text)
+    spacing = (letter for letter in text if unicodedata.category(letter) not in ("Mn", "Me"))
+    return sum(2 if unicodedata.east_asian_width(letter) in ("W", "F") else 1 for letter in spacing)
+
+
+def _shorten(text: str, width: int) -> str:
+    """Leaves out the middle, since names often differ only at their end."""
+    shown, kept = text, min(len(text), width)
+    while _width(shown) > width and kept > 0:
+        kept -= 1
+        shown = f"{text[: (kept + 1) // 2]}...{text[len(text) - kept // 2 :]}"
+    return shown
+
+
+def _pad(text: str, width: int, to_right: bool) -> str:
+    blanks = " " * (width - _width(text))
+    return blanks + text if to_right else text + blanks
+
+
+def bar(done: int, total: int, width: int = _BAR_WIDTH) -> str:
+    """``[#####-----]  50%``."""
+    percent = max(0, min(100, 100 * done // total)) if total > 0 else 0
+    return f"[{'#' * (width * percent // 100):-<{width}}] {percent:3}%"
+
+
+class Progress:
+    """A line on a terminal's standard error that tells how far long work is, and is gone after it."""
+
+    def __init__(self, doing: str, thing: str, total: int | None, *, wanted: bool = True) -> None:
+        """Without a ``total`` things are only counted."""
+        self._doing, self._thing, self._total = doing, thing, total
+        self._is_shown = wanted and can_redraw(sys.stderr)
+        self._began = time.monotonic()
+        self._due = self._began + limits.PROGRESS_DELAY_SECONDS
+
+    def __enter__(self) -> Progress:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._is_shown:
+            self._draw("")
+
+    def show(self, done: int) -> None:
+        """Says how much is done by now."""
+        if not self._is_shown or (now := time.monotonic()) < self._due:
+            return
+        self._due = now + limits.PROGRESS_REDRAW_SECONDS
+        rate = done / (now - self._began)
+        text = f"{counted(done, self._thing)}, {rate:,.0f}/s"
+        if self._total and done:
+            text = f"{bar(done, self._total)} {text}, {max(0, self._total - done) / rate:.0f} s left"
+        self._draw(f"{self._doing} {text}")
+
+    def _draw(self, text: str) -> None:
+        sys.stderr.write(_CLEAR_LINE + text[: _columns(sys.stderr) - 1])
+        sys.stderr.flush()

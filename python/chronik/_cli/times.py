@@ -1,0 +1,77 @@
+"""Times and positions in a log, as people write them."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import time
+from datetime import date, datetime, timedelta
+from typing import Literal, NamedTuple
+
+_UNITS = {"seconds": 1, "secs": 1, "minutes": 60, "mins": 60, "hours": 3600, "days": 86_400, "weeks": 604_800}
+_DAYS_AGO = {"today": 0, "yesterday": 1}
+_ISO = re.compile(r"(\d{4}-\d\d-\d\d)(?:[t ](\d\d?:\d\d)(:\d\d)?(?:[.,](\d+))? ?(z|utc|[+-]\d\d(?::?\d\d)?)?)?")
+_EXAMPLES = "2026-03-01, 2026-03-01T14:30:00Z, yesterday, 2h or @MILLISECONDS"
+POSITION_WORDS = ("beginning", "end", "today", "yesterday")
+
+
+class Position(NamedTuple):
+    """A place in each partition: an offset, so many offsets before the end, or the first record since a time."""
+
+    kind: Literal["offset", "before_end", "time"]
+    value: int
+
+
+BEGINNING = Position("offset", 0)
+END = Position("before_end", 0)
+
+
+def position(text: str) -> Position:
+    """What ``--from`` and its like take."""
+    named = {"beginning": BEGINNING, "earliest": BEGINNING, "end": END, "latest": END}
+    if text in named:
+        return named[text]
+    if re.fullmatch(r"-?\d+", text):
+        return Position("before_end" if text.startswith("-") else "offset", abs(int(text)))
+    try:
+        return Position("time", timestamp(text))
+    except ValueError:
+        raise ValueError(f"{text!r} is no position; give beginning, end, an offset, -10, {_EXAMPLES}") from None
+
+
+def timestamp(text: str) -> int:
+    """Milliseconds since 1970. A time without a zone is local."""
+    with contextlib.suppress(ValueError, OverflowError):
+        seconds = _seconds(text.strip().lower())
+        if seconds is not None and seconds >= 0:
+            return round(seconds * 1000)
+    raise ValueError(f"{text[:40]!r} is no time since 1970 in a form that is certain; write it as {_EXAMPLES}")
+
+
+def _seconds(text: str) -> float | None:
+    if text == "now":
+        return time.time()
+    # By their length seconds and milliseconds cannot be taken for each other.
+    if re.fullmatch(r"@?\d{10}(\.\d+)?", text):
+        return float(text.lstrip("@"))
+    if re.fullmatch(r"@\d{1,14}|\d{13}(\.0*)?", text):
+        return float(text.lstrip("@")) / 1000
+    if ago := re.fullmatch(r"(\d+(?:\.\d+)?) ?([a-z]+)(?: ago)?", text):
+        unit = next((seconds for name, seconds in _UNITS.items() if name.startswith(ago[2])), None)
+        return None if unit is None else time.time() - float(ago[1]) * unit
+    text = re.sub(r"^(?=\d\d?:)", "today ", text)
+    text = re.sub("^(today|yesterday)", lambda day: str(date.today() - timedelta(_DAYS_AGO[day[0]])), text)
+    if not (parts := _ISO.fullmatch(text)):
+        return None
+    # Python 3.10 reads only the form that it writes.
+    day, clock, second, fraction, zone = parts.groups("")
+    zone = "+00:00" if zone in ("z", "utc") else zone and f"{zone[:3]}:{zone[3:].lstrip(':') or '00'}"
+    return datetime.fromisoformat(f"{day}T{clock or '0:00':0>5}{second or ':00'}.{fraction[:3]:0<3}{zone}").timestamp()
+
+
+def local_time(timestamp_ms: int) -> str:
+    """A record's time for people; producers may put any number there."""
+    with contextlib.suppress(ValueError, OverflowError, OSError):
+        if timestamp_ms >= 0:
+            return f"{datetime.fromtimestamp(timestamp_ms // 1000)}.{timestamp_ms % 1000:03}"
+    return f"@{timestamp_ms}"

@@ -1,0 +1,114 @@
+"""``chronik topics``: list, describe, create, alter and delete."""
+
+from __future__ import annotations
+
+import contextlib
+from argparse import Namespace
+
+from .._kafka.client import EARLIEST, LATEST
+from .._kafka.messages import Answer
+from ..errors import ChronikError, KafkaError, NotFoundError
+from .brokers import Brokers
+from .failures import check, name_of
+from .offsets import known_offsets
+from .terminal import confirm, counted, report, table
+
+
+def partition_row(partition: Answer) -> Answer:
+    """A partition of a Metadata answer, as the commands show it."""
+    leader, replicas, in_sync = partition["leader_id"], partition["replica_nodes"], partition["isr_nodes"]
+    return {
+        "partition": partition["partition_index"],
+        "state": "offline" if leader < 0 else "under-replicated" if len(in_sync) < len(replicas) else "ok",
+        "leader": None if leader < 0 else leader,
+        "replicas": replicas,
+        "in_sync": in_sync,
+    }
+
+
+def list_all(brokers: Brokers, options: Namespace) -> None:
+    """A row for each topic."""
+    rows = []
+    for topic in sorted(brokers.metadata()["topics"], key=lambda topic: topic["name"]):
+        if (options.internal or not topic["is_internal"]) and options.search in topic["name"]:
+            partitions = list(map(partition_row, topic["partitions"]))
+            rows.append(
+                {
+                    "name": topic["name"],
+                    "internal": topic["is_internal"],
+                    "partitions": len(partitions),
+                    "replicas": min((len(row["replicas"]) for row in partitions), default=None),
+                    "offline": sum(row["state"] == "offline" for row in partitions),
+                    "under_replicated": sum(row["state"] == "under-replicated" for row in partitions),
+                }
+            )
+    report(options.json, rows, table(rows, "name", "partitions", "replicas", "offline", "under_replicated"))
+
+
+def describe(brokers: Brokers, options: Namespace) -> None:
+    """A row for each partition."""
+    topic = options.topic
+    rows = list(map(partition_row, brokers.partitions(topic).values()))
+    led = [(topic, row["partition"]) for row in rows if row["leader"] is not None]
+    for column, edge in (("start_offset", EARLIEST), ("end_offset", LATEST)):
+        offsets = known_offsets(brokers, led, edge)
+        for row in rows:
+            row[column] = offsets.get((topic, row["partition"]))
+    lines = table(rows, "partition", "leader", "replicas", "in_sync", "start_offset", "end_offset", "state")
+    report(options.json, {"name": topic, "partitions": rows}, lines)
+
+
+def create(brokers: Brokers, options: Namespace) -> None:
+    """Makes topics, and waits until the next command will find them."""
+    for name in options.names:
+        topic = {
+            "name": name,
+            "num_partitions": options.partitions,
+            "replication_factor": options.replication_factor,
+            "configs": [{"name": key, "value": value} for key, value in options.config],
+        }
+        try:
+            _change(brokers, f"creating topic {name!r}", "CreateTopics", "topics", topics=[topic])
+        except KafkaError as error:
+            if not (options.if_not_exists and name_of(error) == "TOPIC_ALREADY_EXISTS"):
+                raise
+            report(options.json, {"name": name, "created": False}, [f"topic {name} exists already"])
+            continue
+        # It is made, also for a user who may not look at it.
+        with contextlib.suppress(ChronikError):
+            brokers.new_partitions(name)
+        report(options.json, {"name": name, "created": True}, [f"created topic {name}"])
+
+
+def alter(brokers: Brokers, options: Namespace) -> None:
+    """Gives a topic more partitions."""
+    name, count = options.topic, options.partitions
+    brokers.partitions(name)
+    topics = [{"name": name, "count": count}]
+    _change(brokers, f"adding partitions to topic {name!r}", "CreatePartitions", "results", topics=topics)
+    report(options.json, {"name": name, "partitions": count}, [f"topic {name} has {counted(count, 'partition')}"])
+
+
+def delete(brokers: Brokers, options: Namespace) -> None:
+    """Deletes topics; none where a name is wrong."""
+    names = []
+    for name in dict.fromkeys(options.topics):
+        try:
+            brokers.partitions(name)
+            names.append(name)
+        except NotFoundError:
+            if not options.if_exists:
+                raise
+    if names and not (options.yes or confirm(f"Delete {', '.join(names)} with all records?")):
+        raise ChronikError("nothing was deleted")
+    for name in names:
+        _change(brokers, f"deleting topic {name!r}", "DeleteTopics", "responses", topic_names=[name])
+        report(options.json, {"name": name, "deleted": True}, [f"deleted topic {name}"])
+
+
+def _change(brokers: Brokers, doing: str, api: str, results: str, **fields: object) -> None:
+    def attempt() -> None:
+        (result,) = brokers.ask_controller(api, **fields)[results]
+        check(result["error_code"], doing, result.get("error_message"))
+
+    brokers.retry(attempt)

@@ -1,0 +1,123 @@
+"""How far long work is: as chronik's nodes tell it, or as the sizes of replicas show it at other brokers."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import json
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+from .._kafka.messages import Answer
+from .._security import BY_TOKEN
+from ..errors import ChronikError
+from . import limits
+from .brokers import Brokers
+from .failures import UsageError, check
+from .offsets import TopicPartition
+from .settings import Settings
+
+_FIELDS = ("node", "kind", "topic", "partition", "done", "total", "unit")
+# The first version of DescribeLogDirs with tagged fields.
+_PROGRESS_FROM = 2
+
+
+class Storage(NamedTuple):
+    """The bytes of a node's replicas, and the work that it tells of."""
+
+    sizes: dict[TopicPartition, int]
+    work: list[Answer]
+
+
+def read_storage(brokers: Brokers, node: int) -> Storage:
+    """Asks one node."""
+    with brokers.at(brokers.address(node)) as connection:
+        tagged = {"include_progress": True} if connection.version("DescribeLogDirs") >= _PROGRESS_FROM else {}
+        answer = connection.request("DescribeLogDirs", topics=None, **tagged)
+    check(answer.get("error_code", 0), "reading sizes and progress")
+    sizes = {
+        (topic["name"], partition["partition_index"]): partition["partition_size"]
+        for directory in answer["results"]
+        for topic in directory["topics"]
+        for partition in topic["partitions"]
+        if not partition["is_future_key"]
+    }
+    told = answer.get("progress") or ()
+    return Storage(sizes, [one if one["topic"] else one | {"topic": None, "partition": None} for one in told])
+
+
+def all_work(brokers: Brokers, storages: dict[int, Storage], troubled: list[Answer]) -> list[Answer]:
+    """What the nodes tell, and for other partitions how much of the leader's bytes a replica out of sync has."""
+    work = [one for storage in storages.values() for one in storage.work]
+    told = {(one["topic"], one["partition"]) for one in work}
+    behind = [
+        (node, (row["topic"], row["partition"]), row["leader"])
+        for row in troubled
+        if (row["topic"], row["partition"]) not in told and row["leader"] in storages
+        for node in row["replicas"]
+        if node in storages and node not in row["in_sync"]
+    ]
+    adding = _adding_replicas(brokers) if behind else {}
+    for node, key, leader in behind:
+        kind = "moving" if node in adding.get(key, ()) else "catching_up"
+        total = storages[leader].sizes.get(key, 0)
+        done = min(storages[node].sizes.get(key, 0), total)
+        work.append(dict(zip(_FIELDS, (node, kind, *key, done, total, "bytes"), strict=True)))
+    return work
+
+
+def _adding_replicas(brokers: Brokers) -> dict[TopicPartition, list[int]]:
+    try:
+        timeout_ms = int(limits.OPTIONAL_SECONDS * 1000)
+        topics = brokers.ask(brokers.controller, "ListPartitionReassignments", timeout_ms=timeout_ms)["topics"]
+    except ChronikError:
+        # Without a controller such a replica is shown as catching up, which it does as well.
+        return {}
+    return {
+        (topic["name"], one["partition_index"]): one["adding_replicas"]
+        for topic in topics
+        for one in topic["partitions"]
+    }
+
+
+def work_by_http(url: str, settings: Settings) -> Answer:
+    """Asks a node's HTTP listener, which answers while the node still opens its logs."""
+    import http.client
+
+    try:
+        parts = urlsplit(url if "://" in url else f"{'https' if settings.tls else 'http'}://{url}")
+        host, port = parts.hostname, parts.port
+    except ValueError:
+        host = None
+    if not host or parts.scheme not in ("http", "https") or parts.username is not None:
+        raise UsageError("--http is no address of a node; allowed is http://HOST:PORT or https://HOST:PORT")
+    if settings.tls and parts.scheme == "http":
+        raise UsageError(
+            f"--http would not be encrypted though security.protocol is {settings.protocol}; give https://"
+        )
+    try:
+        connection = (
+            http.client.HTTPSConnection(host, port, timeout=settings.timeout, context=settings.tls)
+            if parts.scheme == "https"
+            else http.client.HTTPConnection(host, port, timeout=settings.timeout)
+        )
+        with contextlib.closing(connection):
+            connection.request("GET", f"{parts.path.rstrip('/')}/api/progress", headers=_authorization(settings))
+            with connection.getresponse() as response:
+                status, answer = response.status, json.loads(response.read(limits.HTTP_BODY_BYTES_MAX))
+        if status != http.HTTPStatus.OK:
+            raise ChronikError(f"{url} answers {status}: {answer['error']}")
+        return {"total": answer["total"], "work": [{name: one[name] for name in _FIELDS} for one in answer["work"]]}
+    except OSError as error:
+        raise ChronikError(f"cannot ask {url}: {error}; check that the node runs with --http there") from None
+    except (http.client.HTTPException, ValueError, LookupError, TypeError):
+        raise ChronikError(f"{url} does not answer as a chronik node; give the address of a node's --http") from None
+
+
+def _authorization(settings: Settings) -> dict[str, str]:
+    if settings.mechanism is None:
+        return {}
+    if settings.mechanism == BY_TOKEN:
+        return {"Authorization": f"Bearer {settings.token()}"}
+    credentials = f"{settings.user}:{settings.password}".encode(errors="surrogateescape")
+    return {"Authorization": f"Basic {base64.b64encode(credentials).decode()}"}
