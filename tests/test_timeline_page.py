@@ -173,6 +173,12 @@ def test_dark_light_and_a_phone(show):
         seen.add(page.locator("#canvas").evaluate("(canvas) => canvas.toDataURL()"))
     assert len(seen) == 2
     assert page.evaluate("document.documentElement.scrollWidth") <= 390
+    x = page.locator("#canvas").bounding_box()["x"]
+    page.locator('.lane[title="shop"]').scroll_into_view_if_needed()
+    page.evaluate(PAINTED)
+    width = page.locator("#canvas").bounding_box()["width"] - 2 * MARGIN_PX
+    page.mouse.click(x + MARGIN_PX + width * 0.41, page.locator('.lane[title="shop"]').bounding_box()["y"] + 12)
+    says(page, "#story", "NOT_LEADER_OR_FOLLOWER")
 
 
 def test_names_stay_text_and_nothing_is_loaded(show, page):
@@ -195,6 +201,8 @@ def test_a_large_run_is_summed_up_and_says_what_it_leaves_out(show):
     page.mouse.click(*spot(page, "node 1", 500, "leads"))
     says(page, "#story", "node 1 leads 2,500 partitions", "2,450 more")
     assert page.locator("body *").count() < 4000
+    page.mouse.move(*spot(page, "client-199", 500))
+    says(page, "#tip", "client-199")
     page.select_option("#client", "client-249")
     says(page, "#lanes", "client-249")
 
