@@ -57,8 +57,8 @@ const THEIRS_LACK: [(&str, i16); 10] = [
 ];
 
 /// What only one side's structures have, by the beginning of the message's name: the bin for unknown tags, fields of
-/// versions that are not offered, and fields of versions that the other side lacks.
-const ONE_SIDE_ALONE: [(&str, &str); 13] = [
+/// versions that are not offered, fields of versions that the other side lacks, and chronik's own tags.
+const ONE_SIDE_ALONE: [(&str, &str); 16] = [
     ("", "unknown_tagged_fields"),
     ("InitProducerId", "enable_2_pc"),
     ("InitProducerId", "keep_prepared_txn"),
@@ -66,6 +66,9 @@ const ONE_SIDE_ALONE: [(&str, &str); 13] = [
     ("InitProducerId", "ongoing_txn_producer_epoch"),
     ("WriteTxnMarkers", "transaction_version"),
     ("DescribeLogDirs", "is_cordoned"),
+    ("DescribeLogDirs", "include_progress"),
+    ("DescribeLogDirs", "high_watermark"),
+    ("DescribeLogDirs", "log_start_offset"),
     ("ShareFetchRequest", "partition_max_bytes"),
     ("ShareFetchRequest", "share_acquire_mode"),
     ("Share", "is_renew_ack"),
@@ -80,7 +83,11 @@ fn facts(message: &str, debug: &str) -> Vec<String> {
     let alone = |name| ONE_SIDE_ALONE.iter().any(|(of, field)| message.starts_with(of) && *field == name);
     let mut facts = Vec::new();
     let mut skipping = false;
-    for word in without_byte_strings(debug).split([' ', ',', '(', ')', '[', ']', '{', '}']) {
+    // The last field of its message, and chronik's own.
+    let debug = debug.split(", progress: [").next().unwrap_or_default();
+    for word in
+        without_byte_strings(&without_unknown_tags(debug)).split([' ', ',', '(', ')', '[', ']', '{', '}'])
+    {
         let name = word.strip_suffix(':');
         if let Some(name) = name {
             skipping = alone(name) || name == "records";
@@ -93,6 +100,11 @@ fn facts(message: &str, debug: &str) -> Vec<String> {
         }
     }
     facts
+}
+
+/// Has the bytes of tags that the other side does not know look like other byte strings, without their numbers.
+fn without_unknown_tags(debug: &str) -> String {
+    debug.replace("10000: b\"", "(b\"").replace("10001: b\"", "(b\"")
 }
 
 /// Cuts out `b"..."`: such fields print differently on the two sides, and their bytes were compared already.
