@@ -1,8 +1,8 @@
 """What a release leaves on disk, kept so that later ones prove they can open it; `test_stored_data.py` does that.
 
 `python -m stored_data NAME`, run in `tests` with the release installed, writes a folder `data/NAME`: one archive for
-each way to run and to stop chronik, one with users, and a saved history. Make one whenever the format changes, and keep
-all others as they are: they are what that release wrote.
+each way to run and to stop chronik, one with users, a saved history and a snapshot. Make one whenever a format
+changes, and keep all others as they are: they are what that release wrote.
 
 An archive holds the data directories of three nodes, and in `expected.json` what clients read when they were written.
 """
@@ -71,12 +71,16 @@ class Opened:
     logs: Callable[[], str]
 
 
+def opened_cluster(running: chronik.Cluster) -> Opened:
+    each = [node.pinned_bootstrap_servers for node in running.nodes]
+    return Opened(running.bootstrap_servers, each, lambda: "\n".join(map(str, chain(*running.logs().values()))))
+
+
 @contextmanager
 def cluster(folder: Path, *, kill: bool = False, config: Mapping[str, str] | None = None) -> Iterator[Opened]:
     """`chronik.Cluster` on the data below the folder."""
     with chronik.Cluster(len(NODES), data_dir=folder / "data", config=config) as running:
-        each = [node.pinned_bootstrap_servers for node in running.nodes]
-        yield Opened(running.bootstrap_servers, each, lambda: "\n".join(map(str, chain(*running.logs().values()))))
+        yield opened_cluster(running)
         if kill:
             for node in running.nodes:
                 node.kill()
@@ -369,6 +373,14 @@ def write_secured(archive: Path) -> None:
         pack(Path(folder), archive)
 
 
+def write_snapshot(path: Path) -> None:
+    """The file of a snapshot, and beside it what clients read of its cluster."""
+    with chronik.Cluster(len(NODES), config=WRITTEN_WITH) as running:
+        expected = fill(running.bootstrap_servers)
+        running.snapshot().save(path)
+    path.with_suffix(".json").write_text(json.dumps(expected))
+
+
 def main(name: str) -> None:
     """Writes all sets of one format."""
     made = KEPT / name
@@ -382,6 +394,7 @@ def main(name: str) -> None:
                 pack(Path(folder), made / f"{way}-{end}.tar.xz")
     write_history(made / "history.jsonl.xz")
     write_secured(made / "secured" / "cluster.tar.xz")
+    write_snapshot(made / "snapshot.chronik")
 
 
 if __name__ == "__main__":

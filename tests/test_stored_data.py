@@ -24,6 +24,7 @@ from stored_data import (
     Place,
     compressions,
     contents,
+    opened_cluster,
     produce_at_leader,
 )
 
@@ -69,35 +70,46 @@ def test_every_format_is_kept_whole():
 @pytest.mark.parametrize("archive", SETS, ids=name)
 def test_stored_data_is_all_there_and_is_written_on(archive, tmp_path):
     expected = unpack(archive, tmp_path)
+    with WAYS[archive.name.partition("-")[0]](tmp_path) as opened:
+        read_and_write_on(opened, expected)
+
+
+@pytest.mark.parametrize("folder", sorted({path.parent for path in SETS}), ids=lambda folder: folder.name)
+def test_a_saved_snapshot_is_all_there_and_is_written_on(folder):
+    as_usual = {"log.retention.check.interval.ms": 300_000}
+    with chronik.Cluster.open(folder / "snapshot.chronik", config=as_usual) as running:
+        read_and_write_on(opened_cluster(running), json.loads((folder / "snapshot.json").read_text()))
+
+
+def read_and_write_on(opened, expected):
     old = expected["contents"]
     places = [(topic, int(number)) for topic, number in (place.split("/") for place in old["ends"])]
-    with WAYS[archive.name.partition("-")[0]](tmp_path) as opened:
-        # A transaction was open. Its producer comes back, which ends it with a mark in the log.
-        returned = Producer({"bootstrap.servers": opened.address, "transactional.id": OPEN_TRANSACTIONAL_ID})
-        returned.init_transactions(SECONDS)
-        old["ends"]["refunds/0"] += 1
-        for address in opened.each:
-            assert contents(address, places) == old
-        assert compressions(opened.address, "orders") == set(COMPRESSIONS)
+    # A transaction was open. Its producer comes back, which ends it with a mark in the log.
+    returned = Producer({"bootstrap.servers": opened.address, "transactional.id": OPEN_TRANSACTIONAL_ID})
+    returned.init_transactions(SECONDS)
+    old["ends"]["refunds/0"] += 1
+    for address in opened.each:
+        assert contents(address, places) == old
+    assert compressions(opened.address, "orders") == set(COMPRESSIONS)
 
-        # The producer of the last batch of orders/1 is still known: what it repeats is not written twice.
-        last_batch = encode_batch([b"three"], **expected["last batch"])
-        assert produce_at_leader(opened.address, "orders", 1, last_batch) == old["ends"]["orders/1"] - 1
+    # The producer of the last batch of orders/1 is still known: what it repeats is not written twice.
+    last_batch = encode_batch([b"three"], **expected["last batch"])
+    assert produce_at_leader(opened.address, "orders", 1, last_batch) == old["ends"]["orders/1"] - 1
 
-        # Leaders may still move, and a plain producer would write what it repeats twice.
-        writer = Producer({"bootstrap.servers": opened.address, "enable.idempotence": True})
-        assert offsets_of(writer, places) == old["ends"]
-        till = Producer({"bootstrap.servers": opened.address, "transactional.id": TRANSACTIONAL_ID})
-        till.init_transactions(SECONDS)
-        till.begin_transaction()
-        assert offsets_of(till, [("payments", 0)]) == {"payments/0": old["ends"]["payments/0"] + 1}
-        till.commit_transaction(SECONDS)
-        for address in opened.each:
-            new = contents(address, places)["committed records"]
-            assert [record[3] for record in new["payments/0"]][-3:] == ["receipt 2", "new", "new"]
-            assert [record[3] for record in new["refunds/0"]] == ["new"]
-            assert new["orders/0"][:-1] == old["committed records"]["orders/0"]
-        assert "ERROR" not in opened.logs()
+    # Leaders may still move, and a plain producer would write what it repeats twice.
+    writer = Producer({"bootstrap.servers": opened.address, "enable.idempotence": True})
+    assert offsets_of(writer, places) == old["ends"]
+    till = Producer({"bootstrap.servers": opened.address, "transactional.id": TRANSACTIONAL_ID})
+    till.init_transactions(SECONDS)
+    till.begin_transaction()
+    assert offsets_of(till, [("payments", 0)]) == {"payments/0": old["ends"]["payments/0"] + 1}
+    till.commit_transaction(SECONDS)
+    for address in opened.each:
+        new = contents(address, places)["committed records"]
+        assert [record[3] for record in new["payments/0"]][-3:] == ["receipt 2", "new", "new"]
+        assert [record[3] for record in new["refunds/0"]] == ["new"]
+        assert new["orders/0"][:-1] == old["committed records"]["orders/0"]
+    assert "ERROR" not in opened.logs()
 
 
 @pytest.mark.parametrize("folder", sorted({path.parent for path in SETS}), ids=lambda folder: folder.name)

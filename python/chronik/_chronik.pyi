@@ -1,5 +1,6 @@
 """The extension module: a thin binding of the Rust cluster. Use `chronik.Cluster`, not this."""
 
+import os
 from typing import Any, final
 
 __all__ = [
@@ -21,6 +22,7 @@ __all__ = [
     "leave_running",
     "log_lines_dropped",
     "next_log_lines",
+    "read_snapshot",
     "run_server",
     "subscribe_logs",
     "timeline_page",
@@ -32,6 +34,12 @@ __version__: str
 @final
 class Snapshot:
     """What all nodes of a cluster held at one instant."""
+
+    def save(self, path: str | os.PathLike[str]) -> None:
+        """Writes it to one file, which `chronik.Cluster.open` opens in this release and in every later one."""
+
+def read_snapshot(path: str | os.PathLike[str]) -> tuple[Snapshot, int]:
+    """The snapshot in a file, and how many nodes it has."""
 
 @final
 class Interception:
@@ -70,6 +78,7 @@ class Cluster:
         acls: list[tuple[int, str, bool, str, str, int, bool]] | None,
         timeline: bool,
         http: int | None,
+        snapshot: Snapshot | None,
     ) -> Cluster:
         """Starts the nodes; returns when every node's Metadata shows every node."""
 

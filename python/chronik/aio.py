@@ -8,6 +8,7 @@ nor gives a node is its blocking method as it is, with its arguments and its doc
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Awaitable, Callable, Iterable
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -181,6 +182,14 @@ class AsyncCluster(Twin[Cluster]):
         """Checks the options; starts nothing."""
         __tracebackhide__ = True  # pytest would show the passwords
         self._blocking = Cluster(nodes, **options)
+
+    @classmethod
+    def open(cls, path: str | os.PathLike[str], **options: Any) -> AsyncCluster:
+        """As :meth:`chronik.Cluster.open`: reads the file and starts nothing."""
+        __tracebackhide__ = True  # pytest would show the passwords
+        cluster = cls()
+        cluster._blocking = Cluster.open(path, **options)
+        return cluster
 
     async def start(self) -> AsyncCluster:
         """Starts all nodes and returns the cluster itself."""

@@ -72,6 +72,8 @@ class Cluster:
     # By which this process logs in.
     _own_password = ""
     _client_files: ClientFiles | None = None
+    # What it starts with, if it was opened from a file.
+    _opened: Snapshot | None = None
 
     def __init__(
         self,
@@ -129,6 +131,23 @@ class Cluster:
         self._histories: deque[ClusterRecording] = deque(maxlen=TIMELINE_HISTORIES_MAX)
         self._steps = Steps()
 
+    @classmethod
+    def open(cls, path: str | os.PathLike[str], **options: Any) -> Cluster:
+        """A cluster that starts with the state in a file of ``snapshot.save(path)``; the file stays as it is.
+
+            with chronik.Cluster.open("orders.chronik") as cluster: ...
+
+        It has the nodes, the racks and the configuration of the cluster that was saved; all other options are free.
+        """
+        __tracebackhide__ = True  # pytest would show the passwords
+        for name in ("nodes", "racks", "first_node_id", "data_dir"):
+            if name in options:
+                raise InvalidValueError(f"{name}= does not go with a snapshot, which has its own nodes; leave it out")
+        snapshot, nodes = _chronik.read_snapshot(path)
+        cluster = cls(nodes, **options)
+        cluster._opened = snapshot
+        return cluster
+
     # Life.
 
     def start(self) -> Cluster:
@@ -148,7 +167,7 @@ class Cluster:
     def _start(self) -> None:
         _lifetime.prepare()
         _logs.acquire(self._log_user)
-        self._engine = engine = _chronik.Cluster.start(**self._secured_options()._asdict())
+        self._engine = engine = _chronik.Cluster.start(**self._secured_options()._asdict(), snapshot=self._opened)
         self._was_disturbed = False
         self._nodes = {}
         self._learn_nodes(engine)

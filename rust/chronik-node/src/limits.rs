@@ -201,3 +201,5 @@ pub const CHECK_BYTES_PER_SECOND_MAX: u64 = 32 << 20;
 pub const PROGRESS_NOTICE: Duration = Duration::from_secs(10);
 /// Connections that one HTTP listener serves at a time; more wait to be accepted.
 pub const HTTP_CONNECTIONS_MAX: usize = 64;
+/// Bytes that all nodes of a snapshot file hold together; all of it is in memory when the file is opened.
+pub const SNAPSHOT_FILE_BYTES_MAX: u64 = 4 << 30;

@@ -16,6 +16,7 @@ use crate::crossing::Owner;
 use crate::engine::Engine;
 use crate::error::{self, Failure};
 use crate::interception::Interception;
+use crate::snapshot::Snapshot;
 
 /// Id, rack, host, port, pinned port, and whether it runs.
 type PlainNode = (i32, String, String, u16, u16, bool, bool);
@@ -35,10 +36,6 @@ fn flaw(kind: &str) -> Flaw {
         _ => Flaw::None,
     }
 }
-
-/// What all nodes of a cluster held at one instant.
-#[pyclass(frozen, module = "chronik._chronik")]
-pub(crate) struct Snapshot(Arc<chronik_node::Snapshot>);
 
 /// A running cluster. Every call is bounded in time and lets other Python threads run while it waits.
 #[pyclass(frozen, module = "chronik._chronik")]
@@ -107,7 +104,7 @@ pub(crate) fn leave_running() {
 impl Cluster {
     /// Starts the nodes; returns when every node's Metadata shows every node.
     #[staticmethod]
-    #[pyo3(signature = (*, nodes, racks, ports, host, data_dir, durability, transport, shards, config, first_node_id, name, read_gate, security, users, acls, timeline, http))]
+    #[pyo3(signature = (*, nodes, racks, ports, host, data_dir, durability, transport, shards, config, first_node_id, name, read_gate, security, users, acls, timeline, http, snapshot))]
     #[expect(
         clippy::too_many_arguments,
         reason = "they are keywords, checked and gathered by the Python side"
@@ -131,6 +128,7 @@ impl Cluster {
         acls: Option<Vec<PlainAcl>>,
         timeline: bool,
         http: Option<u16>,
+        snapshot: Option<&Snapshot>,
     ) -> PyResult<Cluster> {
         let durability = match durability {
             "os" => Durability::Os,
@@ -155,6 +153,7 @@ impl Cluster {
             read_gate,
             timeline,
             http,
+            snapshot: snapshot.map(|snapshot| Arc::clone(&snapshot.0)),
             security: security.and_then(SecurityProtocol::from_name),
             users: users.into_iter().map(|(user, password)| (user, Secret::new(password))).collect(),
             acls: acls.map(|acls| acls.into_iter().map(acl_entry).collect()),

@@ -17,6 +17,7 @@ mod interception;
 mod logs;
 mod messages;
 mod server;
+mod snapshot;
 
 use pyo3::prelude::*;
 
@@ -25,7 +26,8 @@ use pyo3::prelude::*;
 fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
     module.add_class::<cluster::Cluster>()?;
-    module.add_class::<cluster::Snapshot>()?;
+    module.add_class::<snapshot::Snapshot>()?;
+    module.add_function(wrap_pyfunction!(snapshot::read_snapshot, module)?)?;
     module.add_function(wrap_pyfunction!(cluster::leave_running, module)?)?;
     module.add_class::<interception::Interception>()?;
     module.add_function(wrap_pyfunction!(logs::subscribe_logs, module)?)?;

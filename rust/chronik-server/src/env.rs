@@ -112,6 +112,9 @@ pub const NO_EFFECT_PREFIXES: &[(&str, &str)] = &[
     ("CHRONIK_AZURE_", "there is no object store"),
 ];
 
+/// Variables of the command `chronik`, which may be set in the same shell.
+pub const OF_THE_COMMAND_LINE: &[&str] = &["CHRONIK_BOOTSTRAP_SERVER", "CHRONIK_COMMAND_CONFIG"];
+
 /// The variable with this name.
 pub fn find(name: &str) -> Option<&'static Variable> {
     ALL.iter().find(|variable| variable.name == name)

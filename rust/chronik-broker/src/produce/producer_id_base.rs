@@ -18,6 +18,17 @@ impl ProducerIdBase {
         self.base.store(self.unused.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
+    /// The first id that was never in a block.
+    pub fn unused(&self) -> i64 {
+        self.unused.load(Ordering::Relaxed)
+    }
+
+    /// The state is that of another cluster, which had used the ids below this one.
+    pub fn begin_at(&self, unused: i64) {
+        self.unused.store(unused, Ordering::Relaxed);
+        self.move_on();
+    }
+
     pub(super) fn block(&self, first: i64, count: i32) -> Range<i64> {
         let first = self.base.load(Ordering::Relaxed).saturating_add(first);
         let end = first.saturating_add(i64::from(count));

@@ -47,6 +47,16 @@ pub enum ClusterError {
         "the data of this cluster is in files; snapshot, restore and reset need one in memory (data_dir=None)"
     )]
     NotInMemory,
+    /// The file of a snapshot cannot be had.
+    #[error("cannot {action} the snapshot {path}: {source}")]
+    SnapshotFile {
+        /// What was to be done with it.
+        action: &'static str,
+        /// The file.
+        path: String,
+        /// What the system says.
+        source: std::io::Error,
+    },
     /// A snapshot of other nodes.
     #[error("the snapshot is of nodes {of}, the cluster has nodes {has}; take one after nodes came or went")]
     ForeignSnapshot {

@@ -17,7 +17,9 @@ mod options;
 mod record;
 mod requests;
 mod runner;
+mod saved_state;
 mod shards;
+mod snapshot_file;
 mod snapshots;
 mod topics;
 
@@ -37,10 +39,10 @@ pub use self::intercept::Intercept;
 use self::links::NodeLinks;
 use self::nodes::Nodes;
 pub use self::options::{ClusterOptions, Durability, NewNode, Transport, Unsynced};
-use self::record::{Common, NodeRecord};
+use self::record::{Common, HeldPorts, NodeRecord, Presence};
 use self::runner::NodeRunner;
+pub use self::saved_state::Snapshot;
 use self::shards::Shards;
-pub use self::snapshots::Snapshot;
 use crate::admission::{Admission, Clients};
 use crate::clock::Clock;
 use crate::http::HttpListener;
@@ -79,8 +81,11 @@ impl std::fmt::Debug for Cluster {
 
 impl Cluster {
     /// Starts a cluster. Returns when every node knows every node and the controller, and accepts clients.
-    pub fn start(options: ClusterOptions) -> Result<Cluster, ClusterError> {
+    pub fn start(mut options: ClusterOptions) -> Result<Cluster, ClusterError> {
         options.check()?;
+        if let Some(snapshot) = options.snapshot.clone() {
+            snapshot.fill_in(&mut options);
+        }
         let (config, warnings) =
             config_catalogue::check_broker_config(&options.config).map_err(ClusterError::InvalidConfig)?;
         let mut config = options::with_in_process_defaults(config);
@@ -116,7 +121,11 @@ impl Cluster {
             ports: Arc::clone(shards.ports()),
         };
         let cluster_key = cluster_key(seed, &records);
-        let nodes = Arc::new(Nodes::new(records, options.first_node_id + options.nodes as i32));
+        let snapshot = options.snapshot.take();
+        let next_id = snapshot
+            .as_ref()
+            .map_or(options.first_node_id + options.nodes as i32, |saved| saved.next_node_id);
+        let nodes = Arc::new(Nodes::new(records, next_id));
         let links = Arc::new(NodeLinks::new(Arc::clone(&shards)));
         let runner = NodeRunner {
             shards: Arc::clone(&shards),
@@ -145,7 +154,10 @@ impl Cluster {
                 .map_err(|source| ClusterError::System { what: "a thread", source })?;
             cluster.threads.lock().push(thread);
         }
-        cluster.runner.start_all(bound)?;
+        match &snapshot {
+            Some(snapshot) => cluster.start_from(snapshot, bound)?,
+            None => cluster.runner.start_all(bound)?,
+        }
         for (user, password) in &cluster.options.users {
             cluster.set_password(user, Some(password.reveal()))?;
         }
@@ -159,6 +171,17 @@ impl Cluster {
             tracing::info!("{warning}");
         }
         Ok(cluster)
+    }
+
+    /// The first start of a cluster that goes on where another one was.
+    fn start_from(&self, snapshot: &Snapshot, bound: Vec<HeldPorts>) -> Result<(), ClusterError> {
+        let Common { clock, producer_id_base, .. } = &self.common;
+        clock.advance(snapshot.wall_ms.saturating_sub(clock.wall_ms()));
+        producer_id_base.begin_at(snapshot.unused_producer_id);
+        for (record, held) in self.nodes.all().iter().zip(bound) {
+            *record.presence() = Presence::Down(Some(held));
+        }
+        self.restore(snapshot)
     }
 
     /// Stops all nodes and gives back every thread, port and file. A second call does nothing.
@@ -218,7 +241,7 @@ impl Cluster {
     /// # Errors
     /// The cluster keeps its data in files.
     pub fn snapshot(&self) -> Result<Arc<Snapshot>, ClusterError> {
-        Snapshot::take(&self.nodes, &self.shards).map(Arc::new)
+        Snapshot::take(&self.options, &self.common, &self.nodes, &self.shards).map(Arc::new)
     }
 
     /// Puts a state back that this cluster had. Connections break; topics, records, groups and transactions are those

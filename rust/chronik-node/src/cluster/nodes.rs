@@ -44,6 +44,10 @@ impl Nodes {
         })
     }
 
+    pub(super) fn next_id(&self) -> i32 {
+        self.next_id.load(Ordering::Relaxed)
+    }
+
     /// An id that no node has had.
     pub(super) fn new_id(&self) -> NodeId {
         NodeId(self.next_id.fetch_add(1, Ordering::Relaxed))

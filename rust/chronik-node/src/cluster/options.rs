@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use chronik_broker::security::{Secret, SecurityProtocol};
 use chronik_replica::GateMode;
 
 use super::access::AclEntry;
 use super::error::ClusterError;
+use super::saved_state::Snapshot;
 use crate::kafka_listeners::kafka_listeners;
 use crate::limits;
 use crate::profile::Profile;
@@ -99,6 +101,8 @@ pub struct ClusterOptions {
     pub timeline: bool,
     /// Port of the live page, metrics and health of all nodes, 0 for any; `None` for no such listener.
     pub http: Option<u16>,
+    /// The state to go on from, in memory. `nodes` is its number of nodes; their ids and racks are its own.
+    pub snapshot: Option<Arc<Snapshot>>,
 }
 
 impl Default for ClusterOptions {
@@ -125,6 +129,7 @@ impl Default for ClusterOptions {
             read_gate: true,
             timeline: true,
             http: None,
+            snapshot: None,
         }
     }
 }

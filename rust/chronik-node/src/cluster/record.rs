@@ -149,10 +149,11 @@ pub(crate) fn prepare(
     options: &ClusterOptions,
     common: &Common,
 ) -> Result<(Vec<NodeRecord>, Vec<HeldPorts>), ClusterError> {
-    let initial_members = options.initial_members();
-    let mut records = Vec::with_capacity(initial_members.len());
-    let mut bound = Vec::with_capacity(initial_members.len());
-    for (place, node) in initial_members.iter().enumerate() {
+    let saved = options.snapshot.as_ref().map(|snapshot| snapshot.nodes.keys().copied().collect());
+    let nodes = saved.unwrap_or_else(|| options.initial_members());
+    let mut records = Vec::with_capacity(nodes.len());
+    let mut bound = Vec::with_capacity(nodes.len());
+    for (place, node) in nodes.iter().enumerate() {
         let port = options.ports.as_ref().and_then(|ports| ports.get(place)).copied();
         let rack = options.racks.as_ref().and_then(|racks| racks.get(place)).cloned();
         let newcomer = NewNode { rack, port };

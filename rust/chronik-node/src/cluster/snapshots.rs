@@ -8,41 +8,67 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_log::DiskImage;
 use chronik_wire::types::NodeId;
 
 use super::error::ClusterError;
 use super::nodes::Nodes;
-use super::record::{NodeRecord, Presence};
+use super::options::ClusterOptions;
+use super::record::{Common, NodeRecord, Presence};
+use super::saved_state::{NodeImage, Snapshot, is_portable};
 use super::shards::Shards;
 
-/// What a cluster's disks held at one instant, and which nodes ran.
-#[derive(Debug)]
-pub struct Snapshot {
-    nodes: BTreeMap<NodeId, NodeImage>,
-}
-
-#[derive(Debug)]
-struct NodeImage {
-    disk: DiskImage,
-    ran: bool,
-}
+/// A file may have lain for years, and what it holds must not expire for that: retention looks only when a test puts the
+/// clock forward, and drops only what somebody has set a limit for.
+const OPENED_DEFAULTS: [(&str, &str); 3] = [
+    ("log.retention.check.interval.ms", "31536000000"),
+    ("log.retention.hours", "2147483647"),
+    ("offsets.retention.minutes", "2147483647"),
+];
 
 impl Snapshot {
     /// Takes the state of all nodes.
     ///
     /// # Errors
     /// The cluster keeps its data in files.
-    pub(super) fn take(nodes: &Nodes, shards: &Shards) -> Result<Snapshot, ClusterError> {
+    pub(super) fn take(
+        options: &ClusterOptions,
+        common: &Common,
+        nodes: &Nodes,
+        shards: &Shards,
+    ) -> Result<Snapshot, ClusterError> {
         stand_still(true, nodes, shards)?;
         let records = nodes.all();
         let images = records.iter().map(|record| {
             let ran = matches!(*record.presence(), Presence::Running { .. });
-            Ok((record.node(), NodeImage { disk: record.disk.image()?, ran }))
+            Ok((record.node(), NodeImage { rack: record.rack.clone(), disk: record.disk.image()?, ran }))
         });
         let images: Result<BTreeMap<_, _>, ClusterError> = images.collect();
         stand_still(false, nodes, shards)?;
-        Ok(Snapshot { nodes: images? })
+        let mut config = options.config.clone();
+        config.retain(|name, _| is_portable(name));
+        Ok(Snapshot {
+            initial_members: (options.first_node_id, options.nodes),
+            next_node_id: nodes.next_id(),
+            wall_ms: common.clock.wall_ms(),
+            unused_producer_id: common.producer_id_base.unused(),
+            config,
+            nodes: images?,
+        })
+    }
+
+    /// How many nodes it has.
+    pub fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// Makes options those of a cluster that goes on from here. Their own configuration wins.
+    pub(super) fn fill_in(&self, options: &mut ClusterOptions) {
+        (options.first_node_id, options.nodes) = self.initial_members;
+        options.racks = Some(self.nodes.values().map(|image| image.rack.clone()).collect());
+        let saved = self.config.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        for (name, value) in saved.chain(OPENED_DEFAULTS) {
+            options.config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+        }
     }
 
     /// # Errors

@@ -200,6 +200,7 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
                 Effect::Used => continue,
                 Effect::None(reason) => Some(reason),
             },
+            None if env::OF_THE_COMMAND_LINE.contains(&name.as_str()) => continue,
             None => {
                 let prefixed = env::NO_EFFECT_PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix));
                 prefixed.map(|(_, reason)| *reason)

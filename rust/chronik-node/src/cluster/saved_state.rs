@@ -1,0 +1,52 @@
+//! What a snapshot holds: enough to put a cluster back, or to make another one that goes on from there.
+
+use std::collections::BTreeMap;
+
+use chronik_broker::coord::config_catalogue;
+use chronik_log::DiskImage;
+use chronik_wire::types::NodeId;
+
+/// What a cluster's disks held at one instant, and which nodes ran.
+#[derive(Debug)]
+pub struct Snapshot {
+    /// The first of the nodes that the cluster was bootstrapped with, and how many they were.
+    pub(super) initial_members: (i32, usize),
+    /// The id of the next node that joins.
+    pub(super) next_node_id: i32,
+    /// The broker clock.
+    pub(super) wall_ms: i64,
+    /// The first producer id that was never given out.
+    pub(super) unused_producer_id: i64,
+    /// What the cluster was started with, as far as it [`is_portable`].
+    pub(super) config: BTreeMap<String, String>,
+    pub(super) nodes: BTreeMap<NodeId, NodeImage>,
+}
+
+#[derive(Debug)]
+pub(super) struct NodeImage {
+    pub(super) rack: String,
+    pub(super) disk: DiskImage,
+    pub(super) ran: bool,
+}
+
+/// Parts of the names of settings that are about a machine, or about who is let in.
+const NOT_PORTABLE: [&str; 12] = [
+    "listener",
+    "log.dir",
+    "ssl.",
+    "sasl.",
+    "security.",
+    "delegation.",
+    "authorizer.",
+    "super.user",
+    "allow.everyone",
+    "principal.",
+    "chronik.raft.",
+    "chronik.test.",
+];
+
+/// Whether a setting goes with a snapshot. A file is handed around: it gets no secret of the configuration, and whoever
+/// opens it gets no address or path from it.
+pub(super) fn is_portable(name: &str) -> bool {
+    !config_catalogue::is_secret(name) && !NOT_PORTABLE.iter().any(|part| name.contains(part))
+}

@@ -1,0 +1,183 @@
+//! A snapshot as one file; docs/data-format.md has the layout. A file of any version opens in every later release.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::Path;
+
+use bytes::Bytes;
+use chronik_log::{Disk, MemDisk};
+use chronik_wire::codec::{Reader, Writer};
+use chronik_wire::types::NodeId;
+
+use super::error::ClusterError;
+use super::saved_state::{NodeImage, Snapshot, is_portable};
+use crate::limits;
+use crate::random::os_random_u64;
+
+const MAGIC: &[u8] = b"chronik snapshot\0";
+const VERSION: u8 = 1;
+/// 128 MiB: the copies of a segment at several nodes follow each other, and within this they take room once.
+const WINDOW_LOG: u32 = 27;
+
+/// Why the content is none of a snapshot.
+type Damage = Box<dyn std::error::Error + Send + Sync>;
+
+impl Snapshot {
+    /// Writes it to a file, which is there whole or not at all.
+    ///
+    /// # Errors
+    /// The file cannot be written, or would be too large to open.
+    pub fn save(&self, path: &Path) -> Result<(), ClusterError> {
+        let mut unfinished = path.as_os_str().to_owned();
+        unfinished.push(format!(".{:x}.tmp", os_random_u64()));
+        let saved = write(self, unfinished.as_ref()).and_then(|()| fs::rename(&unfinished, path));
+        saved.map_err(|source| {
+            // It may never have been made.
+            let _ = fs::remove_file(&unfinished);
+            ClusterError::SnapshotFile { action: "write", path: path.display().to_string(), source }
+        })
+    }
+
+    /// Reads a file that [`Snapshot::save`] has written.
+    ///
+    /// # Errors
+    /// It cannot be read, is no such file, is of a later release, or is damaged.
+    pub fn read(path: &Path) -> Result<Snapshot, ClusterError> {
+        let invalid = |problem: &str| ClusterError::InvalidOption(format!("{} {problem}", path.display()));
+        let mut head = Vec::new();
+        let opened = File::open(path)
+            .and_then(|file| (&file).take(MAGIC.len() as u64 + 1).read_to_end(&mut head).map(|_| file));
+        let file = opened.map_err(|source| ClusterError::SnapshotFile {
+            action: "read",
+            path: path.display().to_string(),
+            source,
+        })?;
+        match head.strip_prefix(MAGIC) {
+            Some([VERSION]) => unpack(file)
+                .and_then(decode)
+                .map_err(|damage| invalid(&format!("is damaged ({damage}); get it again, as a binary file"))),
+            Some([later]) => Err(invalid(&format!(
+                "has version {later}, and this release reads up to {VERSION}; upgrade chronik"
+            ))),
+            _ if head.starts_with(b"version https://") => {
+                Err(invalid("is a pointer of Git LFS; run git lfs pull"))
+            }
+            _ => Err(invalid("is no snapshot of a cluster; pass a file that snapshot.save() has written")),
+        }
+    }
+}
+
+fn write(snapshot: &Snapshot, path: &Path) -> io::Result<()> {
+    let content = encode(snapshot).map_err(io::Error::other)?;
+    let mut file = File::create(path)?;
+    file.write_all(&[MAGIC, &[VERSION]].concat())?;
+    let mut packer = zstd::Encoder::new(file, zstd::DEFAULT_COMPRESSION_LEVEL)?;
+    packer.set_pledged_src_size(Some(content.len() as u64))?;
+    packer.include_checksum(true)?;
+    packer.long_distance_matching(true)?;
+    packer.window_log(WINDOW_LOG)?;
+    content.finish().iter().try_for_each(|piece| packer.write_all(piece))?;
+    packer.finish()?.sync_all()
+}
+
+fn unpack(file: File) -> Result<Bytes, Damage> {
+    let mut content = Vec::new();
+    zstd::Decoder::new(file)?.take(limits::SNAPSHOT_FILE_BYTES_MAX + 1).read_to_end(&mut content)?;
+    check_size(content.len())?;
+    Ok(content.into())
+}
+
+fn check_size(bytes: usize) -> Result<(), Damage> {
+    if bytes as u64 <= limits::SNAPSHOT_FILE_BYTES_MAX {
+        return Ok(());
+    }
+    Err(format!("its nodes hold more than {} GiB together", limits::SNAPSHOT_FILE_BYTES_MAX >> 30).into())
+}
+
+fn encode(snapshot: &Snapshot) -> Result<Writer, Damage> {
+    let mut out = Writer::new();
+    out.put_i32(snapshot.initial_members.0);
+    out.put_unsigned_varint(snapshot.initial_members.1 as u32);
+    out.put_i32(snapshot.next_node_id);
+    out.put_i64(snapshot.wall_ms);
+    out.put_i64(snapshot.unused_producer_id);
+    out.put_unsigned_varint(snapshot.config.len() as u32);
+    snapshot.config.iter().flat_map(|(name, value)| [name, value]).for_each(|text| put_text(&mut out, text));
+    out.put_unsigned_varint(snapshot.nodes.len() as u32);
+    let (mut disks, mut files) = (Vec::new(), BTreeSet::new());
+    for (place, (node, image)) in snapshot.nodes.iter().enumerate() {
+        out.put_i32(node.0);
+        put_text(&mut out, &image.rack);
+        out.put_i8(image.ran.into());
+        let disk = MemDisk::new();
+        disk.load(&image.disk);
+        for dir in disk.list_dirs()? {
+            files.extend(disk.list(&dir)?.into_iter().map(|name| (dir.clone(), name, place)));
+        }
+        disks.push(disk);
+    }
+    for (dir, name, place) in files {
+        let file = disks[place].open(&dir, &name)?;
+        out.put_unsigned_varint(place as u32);
+        put_text(&mut out, &dir);
+        put_text(&mut out, &name);
+        out.put_i64(file.len().cast_signed());
+        let mut position = 0;
+        while position < file.len() {
+            let piece = file.read_at(position, 1, usize::try_from(file.len() - position)?)?;
+            position += piece.len() as u64;
+            out.put_bytes(&piece);
+        }
+    }
+    check_size(out.len()).map(|()| out)
+}
+
+fn decode(content: Bytes) -> Result<Snapshot, Damage> {
+    let mut reader = Reader::new(content);
+    let reader = &mut reader;
+    let initial_members = (reader.read_i32()?, reader.read_bounded(limits::NODES_MAX)?);
+    let (next_node_id, wall_ms, unused_producer_id) =
+        (reader.read_i32()?, reader.read_i64()?, reader.read_i64()?);
+    let mut config = BTreeMap::new();
+    for _ in 0..reader.read_unsigned_varint()? {
+        config.extend(Some((text(reader)?, text(reader)?)).filter(|(name, _)| is_portable(name)));
+    }
+    let mut nodes = Vec::new();
+    for _ in 0..reader.read_bounded(limits::NODES_MAX)? {
+        nodes.push((NodeId(reader.read_i32()?), text(reader)?, reader.read_i8()? != 0, MemDisk::new()));
+    }
+    let (first, count) = initial_members;
+    let ids = first.max(0)..next_node_id;
+    if first < 0 || !(1..=ids.len()).contains(&count) || nodes.iter().any(|(node, ..)| !ids.contains(&node.0))
+    {
+        return Err("the ids of its nodes do not fit together".into());
+    }
+    while reader.remaining() > 0 {
+        let (.., disk) =
+            nodes.get(reader.read_bounded(limits::NODES_MAX)?).ok_or("a file belongs to no node")?;
+        let (dir, name, length) = (text(reader)?, text(reader)?, usize::try_from(reader.read_i64()?)?);
+        disk.create_dir(&dir)?;
+        disk.create(&dir, &name)?.append(&[reader.take(length)?])?;
+    }
+    let nodes =
+        nodes.into_iter().map(|(node, rack, ran, disk)| (node, NodeImage { rack, ran, disk: disk.image() }));
+    Ok(Snapshot {
+        initial_members,
+        next_node_id,
+        wall_ms,
+        unused_producer_id,
+        config,
+        nodes: nodes.collect(),
+    })
+}
+
+fn put_text(out: &mut Writer, text: &str) {
+    out.put_unsigned_varint(text.len() as u32);
+    out.put_slice(text.as_bytes());
+}
+
+fn text(reader: &mut Reader) -> Result<String, Damage> {
+    let length = reader.read_bounded(reader.remaining())?;
+    Ok(reader.take_string(length)?)
+}

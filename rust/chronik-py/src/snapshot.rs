@@ -1,0 +1,29 @@
+//! `Snapshot`, and its file.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use pyo3::prelude::*;
+
+use crate::crossing;
+
+/// What all nodes of a cluster held at one instant.
+#[pyclass(frozen, module = "chronik._chronik")]
+pub(crate) struct Snapshot(pub(crate) Arc<chronik_node::Snapshot>);
+
+#[pymethods]
+impl Snapshot {
+    /// Writes it to one file, which `chronik.Cluster.open` opens in this release and in every later one.
+    fn save(&self, py: Python<'_>, path: PathBuf) -> PyResult<()> {
+        let snapshot = Arc::clone(&self.0);
+        crossing::leave(py, move || snapshot.save(&path))
+    }
+}
+
+/// The snapshot in a file, and how many nodes it has.
+#[pyfunction]
+pub(crate) fn read_snapshot(py: Python<'_>, path: PathBuf) -> PyResult<(Snapshot, usize)> {
+    let snapshot = crossing::leave(py, move || chronik_node::Snapshot::read(&path))?;
+    let nodes = snapshot.node_count();
+    Ok((Snapshot(Arc::new(snapshot)), nodes))
+}
