@@ -1,0 +1,63 @@
+"""Asks the HTTP listener of a cluster or a server."""
+
+from __future__ import annotations
+
+import base64
+import http.client
+import json
+import ssl
+from dataclasses import dataclass
+from urllib.parse import urlencode, urlsplit
+
+from prometheus_client.parser import text_string_to_metric_families
+
+
+@dataclass
+class Web:
+    url: str
+    context: ssl.SSLContext | None = None
+    authorization: str | None = None
+
+    def of_user(self, user, password):
+        return Web(self.url, self.context, f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}")
+
+    def ask(self, path, method="GET", headers=None, body=None):
+        """Status, headers and text of the answer."""
+        address = urlsplit(self.url).netloc
+        if self.context is None:
+            connection = http.client.HTTPConnection(address, timeout=60)
+        else:
+            connection = http.client.HTTPSConnection(address, timeout=60, context=self.context)
+        login = {"Authorization": self.authorization} if self.authorization else {}
+        try:
+            connection.request(method, path, body, login | (headers or {}))
+            answer = connection.getresponse()
+            return answer.status, answer.headers, answer.read().decode()
+        finally:
+            connection.close()
+
+    def status(self, path, **headers):
+        return self.ask(path, headers={name.replace("_", "-"): value for name, value in headers.items()})[0]
+
+    def api(self, what, /, **query):
+        status, _, text = self.ask(f"/api/{what}?{urlencode(query)}")
+        assert status == 200, text
+        return json.loads(text)
+
+    def scrape(self):
+        status, _, text = self.ask("/metrics")
+        assert status == 200, text
+        return Scrape(list(text_string_to_metric_families(text)))
+
+
+@dataclass
+class Scrape:
+    families: list
+
+    def values(self, name, **labels):
+        wanted = {label: str(value) for label, value in labels.items()}.items()
+        samples = (sample for family in self.families for sample in family.samples)
+        return [sample.value for sample in samples if sample.name == name and wanted <= sample.labels.items()]
+
+    def sum(self, name, **labels):
+        return sum(self.values(name, **labels))
