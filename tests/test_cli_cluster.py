@@ -23,6 +23,12 @@ def test_watching_shows_a_node_go_down_and_its_partitions(chronik_cluster, topic
     assert topic in [row["topic"] for row in data(at, "cluster describe")["partitions_in_trouble"]]
 
 
+def test_a_cluster_without_a_majority_is_described_as_far_as_it_can_be(chronik_cluster):
+    chronik_cluster.node(1).kill()
+    chronik_cluster.node(2).kill()
+    wait_for(lambda: "topics and partitions: unknown" in run(chronik_cluster, "cluster").lines, 30)
+
+
 def test_a_replica_on_the_move_shows_how_far_it_is(chronik_cluster, monkeypatch):
     at = chronik_cluster
     at.create_topic("orders", replication_factor=1)

@@ -57,7 +57,13 @@ def _look(brokers: Brokers, options: Namespace) -> tuple[Answer, list[str]]:
 
 
 def _state(brokers: Brokers) -> Answer:
-    metadata = brokers.metadata()
+    metadata, notes = brokers.metadata([]), set()
+    try:
+        metadata = brokers.metadata()
+    except (AddressError, ClusterTimeoutError):
+        # A chronik node without a majority names the other nodes, and no topic.
+        notes.add("the node that answers cannot list topics and may leave itself out; bring a majority of nodes back")
+    has_topics = not notes
     topics = sorted(metadata["topics"], key=lambda topic: (topic["is_internal"], topic["name"]))
     partitions = [{"topic": topic["name"], **partition_row(one)} for topic in topics for one in topic["partitions"]]
     troubled = sorted((row for row in partitions if row["state"] != "ok"), key=lambda row: row["state"] != "offline")
@@ -65,7 +71,7 @@ def _state(brokers: Brokers) -> Answer:
     replicas = Counter(node for row in partitions for node in row["replicas"])
     controller, voters = _quorum(brokers)
     storages: dict[int, Storage] = {}
-    nodes, notes = [], set()
+    nodes = []
     # Metadata does not list a node that is down, but its replicas still name it.
     for node in sorted({*brokers.nodes, *replicas}):
         state = "up"
@@ -81,8 +87,8 @@ def _state(brokers: Brokers) -> Answer:
                 "state": state,
                 "address": brokers.address(node) if node in brokers.nodes else None,
                 "rack": brokers.nodes.get(node, {}).get("rack"),
-                "leaders": leaders[node],
-                "replicas": replicas[node],
+                "leaders": leaders[node] if has_topics else None,
+                "replicas": replicas[node] if has_topics else None,
                 "bytes": sum(storages[node].sizes.values()) if node in storages else None,
             }
         )
@@ -91,8 +97,8 @@ def _state(brokers: Brokers) -> Answer:
         "controller": controller if controller >= 0 else None,
         "voters": voters,
         "nodes": nodes,
-        "topics": len(topics),
-        "partitions": len(partitions),
+        "topics": len(topics) if has_topics else None,
+        "partitions": len(partitions) if has_topics else None,
         "partitions_in_trouble": troubled,
         "work": all_work(brokers, storages, troubled),
         "notes": sorted(notes),
@@ -114,11 +120,10 @@ def _lines(state: Answer) -> list[str]:
     troubled = state["partitions_in_trouble"]
     controller = "no controller" if state["controller"] is None else f"controller {state['controller']}"
     voters = f", voters {','.join(map(str, state['voters']))}" if state["voters"] else ""
-    health = ", ".join(f"{count:,} {name}" for name, count in Counter(row["state"] for row in troubled).items())
     nodes = [node | {"size": None if node["bytes"] is None else size(node["bytes"])} for node in state["nodes"]]
     lines = [
         f"cluster {state['cluster_id']}: {controller}{voters}",
-        f"{counted(state['topics'], 'topic')}, {counted(state['partitions'], 'partition')}: {health or 'all in sync'}",
+        _health(state),
         *state["notes"],
         "",
         *table(nodes, "node", "state", "address", "rack", "leaders", "replicas", "size"),
@@ -131,6 +136,14 @@ def _lines(state: Answer) -> list[str]:
             *_first_rows(troubled, len(troubled), "topic", "partition", "state", "leader", "replicas", "in_sync"),
         ]
     return lines
+
+
+def _health(state: Answer) -> str:
+    if state["topics"] is None:
+        return "topics and partitions: unknown"
+    troubles = Counter(row["state"] for row in state["partitions_in_trouble"])
+    health = ", ".join(f"{count:,} {name}" for name, count in troubles.items()) or "all in sync"
+    return f"{counted(state['topics'], 'topic')}, {counted(state['partitions'], 'partition')}: {health}"
 
 
 def _work_lines(work: list[Answer], total: int) -> list[str]:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 
 from .._kafka.client import EARLIEST, LATEST
 from .._kafka.messages import Answer
-from ..errors import ChronikError, KafkaError
+from ..errors import AddressError, ChronikError, KafkaError
 from . import limits
 from .brokers import Brokers
 from .failures import GaveUpError, refusal
@@ -68,6 +68,9 @@ def _ask_leaders(
         by_leader.setdefault(leaders.get(key, -1), []).append(key)
     failure: ChronikError | None = None
     for leader, led in by_leader.items():
+        if leader < 0:
+            failure = AddressError(f"{'/'.join(map(str, min(led)))} has no leader")
+            continue
         topics = by_topic((key, {"timestamp": timestamp}) for key in led)
         try:
             answer = brokers.ask(leader, "ListOffsets", isolation_level=isolation, topics=topics)

@@ -28,8 +28,10 @@ def partition_row(partition: Answer) -> Answer:
 
 def list_all(brokers: Brokers, options: Namespace) -> None:
     """A row for each topic."""
+    # A node without a majority answers only this; its silence about topics is then not taken for a wrong address.
+    brokers.metadata([])
     rows = []
-    for topic in sorted(brokers.metadata()["topics"], key=lambda topic: topic["name"]):
+    for topic in sorted(brokers.retry(brokers.metadata)["topics"], key=lambda topic: topic["name"]):
         if (options.internal or not topic["is_internal"]) and options.search in topic["name"]:
             partitions = list(map(partition_row, topic["partitions"]))
             rows.append(
