@@ -66,3 +66,13 @@ def test_a_cluster_runs_with_a_live_page_that_tells_of_long_work(tmp_path):
         assert "give https://" in run(at, f"cluster describe --http {url} -X security.protocol=SSL", code=2).errors
         process.terminate()
         assert process.wait(60) == 0
+
+
+def test_a_cluster_runs_from_a_saved_snapshot(chronik_cluster, tmp_path):
+    saved, output = tmp_path / "orders.chronik", tmp_path / "output"
+    run(chronik_cluster, "produce orders", input=b"paid")
+    chronik_cluster.snapshot().save(saved)
+    with running(["cluster", "--open", str(saved)], output):
+        wait_for_text(output, "Ctrl-C stops")
+        (at,) = re.findall(r"bootstrap servers: (\S+)", output.read_text())
+        assert run(at, "consume orders").lines == ["paid"]

@@ -221,6 +221,7 @@ def _cluster(command: Parser) -> None:
     add("--data-dir", metavar="DIRECTORY", help="keep the data in files here (default: memory)")
     add("--durability", choices=("fsync", "os"), help="os: do not wait for the disk (default fsync)")
     add("--config", action="append", metavar="NAME=VALUE", help="Kafka broker configuration")
+    add("--open", metavar="FILE", help="start with the state of a saved snapshot; the file stays as it is")
     add("--http", nargs="?", const=True, type=number(1, 65_535), metavar="PORT", help="serve the live page and metrics")
 
     add = _client(command, "describe", cluster.describe, "show nodes, partitions in trouble and long work").add_argument

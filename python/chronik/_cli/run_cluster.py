@@ -12,7 +12,7 @@ from typing import Any
 from .failures import UsageError
 from .terminal import say
 
-# The options of this form of the command; each is None unless it is given.
+# The options that go to Cluster; each is None unless it is given.
 _OPTIONS = ("nodes", "host", "ports", "data_dir", "durability", "config", "http")
 
 
@@ -21,13 +21,16 @@ def run_cluster(options: Namespace) -> None:
     from ..cluster import Cluster
 
     given: dict[str, Any] = {name: value for name in _OPTIONS if (value := getattr(options, name)) is not None}
+    if options.open is not None and given.keys() & {"nodes", "data_dir"}:
+        raise UsageError("the snapshot of --open has its own nodes and data; leave --nodes and --data-dir out")
     if "config" in given:
         given["config"] = dict(map(_setting, options.config))
     if "ports" in given:
         given["ports"] = _ports(options.ports) if options.ports else None
     ended = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: ended.set())
-    with Cluster(**given) as cluster:
+    cluster = Cluster(**given) if options.open is None else Cluster.open(options.open, **given)
+    with cluster:
         say(f"bootstrap servers: {cluster.bootstrap_servers}")
         for node in cluster.nodes:
             say(f"node {node.id}: {node.bootstrap_servers}, reads pinned {node.pinned_bootstrap_servers}, {node.rack}")
