@@ -22,6 +22,10 @@ from chronik.testing import Connection, wait_for
 from ports import free_ports
 
 CHRONIK = [sys.executable, "-m", "chronik"]
+# The children of a shell's background job ignore Ctrl-C.
+INTERRUPTIBLE = """import signal, sys, chronik.cli
+signal.signal(signal.SIGINT, signal.default_int_handler)
+sys.exit(chronik.cli.main())"""
 # A developer's own variables may name a real cluster.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("CHRONIK_")}
 
@@ -73,7 +77,12 @@ def running(words: list[str], output: Path) -> Iterator[subprocess.Popen[bytes]]
     with (
         output.open("wb") as file,
         subprocess.Popen(
-            [*CHRONIK, *words], bufsize=0, stdin=subprocess.PIPE, stdout=file, stderr=file, env=ENVIRONMENT
+            [sys.executable, "-c", INTERRUPTIBLE, *words],
+            bufsize=0,
+            stdin=subprocess.PIPE,
+            stdout=file,
+            stderr=file,
+            env=ENVIRONMENT,
         ) as process,
     ):
         try:
