@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import chronik
 from chaos.faults import KINDS, Faults
-from chaos.run import HISTORY_FILE, run
+from chaos.run import HISTORY_FILE, TIMELINE_FILE, run
 from chaos.stock import Stock
 
 SEED = 7
@@ -28,6 +29,8 @@ def test_control_without_the_gate_chaos_finds_lies(tmp_path: Path):
     outcome = run(tmp_path, SEED, Faults.isolate, read_gate=False)
     assert any("stale-read" in problem for problem in outcome.problems)
     assert outcome.faults["isolate"] == 1
+    kinds = set(re.findall(r'"kind": ?"(\w+)"', (tmp_path / TIMELINE_FILE).read_text()))
+    assert {"anomaly", "request", "fault", "leader", "node", "log"} <= kinds
 
 
 def test_records_that_lay_on_the_disks_are_missed_when_they_go():

@@ -1,7 +1,7 @@
 """`python -m chaos`, in `tests/`: several runs, and whether they hold their limits.
 
 Exit status 0: no anomaly, no failed idempotent produce, enough operations, quick failovers. Else 1; the folder of a
-failed run keeps its history and the logs of its servers.
+failed run keeps its history, its timeline and the logs of its servers.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from .run import HISTORY_FILE, Outcome, quantile, run_for
+from .run import HISTORY_FILE, TIMELINE_FILE, Outcome, quantile, run_for
 from .stock import Stock
 
 OPERATIONS_PER_SECOND_MIN = 200_000 / 600
@@ -29,11 +29,17 @@ def main() -> int:
     outcomes = []
     for number in range(options.runs):
         stock = Stock(options.gigabytes, options.partitions) if options.gigabytes or options.partitions else None
-        outcome = run_for(folder / f"run-{number}", options.seed + number, options.seconds, stock)
+        outcome = run_for(
+            folder / f"run-{number}", options.seed + number, options.seconds, stock, timeline=options.timeline
+        )
         outcomes.append(outcome)
         if outcome.problems:
             print(f"seed {outcome.seed}: kept {outcome.folder / HISTORY_FILE} and the logs beside it")
+            print(f"seed {outcome.seed}: timeline {outcome.folder / TIMELINE_FILE}")
         else:
+            if options.timeline:
+                page = (outcome.folder / TIMELINE_FILE).rename(folder / f"seed-{outcome.seed}.html")
+                print(f"seed {outcome.seed}: timeline {page}")
             shutil.rmtree(outcome.folder)
     failures = judge(outcomes, options.runs * options.seconds)
     for failure in failures:
@@ -53,6 +59,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument(
         "--dir", type=Path, default=None, help="where the servers keep their files (a temporary folder)"
     )
+    parser.add_argument("--timeline", action="store_true", help="keep a timeline of every run, not only of failed ones")
     return parser.parse_args()
 
 

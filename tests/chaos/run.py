@@ -18,6 +18,7 @@ from .stock import Stock
 
 TOPIC = "chaos"
 HISTORY_FILE = "history.jsonl"
+TIMELINE_FILE = "timeline.html"
 
 
 @dataclass
@@ -40,9 +41,11 @@ def run(
     *,
     read_gate: bool = True,
     stock: Stock | None = None,
+    timeline: bool = False,
 ) -> Outcome:
     """Runs servers below a folder and disturbs them; history and logs stay in the folder.
 
+    So does the timeline, if the run fails or one is asked for.
     Without the read gate replicas lie, which shows that the run would find it.
     """
     folder.mkdir(parents=True, exist_ok=True)
@@ -71,6 +74,11 @@ def run(
         outcome.failovers_seconds = failovers(folder / HISTORY_FILE, faults.leader_kills_ns)
         outcome.problems += servers.unexpected_exits()
         outcome.problems += [f"node {id} panicked, see its log" for id in NODES if "panicked" in servers.log(id)]
+        if timeline or outcome.problems:
+            logs = {id: servers.log(id) for id in NODES}
+            # The page marks the anomalies by itself.
+            others = [problem for problem in outcome.problems if problem != str(verdict)]
+            servers.timeline.write(folder / TIMELINE_FILE, f"chaos, seed {seed}", history, logs, others)
     finally:
         servers.close()
     return outcome
@@ -119,10 +127,10 @@ def quantile(values: list[float], share: float) -> float:
     return ordered[min(len(ordered) - 1, int(share * len(ordered)))] if ordered else 0.0
 
 
-def run_for(folder: Path, seed: int, seconds: float, stock: Stock | None = None) -> Outcome:
+def run_for(folder: Path, seed: int, seconds: float, stock: Stock | None = None, *, timeline: bool = False) -> Outcome:
     """A run of so many seconds of faults by chance."""
     begun = time.monotonic()
-    outcome = run(folder, seed, lambda faults: faults.run(seconds), stock=stock)
+    outcome = run(folder, seed, lambda faults: faults.run(seconds), stock=stock, timeline=timeline)
     took = time.monotonic() - begun
     faults = ", ".join(f"{count} {kind}" for kind, count in sorted(outcome.faults.items()))
     print(f"seed {seed}: {outcome.operations} operations in {took:.0f} s; faults: {faults}; {_times(outcome)}")

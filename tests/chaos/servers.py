@@ -16,6 +16,7 @@ from chronik.testing import Connection, wait_for
 from ports import free_ports
 
 from .network import Addresses, Network
+from .timeline import Timeline
 
 NODES = (1, 2, 3)
 LISTENERS = ("kafka", "pinned", "raft")
@@ -30,6 +31,7 @@ class Servers:
     def __init__(self, folder: Path, *, read_gate: bool = True) -> None:
         self._folder = folder
         self._read_gate = read_gate
+        self.timeline = Timeline()
         ports = iter(free_ports(len(NODES) * len(LISTENERS)))
         self._real = {id: Addresses(*(f"127.0.0.1:{next(ports)}" for _ in LISTENERS)) for id in NODES}
         self.network = Network(self._real)
@@ -63,6 +65,7 @@ class Servers:
             process = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
         with self._lock:
             self._running[id] = process
+        self.timeline.node(id, "running", "started")
 
     def kill(self, *ids: int) -> None:
         """`kill -9`, all at once, and waits until they are gone."""
@@ -70,6 +73,8 @@ class Servers:
             ending = [process for id in ids if (process := self._running.pop(id, None)) is not None]
         for process in ending:
             process.kill()
+        for id in ids:
+            self.timeline.node(id, "down", "kill -9")
         for process in ending:
             process.wait(10)
 
@@ -78,13 +83,17 @@ class Servers:
         with self._lock:
             process = self._running.pop(id)
         process.terminate()
-        return process.wait(30)
+        status = process.wait(30)
+        self.timeline.node(id, "down", "SIGTERM")
+        return status
 
     def freeze(self, id: int) -> None:
         self._running[id].send_signal(signal.SIGSTOP)
+        self.timeline.node(id, "frozen", "SIGSTOP")
 
     def thaw(self, id: int) -> None:
         self._running[id].send_signal(signal.SIGCONT)
+        self.timeline.node(id, "running", "SIGCONT")
 
     def fill_disk(self, id: int, file_bytes_max: int) -> None:
         """No file of this node grows beyond that: writes fail as on a full disk."""
