@@ -4,8 +4,10 @@ Fixtures: ``chronik_cluster`` (three nodes, in their first state at the start of
 ``chronik_session_cluster`` (one for the whole session, which no test resets),
 ``chronik_topic`` (a fresh topic name), ``chronik_cluster_factory`` (clusters of your own, stopped after the test).
 Marker: ``@pytest.mark.chronik(nodes=5, config={...}, allow_errors=["regular expression"])``; takes every option of
-``chronik.Cluster``. Option: ``--chronik-bootstrap HOST:PORT`` runs the same tests against any Kafka cluster.
+``chronik.Cluster``, and ``snapshot=``, a file to begin from.
+Option: ``--chronik-bootstrap HOST:PORT`` runs the same tests against any Kafka cluster.
 Configuration: ``chronik_allowed_errors``, regular expressions of ERROR lines that fail no test.
+A failed test leaves a timeline: ``--chronik-timeline``, ``--chronik-timeline-dir``, ``--chronik-snapshot``.
 
 Works under pytest-xdist: every worker has clusters of its own. Nothing starts before a test asks for a fixture.
 
@@ -25,12 +27,15 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
+from . import _on_start
+
 if TYPE_CHECKING:
     import pluggy
 
     from ._plugin.external import ExternalCluster
     from ._plugin.pool import Pool
     from ._plugin.report import Watch
+    from ._plugin.timelines import Timelines
     from .cluster import Cluster
 
 # pytest shows the arguments of frames that are not hidden, and these have passwords.
@@ -40,12 +45,18 @@ _POOLS: WeakKeyDictionary[pytest.Config, Pool] = WeakKeyDictionary()
 _WATCHES: WeakKeyDictionary[pytest.Item, list[Watch]] = WeakKeyDictionary()
 # The cluster of `chronik_session_cluster`, watched for one test after the other.
 _SESSION_WATCHES: WeakKeyDictionary[pytest.Config, Watch] = WeakKeyDictionary()
+_TIMELINES: WeakKeyDictionary[pytest.Config, Timelines] = WeakKeyDictionary()
+# The fixtures that are being set up and will outlive their test, the innermost last.
+_SHARED_FIXTURES: list[str] = []
+_TIMELINE_MODES = ("failed", "always", "never")
+_FILE_PROPERTIES = ("chronik_timeline", "chronik_snapshot", "chronik_not_written")
+_FILES_LISTED_MAX = 20
 _TOPIC_NUMBERS = itertools.count(1)
 _TOPIC_NAME_MAX = 80
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Adds ``--chronik-bootstrap`` and ``chronik_allowed_errors``."""
+    """Adds the options of the command line and of the configuration."""
     group = parser.getgroup("chronik", "chronik, a Kafka-protocol cluster in the test process")
     group.addoption(
         "--chronik-bootstrap",
@@ -56,19 +67,42 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini(
         "chronik_allowed_errors", type="linelist", help="regular expressions of ERROR log lines that fail no test"
     )
+    when = "which tests leave a timeline of their clusters, an HTML file: failed (default), always or never"
+    group.addoption("--chronik-timeline", choices=_TIMELINE_MODES, help=when)
+    parser.addini("chronik_timeline", default="failed", help=when)
+    where = "where timelines and snapshots go (default: pytest's temporary directory)"
+    group.addoption("--chronik-timeline-dir", metavar="DIR", help=where)
+    parser.addini("chronik_timeline_dir", help=where)
+    state = "beside the timeline of a failed test, save its cluster for chronik.Cluster.open"
+    group.addoption("--chronik-snapshot", action="store_true", help=state)
+    parser.addini("chronik_snapshot", type="bool", default=False, help=state)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Registers the marker."""
+    """Registers the marker, and asks to hear of every cluster that starts."""
     config.addinivalue_line(
         "markers",
         "chronik(nodes=3, config={...}, allow_errors=[...], **options): options of the cluster the test gets; "
+        "snapshot is a file to begin from, relative to the test's; "
         "allow_errors are regular expressions of ERROR lines in node logs that do not fail the test",
     )
+    if (mode := _timeline_mode(config)) not in _TIMELINE_MODES:
+        raise pytest.UsageError(f"chronik_timeline = {mode} is unknown; allowed are {', '.join(_TIMELINE_MODES)}")
+    try:
+        config.getini("chronik_snapshot")
+    except (TypeError, ValueError) as error:
+        raise pytest.UsageError(f"chronik_snapshot: {error}; allowed are true and false") from error
+
+    def started(cluster: Cluster) -> None:
+        _keep_timeline(config, cluster)
+
+    _on_start.append(started)
+    config.add_cleanup(lambda: _on_start.remove(started))
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
     """Stops the clusters of the session."""
+    _TIMELINES.pop(config, None)
     pool = _POOLS.pop(config, None)
     if pool is not None:
         pool.close()
@@ -83,8 +117,9 @@ def chronik_cluster(request: pytest.FixtureRequest) -> Generator[Cluster | Exter
         yield from _external(address, options)
         return
     pool = _pool(request.config)
-    options.setdefault("nodes", 3)
+    options = _completed(options, request.node)
     cluster = pool.lend(options)
+    _keep_timeline(request.config, cluster)
     watch = _watch(request, cluster, allowed)
     yield cluster
     pool.give_back(cluster, options, request.node.nodeid)
@@ -108,15 +143,17 @@ def chronik_session_cluster(
     if address is not None:
         yield from _external(address, options)
         return
+    from ._plugin.pool import start
     from ._plugin.report import Watch
-    from .cluster import Cluster
 
-    options.setdefault("nodes", 3)
-    with Cluster(**options) as cluster:
+    cluster = start(**_completed(options, request.node))
+    try:
         watch = Watch(cluster, allowed)
         _SESSION_WATCHES[request.config] = watch
         yield cluster
         _fail_on_errors([watch])
+    finally:
+        cluster.stop()
 
 
 @pytest.fixture
@@ -142,13 +179,15 @@ def chronik_cluster_factory(request: pytest.FixtureRequest) -> Generator[Callabl
     """A function that takes the options of ``chronik.Cluster``, starts one and stops it after the test."""
     if request.config.getoption("--chronik-bootstrap") is not None:
         pytest.skip("chronik_cluster_factory starts clusters; --chronik-bootstrap points at a foreign one")
-    from .cluster import Cluster
+    from ._plugin import pool
 
     _, allowed = _marked(request.node)
     clusters: list[Cluster] = []
 
-    def start(nodes: int = 3, **options: Any) -> Cluster:
-        cluster = Cluster(nodes, **options).start()
+    def start(nodes: int | None = None, **options: Any) -> Cluster:
+        if nodes is not None:
+            options["nodes"] = nodes
+        cluster = pool.start(**_completed(options, request.node))
         clusters.append(cluster)
         _watch(request, cluster, allowed)
         return cluster
@@ -160,11 +199,27 @@ def chronik_cluster_factory(request: pytest.FixtureRequest) -> Generator[Callabl
 
 
 @pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object]) -> Generator[None]:
+    """Notes which fixture starts a cluster, so that later tests with that fixture get its timeline too."""
+    is_shared = fixturedef.scope != "function"
+    if is_shared:
+        _SHARED_FIXTURES.append(fixturedef.argname)
+    yield
+    if is_shared:
+        _SHARED_FIXTURES.pop()
+
+
+@pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
-    """Watches the cluster of the session for a test that uses it, be it through other fixtures."""
+    """Begins the timelines; watches the cluster of the session for a test that uses it, also through other fixtures."""
     uses_it = "chronik_session_cluster" in getattr(item, "fixturenames", ())
     allowed = _marked(item)[1] if uses_it else []
     begun_ms = int(time.time() * 1000)
+    watch = _SESSION_WATCHES.get(item.config)
+    if uses_it and watch is not None and watch.cluster._pid == os.getpid() and watch.cluster.is_running:
+        watch.cluster._begin_timeline()
+    if item.config in _TIMELINES:
+        _TIMELINES[item.config].begin(item)
     yield
     watch = _SESSION_WATCHES.get(item.config)
     if uses_it and watch is not None:
@@ -183,13 +238,16 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pluggy.Result[pytest.TestReport]]:
-    """Adds cluster state and node logs to the report of a failed test."""
+    """Adds timelines, cluster state and node logs to the report of a failed test."""
     outcome = yield
-    watches = _WATCHES.get(item)
+    watches = _WATCHES.get(item, [])
     # An exception of another plugin is left alone: pluggy warns of wrappers of this style that raise.
-    if not watches or outcome.excinfo is not None:
+    if outcome.excinfo is not None:
         return
     report = outcome.get_result()
+    # First, because the sections send requests of their own.
+    if item.config in _TIMELINES:
+        _TIMELINES[item.config].report(item, report)
     if report.failed:
         for watch in watches:
             report.sections.extend(watch.sections())
@@ -197,6 +255,48 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pluggy.Resul
     if not report.passed and session in watches:
         # The next test is not to answer for the errors of this one, also if it was expected to fail.
         session.new_errors()
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Lists the files that tests have left, those of failed tests first. Reports bring them from xdist's workers."""
+    files = {
+        str(entry[1]): None
+        for outcome in ("failed", "error", "passed", "xfailed", "xpassed", "skipped")
+        for report in terminalreporter.stats.get(outcome, ())
+        for entry in getattr(report, "user_properties", ())
+        if isinstance(entry, (tuple, list)) and entry and entry[0] in _FILE_PROPERTIES
+    }
+    if files:
+        terminalreporter.section("chronik timelines")
+    for file in list(files)[:_FILES_LISTED_MAX]:
+        terminalreporter.line(file)
+    if len(files) > _FILES_LISTED_MAX:
+        terminalreporter.line(f"and {len(files) - _FILES_LISTED_MAX} more")
+
+
+def _timeline_mode(config: pytest.Config) -> str:
+    return str(config.getoption("chronik_timeline") or config.getini("chronik_timeline"))
+
+
+def _keep_timeline(config: pytest.Config, cluster: Cluster) -> None:
+    mode = _timeline_mode(config)
+    if mode == "never":
+        return
+    if config not in _TIMELINES:
+        from ._plugin.timelines import Timelines
+
+        _TIMELINES[config] = Timelines(config, always=mode == "always")
+    _TIMELINES[config].add(cluster, _SHARED_FIXTURES[-1] if _SHARED_FIXTURES else None)
+
+
+def _completed(options: dict[str, Any], node: pytest.Item | pytest.Session) -> dict[str, Any]:
+    """The options with three nodes, or with the whole path of their snapshot, which knows its nodes."""
+    if options.get("snapshot") is None:
+        return {"nodes": 3, **options}
+    # pytest 6 has no `path`.
+    place = getattr(node, "path", None) or node.fspath
+    folder = place if node is node.session else os.path.dirname(place)
+    return {**options, "snapshot": os.path.join(folder, options["snapshot"])}
 
 
 def _marked(item: pytest.Item) -> tuple[dict[str, Any], list[str]]:

@@ -123,6 +123,9 @@ class ExternalCluster:
                 if error.code != 3:
                     raise
 
+    def mark(self, text: str) -> None:
+        """Does nothing: a foreign cluster has no timeline, and that is no reason to skip a test."""
+
     def wait_for(self, predicate: Callable[[], object], timeout: float = 5) -> None:
         """As :meth:`chronik.Cluster.wait_for`."""
         wait_for(predicate, timeout)

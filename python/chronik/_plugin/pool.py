@@ -42,7 +42,10 @@ class Pool:
         """A running cluster in its first state."""
         idle = self._idle.pop(_key(options), None)
         # In the child of a fork the idle clusters are its parent's.
-        return idle if idle is not None and idle._pid == os.getpid() else Cluster(**options).start()
+        if idle is None or idle._pid != os.getpid():
+            return start(**options)
+        idle._begin_timeline()
+        return idle
 
     def give_back(self, cluster: Cluster, options: Mapping[str, Any], test: str) -> None:
         """Keeps the cluster for the next test, in its first state, unless something of this test would reach it."""
@@ -54,6 +57,7 @@ class Pool:
         if options.get("data_dir") is not None:
             _delete_topics(cluster)
         has_fixed_ports = options.get("ports") is not None or "listeners" in (options.get("config") or {})
+        has_fixed_ports |= options.get("http") not in (None, False, True)
         if options.get("data_dir") is not None or has_fixed_ports:
             # The next test may want the same files or ports with other options.
             cluster.stop()
@@ -88,6 +92,12 @@ class Pool:
         self._aside.append(cluster)
         while len(self._aside) > ASIDE_MAX:
             self._aside.popleft().stop()
+
+
+def start(*, snapshot: str | os.PathLike[str] | None = None, **options: Any) -> Cluster:
+    """A running cluster: a new one, or the one that a snapshot file holds."""
+    cluster = Cluster(**options) if snapshot is None else Cluster.open(snapshot, **options)
+    return cluster.start()
 
 
 def _key(options: Mapping[str, Any]) -> str:

@@ -1,0 +1,127 @@
+"""Which clusters a test has used, and the files that it leaves of them: timelines and snapshots."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import tempfile
+import time
+import weakref
+from collections import deque
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from .. import _timeline
+
+if TYPE_CHECKING:
+    import pytest
+
+    from ..cluster import Cluster
+
+CLUSTERS_PER_TEST_MAX: Final = 8
+FILE_STEM_MAX: Final = 120
+HEADLINE_MAX: Final = 200
+DETAILS_MAX: Final = 20_000
+
+
+class Timelines:
+    """The clusters of the test that runs, and those of fixtures that outlive a test."""
+
+    def __init__(self, config: pytest.Config, *, always: bool) -> None:
+        self._config = config
+        self._always = always
+        # Weak, so that a cluster that is dropped stops as it does without the plugin. A traceback keeps it alive.
+        self._of_test: deque[weakref.ref[Cluster]] = deque(maxlen=CLUSTERS_PER_TEST_MAX)
+        self._of_fixtures: weakref.WeakKeyDictionary[Cluster, str] = weakref.WeakKeyDictionary()
+        self._kept: deque[Cluster] = deque(maxlen=CLUSTERS_PER_TEST_MAX)
+        self._notes: list[_timeline.Note] = []
+        self._has_failed = False
+
+    def begin(self, item: pytest.Item) -> None:
+        """Another test is set up."""
+        self._of_test.clear()
+        self._kept.clear()
+        self._notes = []
+        self._has_failed = False
+        for cluster, fixture in list(self._of_fixtures.items()):
+            if fixture in getattr(item, "fixturenames", ()) and cluster.is_running:
+                self.add(cluster)
+                self._notes = [(time.monotonic_ns(), {"kind": "mark", "text": f"{item.name} begins"})]
+
+    def add(self, cluster: Cluster, fixture: str | None = None) -> None:
+        """The test uses this cluster, and so do later ones that use the fixture."""
+        if not cluster._options.timeline or weakref.ref(cluster) in list(self._of_test):
+            return
+        self._of_test.append(weakref.ref(cluster))
+        if self._always:
+            self._kept.append(cluster)
+        if fixture is not None:
+            self._of_fixtures[cluster] = fixture
+
+    def report(self, item: pytest.Item, report: pytest.TestReport) -> None:
+        """Writes the files that this outcome calls for, and names them in the report."""
+        is_wanted = report.failed or (self._always and report.when == "call")
+        if self._has_failed or not is_wanted:
+            return
+        self._has_failed = report.failed
+        clusters = [cluster for known in list(self._of_test) if (cluster := known()) is not None]
+        if report.failed and clusters:
+            self._notes.append((time.monotonic_ns(), _failure(report)))
+        # After its teardown a cluster is no longer as the test left it.
+        has_state = report.failed and report.when != "teardown"
+        wants_state = self._config.getoption("chronik_snapshot") or self._config.getini("chronik_snapshot")
+        writers = {"timeline": self._write_timeline}
+        if has_state and wants_state:
+            writers["snapshot"] = self._write_snapshot
+        for number, cluster in enumerate(clusters, start=1):
+            stem = _file_stem(item.nodeid) + (f"-{number}" if number > 1 else "")
+            title = item.nodeid + (f", cluster {cluster._options.name or number}" if len(clusters) > 1 else "")
+            for kind, write in writers.items():
+                try:
+                    name, text = f"chronik_{kind}", str(write(cluster, stem, title))
+                except Exception as error:
+                    # Whatever goes wrong here, the result of the test stands.
+                    name, text = "chronik_not_written", f"no {kind} of {title}: {error}"
+                report.sections.append((f"chronik {kind}", text))
+                # JUnit takes the properties from the report of the teardown, which copies those of the item.
+                for properties in (item.user_properties, report.user_properties):
+                    if (name, text) not in properties:
+                        properties.append((name, text))
+
+    def _write_timeline(self, cluster: Cluster, stem: str, title: str) -> Path:
+        return _timeline.write(cluster, self._directory / f"{stem}.html", title=title, notes=self._notes)
+
+    def _write_snapshot(self, cluster: Cluster, stem: str, title: str) -> Path:
+        path = self._directory / f"{stem}.chronik"
+        cluster.snapshot().save(path)
+        return path
+
+    @cached_property
+    def _directory(self) -> Path:
+        config = self._config
+        if given := config.getoption("chronik_timeline_dir"):
+            return config.invocation_params.dir / Path(given).expanduser()
+        if given := config.getini("chronik_timeline_dir"):
+            return config.rootpath / Path(given).expanduser()
+        # pytest removes the temporary files of old runs; hooks have no public way to them.
+        factory = getattr(config, "_tmp_path_factory", None)
+        return Path(tempfile.mkdtemp(prefix="chronik-")) if factory is None else Path(factory.getbasetemp(), "chronik")
+
+
+def _file_stem(test: str) -> str:
+    """A name that every file system takes, the same in every run, and different for every test."""
+    readable = re.sub(r"[^a-zA-Z0-9_]+", "-", test.partition("::")[2] or test)[:FILE_STEM_MAX].strip("-")
+    return f"{readable}-{hashlib.sha256(test.encode(errors='backslashreplace')).hexdigest()[:8]}"
+
+
+def _failure(report: pytest.TestReport) -> dict[str, str]:
+    details = _without_colours(report.longreprtext)
+    crash = getattr(report.longrepr, "reprcrash", None)
+    headline = _without_colours(getattr(crash, "message", details)).partition("\n")[0][:HEADLINE_MAX]
+    what = "test" if report.when == "call" else report.when
+    return {"kind": "failure", "text": f"{what} failed: {headline}", "details": details[-DETAILS_MAX:]}
+
+
+def _without_colours(text: str) -> str:
+    return re.sub(r"\x1b\[[0-9;]*m", "", text)
