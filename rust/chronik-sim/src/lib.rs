@@ -20,6 +20,7 @@ mod random;
 mod schedule;
 mod simulation;
 mod switchboard;
+mod timeline;
 
 pub use campaign::{Campaign, Totals};
 pub use coverage::{RARE_PATHS, RARE_SIGHTS, RarePath, missing};

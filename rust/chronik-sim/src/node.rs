@@ -89,6 +89,10 @@ impl Runtime for SimRuntime {
         self.clock.now_ms(self.board.now_us())
     }
 
+    fn now_us(&self) -> u64 {
+        self.board.now_us()
+    }
+
     fn wall_ms(&self) -> i64 {
         let passed_ms = i64::try_from(self.board.now_us() / 1_000).unwrap_or(i64::MAX);
         WALL_START_MS + passed_ms + self.clock.wall_offset_ms.get()
@@ -241,7 +245,7 @@ impl Node {
                 peer_timeout_ms: timers.peer_timeout_ms,
                 shards: 1,
                 interceptions: Arc::default(),
-                timeline: None,
+                timeline: board.recording.as_ref().map(|recording| Arc::clone(&recording.of_nodes)),
                 producer_id_base: Arc::default(),
             },
             Arc::clone(start.broker_counters),

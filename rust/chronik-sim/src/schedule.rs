@@ -45,6 +45,8 @@ pub struct Outcome {
     pub stops: BTreeMap<String, u64>,
     /// What clients saw.
     pub history: History,
+    /// The page that [`Story::AsTimeline`] asks for; none of a run that panics.
+    pub timeline: Option<String>,
 }
 
 /// How much of a run is told on standard output while it runs.
@@ -56,6 +58,8 @@ pub enum Story {
     Told,
     /// The same and every operation of a client.
     WithOperations,
+    /// Nothing; the outcome has the page of a timeline.
+    AsTimeline,
 }
 
 /// Something that must not be.
@@ -95,6 +99,7 @@ pub fn run(plan: &Plan, story: Story) -> Outcome {
                 faults: BTreeMap::new(),
                 stops: BTreeMap::new(),
                 history: History::default(),
+                timeline: None,
             }
         }
     }
@@ -175,6 +180,9 @@ impl Schedule {
     }
 
     fn accuse(&mut self, history: &History) {
+        if let Some(recording) = &self.simulation.board.recording {
+            recording.add_history(history);
+        }
         for anomaly in &check(history).anomalies {
             self.findings.push(Finding::new(anomaly.rule.name(), &*anomaly.explanation));
         }
@@ -278,8 +286,14 @@ impl Schedule {
         }
         let mut counters = self.simulation.counters();
         counters.extend(self.crowd.seen.sights());
-        let trace = self.simulation.board.trace.borrow();
+        let Simulation { board, plan, .. } = &self.simulation;
+        let failure = self.findings.first().map(|finding| (&*finding.rule, &*finding.text));
+        let trace = board.trace.borrow();
         Outcome {
+            timeline: board
+                .recording
+                .as_ref()
+                .map(|recording| recording.page(plan.seed, board.now_us(), failure)),
             plan: self.simulation.plan.clone(),
             findings: self.findings,
             trace_hash: trace.hash(),

@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use chronik_broker::LocalFuture;
+use chronik_broker::NodeStatus;
 use chronik_replica::{SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
 
@@ -18,6 +19,7 @@ use crate::engine::{Agenda, Owner, Tasks, Trace};
 use crate::network::Link;
 use crate::random::Random;
 use crate::schedule::Story;
+use crate::timeline::Recording;
 
 /// Which start of a node: the first is 1.
 pub(crate) type Incarnation = u64;
@@ -103,6 +105,8 @@ pub(crate) struct Switchboard {
     /// Connections to listeners that ask for a login, and the incarnation of the node that has accepted each.
     pub(crate) with_login: RefCell<BTreeMap<u64, Option<Incarnation>>>,
     pub(crate) trace: RefCell<Trace>,
+    /// Kept only where the page of a timeline is wanted.
+    pub(crate) recording: Option<Recording>,
     random: RefCell<Random>,
     next_call: Cell<u64>,
     last_stamp_ns: Cell<u64>,
@@ -124,6 +128,7 @@ impl Switchboard {
             calls: RefCell::default(),
             with_login: RefCell::default(),
             trace: RefCell::new(Trace::new(story)),
+            recording: (story == Story::AsTimeline).then(Recording::default),
             random: RefCell::new(random),
             next_call: Cell::new(1),
             last_stamp_ns: Cell::new(0),
@@ -184,6 +189,13 @@ impl Switchboard {
     /// Something happened, for the trace: what kind of thing, to whom, and a digest of the rest.
     pub(crate) fn note(&self, kind: u64, what: u64, digest: u64) {
         self.trace.borrow_mut().note(self.now_us(), &[kind, what, digest]);
+    }
+
+    /// What has become of a node, for the timeline.
+    pub(crate) fn note_node(&self, node: NodeId, status: NodeStatus, text: &'static str) {
+        if let Some(recording) = &self.recording {
+            recording.of_nodes.note_node(self.now_us(), node, status, text);
+        }
     }
 
     /// A line of the story.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use chronik_sim::{Plan, Story, run};
 
-use super::report::{keep_history, read_plan};
+use super::report::{keep_history, keep_timeline, read_plan};
 
 /// Run one schedule and tell what happens.
 #[derive(Debug, clap::Args)]
@@ -27,6 +27,9 @@ pub(crate) struct Replay {
     /// Write what clients saw to this file, as JSON lines.
     #[arg(long)]
     history: Option<PathBuf>,
+    /// Write what happened to this file, as a page of HTML.
+    #[arg(long)]
+    timeline: Option<PathBuf>,
     /// Plant this bug.
     #[cfg(feature = "mutants")]
     #[arg(long)]
@@ -48,6 +51,9 @@ impl Replay {
         let outcome = run(&plan, story);
         if let Some(path) = &self.history {
             keep_history(&outcome, path)?;
+        }
+        if let Some(path) = &self.timeline {
+            keep_timeline(&plan, path)?;
         }
         println!(
             "seed {}: {} operations, {} acknowledged sends, trace {:016x} over {} events; stopped replicas {:?}; {}",

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use chronik_sim::{Outcome, Plan, Totals};
+use chronik_sim::{Outcome, Plan, Story, Totals, run};
 
 /// Findings shown of one schedule.
 const FINDINGS_SHOWN: usize = 3;
@@ -75,6 +75,18 @@ pub(super) fn keep_history(outcome: &Outcome, path: &Path) -> Result<(), String>
         std::io::Write::flush(&mut file)
     };
     write().map_err(|error| format!("cannot keep the history as {}: {error}", path.display()))
+}
+
+/// Runs a plan once more, and keeps the page of its timeline.
+pub(super) fn keep_timeline(plan: &Plan, path: &Path) -> Result<(), String> {
+    let Some(page) = run(plan, Story::AsTimeline).timeline else {
+        println!("seed {}: a run that panics leaves no timeline", plan.seed);
+        return Ok(());
+    };
+    fs::write(path, page)
+        .map_err(|error| format!("cannot keep the timeline as {}: {error}", path.display()))?;
+    println!("seed {}: its timeline is {}", plan.seed, path.display());
+    Ok(())
 }
 
 /// Reads a plan that was kept.

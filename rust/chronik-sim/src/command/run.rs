@@ -7,7 +7,7 @@ use std::time::Duration;
 use chronik_sim::{Campaign, Story, minimise};
 
 use super::report::{
-    keep, keep_history, print_coverage, print_faults, print_findings, print_totals, read_plan,
+    keep, keep_history, keep_timeline, print_coverage, print_faults, print_findings, print_totals, read_plan,
 };
 use super::{cores, silence_panics};
 
@@ -96,6 +96,7 @@ impl Run {
         let plan = minimise(outcome);
         let path = keep(&plan, &self.keep, rule)?;
         keep_history(outcome, &path.with_extension("jsonl"))?;
+        keep_timeline(&plan, &path.with_extension("html"))?;
         println!(
             "seed {}: {rule} also with {} of {} faults and {} of {} ms; see it with\n  cargo run --release -p chronik-sim -- replay --plan {}",
             plan.seed,

@@ -39,7 +39,7 @@ impl Trace {
     /// A line of the story.
     #[allow(clippy::print_stdout, reason = "the story is the output of `replay`")]
     pub(crate) fn tell(&self, now_us: u64, line: impl FnOnce() -> String) {
-        if self.story != Story::Untold {
+        if matches!(self.story, Story::Told | Story::WithOperations) {
             println!("{:>10.3} ms  {}", now_us as f64 / 1_000.0, line());
         }
     }

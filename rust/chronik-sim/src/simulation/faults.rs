@@ -65,6 +65,9 @@ pub(super) fn begin(simulation: &mut Simulation, number: usize) {
     board.tell(|| {
         format!("FAULT {number}: {}, nodes {victims:?}, for {} ms", fault.kind.name(), fault.for_ms)
     });
+    if let Some(recording) = &board.recording {
+        recording.begin_fault(number, board.now_us(), fault.kind.name(), &victims);
+    }
     board.note(7, number as u64, victims.len() as u64);
     board.after(fault.for_ms * 1_000, Event::FaultEnds(number));
     *simulation.faults.played.entry(fault.kind.name()).or_default() += 1;
@@ -141,6 +144,9 @@ pub(super) fn end(simulation: &mut Simulation, number: usize) {
     simulation.board.tell(|| format!("fault {number} ends: {}", fault.kind.name()));
     simulation.board.note(8, number as u64, 0);
     let Simulation { servers, links, changes, faults, board, random, sights, .. } = simulation;
+    if let Some(recording) = &board.recording {
+        recording.end_fault(number, board.now_us());
+    }
     let (sync_us, turn_us) = (servers.plan().sync_us, servers.plan().turn_us);
     match fault.kind {
         FaultKind::Crash { .. }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_broker::BrokerCounters;
+use chronik_broker::{BrokerCounters, NodeStatus};
 use chronik_log::UnsyncedPolicy;
 use chronik_replica::ReplicaCounters;
 use chronik_wire::types::NodeId;
@@ -141,6 +141,7 @@ impl Server {
         match started {
             Ok(node) => {
                 board.tell(|| format!("node {id} starts (incarnation {incarnation})"));
+                board.note_node(id, NodeStatus::Running, "started");
                 let offset_us = random.below(10_000);
                 for kind in [TimerKind::Tick, TimerKind::Heartbeat, TimerKind::Retention] {
                     board.after(offset_us, Event::Timer(id, incarnation, kind));
@@ -176,6 +177,7 @@ impl Server {
         let gone = board.tasks.borrow_mut().remove(id);
         drop(gone);
         board.disturb(id, true);
+        board.note_node(id, NodeStatus::Down, "crashed");
         self.frozen_by.clear();
         self.disk.crash(policy);
         Some((node, std::mem::take(&mut self.backlog)))

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use chronik_broker::NodeStatus;
 use chronik_log::UnsyncedPolicy;
 use chronik_replica::TurnOutput;
 use chronik_wire::types::NodeId;
@@ -173,6 +174,7 @@ impl Servers {
     pub(super) fn retire(&mut self, id: NodeId) {
         self.stop(id, UnsyncedPolicy::Keep);
         self.change(&[id], Server::leave);
+        self.board.note_node(id, NodeStatus::Removed, "removed");
     }
 
     /// Whether a node has left the cluster for good.
@@ -186,6 +188,7 @@ impl Servers {
         for id in ids {
             if self.by_id.get_mut(id).is_some_and(|server| server.freeze(fault)) {
                 self.board.disturb(*id, true);
+                self.board.note_node(*id, NodeStatus::Frozen, "frozen");
                 any = true;
             }
         }
@@ -198,6 +201,7 @@ impl Servers {
         let now_us = self.board.now_us();
         let Some(backlog) = self.get_mut(id).and_then(|server| server.thaw(fault, now_us)) else { return };
         self.board.disturb(id, false);
+        self.board.note_node(id, NodeStatus::Running, "thawed");
         self.board.tasks.borrow_mut().thaw(id);
         let step_us = CATCH_UP_US / (backlog.len() as u64 + 1);
         for (place, event) in backlog.into_iter().enumerate() {

@@ -22,3 +22,14 @@ fn the_same_seed_twice_leaves_the_same_trace() {
     }
     assert_eq!(traces.len() as u64, SEEDS, "every seed does something else");
 }
+
+#[test]
+fn a_timeline_shows_the_very_run_that_there_is_without_it() {
+    let plan = Plan::draw(3, 10_000);
+    let (plain, recorded) = (run(&plan, Story::Untold), run(&plan, Story::AsTimeline));
+    assert_eq!((plain.trace_hash, plain.timeline), (recorded.trace_hash, None));
+    let page = recorded.timeline.unwrap();
+    for kind in ["request", "leader", "node", "fault"] {
+        assert!(page.contains(&format!("\"kind\":\"{kind}\"")), "no {kind}");
+    }
+}

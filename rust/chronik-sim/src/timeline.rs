@@ -1,0 +1,56 @@
+//! What a run keeps for the page of its timeline. Keeping it changes nothing of the run.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use chronik_broker::Timeline;
+use chronik_history::{History, timeline};
+use chronik_wire::types::NodeId;
+use serde_json::{Value, json};
+
+/// The events of one run.
+#[derive(Default)]
+pub(crate) struct Recording {
+    /// What the nodes note themselves.
+    pub(crate) of_nodes: Arc<Timeline>,
+    /// By their numbers in the plan.
+    faults: RefCell<BTreeMap<usize, Value>>,
+    /// One for each time that the cluster was put back, and the last.
+    histories: RefCell<Vec<History>>,
+}
+
+impl Recording {
+    pub(crate) fn begin_fault(&self, number: usize, at_us: u64, name: &str, victims: &[NodeId]) {
+        let nodes: Vec<i32> = victims.iter().map(|node| node.0).collect();
+        let fault = json!({ "kind": "fault", "at_us": at_us, "text": name, "nodes": nodes });
+        self.faults.borrow_mut().insert(number, fault);
+    }
+
+    pub(crate) fn end_fault(&self, number: usize, at_us: u64) {
+        if let Some(fault) = self.faults.borrow_mut().get_mut(&number) {
+            fault["end_us"] = at_us.into();
+        }
+    }
+
+    pub(crate) fn add_history(&self, history: &History) {
+        self.histories.borrow_mut().push(history.clone());
+    }
+
+    /// The page. `failure` is the rule and the text of the first finding.
+    pub(crate) fn page(&self, seed: u64, end_us: u64, failure: Option<(&str, &str)>) -> String {
+        let of_nodes = self.of_nodes.to_json_lines(end_us);
+        let (header, of_nodes) = of_nodes.split_once('\n').unwrap_or_default();
+        let mut header: Value = serde_json::from_str(header).unwrap_or_default();
+        header["title"] = format!("seed {seed}").into();
+        let failure = failure
+            .map(|(rule, text)| json!({ "kind": "failure", "at_us": end_us, "text": rule, "details": text }));
+        let own = [header].into_iter().chain(self.faults.take().into_values()).chain(failure);
+        let events: String = own.map(|event| format!("{event}\n")).collect();
+        let histories = self.histories.borrow();
+        timeline::page(
+            &(events + of_nodes),
+            &histories.iter().map(|history| (history, 0)).collect::<Vec<_>>(),
+        )
+    }
+}
