@@ -2,18 +2,32 @@
 
 from __future__ import annotations
 
-import os
 import socket
+from collections.abc import Iterator
 
-WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-OWN_PORTS = iter(range(20_000 + 1_000 * (WORKER % 12), 21_000 + 1_000 * (WORKER % 12)))
+BLOCK = 100
+BLOCKS = range(20_000, 32_000, BLOCK)
+
+
+def own_ports() -> Iterator[int]:
+    """The ports of one block after the other. A block is this process's, since it holds the first port of it."""
+    claims = []
+    for first in BLOCKS:
+        try:
+            claims.append(socket.create_server(("127.0.0.1", first)))
+        except OSError:
+            continue
+        yield from range(first + 1, first + BLOCK)
+
+
+OWN_PORTS = own_ports()
 
 
 def free_ports(count: int) -> list[int]:
     """Ports that nobody takes before the servers do.
 
-    They lie below the range from which the system gives ports to everybody who asks for any, each worker of a parallel
-    run looks in a part of its own, and no port is used twice.
+    They lie below the range from which the system gives ports to everybody who asks for any, no other test or run of
+    chaos gets them while a server is down, and no port is used twice.
     """
     return [next(port for port in OWN_PORTS if is_free(port)) for _ in range(count)]
 
