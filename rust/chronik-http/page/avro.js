@@ -72,13 +72,19 @@ export function parseSchema(text) {
 }
 
 export class Decoder {
-  text = "";
+  /** @type {string[]} */
+  pieces = [];
+  room = MAX_CHARACTERS;
+
+  get text() {
+    return this.pieces.join("");
+  }
 
   /** @param {string} text */
   write(text) {
-    const room = MAX_CHARACTERS - this.text.length;
-    this.text += text.slice(0, room);
-    if (text.length > room) throw new LimitReached(`it makes more than ${MAX_CHARACTERS >> 10} KiB of text`);
+    this.pieces.push(text.slice(0, this.room));
+    this.room -= text.length;
+    if (this.room < 0) throw new LimitReached(`it makes more than ${MAX_CHARACTERS >> 10} KiB of text`);
   }
 
   /** @param {Schema} schema @param {Reader} reader */

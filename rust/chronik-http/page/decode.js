@@ -90,7 +90,7 @@ export async function decode(payload, format, chosen, lookUp) {
       await read(decoder);
       return { format, text: decoder.text, isJson: true };
     } catch (error) {
-      if (decoder.text && (error instanceof LimitReached || (isCut && error instanceof EndOfData))) {
+      if (decoder.pieces.length && (error instanceof LimitReached || (isCut && error instanceof EndOfData))) {
         return { format, text: decoder.text, isJson: true, problem: `Only the beginning is shown: ${error.message}` };
       }
       problem = `Not read as ${format}: ${messageOf(error)}`;

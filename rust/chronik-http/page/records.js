@@ -1,6 +1,6 @@
 // The records of one partition.
 
-import { ask } from "./api.js";
+import { ask, messageOf } from "./api.js";
 import { bytesOf, decode, decodePlain, FORMATS } from "./decode.js";
 import { element, tag } from "./dom.js";
 import { hexDump, indentedJson } from "./pretty.js";
@@ -9,6 +9,7 @@ import { topicHeading } from "./topics.js";
 import { badge, count, field, leftOut, note, number, size, step } from "./widgets.js";
 
 /** @import { Decoded, Payload } from "./decode.js" */
+/** @import { Topic } from "./topics.js" */
 /**
  * @typedef {{offset: number, timestamp: number, key: ?Payload, value: ?Payload, marker: ?string,
  *   headers: {name: string, value: ?Payload}[], headers_left_out: number}} KafkaRecord
@@ -22,14 +23,41 @@ const PAGE_RECORDS = 50;
 const PREVIEW_CHARACTERS = 200;
 /** Records may be large, so they are read again only if the ends of the log have moved, or after this time. */
 const MAX_AGE_MS = 30_000;
+/** After decoding for this long, the browser gets a turn to answer the user. */
+const MAX_BUSY_MS = 30;
 
 /** @type {{state: string, at: number, fetched: Fetched, rows: Row[]} | undefined} */
 let last;
 
 /** @type {import("./session.js").View} */
-export async function records({ name = "", partition = "0", offset, time, key = "auto", value = "auto" }) {
-  /** @type {import("./topics.js").Topic} */
-  const { id, total, partitions } = await ask("topic", { name, start: partition });
+export async function records(choices) {
+  const { name = "", partition = "0", key = "auto", value = "auto" } = choices;
+  /** @type {Topic} */
+  const topic = await ask("topic", { name, start: partition });
+  return [
+    topicHeading(name, "Records"),
+    tag(
+      "form",
+      field(`Partition (0–${topic.total - 1})`, "partition", {
+        type: "number",
+        min: 0,
+        max: topic.total - 1,
+        value: partition,
+        "data-resets": "offset",
+      }),
+      field("From offset", "offset", { type: "number", min: 0, "data-resets": "time" }),
+      field("From time (UTC)", "time", { type: "datetime-local", step: 1, "data-resets": "offset" }),
+      formatField("Keys as", "key", key),
+      formatField("Values as", "value", value),
+    ),
+    schemaEditor(name),
+    // The fields stay when this partition cannot be read, so that another can be chosen.
+    await list(topic, choices).catch((error) => element("p.banner.bad", { role: "alert" }, messageOf(error))),
+  ];
+}
+
+/** @param {Topic} topic @param {import("./session.js").Choices} choices */
+async function list({ id, partitions }, { name = "", partition = "0", offset, time, key = "auto", value = "auto" }) {
   const query = { topic: name, partition, offset, timestamp: time && Math.max(0, Date.parse(`${time}Z`)) };
   const isNewest = !offset && !time;
   const decoding = [id, partition, key, value, schemaEdits].join();
@@ -40,7 +68,12 @@ export async function records({ name = "", partition = "0", offset, time, key = 
     const lookUp = registry();
     const [keySchema, valueSchema] = [chosenSchema(name, "key"), chosenSchema(name, "value")];
     const rows = [];
+    let busySince = performance.now();
     for (const record of isNewest ? fetched.records.toReversed() : fetched.records) {
+      if (performance.now() - busySince > MAX_BUSY_MS) {
+        await new Promise((resolve) => setTimeout(resolve));
+        busySince = performance.now();
+      }
       rows.push({
         record,
         key: await decode(record.marker ? null : record.key, key, keySchema, lookUp),
@@ -52,24 +85,8 @@ export async function records({ name = "", partition = "0", offset, time, key = 
   const { fetched, rows } = last;
   const headings = ["Offset", "Time (UTC)", "Key", "Value"].map((heading) => tag("span", heading));
   return [
-    topicHeading(name, "Records"),
-    tag(
-      "form",
-      field(`Partition (0–${total - 1})`, "partition", {
-        type: "number",
-        min: 0,
-        max: total - 1,
-        value: partition,
-        "data-resets": "offset",
-      }),
-      field("From offset", "offset", { type: "number", min: 0, "data-resets": "time" }),
-      field("From time (UTC)", "time", { type: "datetime-local", step: 1, "data-resets": "offset" }),
-      formatField("Keys as", "key", key),
-      formatField("Values as", "value", value),
-    ),
-    schemaEditor(name),
     position(fetched, isNewest),
-    fetched.note && tag("p.banner.warn", fetched.note),
+    fetched.note && tag("p.banner.warn", fetched.note, fetched.next_offset < fetched.end_offset && "; Newer reads on"),
     rows.length
       ? tag("div.panel", tag("div.columns", headings), ...rows.map((one) => row(one, decoding)))
       : tag("p.panel.empty", "No records here."),

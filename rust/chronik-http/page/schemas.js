@@ -20,6 +20,14 @@ const cache = new Map();
 /** Counts the user's changes, after each of which records are decoded again. */
 export let schemaEdits = 0;
 
+/** @param {number} id */
+async function fetchSchema(id) {
+  const { schema } = await ask("schema", { id }).catch((error) => {
+    throw error.status === 404 ? new Error('it is not in the topic _schemas; give it under "Avro schemas"') : error;
+  });
+  return parseSchema(schema);
+}
+
 /** Looks up the schemas of one page of records. @returns {(id: number) => Promise<Schema>} */
 export function registry() {
   const ids = new Set();
@@ -31,7 +39,7 @@ export function registry() {
     let entry = cache.get(id);
     if (!entry || Date.now() - entry.at > MAX_AGE_MS) {
       if (cache.size >= MAX_CACHED_SCHEMAS) cache.clear();
-      entry = { at: Date.now(), schema: ask("schema", { id }).then(({ schema }) => parseSchema(schema)) };
+      entry = { at: Date.now(), schema: fetchSchema(id) };
       cache.set(id, entry);
     }
     return entry.schema;
