@@ -38,6 +38,12 @@ function setStatus(text) {
   find("#status").dataset.state = text;
 }
 
+/** @param {boolean} paused */
+function setPaused(paused) {
+  isPaused = paused;
+  find("#pause").textContent = paused ? "Resume" : "Pause";
+}
+
 /** @param {boolean} byUser whether the user asked for it, not the timer */
 async function refresh(byUser) {
   clearTimeout(timer);
@@ -80,7 +86,10 @@ function show(subject, content) {
 
 /** @param {string} subject @param {unknown} error */
 function showError(subject, error) {
-  const isGone = error instanceof ApiError && [401, 403, 404].includes(error.status);
+  const status = error instanceof ApiError ? error.status : 0;
+  // Each further request would open the browser's login dialog again.
+  if (status === 401) setPaused(true);
+  const isGone = [401, 403, 404].includes(status);
   if (isGone || subject !== shown) show(subject, null);
   patch(find("#error"), tag("p", messageOf(error), main.hasChildNodes() && ". What you see below is out of date."));
   find("#error").hidden = false;
@@ -121,8 +130,7 @@ addEventListener("keydown", (event) => {
 });
 
 find("#pause").addEventListener("click", () => {
-  isPaused = !isPaused;
-  find("#pause").textContent = isPaused ? "Resume" : "Pause";
+  setPaused(!isPaused);
   if (isPaused) setStatus("Paused");
   else refresh(true);
 });
