@@ -17,16 +17,23 @@ const KINDS = { opening: "Opening logs", moving: "Moving", catching_up: "Catchin
 
 /** @type {import("./session.js").View} */
 export async function overview() {
-  const work = ask("progress").then(progress, (error) => note(`Work in progress is not shown: ${messageOf(error)}`));
+  /** @type {Promise<{total: number, work: Work[]}>} */
+  const tasks = ask("progress");
+  const work = tasks.then(progress, (error) => note(`Work in progress is not shown: ${messageOf(error)}`));
+  /** A node that starts knows nothing of the cluster's health yet, only how far it is. @param {string} text */
+  const starting = async (text) => [tag("h1", "Overview"), tag("p.banner.warn", text), await work];
   /** @type {Cluster} */
   let cluster;
   try {
     cluster = await ask("cluster");
   } catch (error) {
-    // A node that opens its logs knows nothing of the cluster yet, but it knows how far it is.
     if (!(error instanceof ApiError && error.status === 503)) throw error;
-    return [tag("h1", "Overview"), tag("p.banner.warn", error.message), await work];
+    return starting(error.message);
   }
+  const isOpening = (await tasks.catch(() => null))?.work.some(
+    (task) => task.kind === "opening" && task.node === cluster.node,
+  );
+  if (isOpening && cluster.controller == null) return starting(`Node ${cluster.node} is opening its logs.`);
   const { nodes, offline_partitions: offline, under_replicated_partitions: behind } = cluster;
   const alive = nodes.filter((node) => node.alive).length;
   return [
@@ -38,7 +45,7 @@ export async function overview() {
     cluster.controller == null && tag("p.banner.bad", "No controller is known; check that a majority of nodes runs."),
     cards(
       ["Nodes up", tag(alive < nodes.length ? "span.bad" : "span", `${alive} of ${nodes.length}`)],
-      ["Topics", link(number(cluster.topics), "topics")],
+      ["Topics", link(number(cluster.topics), "topics", { internal: "true" })],
       ["Partitions", number(cluster.partitions)],
       ["Under-replicated", tag(behind ? "span.warn" : "span", number(behind))],
       ["Offline", tag(offline ? "span.bad" : "span", number(offline))],

@@ -52,10 +52,11 @@ export async function topic({ name = "", start }) {
     note(`${count(total, "partition")} · topic id ${id}`),
     pager(partitions.length, total),
     table("partitions", partitions, {
-      Partition: ({ partition }) => link(`Partition ${partition}`, "records", { name, partition }),
+      Partition: ({ partition }) =>
+        link(tag("span.unbroken", `Partition ${partition}`), "records", { name, partition }),
       Leader: (row) => row.leader ?? badge("none", "bad"),
       Epoch: (row) => row.epoch,
-      "In sync": (row) => row.in_sync.join(", ") || "–",
+      "In sync": (row) => tag("span.unbroken", row.in_sync.join(", ") || "–"),
       "Replicas and their lag": replicas,
       "#Start offset": (row) => number(row.start_offset),
       "#End offset": (row) => number(row.end_offset),
@@ -67,6 +68,7 @@ export async function topic({ name = "", start }) {
 /** @param {Partition} partition */
 function replicas({ replicas, leader, in_sync }) {
   return replicas.map(({ node, lag }) => {
+    if (lag == null && !in_sync.includes(node)) return badge(`${node}: out of sync`, "warn");
     const text = `${node}: ${node === leader ? "leader" : `lag ${lag == null ? "unknown" : number(lag)}`}`;
     return in_sync.includes(node) ? badge(text, lag == null ? "plain" : "good") : badge(`${text}, out of sync`, "warn");
   });
