@@ -25,6 +25,7 @@ jobs:
         with:
           python-version: "3.10"
       - run: rustup toolchain install stable --profile minimal --component clippy --component rustfmt
+      - run: sudo apt-get update && sudo apt-get install --yes prometheus
       - run: bash .ci/run
 
   dependencies:

@@ -1,0 +1,169 @@
+# promtool test rules alerts-test.yml
+# In each case all is well for half an hour and then goes wrong.
+rule_files: [alerts.yml]
+tests:
+  - name: ChronikNodeDown
+    interval: 1m
+    input_series:
+      - series: up{job="chronik"}
+        values: 1x29 0x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikNodeDown, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikNodeDown", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikNodeNotReady
+    interval: 1m
+    input_series:
+      - series: chronik_ready{job="chronik"}
+        values: 1x29 0x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikNodeNotReady, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikNodeNotReady", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikNoController
+    interval: 1m
+    input_series:
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="chronik"}
+        values: 1x29 0x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikNoController, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikNoController", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikOfflinePartitions
+    interval: 1m
+    input_series:
+      - series: kafka_controller_kafkacontroller_offlinepartitionscount{job="chronik"}
+        values: 0x29 2x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikOfflinePartitions, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikOfflinePartitions", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikUnderReplicatedPartitions
+    interval: 1m
+    input_series:
+      - series: kafka_server_replicamanager_underreplicatedpartitions{job="chronik"}
+        values: 0x29 2x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikUnderReplicatedPartitions, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikUnderReplicatedPartitions", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikReplicasStopped
+    interval: 1m
+    input_series:
+      - series: kafka_server_replicamanager_offlinereplicacount{job="chronik"}
+        values: 0x29 2x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikReplicasStopped, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikReplicasStopped", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikDiskAlmostFull
+    interval: 1m
+    input_series:
+      - series: chronik_disk_free_bytes{job="chronik"}
+        values: 11x29 9x40
+      - series: chronik_disk_size_bytes{job="chronik"}
+        values: 100x70
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikDiskAlmostFull, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikDiskAlmostFull", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikDiskFull
+    interval: 1m
+    input_series:
+      - series: chronik_disk_full_refusals_total{job="chronik"}
+        values: 5x29 5+1x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikDiskFull, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikDiskFull", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikDiskFaults
+    interval: 1m
+    input_series:
+      - series: chronik_disk_sync_failures_total{job="chronik"}
+        values: 0x70
+      - series: chronik_disk_damaged_reads_total{job="chronik"}
+        values: 0x49 1x20
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikDiskFaults, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikDiskFaults", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikSlowDisk
+    interval: 1m
+    input_series:
+      - series: chronik_disk_sync_seconds_bucket{job="chronik", le="0.1"}
+        values: 0+9x29 270x40
+      - series: chronik_disk_sync_seconds_bucket{job="chronik", le="1"}
+        values: 0+9x70
+      - series: chronik_disk_sync_seconds_bucket{job="chronik", le="+Inf"}
+        values: 0+9x70
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikSlowDisk, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikSlowDisk", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikLeadersKeepChanging
+    interval: 1m
+    input_series:
+      - series: chronik_raft_leaderships_lost_total{job="chronik"}
+        values: 0x24 50x4 50+1x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikLeadersKeepChanging, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikLeadersKeepChanging", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikReadGateTimeouts
+    interval: 1m
+    input_series:
+      - series: chronik_read_gate_timeouts_total{job="chronik"}
+        values: 0+1x29 30+50x40
+      - series: chronik_read_gate_passes_total{job="chronik"}
+        values: 0+1000x70
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikReadGateTimeouts, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikReadGateTimeouts", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikGroupFallsBehind
+    interval: 1m
+    input_series:
+      - series: chronik_group_lag_records{job="chronik", consumergroup="billing"}
+        values: 50000-1000x29 20000x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikGroupFallsBehind, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikGroupFallsBehind", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
