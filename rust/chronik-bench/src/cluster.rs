@@ -46,6 +46,12 @@ pub struct ClusterArgs {
     /// Threads that serve partitions
     #[arg(long, default_value_t = 1)]
     pub shards: usize,
+    /// Keep no timeline, as a server does not
+    #[arg(long)]
+    pub no_timeline: bool,
+    /// Serve HTTP
+    #[arg(long)]
+    pub http: bool,
 }
 
 impl ClusterArgs {
@@ -68,6 +74,8 @@ impl ClusterArgs {
                 Peers::Tcp => Transport::Tcp,
             },
             shards: self.shards,
+            timeline: !self.no_timeline,
+            http: self.http.then_some(0),
             ..ClusterOptions::default()
         };
         Cluster::start(options).map_err(failed("starting a cluster"))

@@ -8,7 +8,7 @@ use chronik_bench::machine;
 use chronik_bench::report::{Report, Row};
 use chronik_bench::scenarios::{
     Placement, Settings, authorization, compaction, consumer_group, fsync, gate, groups, idle, kfake,
-    latency, limits, peers, read_scaling, startup, throughput, timestamps, transactions,
+    latency, limits, peers, read_scaling, startup, throughput, timestamps, transactions, watching,
 };
 use chronik_bench::serve::{self, ServeArgs};
 use clap::{Parser, Subcommand};
@@ -65,6 +65,8 @@ enum Choice {
     Timestamps,
     /// One decision of the authorizer
     Authorization,
+    /// What a timeline costs, and metrics of 10,000 partitions
+    Watching,
     /// Load on a running broker, whoever's it is
     Produce(ProduceArgs),
     /// The null broker on a port of its own, until standard input ends
@@ -100,6 +102,8 @@ const TRANSACTIONS: Measurement = ("transactions", Placement::Free, transactions
 const COMPACTION: Measurement = ("compaction", Placement::Free, compaction::run);
 const TIMESTAMPS: Measurement = ("timestamps", Placement::Free, timestamps::run);
 const AUTHORIZATION: Measurement = ("authorization", Placement::Free, authorization::run);
+const TIMELINE: Measurement = ("timeline", Placement::Separate, watching::timeline);
+const METRICS: Measurement = ("metrics", Placement::Free, watching::metrics);
 const KFAKE: Measurement = ("kfake", Placement::Free, kfake::run);
 const WHEEL: Measurement = ("wheel", Placement::Free, |_| Ok(vec![peers::wheel()]));
 
@@ -147,6 +151,8 @@ fn run(line: CommandLine) -> Result<ExitCode, BenchError> {
             COMPACTION,
             TIMESTAMPS,
             AUTHORIZATION,
+            TIMELINE,
+            METRICS,
             IDLE,
             MANY,
             WHEEL,
@@ -167,6 +173,7 @@ fn run(line: CommandLine) -> Result<ExitCode, BenchError> {
         Choice::Compaction => &[COMPACTION],
         Choice::Timestamps => &[TIMESTAMPS],
         Choice::Authorization => &[AUTHORIZATION],
+        Choice::Watching => &[TIMELINE, METRICS],
     };
     let mut report = Report { circumstances: circumstances(&line.settings), rows: Vec::new() };
     for (name, placement, measure) in measurements {

@@ -16,6 +16,7 @@ pub mod startup;
 pub mod throughput;
 pub mod timestamps;
 pub mod transactions;
+pub mod watching;
 
 use std::path::PathBuf;
 

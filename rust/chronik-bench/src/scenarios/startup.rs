@@ -20,6 +20,8 @@ const CREATE_P50_MS: f64 = 2.0;
 const NODES: usize = 3;
 
 const CLUSTER: ClusterArgs = ClusterArgs {
+    no_timeline: false,
+    http: false,
     nodes: NODES,
     storage: Storage::Memory,
     data_dir: None,

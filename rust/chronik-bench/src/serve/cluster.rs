@@ -1,5 +1,5 @@
 //! A chronik cluster in the child process, and what its parent may ask: `stats` of all nodes, `stats 2` of one,
-//! and `advance` (a second of its clock).
+//! `http` (its address), and `advance` (a second of its clock).
 
 use std::collections::BTreeMap;
 
@@ -20,6 +20,7 @@ pub(super) fn run(args: &ClusterArgs) -> Result<(), BenchError> {
     ready(&format!("address={first} bootstrap={bootstrap}"));
     answer_lines(|line| match line {
         "stats" => pairs(&cluster.stats()),
+        "http" => format!("url={}", cluster.http_url().unwrap_or_default()),
         // Time enough for everything that the brokers do from time to time to be done at once.
         "advance" => match cluster.advance(ADVANCED_MS) {
             Ok(()) => "done=1".to_owned(),
