@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from types import TracebackType
 from typing import Final
 
-from . import _options
+from . import _chronik, _options
 from ._kafka import Connection
 from ._kafka.batch import end_of_markers
 from ._kafka.client import EARLIEST
@@ -195,7 +195,7 @@ def _unread(brokers: Brokers, place: tuple[str, int], leader: str | None, commit
     connection = brokers.at(leader)
     found = connection.list_offsets(topic, partition=partition)
     if found.error_code:
-        return f"{name}: its leader answers with Kafka error {found.error_code}"
+        return f"{name}: its leader answers with {_chronik.error_name(found.error_code)}"
     position = connection.list_offsets(topic, EARLIEST, partition=partition).offset if committed is None else committed
     if position >= found.offset:
         return None
