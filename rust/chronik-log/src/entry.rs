@@ -103,7 +103,7 @@ impl Place {
         place[8..16].copy_from_slice(&self.first_index.0.to_be_bytes());
         place[16..].copy_from_slice(&self.position.to_be_bytes());
         rest.copy_from_slice(fields);
-        crc_fast::crc32_iscsi(&covered)
+        crc32c::crc32c(&covered)
     }
 }
 
@@ -262,7 +262,7 @@ impl EntryHeader {
         }
         if self.kind == EntryKind::Batch {
             let batch = batch_header::parse_whole(data)?;
-            if batch.crc != crc_fast::crc32_iscsi(&data[BATCH_CRC_START..]) {
+            if batch.crc != crc32c::crc32c(&data[BATCH_CRC_START..]) {
                 return Err("record batch does not match its crc");
             }
             if batch.base_offset != self.base_offset || batch.next_offset() != self.next_offset() {
@@ -284,7 +284,7 @@ fn data_crc(kind: EntryKind, data: &[u8]) -> u32 {
         EntryKind::Batch => data.get(..BATCH_CRC_START).unwrap_or(data),
         EntryKind::Noop | EntryKind::ConfigChange | EntryKind::Control => data,
     };
-    crc_fast::crc32_iscsi(covered)
+    crc32c::crc32c(covered)
 }
 
 /// `N` bytes of a header; callers pass constant positions inside it.

@@ -168,11 +168,11 @@ fn encode(record: &Record) -> Bytes {
     }
     let mut out = BytesMut::with_capacity(HEAD_BYTES + body.len() + OWNER_BYTES);
     out.put_slice(&MAGIC);
-    out.put_u32(crc_fast::crc32_iscsi(&body));
+    out.put_u32(crc32c::crc32c(&body));
     out.put_slice(&body);
     if let Some(owner) = record.owner {
         out.put_slice(&OWNER_MAGIC);
-        out.put_u32(crc_fast::crc32_iscsi(&owner.0.to_be_bytes()));
+        out.put_u32(crc32c::crc32c(&owner.0.to_be_bytes()));
         out.put_i32(owner.0);
     }
     out.freeze()
@@ -193,7 +193,7 @@ fn decode(bytes: Bytes) -> Result<Record, DecodeError> {
     }
     let member = |_| Ok((NodeId(reader.read_i32()?), DirectoryId(reader.read_u128()?)));
     let members = (0..count).map(member).collect::<Result<_, DecodeError>>()?;
-    if crc != crc_fast::crc32_iscsi(&bytes[MAGIC.len() + 4..bytes.len() - reader.remaining()]) {
+    if crc != crc32c::crc32c(&bytes[MAGIC.len() + 4..bytes.len() - reader.remaining()]) {
         return Err(DecodeError::inconsistent("identity does not match its crc"));
     }
     Ok(Record { directory, members, owner: decode_owner(reader)? })
@@ -210,7 +210,7 @@ fn decode_owner(mut reader: Reader) -> Result<Option<NodeId>, DecodeError> {
         return Err(DecodeError::inconsistent("identity does not say whose it is"));
     }
     let (crc, owner) = (reader.read_u32()?, reader.read_i32()?);
-    if crc != crc_fast::crc32_iscsi(&owner.to_be_bytes()) {
+    if crc != crc32c::crc32c(&owner.to_be_bytes()) {
         return Err(DecodeError::inconsistent("identity does not match the crc of its node"));
     }
     Ok(Some(NodeId(owner)))

@@ -20,7 +20,7 @@ pub(crate) fn begin(magic: [u8; MAGIC_BYTES], bytes: usize) -> BytesMut {
 
 /// Fills in the CRC of all that was written.
 pub(crate) fn seal(out: &mut BytesMut) {
-    let crc = crc_fast::crc32_iscsi(&out[HEAD_BYTES..]);
+    let crc = crc32c::crc32c(&out[HEAD_BYTES..]);
     out[MAGIC_BYTES..HEAD_BYTES].copy_from_slice(&crc.to_be_bytes());
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn open(
     if found != magic[..] {
         return Err(DecodeError::inconsistent("the magic is another file's"));
     }
-    if crc != crc_fast::crc32_iscsi(&bytes[HEAD_BYTES..]) {
+    if crc != crc32c::crc32c(&bytes[HEAD_BYTES..]) {
         return Err(DecodeError::inconsistent("the crc does not match"));
     }
     Ok(reader)

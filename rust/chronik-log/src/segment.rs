@@ -68,7 +68,7 @@ impl SegmentHeader {
         if raw[..8] != MAGIC {
             return Err("segment magic is missing");
         }
-        if raw[8..12] != crc_fast::crc32_iscsi(&raw[12..]).to_be_bytes() {
+        if raw[8..12] != crc32c::crc32c(&raw[12..]).to_be_bytes() {
             return Err("segment header does not match its crc");
         }
         let field = |at: usize, length: usize| {

@@ -203,7 +203,7 @@ fn slot_crc(slot: usize, fields: &[u8]) -> u32 {
     let (number, rest) = covered.split_at_mut(8);
     number.copy_from_slice(&(slot as u64).to_be_bytes());
     rest.copy_from_slice(fields);
-    crc_fast::crc32_iscsi(&covered)
+    crc32c::crc32c(&covered)
 }
 
 fn slot_position(slot: usize) -> u64 {

@@ -87,7 +87,7 @@ pub(super) fn seal(bytes: &[u8]) -> Bytes {
     if bytes.len() >= HEADER_BYTES {
         let length = (bytes.len() - OVERHEAD_BYTES) as i32;
         bytes[OVERHEAD_BYTES - 4..OVERHEAD_BYTES].copy_from_slice(&length.to_be_bytes());
-        let checksum = crc_fast::crc32_iscsi(&bytes[CHECKED_FROM..]);
+        let checksum = crc32c::crc32c(&bytes[CHECKED_FROM..]);
         bytes[CHECKSUM_AT..CHECKED_FROM].copy_from_slice(&checksum.to_be_bytes());
     }
     bytes.freeze()

@@ -133,7 +133,7 @@ fn batch(input: &mut Input<'_>, base: Offset, written: &mut Written) -> Bytes {
         let from = batch.len().min(61);
         let spoilt = input.take(batch.len() - from).to_vec();
         batch[from..from + spoilt.len()].copy_from_slice(&spoilt);
-        let crc = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, &batch[21..]) as u32;
+        let crc = crc32c::crc32c(&batch[21..]);
         batch[17..21].copy_from_slice(&crc.to_be_bytes());
     }
     batch.freeze()

@@ -37,7 +37,7 @@ pub fn run(data: &[u8]) -> Verdict {
 fn blob(bytes: &[u8]) -> Verdict {
     let mut bytes = BytesMut::from(bytes);
     if bytes.len() >= CHECKSUM_AT + 4 {
-        let checksum = crc_fast::crc32_iscsi(&bytes[CHECKSUM_AT + 4..]);
+        let checksum = crc32c::crc32c(&bytes[CHECKSUM_AT + 4..]);
         bytes[CHECKSUM_AT..CHECKSUM_AT + 4].copy_from_slice(&checksum.to_be_bytes());
     }
     let bytes = bytes.freeze();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_wire::types::Offset;
-use crc_fast::{CrcAlgorithm, Digest};
+use crc32c::crc32c_append;
 
 use super::manifest::{FileMark, Manifest, file_name, index_name, segment_id};
 use super::prefix::{Prefix, PrefixFile, scan};
@@ -35,7 +35,7 @@ pub(crate) struct Incoming {
     /// The file that is being received, by its place in the manifest.
     at: usize,
     position: u64,
-    open: Option<(Arc<dyn DiskFile>, Digest)>,
+    open: Option<(Arc<dyn DiskFile>, u32)>,
     /// The files that are whole, in the order of the manifest.
     files: Vec<PrefixFile>,
 }
@@ -88,17 +88,17 @@ impl Incoming {
         if bytes.is_empty() || bytes.len() as u64 > rest {
             return Ok(self.begin_file_again(&**disk, dir, &name));
         }
-        let (file, digest) = match &mut self.open {
+        let (file, crc) = match &mut self.open {
             Some(open) => open,
-            none => none.insert((disk.create_anew(dir, &name)?, Digest::new(CrcAlgorithm::Crc32Iscsi))),
+            none => none.insert((disk.create_anew(dir, &name)?, 0)),
         };
-        digest.update(&bytes);
+        *crc = crc32c_append(*crc, &bytes);
         self.position += bytes.len() as u64;
         file.append(&[bytes])?;
         if self.position < mark.size_bytes {
             return Ok(true);
         }
-        let intact = digest.finalize() as u32 == mark.crc;
+        let intact = *crc == mark.crc;
         let file = Arc::clone(file);
         file.sync()?;
         match self.index(Arc::clone(&file), &mark, interval)? {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use chronik_mutants::{Mutant, planted};
 use chronik_wire::types::Offset;
-use crc_fast::{CrcAlgorithm, Digest};
+use crc32c::crc32c_append;
 
 use super::CompactedInfo;
 use super::manifest::{FileMark, Manifest, PrefixId, file_name, index_name, segment_id};
@@ -67,7 +67,7 @@ impl Prefix {
             name: self.name_of(at),
             mark: self.files[at].mark,
             position: 0,
-            digest: Digest::new(CrcAlgorithm::Crc32Iscsi),
+            crc: 0,
         })
     }
 
@@ -185,7 +185,7 @@ pub(crate) struct PrefixCheck {
     name: String,
     mark: FileMark,
     position: u64,
-    digest: Digest,
+    crc: u32,
 }
 
 impl PrefixCheck {
@@ -204,11 +204,11 @@ impl PrefixCheck {
                 }
                 read => read?,
             };
-            self.digest.update(&read[..wanted]);
+            self.crc = crc32c_append(self.crc, &read[..wanted]);
             self.position += wanted as u64;
         }
         let is_whole = self.position == self.mark.size_bytes;
-        if is_whole && self.digest.finalize() as u32 != self.mark.crc {
+        if is_whole && self.crc != self.mark.crc {
             return damaged(0, "file of the compacted prefix does not match its crc");
         }
         Ok((self.position - before, is_whole))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use chronik_wire::types::Offset;
-use crc_fast::{CrcAlgorithm, Digest};
+use crc32c::crc32c_append;
 
 use super::manifest::{FileMark, PrefixId, file_name, segment_id};
 use super::prefix::{PrefixFile, file_header};
@@ -19,14 +19,14 @@ use crate::segment::{SEGMENT_HEADER_BYTES, Segment};
 struct Open {
     file: Arc<dyn DiskFile>,
     segment: Segment,
-    digest: Digest,
+    crc: u32,
     pieces: Vec<Bytes>,
     pending_bytes: usize,
 }
 
 impl Open {
     fn push(&mut self, piece: Bytes) {
-        self.digest.update(&piece);
+        self.crc = crc32c_append(self.crc, &piece);
         self.pending_bytes += piece.len();
         self.pieces.push(piece);
     }
@@ -114,7 +114,7 @@ impl PrefixWriter {
         let mut open = Open {
             file,
             segment: Segment::new(first_index, base_offset),
-            digest: Digest::new(CrcAlgorithm::Crc32Iscsi),
+            crc: 0,
             pieces: Vec::new(),
             pending_bytes: 0,
         };
@@ -136,7 +136,7 @@ impl PrefixWriter {
             first_index: segment.first_index,
             base_offset: segment.base_offset,
             size_bytes: segment.size_bytes,
-            crc: open.digest.finalize() as u32,
+            crc: open.crc,
         };
         self.files.push(PrefixFile { mark, segment });
         Ok(())

@@ -69,7 +69,7 @@ impl BatchView {
 /// The checksum over a whole batch's bytes: CRC32C from the attributes on.
 pub(super) fn checksum(batch: &[u8]) -> u32 {
     let checked = batch.get(CHECKED_FROM..).unwrap_or_default();
-    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, checked) as u32
+    crc32c::crc32c(checked)
 }
 
 /// Cuts a records field into its batches.

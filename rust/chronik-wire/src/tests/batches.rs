@@ -59,7 +59,7 @@ fn validate(batch: &Bytes) -> Result<BatchView, BatchError> {
 fn resealed(batch: &Bytes, change: impl FnOnce(&mut [u8])) -> Bytes {
     let mut batch = BytesMut::from(&batch[..]);
     change(&mut batch);
-    let crc = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, &batch[21..]) as u32;
+    let crc = crc32c::crc32c(&batch[21..]);
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
     batch.freeze()
 }

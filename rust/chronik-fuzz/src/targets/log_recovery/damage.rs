@@ -134,6 +134,6 @@ fn put_checksum(bytes: &mut [u8], at: usize, place: &[u64]) {
     if bytes.len() > at + 4 {
         let mut covered: Vec<u8> = place.iter().flat_map(|number| number.to_be_bytes()).collect();
         covered.extend_from_slice(&bytes[at + 4..]);
-        bytes[at..at + 4].copy_from_slice(&crc_fast::crc32_iscsi(&covered).to_be_bytes());
+        bytes[at..at + 4].copy_from_slice(&crc32c::crc32c(&covered).to_be_bytes());
     }
 }
