@@ -140,6 +140,10 @@ def test_a_group_goes_on_where_it_stopped_and_is_reset(chronik_cluster):
     assert run(at, "consume orders -g billing").lines == ["b", "c", "d"]
     run(at, "groups reset billing --to 2")
     assert "orders 0 2 4 2 -" in run(at, "groups describe billing").lines
+    with Connection(at.node(1).pinned_bootstrap_servers) as connection:
+        beyond = {"name": "orders", "partitions": [{"partition_index": 0, "committed_offset": 100}]}
+        connection.ask("OffsetCommit", 8, group_id="billing", topics=[beyond])
+    assert "which ends at 4" in run(at, "consume orders -g billing", code=1).errors
     run(at, "groups delete billing")
     assert "there is no group" in run(at, "groups describe billing", code=1).errors
 

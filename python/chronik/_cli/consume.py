@@ -9,6 +9,7 @@ from argparse import Namespace
 from collections import Counter
 
 from .._kafka import Record
+from ..errors import ChronikError
 from . import limits
 from .brokers import Brokers, require_partitions
 from .consumer import NO_END, Consumer, Cursor, Served
@@ -48,6 +49,12 @@ def _cursors(
     starts = resolve(brokers, keys, options.start or BEGINNING, isolation)
     if state is not None and options.start is None:
         starts |= state.offsets
+        for (topic, number), end in resolve(brokers, keys, END, ISOLATION_LEVELS.index("read_uncommitted")).items():
+            if starts[topic, number] > end:
+                raise ChronikError(
+                    f"group {options.group!r} has committed offset {starts[topic, number]} of {topic}/{number}, "
+                    f"which ends at {end}; say where to go on with --from"
+                )
     ends = dict.fromkeys(keys, NO_END) if options.follow else resolve(brokers, keys, options.until or END, isolation)
     return {key[1]: Cursor(starts[key], ends[key]) for key in keys}
 
