@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import socket
+from contextlib import ExitStack
 from urllib.parse import urlsplit
 
 import pytest
@@ -52,6 +53,33 @@ def test_a_replica_that_is_down_shows_and_the_page_outlives_the_quorum(cluster, 
     assert (web.status("/healthz"), web.status("/metrics"), web.status("/api/records?topic=orders")) == (200, 200, 503)
 
 
+def test_an_idle_controller_whose_peers_have_gone_is_none(cluster, web):
+    with Connection(cluster.bootstrap_servers) as connection:
+        connection.ask("FindCoordinator", 1, key="billing")
+    wait_for(lambda: web.scrape().sum("chronik_raft_groups_awake") == 0, 30)
+    for node in set(cluster.nodes) - {cluster.controller()}:
+        node.kill()
+    found = web.api("cluster")
+    assert (web.status("/readyz"), found["controller"], found["offline_partitions"]) == (503, None, found["partitions"])
+    assert web.api("groups")["note"].startswith("groups may be missing")
+    assert web.status("/api/group?name=billing") == 503
+
+
+def test_clients_that_say_nothing_make_room(web):
+    with ExitStack() as stack:
+        address = ("127.0.0.1", urlsplit(web.url).port)
+        first, *_, last = [stack.enter_context(socket.create_connection(address, timeout=30)) for _ in range(64)]
+        assert web.status("/healthz") == 200
+        assert first.recv(1) == b""
+        last.sendall(b"GET /healthz HTTP/1.0\r\n\r\n")
+        assert last.recv(12) == b"HTTP/1.1 200"
+
+
+def test_an_address_that_kafka_refuses_is_refused():
+    with chronik.Cluster(1, http=True, config={"max.connections.per.ip.overrides": "127.0.0.1:0"}) as cluster:
+        assert Web(cluster.http_url).status("/api/topics") == 403
+
+
 def test_records_come_in_parts_from_any_leader(cluster, web):
     cluster.transfer_leader("orders", 0, 3)
     write(cluster, [b"%d" % number for number in range(120)])
@@ -60,6 +88,7 @@ def test_records_come_in_parts_from_any_leader(cluster, web):
     assert [int(base64.b64decode(one["value"]["base64"])) for one in middle["records"]] == list(range(7, 57))
     assert web.api("records", topic="orders", timestamp=1)["offset"] == 0
     assert web.api("records", topic="orders", offset=10**15)["records"] == []
+    assert cluster.stats()["fetches_served_as_leader"] == 0, "looking changes no counter of clients' reads"
 
 
 def test_of_a_record_of_50_mb_the_beginning_is_shown():

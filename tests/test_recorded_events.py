@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 import chronik
-from chronik.testing import Connection, wait_for
+from chronik.testing import Connection, encode_batch, wait_for
 
 EVENTS_PER_CLASS = 4096
 
@@ -44,6 +44,16 @@ def test_requests_tell_which_records_were_where_and_what_they_waited_for(cluster
     assert written["at_us"] < written["end_us"] < read["at_us"]
     assert mark["at_us"] < read["at_us"]
     assert "card" not in cluster._timeline_events()[0]
+
+
+def test_of_many_partitions_the_one_that_failed_is_kept():
+    with chronik.Cluster(1) as cluster, Connection(cluster.bootstrap_servers) as connection:
+        cluster.create_topic("wide", 20)
+        data = [{"index": index, "records": encode_batch([b"v"])} for index in range(21)]
+        connection.ask("Produce", 9, acks=-1, timeout_ms=10_000, topic_data=[{"name": "wide", "partition_data": data}])
+    [event] = events(cluster, "request", api="Produce")
+    assert [one["partition"] for one in event["partitions"] if "error" in one] == [20]
+    assert len(event["partitions"]) + event["partitions_left_out"] == 21
 
 
 def test_a_request_without_an_answer_is_there_and_ends_with_its_node(cluster):

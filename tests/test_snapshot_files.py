@@ -130,6 +130,14 @@ def test_users_and_rights_go_along_and_secrets_of_the_configuration_do_not(tmp_p
         assert list(Producer(alice).list_topics(timeout=30).topics) == ["orders"]
 
 
+def test_users_are_not_waited_for_where_no_majority_runs(tmp_path):
+    with chronik.Cluster(2) as cluster:
+        cluster.node(2).kill()
+        cluster.snapshot().save(tmp_path / "file")
+    with pytest.raises(chronik.InvalidValueError, match="leave out users="):
+        chronik.Cluster.open(tmp_path / "file", security="SASL_PLAINTEXT", users={"alice": "secret"}).start()
+
+
 def test_replicas_take_room_once(tmp_path):
     with chronik.Cluster(3) as cluster:
         cluster.create_topic("noise")

@@ -76,8 +76,7 @@ def test_stored_data_is_all_there_and_is_written_on(archive, tmp_path):
 
 @pytest.mark.parametrize("folder", sorted({path.parent for path in SETS}), ids=lambda folder: folder.name)
 def test_a_saved_snapshot_is_all_there_and_is_written_on(folder):
-    as_usual = {"log.retention.check.interval.ms": 300_000}
-    with chronik.Cluster.open(folder / "snapshot.chronik", config=as_usual) as running:
+    with chronik.Cluster.open(folder / "snapshot.chronik") as running:
         read_and_write_on(opened_cluster(running), json.loads((folder / "snapshot.json").read_text()))
 
 

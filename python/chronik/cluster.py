@@ -138,6 +138,7 @@ class Cluster:
             with chronik.Cluster.open("orders.chronik") as cluster: ...
 
         It has the nodes, the racks and the configuration of the cluster that was saved; all other options are free.
+        Security is not saved, and the default retention is lifted, so that records do not expire in the file.
         """
         __tracebackhide__ = True  # pytest would show the passwords
         for name in ("nodes", "racks", "first_node_id", "data_dir"):

@@ -52,6 +52,13 @@ pub struct ConnectionSettings {
     pub request_bytes_max: usize,
 }
 
+impl ConnectionSettings {
+    /// How many connections there may be from one address.
+    pub fn most_from(&self, address: std::net::IpAddr) -> usize {
+        self.most_of.get(&address.to_string()).copied().unwrap_or(self.most_per_address)
+    }
+}
+
 impl BrokerSettings {
     /// What an image says of `node`, which was started with `statics`.
     pub(crate) fn of(image: &MetaImage, node: NodeId, statics: &BTreeMap<String, String>) -> BrokerSettings {

@@ -19,10 +19,11 @@ const state = ({ state }) => badge(state, state === "Stable" ? "good" : state ==
 
 /** @type {import("./session.js").View} */
 export async function groups(choices) {
-  /** @type {{total: number, groups: (Group & {members: ?number})[]}} */
-  const { total, groups } = await ask("groups", choices);
+  /** @type {{total: number, groups: (Group & {members: ?number})[], note: ?string}} */
+  const { total, groups, note } = await ask("groups", choices);
   return [
     tag("h1", "Groups"),
+    note && tag("p.banner.warn", note),
     tag("form", search(), pager(groups.length, total)),
     table("groups", groups, {
       Group: ({ name }) => link(name, "group", { name }),

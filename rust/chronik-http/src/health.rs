@@ -1,8 +1,8 @@
 //! Whether a node lives, and whether clients should be sent to it.
 
 use chronik_broker::NodeState;
-use chronik_wire::types::PartitionKey;
 
+use crate::leaders::controller;
 use crate::node::{LocalNode, on_shard};
 use crate::response::{Refusal, Response, Status};
 
@@ -11,7 +11,7 @@ pub(crate) fn not_ready(node: &NodeState) -> Option<String> {
     let id = node.config.node;
     if let Some((open, all)) = node.long_work.opening() {
         Some(format!("node {id} starts, {open} of {all} replicas are open"))
-    } else if node.view(|view| view.leader(PartitionKey::META)).is_none() {
+    } else if controller(node).is_none() {
         Some(format!(
             "node {id} knows no controller, for which a majority of the nodes must reach each other"
         ))

@@ -10,6 +10,7 @@ mod api;
 mod assets;
 mod groups;
 mod health;
+mod leaders;
 mod limits;
 mod login;
 mod metrics;

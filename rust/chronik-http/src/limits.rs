@@ -14,6 +14,8 @@ pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a Kafka request may take, in milliseconds.
 pub(crate) const KAFKA_WAIT_MS: u64 = 3_000;
+/// How long a scrape waits for the lag of a node's groups; Prometheus gives up after 10 s.
+pub(crate) const LAG_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a shard may take to do anything.
 pub(crate) const SHARD_TIMEOUT: Duration = Duration::from_secs(5);
 

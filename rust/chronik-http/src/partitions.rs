@@ -6,6 +6,7 @@ use chronik_broker::coord::{Assignment, Topic};
 use chronik_wire::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsPartition};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
+use crate::leaders::effective_leader;
 use crate::visit::Visit;
 
 /// A partition, as the node believes it to be.
@@ -30,7 +31,7 @@ pub(crate) fn of<'a>(visit: &Visit<'_>, topic: &'a Topic) -> Vec<Partition<'a>> 
     // The shards need the view too, so it is held for one partition at a time.
     let look = |(key, assignment)| {
         visit.state().view(|view| {
-            let (known, leader) = (view.leadership(key), view.leader(key).map(|(leader, _)| leader));
+            let (known, leader) = (view.leadership(key), effective_leader(view, key, assignment));
             let in_sync = leader.and(known).map(|known| known.isr.clone()).unwrap_or_default();
             Partition { key, assignment, leader, epoch: known.map(|known| known.epoch.0), in_sync }
         })

@@ -92,6 +92,11 @@ impl Site {
             }
         }
         origin::check(request, &self.hosts)?;
+        if node.state().settings().connections.most_from(address) == 0 {
+            let text =
+                format!("{address} may not connect to this node; see max.connections.per.ip.overrides");
+            return Err(Status::FORBIDDEN.because(text));
+        }
         let principal = match &self.sasl {
             Some(settings) => login::principal(request, address, node, settings).await?,
             None => certified.unwrap_or_else(|| ANONYMOUS.to_owned()),

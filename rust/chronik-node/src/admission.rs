@@ -116,7 +116,7 @@ impl Admission {
             return None;
         }
         let from_there = clients.per_address.get(&address).copied().unwrap_or(0);
-        let max = settings.most_of.get(&address.to_string()).copied().unwrap_or(settings.most_per_address);
+        let max = settings.most_from(address);
         if from_there >= max {
             return Some(Err(Refusal::Address { max }));
         }

@@ -1,7 +1,7 @@
 //! The HTTP listeners of a server or a cluster, on a thread of their own: what a page or a scrape costs is not taken
 //! from a shard, and they answer while shards open logs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -11,8 +11,9 @@ use std::thread::JoinHandle;
 use chronik_broker::{Histogram, NodeState};
 use chronik_http::{BrokerWork, LocalNode, LocalNodes, Offer, Site};
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, oneshot};
-use tokio::task::{LocalSet, spawn_local};
+use tokio::sync::oneshot;
+use tokio::task::{self, LocalSet};
+use tokio::time::{Instant, timeout_at};
 
 use crate::address::HostPort;
 use crate::client_security::{ClientSecurity, ListenerSecurity};
@@ -123,7 +124,7 @@ fn warn_of_exposure(url: &str, offer: Offer, security: &ListenerSecurity) {
         tracing::warn!(
             "passwords reach {url} in the clear; give the Kafka listener TLS, or keep HTTP on loopback"
         );
-    } else if offer == Offer::Everything && !security.authenticates() {
+    } else if offer == Offer::Everything && security.admits_anybody() {
         tracing::warn!(
             "{url} shows records without a login; secure the Kafka listener, or keep HTTP on loopback"
         );
@@ -131,17 +132,23 @@ fn warn_of_exposure(url: &str, offer: Offer, security: &ListenerSecurity) {
 }
 
 async fn accept(listener: OpenPort, site: Rc<Site>, security: Arc<ListenerSecurity>) {
-    let places = Arc::new(Semaphore::new(limits::HTTP_CONNECTIONS_MAX));
-    while let Ok(place) = Arc::clone(&places).acquire_owned().await {
+    let mut open: VecDeque<(Instant, task::JoinHandle<()>)> = VecDeque::new();
+    loop {
         let Ok((stream, client)) = listener.accept().await else {
             tokio::time::sleep(limits::ACCEPT_PAUSE).await;
             continue;
         };
+        open.retain(|(_, served)| !served.is_finished());
+        // Clients that say nothing must not keep a health check waiting until the node is taken for dead.
+        if open.len() >= limits::HTTP_CONNECTIONS_MAX
+            && let Some((since, mut oldest)) = open.pop_front()
+            && timeout_at(since + limits::HTTP_CONNECTION_TIME_MIN, &mut oldest).await.is_err()
+        {
+            oldest.abort();
+        }
         let (site, security) = (Rc::clone(&site), Arc::clone(&security));
-        spawn_local(async move {
-            serve(stream, client, &site, &security).await;
-            drop(place);
-        });
+        let served = task::spawn_local(async move { serve(stream, client, &site, &security).await });
+        open.push_back((Instant::now(), served));
     }
 }
 

@@ -199,7 +199,9 @@ pub const CHECK_BYTES_PER_SECOND_MAX: u64 = 32 << 20;
 
 /// Time between the log lines that say how far long work is.
 pub const PROGRESS_NOTICE: Duration = Duration::from_secs(10);
-/// Connections that one HTTP listener serves at a time; more wait to be accepted.
+/// Connections that one HTTP listener serves at a time; the oldest makes room.
 pub const HTTP_CONNECTIONS_MAX: usize = 64;
+/// How long such a connection is served before it has to.
+pub const HTTP_CONNECTION_TIME_MIN: Duration = Duration::from_millis(500);
 /// Bytes that all nodes of a snapshot file hold together; all of it is in memory when the file is opened.
 pub const SNAPSHOT_FILE_BYTES_MAX: u64 = 4 << 30;

@@ -435,13 +435,12 @@ impl Fetch {
             },
             ..FetchResponse::default()
         };
-        if !self.context.connection.between_nodes {
-            add(&broker.node.counters.bytes_fetched, self.byte_count());
-        }
         let mut served = HashSet::new();
         let mut hints = Vec::new();
         for mut part in std::mem::take(&mut self.parts) {
-            part.count(&broker);
+            if !self.context.connection.between_nodes {
+                part.count(&broker);
+            }
             part.trace(&self.context);
             if !part.result.records.is_empty() {
                 served.insert((part.topic.clone(), part.spec.wanted.partition));
@@ -510,6 +509,7 @@ impl Part {
     fn count(&self, broker: &BrokerParts) {
         let counters = &broker.node.counters;
         counters.count_code(self.result.error_code);
+        add(&counters.bytes_fetched, self.result.records.len());
         if self.result.diverging_epoch.end_offset >= 0 {
             count(&counters.epochs_diverging);
         }

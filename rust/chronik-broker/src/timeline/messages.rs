@@ -129,6 +129,9 @@ pub(super) fn note_response(about: &mut About, image: &MetaImage, message: &dyn 
         for topic in &response.responses {
             let name = name_or_id(image, &topic.name, topic.topic_id);
             for result in &topic.partition_responses {
+                if result.error_code.is_error() {
+                    about.make_room_for(name, result.index);
+                }
                 if let Some(partition) = about.partition(name, result.index) {
                     (partition.offset, partition.error) = (result.base_offset, result.error_code);
                     about.text("message", result.error_message.as_deref().unwrap_or_default());

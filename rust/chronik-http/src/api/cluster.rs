@@ -1,9 +1,9 @@
 //! The cluster as a whole: its nodes, and the long work that they do.
 
 use chronik_broker::security::{ANONYMOUS, USER};
-use chronik_wire::types::PartitionKey;
 use serde_json::{Value, json};
 
+use crate::leaders::controller;
 use crate::partitions;
 use crate::request::Request;
 use crate::response::Refusal;
@@ -28,7 +28,7 @@ pub(super) fn overview(visit: &Visit<'_>) -> Value {
         "version": env!("CARGO_PKG_VERSION"),
         "cluster_id": visit.image.cluster_id,
         "node": visit.id().0,
-        "controller": visit.state().view(|view| view.leader(PartitionKey::META)).map(|(leader, _)| leader.0),
+        "controller": controller(visit.state()).map(|node| node.0),
         "user": principal.strip_prefix(USER).filter(|_| principal != ANONYMOUS),
         "nodes": nodes.collect::<Value>(),
         "topics": visit.topics().count(),

@@ -1,28 +1,36 @@
 //! Groups, and the members and offsets of one.
 
+use std::collections::BTreeSet;
+
 use chronik_wire::error_code::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::groups::{self, Committed, Group, Member};
-use crate::limits;
 use crate::request::Request;
 use crate::response::{Refusal, Status};
 use crate::visit::Visit;
+use crate::{limits, partitions};
+
+/// The leaders of its partitions are the coordinators.
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
-    let all = all_groups(visit, &request.search()).await?;
+    let (all, note) = all_groups(visit, &request.search()).await;
     let mut shown = request.part_of(&all)?.to_vec();
     groups::describe(visit, &mut shown).await;
     let groups = shown.iter().map(|group| {
         let members = group.members.as_ref().map(Vec::len);
         json!({ "name": group.name, "type": group.kind, "state": group.state, "members": members, "lag": group.lag() })
     });
-    Ok(json!({ "total": all.len(), "groups": groups.collect::<Value>() }))
+    Ok(json!({ "total": all.len(), "groups": groups.collect::<Value>(), "note": note }))
 }
 
 pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
     let name = request.required("name")?;
-    let mut found = all_groups(visit, &|other| other == name).await?;
+    let (mut found, note) = all_groups(visit, &|other| other == name).await;
+    if let Some(note) = note.filter(|_| found.is_empty()) {
+        return Err(Status::UNAVAILABLE.because(note));
+    }
     groups::describe(visit, &mut found).await;
     let group = found
         .first()
@@ -45,14 +53,23 @@ pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Val
     }))
 }
 
-/// The groups of all coordinators whose names fit, by name.
-async fn all_groups(visit: &Visit<'_>, fits: &dyn Fn(&str) -> bool) -> Result<Vec<Group>, Refusal> {
+/// The groups of all coordinators whose names fit, by name, and why some may be missing.
+async fn all_groups(visit: &Visit<'_>, fits: &dyn Fn(&str) -> bool) -> (Vec<Group>, Option<String>) {
+    let coordinators =
+        visit.image.topic(OFFSETS_TOPIC).map(|topic| partitions::of(visit, topic)).unwrap_or_default();
+    let leaders: BTreeSet<_> = coordinators.iter().map(|partition| partition.leader).collect();
+    let mut cause = leaders
+        .contains(&None)
+        .then(|| format!("a partition of {OFFSETS_TOPIC} is offline; start its nodes"));
     let mut all = Vec::new();
-    for node in visit.live_nodes() {
-        all.extend(groups::list(visit, node).await?.into_iter().filter(|group| fits(&group.name)));
+    for node in leaders.into_iter().flatten() {
+        match groups::list(visit, node).await {
+            Ok(groups) => all.extend(groups.into_iter().filter(|group| fits(&group.name))),
+            Err(refusal) => cause = Some(refusal.text),
+        }
     }
     all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
-    Ok(all)
+    (all, cause.map(|cause| format!("groups may be missing: {cause}")))
 }
 
 fn member(Member { id, client, host, assignment }: &Member) -> Value {

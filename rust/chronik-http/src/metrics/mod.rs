@@ -8,8 +8,10 @@ mod groups;
 mod replicas;
 
 use chronik_wire::error_code::ErrorCode;
+use tokio::time::timeout;
 
 use self::exposition::Exposition;
+use crate::limits;
 use crate::node::LocalNode;
 use crate::response::{Refusal, Response};
 use crate::visit::Visit;
@@ -26,7 +28,8 @@ pub(crate) async fn scrape(visit: &Visit<'_>, nodes: &[Box<dyn LocalNode>]) -> R
         out.node = visit.id().0;
         counters::write(&mut out, visit.node);
         replicas::write(&mut out, &visit).await;
-        groups::write(&mut out, &visit).await;
+        // Lag needs other nodes, and one that is silent must not cost the whole scrape.
+        let _ = timeout(limits::LAG_TIMEOUT, groups::write(&mut out, &visit)).await;
     }
     Ok(Response::of("text/plain; version=0.0.4", out.finish()))
 }

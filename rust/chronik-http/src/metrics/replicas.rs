@@ -2,9 +2,9 @@
 
 use chronik_broker::WorkKind;
 use chronik_broker::inspection::Inventory;
-use chronik_wire::types::PartitionKey;
 
 use super::exposition::{Exposition, Metric};
+use crate::leaders::controller;
 use crate::node::on_shard;
 use crate::visit::Visit;
 use crate::{limits, partitions};
@@ -75,8 +75,7 @@ fn write_leaders(out: &mut Exposition, visit: &Visit<'_>) {
     out.add(LEADERS, led().count());
     out.add(UNDER_REPLICATED, led().filter(|partition| partition.is_under_replicated()).count());
     out.add(REASSIGNING, led().filter(|partition| partition.assignment.is_moving()).count());
-    let controller = visit.state().view(|view| view.leader(PartitionKey::META));
-    let is_controller = controller.is_some_and(|(controller, _)| controller == visit.id());
+    let is_controller = controller(visit.state()) == Some(visit.id());
     out.add(CONTROLLER, u8::from(is_controller));
     if is_controller {
         let (live, registered) = (visit.live_nodes(), &visit.image.brokers);

@@ -52,8 +52,13 @@ impl ListenerSecurity {
     }
 
     /// Whether clients can prove who they are.
-    pub(crate) fn authenticates(&self) -> bool {
+    fn authenticates(&self) -> bool {
         self.sasl.is_some() || self.tls.as_ref().is_some_and(Tls::knows_clients)
+    }
+
+    /// Whether clients get in who do not.
+    pub(crate) fn admits_anybody(&self) -> bool {
+        self.sasl.is_none() && !self.tls.as_ref().is_some_and(Tls::requires_certificates)
     }
 
     fn protocol(&self) -> SecurityProtocol {

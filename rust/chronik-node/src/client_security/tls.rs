@@ -65,6 +65,10 @@ impl Tls {
         self.settings.client_auth != ClientAuth::None
     }
 
+    pub(super) fn requires_certificates(&self) -> bool {
+        self.settings.client_auth == ClientAuth::Required
+    }
+
     /// Serves another certificate from now on, as a test wants.
     pub(crate) fn serve(&self, chain: String, key: String) -> Result<(), String> {
         let settings = Settings { chain: Pem::Text(chain), key: Pem::Text(key), ..self.settings.clone() };

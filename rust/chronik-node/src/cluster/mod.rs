@@ -175,6 +175,14 @@ impl Cluster {
 
     /// The first start of a cluster that goes on where another one was.
     fn start_from(&self, snapshot: &Snapshot, bound: Vec<HeldPorts>) -> Result<(), ClusterError> {
+        let adds_rights =
+            !self.options.users.is_empty() || self.options.acls.iter().flatten().next().is_some();
+        if adds_rights && 2 * snapshot.nodes.values().filter(|node| node.ran).count() <= snapshot.nodes.len()
+        {
+            let text = "no majority of the snapshot's nodes runs, so users and entries cannot be added; it has those \
+                        of its cluster, so leave out users= and pass acls=[]";
+            return Err(ClusterError::InvalidOption(text.to_owned()));
+        }
         let Common { clock, producer_id_base, .. } = &self.common;
         clock.advance(snapshot.wall_ms.saturating_sub(clock.wall_ms()));
         producer_id_base.begin_at(snapshot.unused_producer_id);

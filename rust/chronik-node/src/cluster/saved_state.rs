@@ -29,8 +29,10 @@ pub(super) struct NodeImage {
     pub(super) ran: bool,
 }
 
-/// Parts of the names of settings that are about a machine, or about who is let in.
-const NOT_PORTABLE: [&str; 12] = [
+/// Parts of the names of settings that are about a machine or about who is let in, and the one that would let
+/// retention drop what has aged in the file as soon as it is opened.
+const NOT_PORTABLE: [&str; 13] = [
+    "log.retention.check.",
     "listener",
     "log.dir",
     "ssl.",
