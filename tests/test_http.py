@@ -56,7 +56,7 @@ def test_a_replica_that_is_down_shows_and_the_page_outlives_the_quorum(cluster, 
 def test_an_idle_controller_whose_peers_have_gone_is_none(cluster, web):
     with Connection(cluster.bootstrap_servers) as connection:
         connection.ask("FindCoordinator", 1, key="billing")
-    wait_for(lambda: web.scrape().sum("chronik_raft_groups_awake") == 0, 30)
+    wait_for(lambda: (now := cluster.stats())["group_sleeps"] - now["group_wakes"] == now["replicas_opened"], 30)
     for node in set(cluster.nodes) - {cluster.controller()}:
         node.kill()
     found = web.api("cluster")
