@@ -159,7 +159,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         client_id: header.client_id.clone(),
         arrived_ms,
         frame_bytes,
-        story: under_way.as_ref().map(|under_way| under_way.story.clone()),
+        story: under_way.as_ref().map(UnderWay::story),
     };
     let encoded = (api.run)(context, header, reader).await;
     let end_us = broker.runtime.now_us();
@@ -186,10 +186,9 @@ fn begin_story<'a>(
 ) -> Option<UnderWay<'a>> {
     let config = &broker.node.config;
     let timeline = config.timeline.as_ref().filter(|_| !connection.between_nodes)?;
-    let under_way =
-        UnderWay::begin(timeline, Rc::clone(&broker.runtime), at_us, (config.node, connection.id), header);
+    let under_way = UnderWay::begin(timeline, &*broker.runtime, at_us, (config.node, connection.id), header);
     if connection.login.principal() != ANONYMOUS {
-        under_way.story.note("user", connection.login.principal());
+        under_way.story().note("user", connection.login.principal());
     }
     Some(under_way)
 }

@@ -41,7 +41,7 @@ impl Context {
     /// Tells the timeline what the request does or waits for from now on.
     pub(crate) fn step(&self, text: &'static str) {
         if let Some(story) = &self.story {
-            story.step(text);
+            story.step(self.broker.runtime.now_us(), text);
         }
     }
 

@@ -1,5 +1,4 @@
-//! The newest events of a cluster. Each class has room of its own: a flood of empty fetches must not push out the one
-//! error that somebody looks for.
+//! The newest events of a cluster.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -10,21 +9,16 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::event::{Event, NodeStatus, What, shortened};
 use super::json;
+use super::requests::Requests;
 use crate::limits;
 use crate::lock::lock;
 
 /// Kafka's name of the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// Events that push each other out.
+/// Changes that push each other out.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Class {
-    /// Requests that clients repeat while nothing happens.
-    Polls,
-    /// Requests that wrote or read records.
-    Records,
-    Errors,
-    OtherRequests,
+enum Class {
     Coordinators,
     NodesAndLeaders,
 }
@@ -39,12 +33,9 @@ pub struct Timeline(Mutex<Events>);
 struct Events {
     began_us: u64,
     newest: [VecDeque<Event>; CLASSES],
-    /// Requests without an answer so far, by their numbers. Connections bound how many there are.
-    under_way: BTreeMap<u64, Event>,
-    requests: u64,
+    requests: Requests,
     /// Of the events that have gone, those that still held then: each node's status, and what it led.
     before: BTreeMap<(NodeId, Option<PartitionKey>), Event>,
-    requests_left_out: u64,
     changes_left_out: u64,
 }
 
@@ -55,8 +46,8 @@ impl Timeline {
         for event in std::mem::take(&mut events.newest).into_iter().flatten() {
             events.leave_out(event);
         }
-        events.under_way.clear();
-        (events.began_us, events.requests_left_out, events.changes_left_out) = (now_us, 0, 0);
+        events.requests.clear();
+        (events.began_us, events.changes_left_out) = (now_us, 0);
     }
 
     /// A node has started, stands still or has ended.
@@ -94,33 +85,23 @@ impl Timeline {
             .add(Class::Coordinators, Event { at_us, node, what: What::Coordinator(Box::new(change)) });
     }
 
-    /// A request has arrived; its number.
-    pub(super) fn begin_request(&self, event: Event) -> u64 {
-        let mut events = lock(&self.0);
-        events.requests += 1;
-        let number = events.requests;
-        events.under_way.insert(number, event);
-        number
-    }
-
-    pub(super) fn end_request(&self, number: u64, class: Class) {
-        let mut events = lock(&self.0);
-        if let Some(event) = events.under_way.remove(&number) {
-            events.add(class, event);
-        }
+    pub(super) fn requests<R>(&self, change: impl FnOnce(&mut Requests) -> R) -> R {
+        change(&mut lock(&self.0).requests)
     }
 
     /// All events as lines of JSON, with times that count from the timeline's beginning.
     pub fn to_json_lines(&self, now_us: u64) -> String {
         let events = lock(&self.0);
-        let Events { began_us, requests_left_out, changes_left_out, .. } = *events;
-        let all =
-            events.before.values().chain(events.newest.iter().flatten()).chain(events.under_way.values());
-        let all: Vec<Event> = all.cloned().collect();
+        let Events {
+            began_us, changes_left_out, requests: Requests { left_out: requests_left_out, .. }, ..
+        } = *events;
+        let changes: Vec<_> = events.before.values().chain(events.newest.iter().flatten()).cloned().collect();
+        let requests: Vec<_> = events.requests.all().cloned().collect();
         // The nodes go on while the text is made.
         drop(events);
         let mut lines = json::header(now_us.saturating_sub(began_us), requests_left_out, changes_left_out);
-        lines.extend(all.iter().map(|event| json::line(event, began_us)));
+        lines.extend(changes.iter().map(|event| json::of_change(event, began_us)));
+        lines.extend(requests.iter().map(|request| json::of_request(request, began_us)));
         lines
     }
 }
@@ -139,7 +120,6 @@ impl Events {
     fn leave_out(&mut self, event: Event) {
         let node = event.node;
         let is_lost = match &event.what {
-            What::Request(_) => return self.requests_left_out += 1,
             What::Coordinator(_) => true,
             What::Node(status, _) => {
                 if matches!(status, NodeStatus::Down | NodeStatus::Removed) {

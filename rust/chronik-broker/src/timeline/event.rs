@@ -1,12 +1,14 @@
-//! The events of a timeline.
+//! The events of a timeline. A usual request takes nothing from the heap: allocations that live long would slow down
+//! all others.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use chronik_coord::CoordinatorChange;
 use chronik_replica::LeaderChange;
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
+use smallvec::SmallVec;
 
 use crate::limits;
 
@@ -23,7 +25,7 @@ pub enum NodeStatus {
     Removed,
 }
 
-/// Something that happened at a node.
+/// A change at a node.
 #[derive(Debug, Clone)]
 pub(super) struct Event {
     pub(super) at_us: u64,
@@ -33,8 +35,6 @@ pub(super) struct Event {
 
 #[derive(Debug, Clone)]
 pub(super) enum What {
-    /// Shared with the handler, which adds to it.
-    Request(Arc<Mutex<Request>>),
     /// The topic's name, and what the node says of a partition of it.
     Leader(Arc<str>, Box<LeaderChange>),
     Node(NodeStatus, &'static str),
@@ -42,35 +42,37 @@ pub(super) enum What {
 }
 
 /// A client's request, as far as it has come.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Request {
+    pub(super) at_us: u64,
+    pub(super) node: NodeId,
     pub(super) api: ApiKey,
     pub(super) version: i16,
     pub(super) connection: u64,
-    pub(super) client: Box<str>,
+    pub(super) client: Name,
     pub(super) about: About,
     pub(super) end_us: Option<u64>,
     pub(super) error: ErrorCode,
     /// Why it has no answer.
     pub(super) closed: Option<String>,
-    pub(super) steps: Vec<(u64, &'static str)>,
+    pub(super) steps: SmallVec<[(u64, &'static str); 2]>,
 }
 
 /// What a request and its response say.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct About {
     pub(super) group: Option<Box<str>>,
     pub(super) transaction: Option<Box<str>>,
-    pub(super) numbers: Vec<(&'static str, i64)>,
+    pub(super) numbers: SmallVec<[(&'static str, i64); 4]>,
     pub(super) texts: Vec<(&'static str, Box<str>)>,
-    pub(super) partitions: Vec<Partition>,
+    pub(super) partitions: SmallVec<[Partition; 1]>,
     pub(super) partitions_left_out: usize,
 }
 
 /// One partition of a request. Numbers are negative where they are not known, as in Kafka's messages.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Partition {
-    pub(super) topic: Box<str>,
+    pub(super) topic: Name,
     pub(super) index: i32,
     pub(super) offset: i64,
     pub(super) records: i64,
@@ -80,7 +82,7 @@ pub(super) struct Partition {
 
 impl About {
     fn place_of(&self, topic: &str, index: i32) -> Option<usize> {
-        self.partitions.iter().position(|known| known.index == index && *known.topic == *topic)
+        self.partitions.iter().position(|known| known.index == index && *known.topic.0 == *topic.as_bytes())
     }
 
     /// A partition has failed: if it was left out, one that has not is left out instead.
@@ -101,7 +103,7 @@ impl About {
         if self.partitions.len() >= limits::TIMELINE_PARTITIONS_MAX {
             return None;
         }
-        let (topic, error) = (shortened(topic), ErrorCode::NONE);
+        let (topic, error) = (Name::of(topic), ErrorCode::NONE);
         self.partitions.push(Partition { topic, index, offset: -1, records: -1, high_watermark: -1, error });
         self.partitions.last_mut()
     }
@@ -116,8 +118,22 @@ impl About {
     }
 }
 
+/// A name that every request has.
+#[derive(Debug, Clone)]
+pub(super) struct Name(SmallVec<[u8; 32]>);
+
+impl Name {
+    pub(super) fn of(name: &str) -> Name {
+        Name(SmallVec::from_slice(shortened(name).as_bytes()))
+    }
+
+    pub(super) fn as_str(&self) -> &str {
+        std::str::from_utf8(&self.0).unwrap_or_default()
+    }
+}
+
 /// A name that a client has chosen, within the bound.
-pub(super) fn shortened(name: &str) -> Box<str> {
+pub(super) fn shortened(name: &str) -> &str {
     let mut ends = (0..=name.len().min(limits::TIMELINE_NAME_BYTES_MAX)).rev();
-    ends.find_map(|end| name.get(..end)).unwrap_or_default().into()
+    ends.find_map(|end| name.get(..end)).unwrap_or_default()
 }

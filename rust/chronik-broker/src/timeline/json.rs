@@ -5,7 +5,6 @@ use chronik_wire::error_code::ErrorCode;
 use serde_json::{Map, Value};
 
 use super::event::{Event, NodeStatus, Partition, Request, What};
-use crate::lock::lock;
 
 /// An object that leaves out what is null.
 #[derive(Default)]
@@ -41,11 +40,10 @@ pub(super) fn header(end_us: u64, requests_left_out: u64, changes_left_out: u64)
     header.with("requests_left_out", requests_left_out).with("changes_left_out", changes_left_out).line()
 }
 
-pub(super) fn line(event: &Event, began_us: u64) -> String {
+pub(super) fn of_change(event: &Event, began_us: u64) -> String {
     let object =
         Object::default().with("at_us", event.at_us.saturating_sub(began_us)).with("node", event.node.0);
     let object = match &event.what {
-        What::Request(request) => of_request(object, &lock(request), began_us),
         What::Coordinator(change) => of_coordinator(object, change),
         What::Leader(topic, change) => object
             .with("kind", "leader")
@@ -67,7 +65,7 @@ pub(super) fn line(event: &Event, began_us: u64) -> String {
     object.line()
 }
 
-fn of_request(object: Object, request: &Request, began_us: u64) -> Object {
+pub(super) fn of_request(request: &Request, began_us: u64) -> String {
     let about = &request.about;
     let facts =
         about.numbers.iter().fold(Object::default(), |facts, (name, number)| facts.with(name, *number));
@@ -75,10 +73,12 @@ fn of_request(object: Object, request: &Request, began_us: u64) -> Object {
     let step = |(at_us, text): &(u64, &str)| {
         Object::default().with("at_us", at_us.saturating_sub(began_us)).with("text", *text)
     };
-    object
+    Object::default()
         .with("kind", "request")
+        .with("at_us", request.at_us.saturating_sub(began_us))
+        .with("node", request.node.0)
         .with("end_us", request.end_us.map(|end_us| end_us.saturating_sub(began_us)))
-        .with("client", &*request.client)
+        .with("client", request.client.as_str())
         .with("connection", request.connection)
         .with("api", request.api.name())
         .with("version", i32::from(request.version))
@@ -90,12 +90,13 @@ fn of_request(object: Object, request: &Request, began_us: u64) -> Object {
         .with_some("partitions", about.partitions.iter().map(of_partition).collect())
         .with("partitions_left_out", Some(about.partitions_left_out as u64).filter(|count| *count > 0))
         .with_some("steps", request.steps.iter().map(step).collect())
+        .line()
 }
 
 fn of_partition(partition: &Partition) -> Object {
     let known = |number: i64| u64::try_from(number).ok();
     Object::default()
-        .with("topic", &*partition.topic)
+        .with("topic", partition.topic.as_str())
         .with("partition", known(partition.index.into()))
         .with("offset", known(partition.offset))
         .with("records", known(partition.records))

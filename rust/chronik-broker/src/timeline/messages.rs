@@ -40,7 +40,7 @@ pub(super) fn note_request(
 }
 
 fn note_produce(about: &mut About, image: &MetaImage, request: &ProduceRequest) {
-    about.transaction = request.transactional_id.as_deref().map(shortened);
+    about.transaction = request.transactional_id.as_deref().map(|id| shortened(id).into());
     about.numbers.push(("acks", request.acks.into()));
     let mut first = None;
     for topic in &request.topic_data {
@@ -121,7 +121,7 @@ fn note_transaction(about: &mut About, message: &dyn Any) {
     } else {
         return;
     };
-    about.transaction = Some(shortened(id));
+    about.transaction = Some(shortened(id).into());
 }
 
 pub(super) fn note_response(about: &mut About, image: &MetaImage, message: &dyn Any) {
@@ -205,13 +205,13 @@ impl About {
     #[inline(never)]
     fn text(&mut self, name: &'static str, text: &str) {
         if !text.is_empty() && self.texts.iter().all(|(known, _)| *known != name) {
-            self.texts.push((name, shortened(text)));
+            self.texts.push((name, shortened(text).into()));
         }
     }
 
     #[inline(never)]
     fn member(&mut self, group: &str, member: &str, generation: i32) {
-        self.group = Some(shortened(group));
+        self.group = Some(shortened(group).into());
         self.text("member", member);
         if generation >= 0 {
             self.numbers.push(("generation", generation.into()));

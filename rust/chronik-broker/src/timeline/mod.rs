@@ -8,6 +8,7 @@ mod buffer;
 mod event;
 mod json;
 mod messages;
+mod requests;
 mod story;
 
 pub use self::buffer::Timeline;

@@ -1,0 +1,88 @@
+//! The requests of a timeline: those under way, and the newest that have ended. Each class has room of its own: a flood
+//! of empty fetches must not push out the one error that somebody looks for.
+
+use std::collections::VecDeque;
+
+use chronik_wire::api::ApiKey;
+
+use super::event::Request;
+use crate::limits;
+
+/// Requests that push each other out.
+enum Class {
+    /// What clients repeat while nothing happens.
+    Polls,
+    /// What wrote or read records.
+    Records,
+    Errors,
+    Others,
+}
+
+/// Names a request for as long as it is under way.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct RequestKey {
+    slot: usize,
+    number: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    /// With their numbers. Connections bound how many there are.
+    under_way: Vec<(u64, Option<Request>)>,
+    free_slots: Vec<usize>,
+    begun: u64,
+    ended: [VecDeque<Request>; Class::Others as usize + 1],
+    pub(super) left_out: u64,
+}
+
+impl Requests {
+    /// Forgets all.
+    pub(super) fn clear(&mut self) {
+        *self = Requests { begun: self.begun, ..Requests::default() };
+    }
+
+    pub(super) fn begin(&mut self, request: Request) -> RequestKey {
+        self.begun += 1;
+        let slot = self.free_slots.pop().unwrap_or_else(|| {
+            self.under_way.push((0, None));
+            self.under_way.len() - 1
+        });
+        self.under_way[slot] = (self.begun, Some(request));
+        RequestKey { slot, number: self.begun }
+    }
+
+    pub(super) fn get(&mut self, key: RequestKey) -> Option<&mut Request> {
+        self.under_way.get_mut(key.slot).filter(|(number, _)| *number == key.number)?.1.as_mut()
+    }
+
+    pub(super) fn end(&mut self, key: RequestKey) {
+        let Some(class) = self.get(key).map(|request| class_of(request)) else { return };
+        let ended = &mut self.ended[class as usize];
+        if ended.len() >= limits::TIMELINE_EVENTS_PER_CLASS_MAX {
+            ended.pop_front();
+            self.left_out += 1;
+        }
+        ended.extend(self.under_way[key.slot].1.take());
+        self.free_slots.push(key.slot);
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Request> {
+        self.ended.iter().flatten().chain(self.under_way.iter().flat_map(|(_, request)| request))
+    }
+}
+
+fn class_of(request: &Request) -> Class {
+    match request.api {
+        _ if request.error.is_error() || request.closed.is_some() => Class::Errors,
+        _ if request.about.partitions.iter().any(|partition| partition.records > 0) => Class::Records,
+        ApiKey::Fetch
+        | ApiKey::ShareFetch
+        | ApiKey::ListOffsets
+        | ApiKey::Metadata
+        | ApiKey::Heartbeat
+        | ApiKey::ConsumerGroupHeartbeat
+        | ApiKey::ShareGroupHeartbeat
+        | ApiKey::StreamsGroupHeartbeat => Class::Polls,
+        _ => Class::Others,
+    }
+}
