@@ -117,6 +117,36 @@ def test_groups_have_members_and_lag(cluster, web, protocol):
     assert group["offsets"] == [{"topic": "orders", "partition": 0, "committed": 3, "end_offset": 10, "lag": 7}]
 
 
+@pytest.mark.parametrize(
+    ("api", "version", "fields"),
+    [
+        ("ShareGroupHeartbeat", 1, {"subscribed_topic_names": ["orders"]}),
+        (
+            "StreamsGroupHeartbeat",
+            0,
+            {
+                "rebalance_timeout_ms": 60_000,
+                "process_id": "p",
+                "topology": {"subtopologies": [{"subtopology_id": "0", "source_topics": ["orders"]}]},
+                **{f"{kind}_tasks": [] for kind in ("active", "standby", "warmup")},
+            },
+        ),
+    ],
+    ids=["share", "streams"],
+)
+def test_groups_of_the_other_types_have_members(cluster, web, api, version, fields):
+    with Connection(cluster.node(1).pinned_bootstrap_servers) as connection:
+
+        def is_assigned():
+            connection.ask("FindCoordinator", 1, key="g")
+            if connection.ask(api, version, group_id="g", member_id="m", **fields)["error_code"]:
+                return False
+            return web.api("group", name="g")["members"][0]["assignment"] == [{"topic": "orders", "partitions": [0]}]
+
+        wait_for(is_assigned, 30)
+    assert api.lower().startswith(web.api("group", name="g")["type"])
+
+
 def test_other_sites_get_nothing_and_nothing_can_be_changed(web):
     for path in ("/api/topics", "/metrics"):
         assert web.status(path, Sec_Fetch_Site="same-origin") == web.status(path, Host="localhost:1") == 200

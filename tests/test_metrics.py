@@ -14,6 +14,7 @@ from contextlib import contextmanager
 import pytest
 
 import chronik
+from chronik import cli
 from chronik.testing import Connection, encode_batch, wait_for
 from ports import free_ports
 from processes import SERVER
@@ -81,7 +82,7 @@ def test_series_are_bounded_and_a_scrape_wakes_no_partition():
     assert found.sum("chronik_series_left_out", of="partitions") >= 600
 
 
-def test_replicas_that_move_and_catch_up_tell_how_far_they_are():
+def test_replicas_that_move_and_catch_up_tell_how_far_they_are(capfd):
     with chronik.Cluster(3, http=True) as cluster, Connection(cluster.node(1).bootstrap_servers) as connection:
         web = Web(cluster.http_url)
         placed = {"behind": [1, 2, 3], "moved": [1, 2]}
@@ -105,6 +106,8 @@ def test_replicas_that_move_and_catch_up_tell_how_far_they_are():
         assert connection.ask("DescribeLogDirs", 4, topics=[])["progress"] == []
         assert {one["kind"] for one in web.api("progress")["work"]} == {"moving", "catching_up"}
         assert web.scrape().values("chronik_work_in_progress", kind="moving", node_id=1) == [1]
+        assert cli.main(["cluster", "describe", "-b", connection.address]) == 0
+        assert re.search(r"catching up.*behind.*%", capfd.readouterr().out)
         wait_for(lambda: any("moving replicas: 1 left, 0 %" in line.text for line in cluster.node(1).logs()), 30)
         cluster.recover()
         wait_for(lambda: web.api("progress")["total"] == 0, 30)
@@ -144,7 +147,7 @@ def server(folder, *arguments, **variables):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="a lease holds the start up")
-def test_a_server_tells_how_many_logs_are_open_while_it_starts(tmp_path):
+def test_a_server_tells_how_many_logs_are_open_while_it_starts(tmp_path, capfd):
     kafka, http = free_ports(2)
     arguments, web = ("--kafka-port", kafka, "--http", http, "--shards", 1), Web(f"http://127.0.0.1:{http}")
     with server(tmp_path, *arguments) as log:
@@ -162,6 +165,8 @@ def test_a_server_tells_how_many_logs_are_open_while_it_starts(tmp_path):
             assert web.status("/healthz") == 200
             assert [(one["done"], one["total"]) for one in web.api("progress")["work"]] == [(3, 5)]
             assert web.scrape().values("chronik_work_done_ratio", kind="opening") == [0.6]
+            cli.main(["cluster", "describe", "-b", f"127.0.0.1:{kafka}", "--http", web.url, "--timeout", "1"])
+            assert re.search(r"opening.*60 ?%", capfd.readouterr().out)
             held.close()
             wait_for(lambda: web.status("/readyz") == 200, 30)
 

@@ -111,7 +111,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         peer_timeout_ms: 300,
         shards: 1,
         interceptions: Arc::default(),
-        timeline: None,
+        timeline: Some(Arc::default()),
         producer_id_base: Arc::default(),
     }
 }

@@ -471,7 +471,7 @@ fn start_node(
         broker_config: options.config.clone(),
         fetch_from_followers: !options.followers_refuse,
         interceptions: Arc::clone(&options.interceptions),
-        timeline: None,
+        timeline: Some(Arc::default()),
         ..broker_config(id, all, incarnation, gate_cap_ms)
     };
     let node = NodeState::new(config, Arc::clone(&counters), Arc::new(|| ()));
