@@ -14,8 +14,8 @@ use crate::input::Input;
 use crate::memory::bounded;
 use crate::messages::encoded;
 
-/// Tags from here on are in no schema.
-const UNKNOWN_TAG_FIRST: u32 = 10_000;
+/// Tags from here on are in no schema: Kafka's count from 0, and chronik's own from 10,000.
+const UNKNOWN_TAG_FIRST: u32 = 12_000;
 
 /// What the input adds to a request.
 struct Additions<'a> {
