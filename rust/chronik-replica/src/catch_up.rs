@@ -1,8 +1,7 @@
 //! Followers that are sent entries from the disk: only so many at a time, and the others wait for their turn.
 //!
-//! Raft sends to whoever lags, and again with each heartbeat that is answered before the entries have arrived. With
-//! thousands of groups behind at once, after a disk was lost, none would get anywhere. A group with nothing to do but
-//! wait for its follower's turn sleeps meanwhile.
+//! Raft sends a window of appends to whoever lags. With thousands of groups behind at once, after a disk was lost, none
+//! would get anywhere. A group with nothing to do but wait for its follower's turn sleeps meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,12 +1,13 @@
-//! Many followers lag at once: they are sent what they lack a few at a time, and all of them get it.
+//! Followers that lag are sent what they lack a few at a time, each no faster than it answers, and all of them get it.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use crate::harness::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
-use raft::eraftpb::MessageType;
+use raft::eraftpb::{Entry, MessageType};
 
 const PARTITIONS: i32 = 5 * limits::CATCH_UP_FOLLOWERS_MAX as i32;
 
@@ -74,4 +75,64 @@ fn followers_that_lost_their_disk_are_fed_a_few_at_a_time() {
     world.until("node 3 holds everything", |world| {
         (0..PARTITIONS).all(|partition| high_watermark(world, 3, key(partition)) == Offset(1))
     });
+}
+
+/// Enough for two windows of appends.
+const LARGE_RECORDS: usize = 2 * limits::APPEND_MESSAGES_IN_FLIGHT_MAX;
+
+/// Node 3 is back and lacks large records. Appends that bring them are held, from the one after `passed` entries on.
+fn far_behind(status: VoterStatus, passed: u64) -> World {
+    let mut world = World::elected();
+    world.kill(3);
+    let value = "x".repeat(limits::APPEND_MESSAGE_BYTES_MAX as usize * 2 / 3);
+    for _ in 0..LARGE_RECORDS {
+        world.produce(1, batch(&[&value])).unwrap();
+    }
+    match status {
+        VoterStatus::Voter => world.restart(3),
+        _ => world.restart_wiped(3, status),
+    }
+    // As on a connection, no append overtakes one that is held.
+    let is_blocked = Cell::new(false);
+    world.hold = Some(Box::new(move |flight| {
+        let is_append = flight.to == NodeId(3) && flight.message.is_append();
+        let mut entries = entries_of(flight).iter();
+        let is_next = entries.any(|entry| entry.index == passed + 1);
+        is_blocked.set(is_blocked.get() || is_append && is_next);
+        is_append && is_blocked.get()
+    }));
+    world.tell_up(3);
+    world.until("entries are under way", |world| !world.held.is_empty());
+    world
+}
+
+fn entries_of(flight: &Flight) -> &[Entry] {
+    match &flight.message {
+        ReplicaMessage::Raft(message) => message.get_entries(),
+        _ => &[],
+    }
+}
+
+#[test]
+fn reads_send_a_lagging_follower_no_more_than_a_probe_or_a_window_and_what_is_lost_is_sent_again() {
+    for status in [VoterStatus::Voter, VoterStatus::Learner] {
+        for (passed, in_flight) in [(1, 1), (4, limits::APPEND_MESSAGES_IN_FLIGHT_MAX)] {
+            let mut world = far_behind(status, passed);
+            if status == VoterStatus::Voter {
+                // Then its answers alone confirm the reads.
+                world.isolate(2);
+            }
+            for _ in 0..2 * LARGE_RECORDS {
+                world.pass(1).unwrap();
+            }
+            let sent = world.held.iter().filter(|flight| !entries_of(flight).is_empty()).count();
+            assert_eq!(sent, in_flight, "{status:?}");
+
+            world.held.clear();
+            world.release();
+            let end = Offset(LARGE_RECORDS as i64);
+            world.until("node 3 holds everything", |world| world.view(3).high_watermark == end);
+            assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
+        }
+    }
 }

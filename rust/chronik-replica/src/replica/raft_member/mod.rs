@@ -1,9 +1,10 @@
 //! This node's member of the group: raft, the log it writes to, and how far the log is applied.
 //!
 //! Nobody else touches `RawNode`. [`election`] says whose votes and messages count and when this member campaigns,
-//! [`replication`] what a leader sends and believes of its followers.
+//! [`replication`] what a leader sends and believes of its followers, [`flow_control`] how much of it at a time.
 
 mod election;
+mod flow_control;
 mod replication;
 
 use chronik_log::{ColdBytes, Index, PartitionLog, Term};

@@ -9,7 +9,7 @@ use raft::eraftpb::{Message, MessageType};
 use raft::{Progress, ProgressState, SnapshotStatus};
 use smallvec::SmallVec;
 
-use super::RaftMember;
+use super::{RaftMember, flow_control};
 use crate::ids::node_of;
 use crate::message::{ReplicaMessage, in_portions, is_sendable};
 use crate::shared::Shared;
@@ -37,10 +37,7 @@ impl RaftMember {
     /// Gives raft one message from another member.
     pub(in crate::replica) fn step(&mut self, message: Message, shared: &mut Shared) {
         let from = node_of(message.from);
-        // Raft's errors here are messages of strangers and of the past; it has already ignored them.
-        self.send_in_turn(from, shared, |member| {
-            let _ = member.raw.step(message);
-        });
+        self.send_in_turn(from, shared, |member| flow_control::step(&mut member.raw, message));
         self.fix_election_timeout(shared);
         self.mark_dirty(shared);
     }

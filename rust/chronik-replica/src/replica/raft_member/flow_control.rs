@@ -1,0 +1,71 @@
+//! Keeps answers to heartbeats from flooding a follower that lags.
+//!
+//! Raft takes each such answer as a sign that an append was lost, and sends one beyond its window, or its probe once
+//! more. Every round of reads is a heartbeat, so readers would have megabytes sent at their own pace. Here the follower
+//! is sent an append without entries instead, and its answer says whether anything was lost.
+
+use raft::eraftpb::{Message, MessageType};
+use raft::{ProgressState, RawNode, StateRole};
+
+use crate::storage::LogStorage;
+
+/// Gives raft one message. Its errors are messages of strangers and of the past, which it has already ignored.
+pub(super) fn step(raw: &mut RawNode<LogStorage>, message: Message) {
+    let from = message.from;
+    let answers_leader = raw.raft.state == StateRole::Leader && message.term == raw.raft.term;
+    match message.get_msg_type() {
+        MessageType::MsgHeartbeatResponse if answers_leader => match empty_append_if_paused(raw, from) {
+            Some(append) => {
+                step_without_sending(raw, message);
+                raw.raft.msgs.push(append);
+            }
+            None => drop(raw.step(message)),
+        },
+        MessageType::MsgAppendResponse if answers_leader && !message.reject => {
+            end_probing_at(raw, from, message.index);
+            drop(raw.step(message));
+        }
+        _ => drop(raw.step(message)),
+    }
+}
+
+/// For a follower whose window is full or whose probe is unanswered, unless it needs a snapshot.
+fn empty_append_if_paused(raw: &RawNode<LogStorage>, to: u64) -> Option<Message> {
+    let (progress, log) = (raw.raft.prs().get(to)?, &raw.raft.raft_log);
+    let needs_snapshot = progress.state == ProgressState::Snapshot || progress.next_idx < log.first_index();
+    if !progress.is_paused() || needs_snapshot {
+        return None;
+    }
+    let mut append = Message::default();
+    append.set_msg_type(MessageType::MsgAppend);
+    (append.from, append.to, append.term) = (raw.raft.id, to, raw.raft.term);
+    append.index = progress.next_idx - 1;
+    append.log_term = log.term(append.index).ok()?;
+    append.commit = log.committed;
+    Some(append)
+}
+
+/// The answer still confirms reads. Only a follower that installs a snapshot is sent nothing for it, so this one
+/// passes for such a follower meanwhile.
+fn step_without_sending(raw: &mut RawNode<LogStorage>, answer: Message) {
+    let from = answer.from;
+    let Some(progress) = raw.raft.mut_prs().get_mut(from) else { return };
+    let before = (progress.state, progress.paused);
+    progress.state = ProgressState::Snapshot;
+    drop(raw.step(answer));
+    if let Some(progress) = raw.raft.mut_prs().get_mut(from) {
+        (progress.state, progress.paused) = before;
+    }
+}
+
+/// Raft ignores an answer that acknowledges nothing new, though it shows that the logs match where it probes.
+fn end_probing_at(raw: &mut RawNode<LogStorage>, follower: u64, holds: u64) {
+    if let Some(progress) = raw.raft.mut_prs().get_mut(follower)
+        && progress.state == ProgressState::Probe
+        && progress.matched == holds
+        && progress.next_idx == holds + 1
+    {
+        progress.become_replicate();
+        raw.raft.send_append(follower);
+    }
+}
