@@ -32,6 +32,9 @@ def test_the_twins_have_the_same_names():
         for name in public(plain):
             if isinstance(vars(plain)[name], property):
                 assert isinstance(vars(twin)[name], property)
+            elif isinstance(vars(plain)[name], classmethod):
+                # Another constructor: what it returns goes into `async with`.
+                assert isinstance(vars(twin)[name], classmethod)
             else:
                 assert inspect.iscoroutinefunction(vars(twin)[name])
 
