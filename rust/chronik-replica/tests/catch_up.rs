@@ -88,10 +88,7 @@ fn far_behind(status: VoterStatus, passed: u64) -> World {
     for _ in 0..LARGE_RECORDS {
         world.produce(1, batch(&[&value])).unwrap();
     }
-    match status {
-        VoterStatus::Voter => world.restart(3),
-        _ => world.restart_wiped(3, status),
-    }
+    come_back(&mut world, status);
     // As on a connection, no append overtakes one that is held.
     let is_blocked = Cell::new(false);
     world.hold = Some(Box::new(move |flight| {
@@ -101,9 +98,17 @@ fn far_behind(status: VoterStatus, passed: u64) -> World {
         is_blocked.set(is_blocked.get() || is_append && is_next);
         is_append && is_blocked.get()
     }));
-    world.tell_up(3);
     world.until("entries are under way", |world| !world.held.is_empty());
     world
+}
+
+/// Node 3 starts again: a voter with its disk, a learner with an empty one.
+fn come_back(world: &mut World, status: VoterStatus) {
+    match status {
+        VoterStatus::Voter => world.restart(3),
+        VoterStatus::Learner => world.restart_wiped(3, status),
+    }
+    world.tell_up(3);
 }
 
 fn entries_of(flight: &Flight) -> &[Entry] {
@@ -134,5 +139,24 @@ fn reads_send_a_lagging_follower_no_more_than_a_probe_or_a_window_and_what_is_lo
             world.until("node 3 holds everything", |world| world.view(3).high_watermark == end);
             assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
         }
+    }
+}
+
+/// A probe of small entries is two messages, and the append after the answer to the first repeats the second.
+#[test]
+fn a_follower_that_lacks_megabytes_of_small_entries_is_sent_them_about_once() {
+    const RECORDS: usize = 6_000;
+    let value = "x".repeat(1_000);
+    for status in [VoterStatus::Voter, VoterStatus::Learner] {
+        let mut world = World::elected();
+        world.kill(3);
+        let mut answers: Vec<_> = (0..RECORDS).map(|_| world.append(1, batch(&[&value]))).collect();
+        world.wait(answers.last_mut().unwrap()).unwrap();
+        world.journal = Some(Vec::new());
+        come_back(&mut world, status);
+        world
+            .until("node 3 holds everything", |world| world.view(3).high_watermark == Offset(RECORDS as i64));
+        let sent: usize = world.journal.unwrap().iter().map(|(_, flight)| entries_of(flight).len()).sum();
+        assert!(sent < RECORDS * 11 / 10, "{status:?}: {sent} entries were sent");
     }
 }

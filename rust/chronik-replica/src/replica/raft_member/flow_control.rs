@@ -1,8 +1,8 @@
-//! Keeps answers to heartbeats from flooding a follower that lags.
+//! A follower that lags is sent what it lacks once, and no faster than it answers.
 //!
-//! Raft takes each such answer as a sign that an append was lost, and sends one beyond its window, or its probe once
-//! more. Every round of reads is a heartbeat, so readers would have megabytes sent at their own pace. Here the follower
-//! is sent an append without entries instead, and its answer says whether anything was lost.
+//! Raft takes each answer to a heartbeat as a sign that an append was lost, and sends one beyond its window, or its probe
+//! once more. Every round of reads is a heartbeat, so readers would have megabytes sent at their own pace. Here the
+//! follower is sent an append without entries instead, and its answer says whether anything was lost.
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{ProgressState, RawNode, StateRole};
@@ -25,8 +25,24 @@ pub(super) fn step(raw: &mut RawNode<LogStorage>, message: Message) {
             end_probing_at(raw, from, message.index);
             drop(raw.step(message));
         }
+        MessageType::MsgAppend => {
+            let append = without_committed(message, raw.raft.raft_log.committed);
+            drop(raw.step(append));
+        }
         _ => drop(raw.step(message)),
     }
+}
+
+/// Raft drops an append that begins below the commit index with all that is new in it, and then rejects the whole
+/// window that follows. Without its committed entries it is one that the leader might as well have sent.
+fn without_committed(mut append: Message, committed: u64) -> Message {
+    let known = append.get_entries().iter().take_while(|entry| entry.index <= committed).count();
+    if 0 < known && known < append.get_entries().len() {
+        let mut entries = append.take_entries().into_vec();
+        (append.index, append.log_term) = (entries[known - 1].index, entries[known - 1].term);
+        append.set_entries(entries.split_off(known).into());
+    }
+    append
 }
 
 /// For a follower whose window is full or whose probe is unanswered, unless it needs a snapshot.
