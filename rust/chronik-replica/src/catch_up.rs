@@ -37,6 +37,12 @@ impl CatchUp {
         }
     }
 
+    /// Appends that a follower may have in flight while they come from the disk. Such followers share one window:
+    /// a window each is more than the queue to their node takes.
+    pub(crate) fn window(&self) -> usize {
+        limits::APPEND_MESSAGES_IN_FLIGHT_MAX.div_ceil(self.turns.len().max(1))
+    }
+
     /// Entries were read for it.
     pub(crate) fn on_read(&mut self, key: PartitionKey, follower: NodeId, now_ms: u64) {
         let turn = self.turns.entry((key, follower)).or_insert(Turn { began_ms: now_ms, read_ms: now_ms });

@@ -2,8 +2,8 @@
 
 /// Largest raft append message in bytes, one entry apart that is larger by itself.
 pub const APPEND_MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
-/// Append messages a leader may have in flight to one follower. For a member that catches up raft reads all of them
-/// at once, so this many portions of a lagging member's log are in memory.
+/// Append messages a leader may have in flight to one follower, and a shard to all followers that it feeds from the
+/// disk. Raft reads all of them at once, so they are in memory.
 pub const APPEND_MESSAGES_IN_FLIGHT_MAX: usize = 32;
 /// Bytes of committed entries handed out by one `ready()`, so that catching up does not hold a whole log in memory.
 pub const COMMITTED_BYTES_PER_READY_MAX: u64 = 8 * 1024 * 1024;
@@ -79,8 +79,7 @@ pub const COMMIT_WRITE_LAG: u64 = 1_024;
 pub const VOTERS_MAX: usize = 192;
 /// Entries that a new member may still miss when it gets its vote.
 pub const PROMOTION_LAG_MAX: u64 = 256;
-/// Groups led on one shard whose new members catch up at the same time; the others wait. Each may have
-/// [`APPEND_MESSAGES_IN_FLIGHT_MAX`] messages under way.
+/// Groups led on one shard whose new members catch up at the same time; the others wait.
 pub const GROUPS_ADDING_MEMBERS_MAX: usize = 8;
 /// Followers of groups led on one shard that are sent entries from the disk at the same time; the others wait.
 pub const CATCH_UP_FOLLOWERS_MAX: usize = 8;

@@ -80,13 +80,17 @@ fn followers_that_lost_their_disk_are_fed_a_few_at_a_time() {
 /// Enough for two windows of appends.
 const LARGE_RECORDS: usize = 2 * limits::APPEND_MESSAGES_IN_FLIGHT_MAX;
 
+/// No two fit into one append.
+fn large_batch() -> bytes::BytesMut {
+    batch(&[&"x".repeat(limits::APPEND_MESSAGE_BYTES_MAX as usize / 2)])
+}
+
 /// Node 3 is back and lacks large records. Appends that bring them are held, from the one after `passed` entries on.
 fn far_behind(status: VoterStatus, passed: u64) -> World {
     let mut world = World::elected();
     world.kill(3);
-    let value = "x".repeat(limits::APPEND_MESSAGE_BYTES_MAX as usize * 2 / 3);
     for _ in 0..LARGE_RECORDS {
-        world.produce(1, batch(&[&value])).unwrap();
+        world.produce(1, large_batch()).unwrap();
     }
     come_back(&mut world, status);
     // As on a connection, no append overtakes one that is held.
@@ -159,4 +163,32 @@ fn a_follower_that_lacks_megabytes_of_small_entries_is_sent_them_about_once() {
         let sent: usize = world.journal.unwrap().iter().map(|(_, flight)| entries_of(flight).len()).sum();
         assert!(sent < RECORDS * 11 / 10, "{status:?}: {sent} entries were sent");
     }
+}
+
+#[test]
+fn followers_that_are_fed_from_the_disk_share_one_window() {
+    let window = limits::APPEND_MESSAGES_IN_FLIGHT_MAX;
+    // Node 1 leads both.
+    let keys = [key(0), key(3)];
+    let mut world = World::new(3);
+    keys.iter().for_each(|key| world.create_all(*key, TopicSettings::default()));
+    world.until("both lead", |world| keys.iter().all(|key| world.confirmed_leader(*key) == Some(NodeId(1))));
+    world.kill(3);
+    world.tell_down(3, true);
+    for key in keys.repeat(window) {
+        let mut answer = world.host(1).append(key, large_batch(), Acks::All, LATE);
+        world.wait(&mut answer).unwrap();
+    }
+    world
+        .until("nothing is in memory", |world| !world.nodes[&NodeId(1)].host.as_ref().unwrap().needs_ticks());
+    world.hold = Some(Box::new(|flight| entries_of(flight).first().is_some_and(|entry| entry.index > 2)));
+    come_back(&mut world, VoterStatus::Voter);
+    world.until("entries are under way", |world| !world.held.is_empty());
+    for key in keys {
+        assert_eq!(world.held.iter().filter(|flight| flight.key == key).count(), window / 2);
+    }
+    world.release();
+    world.until("node 3 holds everything", |world| {
+        keys.iter().all(|key| high_watermark(world, 3, *key) == Offset(window as i64))
+    });
 }

@@ -11,6 +11,7 @@ use smallvec::SmallVec;
 
 use super::{RaftMember, flow_control};
 use crate::ids::node_of;
+use crate::limits;
 use crate::message::{ReplicaMessage, in_portions, is_sendable};
 use crate::shared::Shared;
 
@@ -135,6 +136,11 @@ impl RaftMember {
             act(self);
             return false;
         };
+        let id = self.id_of(follower);
+        let from_disk =
+            self.progress(id).is_some_and(|progress| !self.log().holds_in_memory(Index(progress.next_idx)));
+        let window = if from_disk { shared.catch_up.window() } else { limits::APPEND_MESSAGES_IN_FLIGHT_MAX };
+        self.raw.raft.adjust_max_inflight_msgs(id, window);
         let may_read = shared.catch_up.may_read(self.key, follower, shared.now_ms);
         self.raw.store().set_may_read_for_follower(may_read);
         act(self);
