@@ -13,7 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from .run import HISTORY_FILE, TIMELINE_FILE, Outcome, quantile, run_for
+from .run import HISTORY_FILE, TIMELINE_FILE, Outcome, failover_times, quantile, run_for
 from .stock import Stock
 
 OPERATIONS_PER_SECOND_MIN = 200_000 / 600
@@ -67,13 +67,10 @@ def judge(outcomes: list[Outcome], seconds: float) -> list[str]:
     """The limits that were not held; prints the sums."""
     operations = sum(outcome.operations for outcome in outcomes)
     failovers = [second for outcome in outcomes for second in outcome.failovers_seconds]
-    p50, p99, worst = (quantile(failovers, share) for share in (0.5, 0.99, 1.0))
+    p99 = quantile(failovers, 0.99)
     problems = sum(len(outcome.problems) for outcome in outcomes)
     seeds = " ".join(str(outcome.seed) for outcome in outcomes)
-    print(
-        f"chaos: seeds {seeds}; {operations} operations, {problems} anomalies; "
-        f"{len(failovers)} failovers, p50 {p50:.2f} s, p99 {p99:.2f} s, max {worst:.2f} s"
-    )
+    print(f"chaos: seeds {seeds}; {operations} operations, {problems} anomalies; {failover_times(failovers)}")
     failures = [f"seed {outcome.seed} failed" for outcome in outcomes if outcome.problems]
     if operations < OPERATIONS_PER_SECOND_MIN * seconds:
         failures.append(f"{operations} operations; at least {OPERATIONS_PER_SECOND_MIN * seconds:.0f} must be checked")

@@ -19,7 +19,6 @@ from .servers import NODES, Servers
 
 LEADER_SHARE = 0.7
 WHOLE_SHARE = 0.8
-WHOLE_SECONDS = 30.0
 FREEZE_SECONDS = (0.2, 10.0)
 CUT_SECONDS = (0.3, 6.0)
 DOWN_SECONDS = (0.1, 2.0)
@@ -39,6 +38,7 @@ class Faults:
         self._pace = 1.0
         self._servers = servers
         self._network = servers.network
+        self._patience = servers.patience_seconds
         self._history = history
         self._topic = topic
         self._random = random.Random(seed)
@@ -46,10 +46,11 @@ class Faults:
         self.leader_kills_ns: list[int] = []
         """When a leader was killed while everything else was well."""
 
-    def run(self, seconds: float) -> None:
+    def run(self, seconds: float, only: Iterable[Callable[[Faults], None]] = ()) -> None:
         """Faults until the time is up; each ends before the next begins, but for what it leaves behind."""
         deadline = time.monotonic() + seconds
-        kinds, weights = list(KINDS), list(KINDS.values())
+        kinds = list(only or KINDS)
+        weights = [KINDS[kind] for kind in kinds]
         while time.monotonic() < deadline:
             if self._random.random() < WHOLE_SHARE:
                 self._wait_until_whole()
@@ -114,7 +115,7 @@ class Faults:
             for id in self._random.sample(NODES, len(NODES)):
                 self._wait_until_whole()
                 status = self._servers.terminate(id)
-                if status != 0:
+                if status != self._servers.status_after_sigterm:
                     raise AssertionError(f"node {id} ended with status {status} after SIGTERM")
                 self._servers.start(id)
             self._wait_until_whole()
@@ -189,7 +190,7 @@ class Faults:
             self._servers.kill(node)
             self._servers.wipe(node)
             self._servers.start(node)
-            self._history.wait_for_reads(WIPED_READS, [node], timeout=WHOLE_SECONDS + refill_seconds)
+            self._history.wait_for_reads(WIPED_READS, [node], timeout=self._patience + refill_seconds)
 
     # Inside.
 
@@ -219,13 +220,13 @@ class Faults:
         time.sleep(self._pace * self._random.uniform(*seconds))
 
     def _wait_until_whole(self) -> None:
-        self._servers.wait_until_whole(self._topic, WHOLE_SECONDS)
+        self._servers.wait_until_whole(self._topic, self._patience)
 
     def _wait_for_a_write(self) -> None:
         try:
-            self._history.wait_for_writes(1, timeout=WHOLE_SECONDS)
+            self._history.wait_for_writes(1, timeout=self._patience)
         except ClusterTimeoutError as error:
-            raise AssertionError(f"nothing was acknowledged {WHOLE_SECONDS} s after the leader's death") from error
+            raise AssertionError(f"nothing was acknowledged {self._patience} s after the leader's death") from error
 
 
 KINDS: dict[Callable[[Faults], None], int] = {

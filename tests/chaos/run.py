@@ -133,13 +133,13 @@ def run_for(folder: Path, seed: int, seconds: float, stock: Stock | None = None,
     outcome = run(folder, seed, lambda faults: faults.run(seconds), stock=stock, timeline=timeline)
     took = time.monotonic() - begun
     faults = ", ".join(f"{count} {kind}" for kind, count in sorted(outcome.faults.items()))
-    print(f"seed {seed}: {outcome.operations} operations in {took:.0f} s; faults: {faults}; {_times(outcome)}")
+    times = failover_times(outcome.failovers_seconds)
+    print(f"seed {seed}: {outcome.operations} operations in {took:.0f} s; faults: {faults}; {times}")
     for problem in outcome.problems:
         print(f"seed {seed}: {problem}")
     return outcome
 
 
-def _times(outcome: Outcome) -> str:
-    seconds = outcome.failovers_seconds
+def failover_times(seconds: list[float]) -> str:
     p50, p99, worst = (quantile(seconds, share) for share in (0.5, 0.99, 1.0))
     return f"{len(seconds)} failovers, p50 {p50:.2f} s, p99 {p99:.2f} s, max {worst:.2f} s"

@@ -20,13 +20,17 @@ from .timeline import Timeline
 
 NODES = (1, 2, 3)
 LISTENERS = ("kafka", "pinned", "raft")
-START_SECONDS = 60.0
 NOWHERE = "127.0.0.1:1"
 PROGRAM = Path(sys.executable).parent / "chronik-server"
 
 
 class Servers:
     """The processes, their files below one folder, and their network."""
+
+    start_seconds = 60.0
+    patience_seconds = 30.0
+    """How long a node may take to stop, and the cluster to recover from a fault."""
+    status_after_sigterm = 0
 
     def __init__(self, folder: Path, *, read_gate: bool = True) -> None:
         self._folder = folder
@@ -61,8 +65,7 @@ class Servers:
     def start(self, id: int) -> None:
         environment = {name: value for name, value in os.environ.items() if not name.startswith("CHRONIK_")}
         with (self._folder / f"node{id}.log").open("ab") as log:
-            command = [str(PROGRAM), "--config", str(self._folder / f"node{id}.toml")]
-            process = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
+            process = subprocess.Popen(self._command(id), env=environment, stdout=log, stderr=log)
         with self._lock:
             self._running[id] = process
         self.timeline.node(id, "running", "started")
@@ -83,7 +86,7 @@ class Servers:
         with self._lock:
             process = self._running.pop(id)
         process.terminate()
-        status = process.wait(30)
+        status = process.wait(self.patience_seconds)
         self.timeline.node(id, "down", "SIGTERM")
         return status
 
@@ -150,8 +153,8 @@ class Servers:
         """Every node runs, sees every node and, when a topic is named, has its replica in sync."""
         return all(self._sees_all(id, topic) for id in NODES)
 
-    def wait_until_whole(self, topic: str | None = None, timeout: float = START_SECONDS) -> None:
-        wait_for(lambda: self.is_whole(topic), timeout, "all nodes see each other")
+    def wait_until_whole(self, topic: str | None = None, timeout: float | None = None) -> None:
+        wait_for(lambda: self.is_whole(topic), timeout or self.start_seconds, "all nodes see each other")
 
     def _sees_all(self, id: int, topic: str | None) -> bool:
         try:
@@ -162,6 +165,9 @@ class Servers:
         in_sync = all(len(part.in_sync) == len(NODES) for found in answer.topics for part in found.partitions)
         led = all(part.leader > 0 for found in answer.topics for part in found.partitions)
         return len(answer.brokers) == len(NODES) and in_sync and led
+
+    def _command(self, id: int) -> list[str]:
+        return [str(PROGRAM), "--config", str(self._folder / f"node{id}.toml")]
 
     def _write_file(self, id: int) -> None:
         real = self._real[id]

@@ -36,6 +36,18 @@ def missing_tool() -> str | None:
     return next((tool for tool in ("java", "mvn") if shutil.which(tool) is None), None)
 
 
+def java(*arguments: str) -> list[str]:
+    """The command that runs one of Apache Kafka's classes."""
+    return [*JAVA, "-cp", f"{_jars()}/*", *arguments]
+
+
+def format_storage(properties: Path, settings: Mapping[str, str]) -> None:
+    """Writes a node's settings to that file, and prepares its data directory."""
+    command = java("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", str(properties))
+    properties.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
+    subprocess.run(command, check=True, timeout=START_SECONDS, stdout=subprocess.DEVNULL)
+
+
 class ApacheKafka:
     """One node that is its own controller. Its log stays in `target/parity`."""
 
@@ -44,7 +56,6 @@ class ApacheKafka:
         self.address = f"127.0.0.1:{self._port}"
         self.data = data
         self._process: subprocess.Popen[bytes] | None = None
-        self._command = (*JAVA, "-cp", f"{_jars()}/*")
         self._properties = FOLDER / "server.properties"
         self.listeners = Listeners(settings, PLAINTEXT=self._port, CONTROLLER=controller_port)
         lines = {
@@ -60,15 +71,13 @@ class ApacheKafka:
             "share.coordinator.state.topic.replication.factor": "1",
             "share.coordinator.state.topic.min.isr": "1",
         } | self.listeners.settings
-        self._properties.write_text("".join(f"{name}={value}\n" for name, value in lines.items()))
         shutil.rmtree(data, ignore_errors=True)
-        tool = ("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", str(self._properties))
-        subprocess.run([*self._command, *tool], check=True, timeout=START_SECONDS, stdout=subprocess.DEVNULL)
+        format_storage(self._properties, lines)
 
     def start(self) -> int:
         """Returns when it answers; its process id."""
         with (FOLDER / "kafka.log").open("wb") as log:
-            command = [*self._command, "kafka.Kafka", str(self._properties)]
+            command = java("kafka.Kafka", str(self._properties))
             process = self._process = subprocess.Popen(command, stdout=log, stderr=log)
         wait_for(lambda: process.poll() is not None or self.listeners.answer(), START_SECONDS, "Apache Kafka")
         if process.poll() is not None:
