@@ -7,5 +7,6 @@
 - `servers`: the processes and what can be done to them;
 - `faults`: the faults, and the seeded schedule of them;
 - `clients`: kafka-python beside the raw clients of `chronik.testing`;
-- `run`: one run from start to verdict; `__main__`: several runs and the limits they must hold.
+- `run`: one run from start to verdict; `__main__`: several runs and the limits they must hold;
+- `apache_kafka`: the same run with Apache Kafka, to compare with.
 """

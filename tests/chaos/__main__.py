@@ -13,6 +13,9 @@ import sys
 import tempfile
 from pathlib import Path
 
+from parity.reference import missing_tool
+
+from .apache_kafka import run_kafka
 from .run import HISTORY_FILE, TIMELINE_FILE, Outcome, failover_times, quantile, run_for
 from .stock import Stock
 
@@ -25,10 +28,15 @@ def main() -> int:
     options = arguments()
     # A run takes minutes; what it found is to be seen also where the output goes to a file.
     sys.stdout.reconfigure(line_buffering=True)
+    if options.kafka:
+        for number in range(options.runs):
+            with tempfile.TemporaryDirectory(prefix="chronik-chaos-", dir=options.dir) as name:
+                run_kafka(Path(name), options.seed + number, options.seconds, stock_of(options))
+        return 0
     folder = Path(tempfile.mkdtemp(prefix="chronik-chaos-", dir=options.dir))
     outcomes = []
     for number in range(options.runs):
-        stock = Stock(options.gigabytes, options.partitions) if options.gigabytes or options.partitions else None
+        stock = stock_of(options)
         outcome = run_for(
             folder / f"run-{number}", options.seed + number, options.seconds, stock, timeline=options.timeline
         )
@@ -60,7 +68,15 @@ def arguments() -> argparse.Namespace:
         "--dir", type=Path, default=None, help="where the servers keep their files (a temporary folder)"
     )
     parser.add_argument("--timeline", action="store_true", help="keep a timeline of every run, not only of failed ones")
-    return parser.parse_args()
+    parser.add_argument("--kafka", action="store_true", help="time the failovers of Apache Kafka instead")
+    options = parser.parse_args()
+    if options.kafka and (tool := missing_tool()):
+        parser.error(f"{tool} is missing; --kafka needs a JDK and Maven")
+    return options
+
+
+def stock_of(options: argparse.Namespace) -> Stock | None:
+    return Stock(options.gigabytes, options.partitions) if options.gigabytes or options.partitions else None
 
 
 def judge(outcomes: list[Outcome], seconds: float) -> list[str]:
