@@ -89,16 +89,16 @@ pub fn remove_node(
         let answer = runtime.block_on(questions::ask(&address, asker(ANYBODY), &security, &Question::Join));
         match answer {
             // The node that leaves knows the others.
-            Ok((there, Answer::Welcome { nodes, .. })) if there == node => {
+            Ok((there, Answer::Members { nodes, .. })) if there == node => {
                 last = format!("only node {node} itself answers, at {address}");
                 queue.extend(nodes.into_values());
             }
-            Ok((_, Answer::Welcome { .. })) => {
+            Ok((_, Answer::Members { .. })) => {
                 let question = Question::Remove(node);
                 match runtime.block_on(questions::ask(&address, asker(ANYBODY), &security, &question)) {
                     Ok((_, Answer::Removed)) => return Ok(()),
                     Ok((_, Answer::No(reason))) => return Err(problem(reason)),
-                    Ok((_, Answer::Welcome { .. })) => last = format!("{address} answers another question"),
+                    Ok((_, Answer::Members { .. })) => last = format!("{address} answers another question"),
                     Err(error) => last = format!("{address}: {error}"),
                 }
             }
@@ -124,7 +124,7 @@ fn look_for_cluster(
         let before = std::mem::take(&mut last);
         for address in options.join.iter().map(HostPort::to_string) {
             match runtime.block_on(questions::ask(&address, own.clone(), security, &Question::Join)) {
-                Ok((there, Answer::Welcome { initial_members, mut nodes })) => {
+                Ok((there, Answer::Members { initial_members, mut nodes })) => {
                     tracing::info!(node = options.node.0, %address, there = there.0, "joining a cluster");
                     nodes.insert(there, address);
                     nodes.remove(&options.node);

@@ -89,7 +89,7 @@ fn accept(peers: &Peers) -> Answer {
     let settled = known.iter().filter(|(node, _)| !newcomers.contains(node));
     let nodes: BTreeMap<NodeId, String> =
         settled.map(|(node, known)| (*node, known.outbound.address())).collect();
-    Answer::Welcome { initial_members, nodes }
+    Answer::Members { initial_members, nodes }
 }
 
 async fn remove(peers: &Peers, node: NodeId, shard: &Weak<Shard>) -> Answer {

@@ -73,7 +73,7 @@ async fn look_around(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScop
         for address in &addresses {
             let answer =
                 questions::ask(address, peers.hello(ANYBODY), &peers.plan.security, &Question::Join).await;
-            if let Ok((_, Answer::Welcome { nodes, .. })) = answer {
+            if let Ok((_, Answer::Members { nodes, .. })) = answer {
                 for (node, address) in nodes.iter().filter(|(node, _)| **node != peers.plan.node) {
                     peers.meet(*node, Source::Others, address, &scope);
                 }

@@ -32,7 +32,7 @@ pub(crate) enum Question {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Answer {
     /// To `Join`.
-    Welcome {
+    Members {
         /// The disks that the cluster was bootstrapped with.
         initial_members: Members,
         /// `host:port` of the peer listener of every node, that of who answers left out.
@@ -46,7 +46,7 @@ pub(crate) enum Answer {
 
 const KIND_JOIN: u8 = 0;
 const KIND_REMOVE: u8 = 1;
-const KIND_WELCOME: u8 = 0;
+const KIND_MEMBERS: u8 = 0;
 const KIND_REMOVED: u8 = 1;
 const KIND_NO: u8 = 2;
 
@@ -88,8 +88,8 @@ impl Answer {
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         match self {
-            Answer::Welcome { initial_members, nodes } => {
-                bytes.put_u8(KIND_WELCOME);
+            Answer::Members { initial_members, nodes } => {
+                bytes.put_u8(KIND_MEMBERS);
                 bytes.put_u32(initial_members.len() as u32);
                 for (node, directory) in initial_members {
                     bytes.put_i32(node.0);
@@ -166,7 +166,7 @@ fn put_text(bytes: &mut BytesMut, text: &str) {
 fn decode(bytes: Bytes) -> Result<Answer, HelloError> {
     let mut reader = Reader::new(bytes);
     match reader.read_u8()? {
-        KIND_WELCOME => {
+        KIND_MEMBERS => {
             let mut initial_members = Members::new();
             for _ in 0..reader.read_u32()? {
                 initial_members.insert(NodeId(reader.read_i32()?), DirectoryId(reader.read_u128()?));
@@ -178,7 +178,7 @@ fn decode(bytes: Bytes) -> Result<Answer, HelloError> {
             if initial_members.len() > IDENTITY_MEMBERS_MAX {
                 return Err(HelloError::NotAPeer);
             }
-            Ok(Answer::Welcome { initial_members, nodes })
+            Ok(Answer::Members { initial_members, nodes })
         }
         KIND_REMOVED => Ok(Answer::Removed),
         KIND_NO => Ok(Answer::No(read_text(&mut reader)?)),
@@ -204,7 +204,7 @@ mod tests {
         let nodes = prop::collection::btree_map(any::<i32>().prop_map(NodeId), "[a-z.:0-9]{0,40}", 0..5);
         prop_oneof![
             (initial_members, nodes)
-                .prop_map(|(initial_members, nodes)| Answer::Welcome { initial_members, nodes }),
+                .prop_map(|(initial_members, nodes)| Answer::Members { initial_members, nodes }),
             Just(Answer::Removed),
             ".{0,60}".prop_map(Answer::No),
         ]
@@ -239,7 +239,7 @@ mod tests {
         bytes.clear();
         let initial_members = Members::from([(NodeId(1), DirectoryId(5))]);
         let nodes = BTreeMap::from([(NodeId(2), "h:1".to_owned())]);
-        run(Answer::Welcome { initial_members, nodes }.send(&mut bytes)).unwrap();
+        run(Answer::Members { initial_members, nodes }.send(&mut bytes)).unwrap();
         assert_eq!(bytes[..13], *b"\0\0\0\x26\0\0\0\0\x01\0\0\0\x01");
         assert_eq!(bytes[13..29], 5_u128.to_be_bytes());
         assert_eq!(bytes[29..], *b"\0\0\0\x01\0\0\0\x02\0\x03h:1");
