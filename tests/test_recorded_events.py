@@ -127,3 +127,21 @@ def test_a_cluster_that_is_told_so_records_nothing(tmp_path):
         pytest.raises(chronik.ClusterStateError, match="timeline=False"),
     ):
         cluster.timeline(tmp_path / "page.html")
+
+
+def test_a_fault_that_was_refused_is_not_shown_as_one(cluster):
+    with pytest.raises(chronik.ChronikError):
+        cluster.transfer_leader("unknown", 0, 1)
+    assert events(cluster, "fault") == []
+    assert events(cluster, "mark")[0]["text"].startswith("transfer of unknown/0 to node 1 failed")
+
+
+def test_a_cut_that_an_earlier_test_left_is_on_the_next_timeline(cluster):
+    cluster.isolate(3)
+    cluster.recover()
+    cluster.cut(1, 2)
+    cluster.node(3).kill()
+    cluster._begin_timeline()
+    assert [(event["text"], event["at_us"]) for event in events(cluster, "fault")] == [("cut between nodes 1 and 2", 0)]
+    cluster.stop()
+    assert events(cluster.start(), "fault") == []

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from .errors import ChronikError
 
 if TYPE_CHECKING:
     from .node import LogLine
@@ -17,21 +20,41 @@ TEXT_CHARACTERS_MAX = 1000
 class Steps:
     """The newest marks and faults since a timeline began."""
 
-    def __init__(self) -> None:
-        """The timeline begins now."""
+    def __init__(self, earlier: Steps | None = None) -> None:
+        """The timeline begins now, with the faults of links that an ``earlier`` one leaves behind."""
         self.began_ns = time.monotonic_ns()
         self._began_at = time.time()
-        self._events: deque[dict[str, object]] = deque(maxlen=STEPS_MAX)
-        self._count = 0
+        self._events: deque[dict[str, Any]] = deque(maxlen=STEPS_MAX)
+        for event in list(earlier._events) if earlier else []:
+            if event.get("heals"):
+                self._events.clear()
+            # A delay or loss of 0 between two nodes does not last, but ends one that does.
+            elif event.get("lasts") or len(event.get("nodes", ())) > 1:
+                self._events.append(event | {"at_us": 0})
+        self._count = len(self._events)
 
-    def add(self, kind: str, text: str, **fields: object) -> None:
+    def add(self, kind: str, text: str, **fields: object) -> dict[str, Any]:
         """Notes an event of this moment; fields that are empty or false are left out."""
         at_us = (time.monotonic_ns() - self.began_ns) // 1000
         given = {name: value for name, value in fields.items() if value}
         # Python's texts may hold half a surrogate pair, JSON's may not.
         text = text[:TEXT_CHARACTERS_MAX].encode(errors="replace").decode()
-        self._events.append({"kind": kind, "at_us": at_us, "text": text, **given})
+        event = {"kind": kind, "at_us": at_us, "text": text, **given}
+        self._events.append(event)
         self._count += 1
+        return event
+
+    @contextmanager
+    def fault(self, text: str, nodes: Sequence[int], *, lasts: bool, heals: bool) -> Iterator[None]:
+        """Notes the fault that the block makes; if the cluster refuses it, a mark says so in its place."""
+        event = self.add("fault", text, nodes=nodes, lasts=lasts, heals=heals)
+        try:
+            yield
+        except ChronikError as error:
+            for name in ("nodes", "lasts", "heals"):
+                event.pop(name, None)
+            event.update(kind="mark", text=f"{event['text']} failed: {type(error).__name__}")
+            raise
 
     def among(self, lines_of_nodes: str, logs: Mapping[int, Sequence[LogLine]]) -> str:
         """All events as lines of JSON: those of the nodes, these, and the log lines since the beginning."""

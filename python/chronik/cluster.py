@@ -173,6 +173,7 @@ class Cluster:
         self._nodes = {}
         self._learn_nodes(engine)
         self._are_nodes_known = True
+        self._steps = Steps()  # a cluster that starts again has healthy links
         self._begin_timeline()
         for tell in _on_start:
             tell(self)
@@ -306,8 +307,7 @@ class Cluster:
         When it returns the node votes in the metadata group and accepts clients. It holds no replica until a topic is
         created there or replicas are moved to it (``alter_partition_reassignments`` of an admin client).
         """
-        engine = self._disturb("joining of a node")
-        with self._changing_nodes():
+        with self._disturb("joining of a node") as engine, self._changing_nodes():
             id = engine.add_node(rack, port)
             self._learn_nodes(engine)
         return self._nodes[id]
@@ -318,8 +318,7 @@ class Cluster:
         Clients go on meanwhile. Where no other node is left for a replica the partition has one replica less.
         """
         id = self._node_id("node", node)
-        engine = self._disturb(f"removal of node {id}", id)
-        with self._changing_nodes():
+        with self._disturb(f"removal of node {id}", id) as engine, self._changing_nodes():
             engine.remove_node(id)
             self._learn_nodes(engine)
 
@@ -363,8 +362,8 @@ class Cluster:
     def transfer_leader(self, topic: str, partition: int, node: Node | int) -> None:
         """Moves a partition's leadership to a node and waits until it leads."""
         to = self._node_id("node", node)
-        engine = self._disturb(f"transfer of {topic}/{partition} to node {to}", to)
-        engine.transfer_leader(_options.text("topic", topic), _partition(partition), to)
+        with self._disturb(f"transfer of {topic}/{partition} to node {to}", to) as engine:
+            engine.transfer_leader(_options.text("topic", topic), _partition(partition), to)
 
     def advance(self, seconds: float) -> None:
         """Puts the broker clock of all nodes forward, without waiting.
@@ -522,14 +521,16 @@ class Cluster:
         """
         if not isinstance(snapshot, Snapshot):
             raise InvalidTypeError(f"snapshot={snapshot!r} is not a Snapshot; allowed is what snapshot() returned")
-        self._disturb("restore of a snapshot").restore(snapshot)
+        with self._disturb("restore of a snapshot") as engine:
+            engine.restore(snapshot)
 
     def reset(self) -> None:
         """Puts the cluster back to how it was when it had started: nothing is left of earlier tests.
 
         Interceptions end. Links keep their faults, and the broker clock does not go back.
         """
-        self._disturb("reset").reset()
+        with self._disturb("reset") as engine:
+            engine.reset()
         self._users = dict(self._options.users)
 
     # Faults of links.
@@ -538,34 +539,40 @@ class Cluster:
         """Cuts the link between two nodes; with ``one_way`` only what goes from ``a`` to ``b``. Clients reach both."""
         first, second = self._node_id("a", a), self._node_id("b", b)
         how = "from node {} to node {}" if one_way else "between nodes {} and {}"
-        self._disturb(f"cut {how.format(first, second)}", first, second, lasts=True).cut(first, second, bool(one_way))
+        with self._disturb(f"cut {how.format(first, second)}", first, second, lasts=True) as engine:
+            engine.cut(first, second, bool(one_way))
 
     def isolate(self, node: Node | int) -> None:
         """Cuts all links of a node to other nodes. Clients still reach it."""
         id = self._node_id("node", node)
-        self._disturb(f"isolation of node {id}", id, lasts=True).isolate(id)
+        with self._disturb(f"isolation of node {id}", id, lasts=True) as engine:
+            engine.isolate(id)
 
     def delay(self, a: Node | int, b: Node | int, ms: int) -> None:
         """Delays every message between two nodes by ``ms`` milliseconds; 0 ends it."""
         checked = _options.integer("ms", ms, 0, DELAY_MS_MAX)
         first, second = self._node_id("a", a), self._node_id("b", b)
         what = f"delay of {checked} ms between nodes {first} and {second}"
-        self._disturb(what, first, second, lasts=checked > 0).delay(first, second, checked)
+        with self._disturb(what, first, second, lasts=checked > 0) as engine:
+            engine.delay(first, second, checked)
 
     def drop(self, a: Node | int, b: Node | int, ratio: float) -> None:
         """Loses the share ``ratio`` (0 to 1) of the messages between two nodes; 0 ends it."""
         checked = _options.number("ratio", ratio, 0.0, 1.0)
         first, second = self._node_id("a", a), self._node_id("b", b)
         what = f"loss of {checked} between nodes {first} and {second}"
-        self._disturb(what, first, second, lasts=checked > 0).drop_ratio(first, second, checked)
+        with self._disturb(what, first, second, lasts=checked > 0) as engine:
+            engine.drop_ratio(first, second, checked)
 
     def recover(self) -> None:
         """Heals all links: cuts, delays and losses end."""
-        self._disturb("recovery of all links", heals=True).recover()
+        with self._disturb("recovery of all links", heals=True) as engine:
+            engine.recover()
 
     def power_cut(self) -> None:
         """All nodes stop at once, lose every byte that was not synced, and start again."""
-        self._disturb("power cut of all nodes").power_cut()
+        with self._disturb("power cut of all nodes") as engine:
+            engine.power_cut()
 
     # Looking and waiting.
 
@@ -680,9 +687,9 @@ class Cluster:
             raise
 
     def _begin_timeline(self) -> None:
-        """Forgets what has happened so far, but who runs and who leads."""
+        """Forgets what has happened so far, but who runs, who leads and which links have faults."""
         self._running_engine().begin_timeline()
-        self._steps = Steps()
+        self._steps = Steps(self._steps)
         self._histories.clear()
 
     def _timeline_events(self) -> tuple[str, int]:
@@ -692,18 +699,19 @@ class Cluster:
             raise ClusterStateError("the cluster has recorded no timeline; leave out timeline=False")
         return self._steps.among(lines, self.logs()), self._steps.began_ns
 
-    def _disturb(self, what: str, *nodes: int, lasts: bool = False, heals: bool = False) -> _chronik.Cluster:
+    @contextmanager
+    def _disturb(self, what: str, *nodes: int, lasts: bool = False, heals: bool = False) -> Iterator[_chronik.Cluster]:
         """The engine, to do something to these nodes that the timeline and histories under way are to tell of.
 
         A fault of a link ``lasts`` until one ``heals``.
         """
         engine = self._running_engine()
-        self._steps.add("fault", what, nodes=nodes, lasts=lasts, heals=heals)
         self._was_disturbed = True
         for recording in list(self._recordings):
             with recording.fault(what):
                 pass
-        return engine
+        with self._steps.fault(what, nodes, lasts=lasts, heals=heals):
+            yield engine
 
     def _any_engine(self) -> _chronik.Cluster:
         engine = self._engine or self._stopped_engine
