@@ -97,15 +97,15 @@ class Reader(Client):
 def read_everything(shared: Shared, targets: Sequence[Target]) -> None:
     """The last phase: new clients read every partition at every node, up to the largest end anybody was told of."""
     shared.history.begin("phase", client="final", args={"name": "final"}).ok()
-    deadline = time.monotonic() + READ_AGAIN_SECONDS
     for target in targets:
         for partition in shared.partitions:
-            _read_to_the_end(shared, target, partition, deadline)
+            _read_to_the_end(shared, target, partition)
 
 
-def _read_to_the_end(shared: Shared, target: Target, partition: int, deadline: float) -> None:
+def _read_to_the_end(shared: Shared, target: Target, partition: int) -> None:
     client = f"final-{target.node}-{partition}"
     position, end = 0, shared.end(partition)
+    deadline = time.monotonic() + READ_AGAIN_SECONDS
     while position < end:
         if time.monotonic() >= deadline:
             raise ClusterTimeoutError(
@@ -116,19 +116,19 @@ def _read_to_the_end(shared: Shared, target: Target, partition: int, deadline: f
             with Connection(target.address, timeout=READ_SECONDS, client_id=client) as plain:
                 connection = RecordedConnection(plain, shared.history, client, target.node)
                 connection.assign(shared.topic, position, partition=partition)
-                position = _read_on(shared, connection, partition, position, end)
+                while position < end and (reached := _read_on(shared, connection, partition, position)) > position:
+                    # A long log takes long to read: only time without progress counts.
+                    position, deadline = reached, time.monotonic() + READ_AGAIN_SECONDS
         except (AddressError, ClusterTimeoutError):
             time.sleep(PAUSE_SECONDS)
 
 
-def _read_on(shared: Shared, connection: RecordedConnection, partition: int, position: int, end: int) -> int:
-    """Reads until the end or the first refusal; the position reached."""
-    while position < end:
-        answer = connection.fetch(
-            shared.topic, position, partition=partition, max_wait_ms=FINAL_WAIT_MS, max_bytes=FINAL_BYTES
-        )
-        if answer.error_code:
-            time.sleep(PAUSE_SECONDS)
-            break
-        position = position_after(answer, position)
-    return position
+def _read_on(shared: Shared, connection: RecordedConnection, partition: int, position: int) -> int:
+    """The position after one more fetch."""
+    answer = connection.fetch(
+        shared.topic, position, partition=partition, max_wait_ms=FINAL_WAIT_MS, max_bytes=FINAL_BYTES
+    )
+    if answer.error_code:
+        time.sleep(PAUSE_SECONDS)
+        return position
+    return position_after(answer, position)

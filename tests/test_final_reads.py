@@ -1,0 +1,36 @@
+"""The last phase of a recording accuses a node that shows no more, and not one whose log takes long to read."""
+
+from __future__ import annotations
+
+import pytest
+
+from chronik._history import readers
+from chronik.errors import ClusterTimeoutError
+
+PATIENCE_SECONDS = 0.2
+
+
+@pytest.fixture
+def history(chronik_cluster, monkeypatch):
+    with chronik_cluster.history() as history:
+        history.wait_for_writes(1)
+    monkeypatch.setattr(readers, "READ_AGAIN_SECONDS", PATIENCE_SECONDS)
+    return history
+
+
+def test_time_spent_reading_one_node_does_not_count_against_the_next(chronik_cluster, history):
+    with chronik_cluster.intercept(api="Fetch", delay=2 * PATIENCE_SECONDS) as slow:
+        history.finish()
+    assert slow.count >= len(chronik_cluster.nodes)
+
+
+def test_a_node_that_refuses_is_named(chronik_cluster, history):
+    refusing = chronik_cluster.intercept(api="Fetch", node=3, error="NOT_LEADER_OR_FOLLOWER")
+    with refusing, pytest.raises(ClusterTimeoutError, match="node 3 shows history/0 up to 0 only"):
+        history.finish()
+
+
+def test_a_node_that_answers_without_the_last_record_is_named(history):
+    history._shared.prove_end(0, history._shared.end(0) + 1_000)
+    with pytest.raises(ClusterTimeoutError, match="node 1 shows history/0 up to"):
+        history.finish()
