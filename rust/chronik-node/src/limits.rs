@@ -83,6 +83,9 @@ pub const PEER_HELLO_BYTES_MAX: usize = 1 << 10;
 pub const PEER_QUEUE_BYTES_MAX: usize = 64 << 20;
 /// Bytes given to a peer's connection at a time: what urgent messages wait for.
 pub const PEER_WRITE_BYTES: usize = 256 << 10;
+/// Bytes read from a peer before the shard gets a turn. A whole window of small entries in one turn would keep a node
+/// that catches up from its heartbeats.
+pub const PEER_READ_BYTES: usize = 2 << 20;
 /// Messages queued towards one peer.
 pub const PEER_QUEUE_MESSAGES_MAX: usize = 65_536;
 /// How long a leader that appends all the time may keep the word that something is committed, so that it goes with the

@@ -119,7 +119,12 @@ async fn hear(
 ) -> Result<(), HelloError> {
     let mut over = pin!(over);
     let mut input = Input::for_peer(FrameLimits { max_frame_bytes: limits::PEER_FRAME_BYTES_MAX });
+    let mut bytes_in_a_row = 0;
     loop {
+        if bytes_in_a_row >= limits::PEER_READ_BYTES {
+            bytes_in_a_row = 0;
+            tokio::task::yield_now().await;
+        }
         let count = tokio::select! {
             biased;
             () = &mut over => return Ok(()),
@@ -128,6 +133,7 @@ async fn hear(
         if count == 0 {
             return Ok(());
         }
+        bytes_in_a_row += count;
         peer.on_heard();
         peers.counters.peer_bytes_in.add(count as u64);
         let Some(shard) = shard.upgrade() else { return Ok(()) };
