@@ -9,11 +9,11 @@ from __future__ import annotations
 from pathlib import Path
 from signal import SIGTERM
 
-from chronik.testing import Connection, Recording
+from chronik.testing import Recording
 from parity.reference import format_storage, java
 
 from .faults import Faults
-from .run import HISTORY_FILE, TOPIC, failover_times, failovers
+from .run import HISTORY_FILE, TOPIC, create_topics, failover_times, failovers
 from .servers import NODES, Servers
 from .stock import Stock
 
@@ -54,11 +54,7 @@ def run_kafka(folder: Path, seed: int, seconds: float, stock: Stock | None) -> N
     """So many seconds of faults by chance; prints the failovers, and what is missing of the stock."""
     servers = KafkaServers(folder)
     try:
-        with Connection(servers.addresses[NODES[0]]) as connection:
-            connection.create_topic(TOPIC, 1, len(NODES))
-        servers.wait_until_whole(TOPIC)
-        if stock:
-            stock.write(servers.bootstrap_servers)
+        create_topics(servers, stock)
         history = Recording(servers.addresses, TOPIC, seed=seed)
         faults = Faults(servers, history, TOPIC, seed)
         history.start()

@@ -52,11 +52,7 @@ def run(
     outcome = Outcome(seed, folder)
     servers = Servers(folder, read_gate=read_gate)
     try:
-        with Connection(servers.addresses[NODES[0]]) as connection:
-            connection.create_topic(TOPIC, 1, len(NODES))
-        servers.wait_until_whole(TOPIC)
-        if stock:
-            stock.write(servers.bootstrap_servers)
+        create_topics(servers, stock)
         history = Recording(servers.addresses, TOPIC, pinned=servers.pinned_addresses, seed=seed)
         faults = Faults(servers, history, TOPIC, seed)
         try:
@@ -82,6 +78,15 @@ def run(
     finally:
         servers.close()
     return outcome
+
+
+def create_topics(servers: Servers, stock: Stock | None) -> None:
+    """The topic of the history, in sync at every node, and those of the stock with their records."""
+    with Connection(servers.addresses[NODES[0]]) as connection:
+        connection.create_topic(TOPIC, 1, len(NODES))
+    servers.wait_until_whole(TOPIC)
+    if stock:
+        stock.write(servers.bootstrap_servers)
 
 
 def _work(
