@@ -22,6 +22,7 @@ from support import ROOT
 from web import Web
 
 GROUP = 'a "quoted"\\\nname'
+NOT_LEADER_OR_FOLLOWER = 6
 
 
 def commit(cluster, group, topic, offsets):
@@ -147,7 +148,7 @@ def server(folder, *arguments, **variables):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="a lease holds the start up")
-def test_a_server_tells_how_many_logs_are_open_while_it_starts(tmp_path, capfd):
+def test_a_server_serves_the_logs_that_are_open_and_tells_how_many_they_are(tmp_path, capfd):
     kafka, http = free_ports(2)
     arguments, web = ("--kafka-port", kafka, "--http", http, "--shards", 1), Web(f"http://127.0.0.1:{http}")
     with server(tmp_path, *arguments) as log:
@@ -160,13 +161,17 @@ def test_a_server_tells_how_many_logs_are_open_while_it_starts(tmp_path, capfd):
         fcntl.fcntl(held, fcntl.F_SETSIG, signal.SIGURG)
         fcntl.fcntl(held, fcntl.F_SETLEASE, fcntl.F_WRLCK)
         with server(tmp_path, *arguments) as log:
-            wait_for(lambda: "3 of 5 replicas are open" in log(), 30)
-            assert web.ask("/readyz")[::2] == (503, "node 1 starts, 3 of 5 replicas are open\n")
+            wait_for(lambda: "4 of 5 replicas are open" in log(), 30)
+            with Connection(f"127.0.0.1:{kafka}") as connection:
+                assert connection.produce("orders", [b"x"], partition=4).error_code == 0
+                assert connection.produce("orders", [b"x"], partition=3).error_code == NOT_LEADER_OR_FOLLOWER
+            assert "is ready" not in log()
+            assert web.ask("/readyz")[::2] == (503, "node 1 starts, 4 of 5 replicas are open\n")
             assert web.status("/healthz") == 200
-            assert [(one["done"], one["total"]) for one in web.api("progress")["work"]] == [(3, 5)]
-            assert web.scrape().values("chronik_work_done_ratio", kind="opening") == [0.6]
+            assert [(one["done"], one["total"]) for one in web.api("progress")["work"]] == [(4, 5)]
+            assert web.scrape().values("chronik_work_done_ratio", kind="opening") == [0.8]
             cli.main(["cluster", "describe", "-b", f"127.0.0.1:{kafka}", "--http", web.url, "--timeout", "1"])
-            assert re.search(r"opening.*60 ?%", capfd.readouterr().out)
+            assert re.search(r"opening.*80 ?%", capfd.readouterr().out)
             held.close()
             wait_for(lambda: web.status("/readyz") == 200, 30)
 

@@ -75,7 +75,6 @@ impl Broker {
             runtime.spawn(Box::pin(registration.register_forever()));
             runtime.spawn(Box::pin(Rc::clone(cluster).warn_without_vote()));
         }
-        runtime.spawn(Box::pin(Rc::clone(partitions).remove_orphaned_data()));
     }
 
     /// Serves one request frame (without its length prefix). The answer is the response frame in pieces, without its

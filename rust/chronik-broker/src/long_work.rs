@@ -1,8 +1,8 @@
-//! How far a node is with work that takes long. Whoever does it says so here, and any thread may ask: a shard that
-//! opens logs answers nobody.
+//! How far a node is with work that takes long. Whoever does it says so here, and any thread may ask.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use chronik_coord::MetaImage;
 use chronik_wire::messages::describe_log_dirs::WorkProgress;
@@ -78,7 +78,18 @@ type DoneOf = (u64, u64);
 #[derive(Debug, Default)]
 pub struct LongWork {
     opening: Mutex<BTreeMap<usize, DoneOf>>,
+    /// Shards whose logs are being read.
+    reading: AtomicUsize,
     compactions: Mutex<BTreeMap<PartitionKey, DoneOf>>,
+}
+
+/// Counts a shard among those whose logs are being read.
+pub(crate) struct Reading<'a>(&'a AtomicUsize);
+
+impl Drop for Reading<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::AcqRel);
+    }
 }
 
 impl LongWork {
@@ -99,6 +110,17 @@ impl LongWork {
         let (done, total) =
             lock(&self.opening).values().fold((0, 0), |sum, shard| (sum.0 + shard.0, sum.1 + shard.1));
         (done < total).then_some((done, total))
+    }
+
+    /// A shard has its logs read, until the result is dropped.
+    pub(crate) fn read_logs(&self) -> Reading<'_> {
+        self.reading.fetch_add(1, Ordering::AcqRel);
+        Reading(&self.reading)
+    }
+
+    /// Whether the opening waits for the disk. Else what is not open waits for metadata that names it.
+    pub fn reads_logs(&self) -> bool {
+        self.reading.load(Ordering::Acquire) > 0
     }
 
     /// How far the compaction of a partition is; `None` when it is over.

@@ -182,6 +182,11 @@ impl NodeState {
         std::mem::take(&mut lock(&self.outbox))
     }
 
+    /// Has the I/O layer look at the node: somebody may wait there for what another shard has done.
+    pub(crate) fn wake(&self) {
+        (self.wake)();
+    }
+
     /// The replicas of a shard are as the metadata at `offset` says.
     pub(crate) fn set_placed(&self, shard: usize, offset: Offset) {
         if let Some(placed) = lock(&self.placed).get_mut(shard) {

@@ -34,9 +34,6 @@ pub(crate) async fn on_shard<T: Send + 'static>(
     node: &dyn LocalNode,
     work: impl AsyncFnOnce(Rc<Broker>) -> T + Send + 'static,
 ) -> Option<T> {
-    if node.state().long_work.opening().is_some() {
-        return None;
-    }
     let (sender, result) = oneshot::channel();
     node.run(Box::new(|broker| {
         Box::pin(async move {

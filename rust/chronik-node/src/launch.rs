@@ -228,8 +228,13 @@ pub(crate) fn open_listeners(
     Ok(())
 }
 
-/// Whether every node that runs on this shard knows every other one, in its present incarnation, and the controller;
-/// but for those that nobody tells anything.
+/// Whether a node that runs on this shard waits for its disk to open its logs.
+pub(crate) fn any_reads_logs(shard: &Shard) -> bool {
+    shard.hosted_nodes().iter().any(|hosted| !hosted.scope.is_frozen() && hosted.state.long_work.reads_logs())
+}
+
+/// Whether every node that runs on this shard has opened its logs, and knows every other one, in its present
+/// incarnation, and the controller; but for those that nobody tells anything.
 pub(crate) fn all_joined(shard: &Shard) -> bool {
     let hosted_nodes = shard.hosted_nodes();
     let hosted_nodes: Vec<_> =
@@ -240,6 +245,7 @@ pub(crate) fn all_joined(shard: &Shard) -> bool {
             image.brokers.get(&other.node).is_some_and(|broker| broker.incarnation == other.incarnation())
         });
         registered
+            && hosted.state.long_work.opening().is_none()
             && hosted.state.view(|view| {
                 hosted_nodes.iter().all(|other| view.is_alive(other.node))
                     && view.leader(chronik_wire::types::PartitionKey::META).is_some()

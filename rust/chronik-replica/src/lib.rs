@@ -44,7 +44,8 @@ pub use entry::describe_entry;
 pub use error::{AppendError, ReadError, ReplicaError};
 pub use gate::{GateError, GateErrorKind, GatePass};
 pub use host::{
-    ColdRead, Host, LogSync, LogSynced, LogTask, LogTaskReport, SyncId, SyncJob, SyncReport, TurnOutput,
+    ColdRead, Host, LogRecovery, LogSync, LogSynced, LogTask, LogTaskReport, RecoveredLog, SyncId, SyncJob,
+    SyncReport, TurnOutput,
 };
 pub use ids::MemberId;
 pub use members::{Membership, TargetMember};

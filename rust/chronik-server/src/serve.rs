@@ -206,7 +206,7 @@ pub(crate) fn remove(settings: &Settings) -> Result<(), ServeError> {
 /// Says when the node is part of a cluster with a controller, and now and then that it is not yet. Gives up, with the
 /// nodes that are missing, where it has no way to reach them.
 async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
-    let (mut waited, mut opened_before) = (Duration::ZERO, None);
+    let mut waited = Duration::ZERO;
     loop {
         if node.wait_ready(Duration::ZERO).unwrap_or(false) {
             tracing::info!("node {} is ready", node.node());
@@ -224,10 +224,7 @@ async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
             if !out_of_reach.is_empty() {
                 return Err(out_of_reach);
             }
-            // Replicas that its own metadata does not name yet wait for the peers, too.
-            let opened = node.stats().get("replicas_opened").copied();
-            let gets_on = std::mem::replace(&mut opened_before, opened) != opened;
-            if !(gets_on && node.tell_opening()) {
+            if !node.tell_opening() {
                 tracing::info!("node {} still looks for enough of its peers", node.node());
             }
         }

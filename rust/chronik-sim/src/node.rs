@@ -77,6 +77,9 @@ impl NodeClock {
     }
 }
 
+/// Longest time that work away from the shard takes.
+const BLOCKING_MS_MAX: u64 = 40;
+
 struct SimRuntime {
     node: NodeId,
     board: Rc<Switchboard>,
@@ -109,6 +112,15 @@ impl Runtime for SimRuntime {
 
     fn spawn(&self, future: LocalFuture<()>) {
         self.board.tasks.borrow().spawn(Owner::Node(self.node), future);
+    }
+
+    /// The shard goes on while the disk takes its time.
+    fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
+        let waited = self.sleep_until(self.now_ms() + self.random.borrow_mut().below(BLOCKING_MS_MAX));
+        Box::pin(async move {
+            waited.await;
+            work();
+        })
     }
 }
 

@@ -5,8 +5,7 @@
 //! every topic that existed then, and where its replicas are. A directory it has no replica for belongs to nobody. What
 //! has no partition's name, and what a topic of the image could own, is never touched.
 
-use std::rc::Rc;
-
+use chronik_coord::MetaImage;
 use chronik_wire::types::PartitionKey;
 
 use super::Partitions;
@@ -14,18 +13,9 @@ use super::reconcile::partition_of;
 use crate::hosts::Hosts;
 
 impl Partitions {
-    /// Waits until the metadata is known to be complete, then removes what this shard is responsible for, once.
-    pub(crate) async fn remove_orphaned_data(self: Rc<Self>) {
-        let Some(registered_at) = self.node.start.registered_at().await else { return };
-        let mut images = self.node.metadata.subscribe();
-        if images.wait_for(|image| image.offset >= registered_at).await.is_ok() {
-            self.sweep();
-        }
-    }
-
-    fn sweep(&self) {
+    /// Removes what this shard is responsible for. The image must be of this start, and no log being opened.
+    pub(super) fn remove_orphaned_data(&self, image: &MetaImage) {
         let node = self.node.config.node;
-        let image = self.node.image();
         let mut host = self.hosts.own().borrow_mut();
         let directories = match host.directories() {
             Ok(directories) => directories,

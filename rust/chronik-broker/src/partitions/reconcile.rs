@@ -22,6 +22,7 @@ use chronik_replica::{
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
 use super::Partitions;
+use super::opening::NewReplica;
 use crate::hosts::Hosts;
 use crate::limits;
 use crate::runtime::until;
@@ -34,20 +35,12 @@ pub(crate) struct Reconciled {
     overrides: [BTreeMap<String, String>; 2],
     /// Topics with a replica here whose opening is worth another try.
     unopened: BTreeSet<TopicId>,
-    /// Until the image is known to be of this start: the directories that the disk had at the start.
-    found: Option<BTreeSet<String>>,
+    /// The directories that the disk had at the start.
+    found: BTreeSet<String>,
+    /// Whether the image is known to be of this start.
+    is_current: bool,
     /// Topics with a replica here that is not created before that.
     held_back: BTreeSet<TopicId>,
-}
-
-/// What became of a topic's replicas here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Placement {
-    Complete,
-    /// One could not be opened and is worth another try.
-    TryAgain,
-    /// One is not created yet, since the topic may be gone already.
-    HeldBack,
 }
 
 impl Partitions {
@@ -60,16 +53,19 @@ impl Partitions {
             *key != PartitionKey::META && Hosts::shard_of(*key, self.node.config.shards) == self.shard
         };
         self.node.long_work.begin_opening(self.shard, keys.filter(is_own).count() as u64);
-        let mut done = Reconciled { found: Some(found), ..Reconciled::default() };
+        let mut done = Reconciled { found, ..Reconciled::default() };
         loop {
             let image = Arc::clone(&images.borrow_and_update());
-            if self.node.start.registered_by(image.offset) && done.found.take().is_some() {
+            if !done.is_current && self.node.start.registered_by(image.offset) {
                 // From now on the image decides, also about what was opened by an older one.
+                done.is_current = true;
                 done.topics.clear();
                 self.remove_unplaced(&image);
+                self.remove_orphaned_data(&image);
             }
-            self.reconcile(&image, &mut done);
-            if done.found.is_none() {
+            let on_disk = self.reconcile(&image, &mut done);
+            done.unopened.extend(self.open_replicas(on_disk).await);
+            if done.is_current {
                 // What is not open by now belongs to no topic any more.
                 self.node.long_work.note_opened(self.shard, u64::MAX);
             }
@@ -77,12 +73,13 @@ impl Partitions {
             if done.held_back.is_empty() {
                 self.node.set_placed(self.shard, image.offset);
             }
+            self.node.wake();
             let changed = async {
                 tokio::select! {
                     biased;
                     changed = images.changed() => changed.is_ok(),
                     // Another thread may have registered the node since it was asked above.
-                    registered = self.node.start.registers_by(image.offset), if done.found.is_some() => registered,
+                    registered = self.node.start.registers_by(image.offset), if !done.is_current => registered,
                 }
             };
             let changed = if done.unopened.is_empty() {
@@ -107,7 +104,8 @@ impl Partitions {
         directories.unwrap_or_default().into_iter().collect()
     }
 
-    fn reconcile(&self, image: &MetaImage, done: &mut Reconciled) {
+    /// Returns the replicas that are missing still, since their logs have to be read.
+    fn reconcile(&self, image: &MetaImage, done: &mut Reconciled) -> Vec<NewReplica> {
         let gone: Vec<TopicId> =
             done.topics.keys().filter(|id| image.topic_by_id(**id).is_none()).copied().collect();
         for id in gone {
@@ -115,32 +113,32 @@ impl Partitions {
                 self.remove_topic(&topic);
             }
         }
-        if self.shard == 0 && done.found.is_none() {
+        if self.shard == 0 && done.is_current {
             self.want_quorum(image);
         }
         let node = self.node.config.node;
         let overrides = [None, Some(node)].map(|whose| image.broker_overrides(whose).clone());
         let same_defaults = done.overrides == overrides;
         done.overrides = overrides;
+        let mut on_disk = Vec::new();
         for topic in image.topics() {
             let known = done.topics.get(&topic.id);
             if same_defaults && known.is_some_and(|known| Arc::ptr_eq(known, topic)) {
                 continue;
             }
-            if let Some(known) = known.filter(|_| done.found.is_none()) {
+            if let Some(known) = known.filter(|_| done.is_current) {
                 self.leave_partitions(known, topic);
             }
-            match self.place_topic(image, topic, done.found.as_ref()) {
-                Placement::Complete => {}
-                Placement::TryAgain => {
+            for new in self.place_topic(image, topic, done) {
+                if done.found.contains(&new.spec.dir) {
+                    on_disk.push(new);
+                } else if self.create_replica(new, None).is_err_and(|error| error.is_passing()) {
                     done.unopened.insert(topic.id);
-                }
-                Placement::HeldBack => {
-                    done.held_back.insert(topic.id);
                 }
             }
             done.topics.insert(topic.id, Arc::clone(topic));
         }
+        on_disk
     }
 
     /// Removes the replicas that were opened by an image of the past and are not here any more.
@@ -195,10 +193,10 @@ impl Partitions {
         }
     }
 
-    /// Opens the topic's replicas of this shard, or tells them their settings and members. With `found` none is created
-    /// whose directory is not in it, and none removed.
-    fn place_topic(&self, image: &MetaImage, topic: &Topic, found: Option<&BTreeSet<String>>) -> Placement {
-        let mut placement = Placement::Complete;
+    /// Tells the topic's replicas of this shard their settings and members, and returns those that are missing. By an
+    /// image of the past none is missing whose directory was not found, and none is removed.
+    fn place_topic(&self, image: &MetaImage, topic: &Arc<Topic>, done: &mut Reconciled) -> Vec<NewReplica> {
+        let mut missing = Vec::new();
         let own = &self.node.config;
         let config = image.effective_topic_config(topic, own.node, &own.broker_config);
         let lag_max_ms = image.broker_settings(own.node, &own.broker_config).replica_lag_time_max_ms;
@@ -212,7 +210,7 @@ impl Partitions {
             if known == Some(member.generation) {
                 host.set_settings(key, settings.clone());
                 host.set_log_config(key, Arc::clone(&log));
-                if found.is_none() {
+                if done.is_current {
                     host.set_target(key, wanted(assignment));
                     if assignment.is_moving() {
                         host.expect_arrival(key);
@@ -221,8 +219,8 @@ impl Partitions {
                 continue;
             }
             let dir = directory_of(key, member.generation);
-            if found.is_some_and(|found| known.is_some() || !found.contains(&dir)) {
-                placement = Placement::HeldBack;
+            if !done.is_current && (known.is_some() || !done.found.contains(&dir)) {
+                done.held_back.insert(topic.id);
                 continue;
             }
             if known.is_some() {
@@ -243,24 +241,12 @@ impl Partitions {
                 dir,
                 log: Arc::clone(&log),
                 settings: settings.clone(),
-                machine: self.coordinators.machine_for(topic, key),
+                machine: None,
             };
-            if let Err(error) = host.create_replica(spec) {
-                tracing::error!(node = self.node.config.node.0, topic = %topic.name, partition = key.partition.0, %error,
-                    "replica cannot be opened; this node does not serve the partition");
-                if error.is_damage() {
-                    self.damaged_replicas.note(key, member.generation);
-                }
-                if error.is_passing() && placement == Placement::Complete {
-                    placement = Placement::TryAgain;
-                }
-            }
-            self.node.long_work.note_opened(self.shard, 1);
-            if found.is_none() {
-                host.set_target(key, wanted(assignment));
-            }
+            let target = done.is_current.then(|| wanted(assignment));
+            missing.push(NewReplica { topic: Arc::clone(topic), spec, target });
         }
-        placement
+        missing
     }
 
     fn remove_topic(&self, topic: &Topic) {

@@ -62,6 +62,8 @@ impl NodeRunner {
         self.start_brokers(ids.clone())?;
         if self.expects_all_to_join() {
             self.await_joined(limits::START_TIMEOUT)?;
+        } else {
+            self.await_logs()?;
         }
         ids.into_iter().zip(listeners).try_for_each(|(node, listeners)| self.open_listeners(node, listeners))
     }
@@ -76,9 +78,10 @@ impl NodeRunner {
             self.open_listeners(node, listeners)?;
         }
         if self.expects_all_to_join() {
-            self.await_joined(limits::CONTROL_TIMEOUT)?;
+            self.await_joined(limits::CONTROL_TIMEOUT)
+        } else {
+            self.await_logs()
         }
-        Ok(())
     }
 
     /// Whether every running node can be expected to hear of every other.
@@ -249,17 +252,29 @@ impl NodeRunner {
             .map_err(|source| ClusterError::System { what: "a listening socket", source })
     }
 
+    /// The time in which logs are read does not count towards the limit.
     pub(super) fn await_joined(&self, limit: Duration) -> Result<(), ClusterError> {
-        let joined = self.shards.ask(0, "the nodes finding each other", move |shard| {
-            Box::pin(async move {
-                let found = shard.find(limit, |shard| launch::all_joined(shard).then_some(())).await;
-                found.is_some()
-            })
-        })?;
-        if joined {
-            return Ok(());
+        loop {
+            let joined_unless_reading = |shard: &Shard| {
+                let joined = launch::all_joined(shard);
+                (joined || launch::any_reads_logs(shard)).then_some(joined)
+            };
+            match self.shards.find(limit, joined_unless_reading)? {
+                Some(true) => return Ok(()),
+                Some(false) => self.await_logs()?,
+                None => {
+                    let remedy = "see the node logs; is the machine overloaded?";
+                    return Err(timed_out("the nodes finding each other", limit, remedy));
+                }
+            }
         }
-        Err(timed_out("the nodes finding each other", limit, "see the node logs; is the machine overloaded?"))
+    }
+
+    /// Waits as long as it takes: how long logs are read depends on their size and on the disk.
+    fn await_logs(&self) -> Result<(), ClusterError> {
+        let are_read = |shard: &Shard| (!launch::any_reads_logs(shard)).then_some(());
+        while self.shards.find(limits::START_NOTICE, are_read)?.is_none() {}
+        Ok(())
     }
 }
 

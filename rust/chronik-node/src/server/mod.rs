@@ -80,7 +80,7 @@ struct Bound {
 }
 
 impl NodeServer {
-    /// Starts the node. Returns when its replicas are open and it accepts clients; finding its peers may take longer
+    /// Starts the node. Returns when it accepts clients; opening its logs and finding its peers may take longer
     /// ([`NodeServer::wait_ready`]).
     pub fn start(options: NodeOptions) -> Result<NodeServer, ClusterError> {
         options.check()?;
@@ -226,7 +226,6 @@ impl NodeServer {
                 .map_err(|problem| ClusterError::NodeStart { node: self.node, problem })?;
         }
         let node = self.node;
-        // All at once: each opens its logs before it answers.
         let start = move |shard: Rc<Shard>| {
             launch::start_broker(&shard, node);
             launch::ready(())
@@ -240,13 +239,12 @@ impl NodeServer {
             .map_err(|source| ClusterError::System { what: "a listening socket", source })
     }
 
-    /// Waits as long as it takes: how long logs are read depends on their size and on the disk.
+    /// Waits as long as it takes: how long the log of the metadata is read depends on its size and on the disk.
     fn await_start<R>(&self, answer: &Receiver<R>) -> Result<R, ClusterError> {
         loop {
             match answer.recv_timeout(limits::START_NOTICE) {
                 Ok(answer) => return Ok(answer),
                 Err(RecvTimeoutError::Disconnected) => return Err(ClusterError::Stopped),
-                Err(RecvTimeoutError::Timeout) if self.tell_opening() => {}
                 Err(RecvTimeoutError::Timeout) => tracing::info!("node {} still reads its logs", self.node),
             }
         }
@@ -254,7 +252,8 @@ impl NodeServer {
 
     /// Says in the log how far the node is with opening its logs. False if it is not at that.
     pub fn tell_opening(&self) -> bool {
-        let Some((open, all)) = self.state.long_work.opening() else { return false };
+        let work = &self.state.long_work;
+        let Some((open, all)) = work.opening().filter(|_| work.reads_logs()) else { return false };
         tracing::info!("node {} still reads its logs, {open} of {all} replicas are open", self.node);
         true
     }
@@ -264,12 +263,8 @@ impl NodeServer {
         self.state.describe_access()
     }
 
-    /// Waits until this node is registered and knows a controller. False when that takes longer than `limit`.
+    /// Waits until this node has opened its logs, is registered and knows a controller. False when that takes longer than `limit`.
     pub fn wait_ready(&self, limit: Duration) -> Result<bool, ClusterError> {
-        // A shard that opens logs would keep waiting who has no time.
-        if limit.is_zero() && self.state.long_work.opening().is_some() {
-            return Ok(false);
-        }
         let answer = self.ports[0].call(move |shard| {
             Box::pin(async move {
                 shard.find(limit, |shard| launch::all_joined(shard).then_some(())).await.is_some()

@@ -10,6 +10,7 @@ mod early;
 mod inputs;
 mod log_tasks;
 mod peer_news;
+mod recovery;
 mod replicas;
 mod requests;
 mod sync;
@@ -20,7 +21,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use chronik_log::{Disk, DiskError};
+use chronik_log::{Disk, DiskError, LogConfig};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::config::{HostConfig, ReplicaSpec};
@@ -34,6 +35,7 @@ use replicas::{Replicas, broken_invariant};
 
 pub use cold_reads::ColdRead;
 pub use log_tasks::{LogTask, LogTaskReport};
+pub use recovery::{LogRecovery, RecoveredLog};
 pub use sync::{LogSync, LogSynced, SyncId, SyncJob, SyncReport};
 
 /// What a turn sends out.
@@ -86,12 +88,29 @@ impl Host {
     /// is refused as one whose replica has stopped, until another call succeeds or the replica is removed; see
     /// [`ReplicaError::is_passing`].
     pub fn create_replica(&mut self, spec: ReplicaSpec) -> Result<(), ReplicaError> {
+        if self.replicas.contains(spec.key) {
+            return Err(ReplicaError::AlreadyHosted(spec.key));
+        }
+        let log = self.log_recovery(spec.key, &spec.dir, &spec.log).run();
+        self.create_replica_on(spec, log)
+    }
+
+    /// The part of [`Host::create_replica`] that waits for the disk, for a partition that is not hosted here.
+    pub fn log_recovery(&self, key: PartitionKey, dir: &str, config: &Arc<LogConfig>) -> LogRecovery {
+        LogRecovery::new(key, dir, config, &self.replicas.shared)
+    }
+
+    /// The rest of it.
+    ///
+    /// # Errors
+    /// Those of [`Host::create_replica`].
+    pub fn create_replica_on(&mut self, spec: ReplicaSpec, log: RecoveredLog) -> Result<(), ReplicaError> {
         let (key, dir) = (spec.key, spec.dir.clone());
         if self.replicas.contains(key) {
             return Err(ReplicaError::AlreadyHosted(key));
         }
         let shared = &mut self.replicas.shared;
-        let opened = catch_unwind(AssertUnwindSafe(|| open(spec, shared)));
+        let opened = catch_unwind(AssertUnwindSafe(|| open(spec, log.0, shared)));
         let stopped = |panic: Box<dyn Any + Send>| {
             Err(ReplicaError::Stopped { key, reason: broken_invariant(panic.as_ref()) })
         };

@@ -1,4 +1,4 @@
-//! Birth of a replica: open the log, restore the newest snapshot, start raft at the restored index.
+//! Birth of a replica: take the opened log, restore the newest snapshot, start raft at the restored index.
 
 use chronik_log::{Index, LogError, PartitionLog};
 use chronik_mutants::{Mutant, planted};
@@ -28,15 +28,17 @@ use crate::snapshot::{ReplicatedState, RestoreError};
 use crate::storage::{LogStorage, term_of};
 use crate::waiter::ParkedWaiters;
 
-/// Opens the log of `spec` and starts raft on it. The designated voter campaigns at once.
-pub(crate) fn open(spec: ReplicaSpec, shared: &mut Shared) -> Result<Replica, ReplicaError> {
+/// Starts raft on the log of `spec`. The designated voter campaigns at once.
+pub(crate) fn open(
+    spec: ReplicaSpec,
+    opened: Result<PartitionLog, ReplicaError>,
+    shared: &mut Shared,
+) -> Result<Replica, ReplicaError> {
     check(&spec, shared)?;
     let key = spec.key;
     let log_error = |source| ReplicaError::Log { key, source };
-    let log_config = shared.config.sync.log_config(spec.log);
-    let opened = PartitionLog::open(shared.disk.clone(), &spec.dir, log_config);
     count_repairs(&opened, &shared.counters);
-    let mut log = opened.map_err(log_error)?;
+    let mut log = opened?;
     let mut state = ReplicatedState { machine: spec.machine, ..ReplicatedState::default() };
     let mut members = Members::of(spec.voters.iter().copied().map(MemberId::initial));
     let mut applied = Index::ZERO;
@@ -96,7 +98,7 @@ pub(crate) fn open(spec: ReplicaSpec, shared: &mut Shared) -> Result<Replica, Re
     Ok(replica)
 }
 
-fn count_repairs(opened: &Result<PartitionLog, LogError>, counters: &ReplicaCounters) {
+fn count_repairs(opened: &Result<PartitionLog, ReplicaError>, counters: &ReplicaCounters) {
     match opened {
         Ok(log) => {
             let recovery = log.recovery();
@@ -104,7 +106,9 @@ fn count_repairs(opened: &Result<PartitionLog, LogError>, counters: &ReplicaCoun
             counters.segments_unread.add(u64::from(recovery.unread_segments));
             counters.index_files_refused.add(u64::from(recovery.refused_index_files));
         }
-        Err(LogError::Corrupt { .. }) => counters.damage_refusals.increment(),
+        Err(ReplicaError::Log { source: LogError::Corrupt { .. }, .. }) => {
+            counters.damage_refusals.increment()
+        }
         _ => {}
     }
 }

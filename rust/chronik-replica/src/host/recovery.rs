@@ -1,0 +1,41 @@
+//! Opening a log waits for the disk, for as long as it takes to read what no index file describes. Any thread may do
+//! that for a host.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use chronik_log::{Disk, LogConfig, PartitionLog};
+use chronik_wire::types::PartitionKey;
+
+use super::replicas::broken_invariant;
+use crate::error::ReplicaError;
+use crate::shared::Shared;
+
+/// The log of a replica that is to be created. Nobody else may touch its directory until it has run.
+#[derive(Debug)]
+pub struct LogRecovery {
+    key: PartitionKey,
+    disk: Arc<dyn Disk>,
+    dir: String,
+    config: Arc<LogConfig>,
+}
+
+/// What came of a [`LogRecovery`], for [`Host::create_replica_on`](super::Host::create_replica_on).
+#[derive(Debug)]
+pub struct RecoveredLog(pub(super) Result<PartitionLog, ReplicaError>);
+
+impl LogRecovery {
+    pub(super) fn new(key: PartitionKey, dir: &str, config: &Arc<LogConfig>, shared: &Shared) -> LogRecovery {
+        let config = shared.config.sync.log_config(Arc::clone(config));
+        LogRecovery { key, disk: Arc::clone(&shared.disk), dir: dir.to_owned(), config }
+    }
+
+    /// Opens the log. Blocks on the disk.
+    pub fn run(self) -> RecoveredLog {
+        let LogRecovery { key, disk, dir, config } = self;
+        RecoveredLog(match catch_unwind(AssertUnwindSafe(|| PartitionLog::open(disk, &dir, config))) {
+            Ok(opened) => opened.map_err(|source| ReplicaError::Log { key, source }),
+            Err(panic) => Err(ReplicaError::Stopped { key, reason: broken_invariant(panic.as_ref()) }),
+        })
+    }
+}
