@@ -459,3 +459,19 @@ fn the_scenarios_above_kill_their_bugs() {
     killed(Mutant::RepetitionAckedEarly, a_repetition_of_a_batch_in_flight_shares_its_fate);
     killed(Mutant::SequenceOneLevel, pipelined_retries_are_judged_right_across_a_failover);
 }
+
+#[test]
+fn a_leader_commits_without_the_follower_that_is_furthest_behind() {
+    let spare = |world: &mut World, at: i32| {
+        let replica = world.host(at).replica(KEY).unwrap();
+        [2, 3].map(|follower| replica.commits_without(NodeId(follower)))
+    };
+    let mut world = World::elected();
+    assert_eq!(spare(&mut world, 1), [false, true], "of equals the higher id");
+    assert_eq!(spare(&mut world, 2), [false, false], "a follower commits nothing");
+    world.isolate(2);
+    world.produce(1, batch(&["a"])).unwrap();
+    assert_eq!(spare(&mut world, 1), [true, false]);
+    world.host(1).set_settings(KEY, TopicSettings { min_insync_replicas: 3, ..TopicSettings::default() });
+    assert_eq!(spare(&mut world, 1), [false, false], "all are needed");
+}

@@ -4,3 +4,13 @@ pub(crate) mod backlog;
 pub(crate) mod delayed;
 pub(crate) mod links;
 pub(crate) mod tcp;
+
+/// When a message leaves for a node in another process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Departure {
+    /// As soon as the connection takes it.
+    AtOnce,
+    /// No acknowledgement waits for it: under load it shares a write with what follows, after
+    /// [`PEER_APPEND_PAUSE`](crate::limits::PEER_APPEND_PAUSE) at the latest.
+    WithNext,
+}

@@ -23,6 +23,7 @@ use self::hosted::HostedNode;
 use self::port::{Event, ShardPort};
 pub(crate) use self::thread::ShardThread;
 use crate::clock::Clock;
+use crate::peers::Departure;
 use crate::peers::delayed::{Delayed, Travelling};
 use crate::peers::links::{Links, Verdict};
 use crate::profile::Profile;
@@ -179,7 +180,10 @@ impl Shard {
             }
             Verdict::Delay(delay_ms) => delay_ms,
             Verdict::Pass if self.delayed.borrow().occupies(from.node, to) => 0,
-            Verdict::Pass => return self.carry(from.node, to, message),
+            Verdict::Pass => {
+                let departure = self.departure(from, to, &message);
+                return self.carry(from.node, to, message, departure);
+            }
         };
         let travelling = Travelling { from: from.node, to, message };
         if !self.delayed.borrow_mut().push(now_ms, delay_ms, travelling) {
@@ -187,16 +191,31 @@ impl Shard {
         }
     }
 
+    /// Only on a connection is there something to gain by waiting.
+    fn departure(&self, from: &HostedNode, to: NodeId, message: &PeerMessage) -> Departure {
+        let (Carrier::Tcp, PeerMessage::Replica(key, message)) = (self.config.carrier, message) else {
+            return Departure::AtOnce;
+        };
+        let is_spare = || from.host.borrow().replica(*key).is_some_and(|replica| replica.commits_without(to));
+        if message.is_empty_append() || (message.is_append() && is_spare()) {
+            Departure::WithNext
+        } else {
+            Departure::AtOnce
+        }
+    }
+
     /// Hands a message over, its link being well or its journey done.
-    fn carry(&self, from: NodeId, to: NodeId, message: PeerMessage) {
+    fn carry(&self, from: NodeId, to: NodeId, message: PeerMessage, departure: Departure) {
         match self.config.carrier {
             Carrier::InProcess => self.deliver(from, to, message),
-            Carrier::Tcp if self.index != 0 => self.pass_on(0, from, Event::Carry(from, to, message)),
+            Carrier::Tcp if self.index != 0 => {
+                self.pass_on(0, from, Event::Carry(from, to, message, departure))
+            }
             Carrier::Tcp => {
                 let hosted_nodes = self.hosted_nodes.borrow();
                 let Some(hosted) = hosted_nodes.iter().find(|hosted| hosted.node == from) else { return };
                 match &*hosted.peers.borrow() {
-                    Some(peers) => peers.send(to, &message),
+                    Some(peers) => peers.send(to, message, departure),
                     None => hosted.counters.io.peer_messages_dropped.add(1),
                 }
             }

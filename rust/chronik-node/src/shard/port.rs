@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 
 use super::Shard;
 use crate::limits;
+use crate::peers::Departure;
 
 /// Anything that shall happen on a shard.
 pub(crate) type ShardTask = Box<dyn FnOnce(&Rc<Shard>) + Send>;
@@ -42,7 +43,7 @@ pub(crate) enum Event {
     /// A message for a replica of this shard, received elsewhere.
     Deliver(NodeId, NodeId, PeerMessage),
     /// A message to another process, whose connection another shard holds.
-    Carry(NodeId, NodeId, PeerMessage),
+    Carry(NodeId, NodeId, PeerMessage, Departure),
     /// Anything else, from outside.
     Run(ShardTask),
 }

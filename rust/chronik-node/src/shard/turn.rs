@@ -16,6 +16,7 @@ use super::Shard;
 use super::hosted::HostedNode;
 use super::port::Event;
 use crate::limits;
+use crate::peers::Departure;
 
 /// Far enough not to matter, near enough not to overflow.
 const NEVER: Duration = Duration::from_secs(86_400);
@@ -86,7 +87,7 @@ impl Shard {
                     }
                 }
                 Event::Deliver(from, to, message) => self.deliver(from, to, message),
-                Event::Carry(from, to, message) => self.carry(from, to, message),
+                Event::Carry(from, to, message, departure) => self.carry(from, to, message, departure),
                 Event::Run(work) => work(self),
             }
         }
@@ -122,7 +123,7 @@ impl Shard {
             // Not in the loop's head: what arrives may send again, onto the same table.
             let arrived = self.delayed.borrow_mut().pop(now_ms);
             let Some(travelling) = arrived else { break };
-            self.carry(travelling.from, travelling.to, travelling.message);
+            self.carry(travelling.from, travelling.to, travelling.message, Departure::AtOnce);
         }
     }
 

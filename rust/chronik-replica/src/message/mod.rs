@@ -102,7 +102,7 @@ impl ReplicaMessage {
         matches!(self, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgHeartbeat)
     }
 
-    /// Whether it is an append, and so whether it tells what earlier ones told of the commit index.
+    /// Whether it is an append.
     pub fn is_append(&self) -> bool {
         matches!(self, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgAppend)
     }
@@ -110,6 +110,15 @@ impl ReplicaMessage {
     /// Whether it is an append without entries: it tells what is committed, and nothing else.
     pub fn is_empty_append(&self) -> bool {
         matches!(self, ReplicaMessage::Raft(message) if self.is_append() && message.entries.is_empty())
+    }
+
+    /// Takes in what `next` says, where one append can say both. Else false, and both are as they were. The caller bounds
+    /// the size.
+    pub fn merge(&mut self, next: &mut ReplicaMessage) -> bool {
+        match (self, next) {
+            (ReplicaMessage::Raft(first), ReplicaMessage::Raft(next)) => portion::merge(first, next),
+            _ => false,
+        }
     }
 
     /// Whether the message may overtake appends, snapshots and the word to sleep, which keep their order.

@@ -1,11 +1,11 @@
-//! Appends cut to size.
+//! Appends cut to size, and put together.
 //!
 //! With `batch_append` raft merges everything it reads for a member into one append: its bound on message sizes holds
 //! for each read, not for the sum, and a member far behind would get its whole window as one message. No queue
 //! between nodes takes that, so it would be lost and read again for ever. Cut into portions it is what raft would
 //! have sent without merging.
 
-use raft::eraftpb::{Entry, Message};
+use raft::eraftpb::{Entry, Message, MessageType};
 use smallvec::{SmallVec, smallvec};
 
 use crate::limits;
@@ -44,6 +44,21 @@ fn next_portion(head: &mut Message, entries: Vec<Entry>) -> Message {
     }
     portion.set_entries(entries.into());
     portion
+}
+
+/// Lets `first` say what `next` says too, if that is an append of the same leader that goes on where it ends. The result
+/// is one that the leader could have sent in place of `next`.
+pub(super) fn merge(first: &mut Message, next: &mut Message) -> bool {
+    let is_append = |message: &Message| message.get_msg_type() == MessageType::MsgAppend;
+    let follows = is_append(first)
+        && is_append(next)
+        && (first.from, first.to, first.term) == (next.from, next.to, next.term)
+        && first.index + first.entries.len() as u64 == next.index;
+    if follows {
+        first.commit = first.commit.max(next.commit);
+        next.take_entries().into_iter().for_each(|entry| first.entries.push(entry));
+    }
+    follows
 }
 
 fn cost(entry: &Entry) -> u64 {
@@ -90,6 +105,23 @@ mod tests {
         let entries: Vec<Entry> =
             portions.iter().flat_map(|portion| portion.get_entries().to_vec()).collect();
         assert_eq!(entries, whole.get_entries());
+    }
+
+    #[test]
+    fn only_appends_that_follow_each_other_are_merged() {
+        let whole = Message { msg_type: MessageType::MsgAppend, ..append(&[600 << 10, 600 << 10]) };
+        let [first, next] = <[Message; 2]>::try_from(in_portions(whole.clone()).into_vec()).unwrap();
+        let merged = |first: &Message, mut next: Message| {
+            let mut first = first.clone();
+            merge(&mut first, &mut next).then_some(first)
+        };
+        let later = Message { commit: 10, ..next.clone() };
+        assert_eq!(merged(&first, later), Some(Message { commit: 10, ..whole }));
+        assert_eq!(merged(&next, first.clone()), None);
+        assert_eq!(merged(&first, first.clone()), None, "a repetition");
+        assert_eq!(merged(&first, Message { term: 6, ..next.clone() }), None);
+        assert_eq!(merged(&first, Message { to: 2, ..next.clone() }), None);
+        assert_eq!(merged(&first, Message { msg_type: MessageType::MsgHeartbeat, ..next }), None);
     }
 
     #[test]

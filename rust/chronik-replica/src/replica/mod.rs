@@ -33,6 +33,7 @@ mod transactions;
 mod turn;
 pub(crate) mod upkeep;
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use chronik_log::{Index, LogConfig, PartitionLog, Term};
@@ -130,6 +131,16 @@ impl Replica {
     /// Whether the group sleeps here: it gets no ticks.
     pub fn is_asleep(&self) -> bool {
         self.member.sleep.is_asleep()
+    }
+
+    /// Whether enough other followers are ahead of this one for this leader to acknowledge without it. Of equals, those
+    /// with the lower ids count as ahead: so all groups of a node choose alike.
+    pub fn commits_without(&self, follower: NodeId) -> bool {
+        let member = &self.member;
+        let majority = member.members().voters().len() / 2 + 1;
+        let rank = |node| (member.matched(node), Reverse(node));
+        let ahead = member.other_voters().filter(|other| rank(*other) > rank(follower)).count();
+        member.leads() && member.transferee().is_none() && 1 + ahead >= majority.max(self.required_in_sync())
     }
 
     /// The partition's log, for inspection.

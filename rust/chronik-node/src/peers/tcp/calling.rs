@@ -151,7 +151,7 @@ async fn talk(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream, incar
 /// Writes what is queued until the connection ends.
 async fn pump(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream) -> io::Error {
     let mut output = Output::default();
-    let mut pause = pin!(sleep(limits::PEER_COMMIT_PAUSE));
+    let mut pause = pin!(sleep(limits::PEER_APPEND_PAUSE));
     loop {
         outbound.fill(&mut output);
         while output.pending_bytes() > 0 {
@@ -165,9 +165,8 @@ async fn pump(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream) -> io
                 Err(_) => return io::Error::new(io::ErrorKind::TimedOut, "the peer takes nothing"),
             }
         }
-        let mut filled = pin!(outbound.filled.notified());
         let idle = poll_fn(|context| {
-            if outbound.poll_due(context, filled.as_mut(), pause.as_mut()).is_ready() {
+            if outbound.poll_due(context, pause.as_mut()).is_ready() {
                 return Poll::Ready(None);
             }
             if let Poll::Ready(Err(error)) = pin!(&mut *stream).poll_flush(context) {
@@ -249,7 +248,7 @@ mod tests {
                 loop {
                     outbound.on_heard();
                     let message = NodeMessage::ForwardReply { call: 1, frame: frame.clone() };
-                    node.peers.send(PEER, &PeerMessage::Node(message));
+                    node.peers.send(PEER, PeerMessage::Node(message), crate::peers::Departure::AtOnce);
                     tokio::time::sleep(SILENCE_LIMIT / 10).await;
                 }
             };

@@ -40,6 +40,7 @@ use tokio::sync::watch;
 
 use self::addresses::Source;
 use self::outbound::Outbound;
+use super::Departure;
 use crate::limits;
 use crate::ports::OpenPort;
 use crate::shard::Shard;
@@ -182,8 +183,9 @@ impl Peers {
     }
 
     /// Queues a message for a peer.
-    pub(crate) fn send(&self, to: NodeId, message: &PeerMessage) {
-        let queued = self.known.borrow().get(&to).is_some_and(|known| known.outbound.push(message));
+    pub(crate) fn send(&self, to: NodeId, message: PeerMessage, departure: Departure) {
+        let queued =
+            self.known.borrow().get(&to).is_some_and(|known| known.outbound.push(message, departure));
         if !queued {
             self.counters.peer_messages_dropped.add(1);
         }

@@ -4,11 +4,10 @@
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use chronik_broker::PeerMessage;
 use chronik_wire::types::NodeId;
-use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, Sleep};
 
@@ -16,14 +15,17 @@ use super::addresses::{Addresses, Source};
 use super::queue::Queue;
 use crate::connection::output::Output;
 use crate::limits;
+use crate::peers::Departure;
 
 /// The sending side of a pair of nodes.
 pub(crate) struct Outbound {
     pub(super) peer: NodeId,
     pub(super) addresses: RefCell<Addresses>,
     queue: RefCell<Queue>,
-    /// Rings when a message is queued.
-    pub(super) filled: Notify,
+    /// Whoever waits for something to be due.
+    sender: Cell<Option<Waker>>,
+    /// The sender's pause is under way, at whose end it takes what rests.
+    pausing: Cell<bool>,
     /// When the two newest appends with entries were queued, the older one first.
     appended: Cell<(Instant, Instant)>,
     /// Rings when the peer has shown that it is there, so that the next attempt need not wait.
@@ -45,7 +47,8 @@ impl Outbound {
             peer,
             addresses: RefCell::new(Addresses::new(configured)),
             queue: RefCell::default(),
-            filled: Notify::new(),
+            sender: Cell::new(None),
+            pausing: Cell::new(false),
             appended: Cell::new((Instant::now(), Instant::now())),
             peer_seen: Notify::new(),
             heard: Cell::new(0),
@@ -56,38 +59,43 @@ impl Outbound {
     }
 
     /// Queues a message; false, and it is lost, when the queue is full.
-    pub(crate) fn push(&self, message: &PeerMessage) -> bool {
-        let queued = self.queue.borrow_mut().push(message);
-        self.filled.notify_one();
+    pub(crate) fn push(&self, message: PeerMessage, departure: Departure) -> bool {
         if message.is_append() && !message.is_empty_append() {
             self.appended.set((self.appended.get().1, Instant::now()));
+        }
+        let mut queue = self.queue.borrow_mut();
+        let queued = queue.push(message, departure);
+        if !(self.pausing.get() && queue.may_rest())
+            && let Some(sender) = self.sender.take()
+        {
+            sender.wake();
         }
         queued
     }
 
-    /// Ready when something is to be sent. Word of what is committed waits a little for the next append, where one
-    /// follows another so fast that there will be one.
-    pub(super) fn poll_due<'a>(
-        &'a self,
-        context: &mut Context<'_>,
-        mut filled: Pin<&mut Notified<'a>>,
-        mut pause: Pin<&mut Sleep>,
-    ) -> Poll<()> {
-        while filled.as_mut().poll(context).is_ready() {
-            filled.set(self.filled.notified());
+    /// Ready when something is to be sent. What may wait does so for a pause, where one append follows another so fast
+    /// that there will be more.
+    pub(super) fn poll_due(&self, context: &mut Context<'_>, mut pause: Pin<&mut Sleep>) -> Poll<()> {
+        let has_paused = self.pausing.get() && pause.as_mut().poll(context).is_ready();
+        if has_paused {
+            self.pausing.set(false);
         }
         let queue = self.queue.borrow();
-        let more_soon = || self.appended.get().0.elapsed() < 2 * limits::PEER_COMMIT_PAUSE;
-        if queue.len() == 0 {
-            return Poll::Pending;
-        } else if !queue.may_rest() || !more_soon() {
-            return Poll::Ready(());
+        let more_soon = || self.appended.get().0.elapsed() < 2 * limits::PEER_APPEND_PAUSE;
+        if queue.len() > 0 {
+            if has_paused || !queue.may_rest() || !more_soon() {
+                return Poll::Ready(());
+            }
+            // One that is under way serves whatever rests when it ends: to set a timer costs more than the pause saves.
+            if !self.pausing.replace(true) {
+                pause.as_mut().reset(Instant::now() + limits::PEER_APPEND_PAUSE);
+                if pause.poll(context).is_ready() {
+                    return Poll::Ready(());
+                }
+            }
         }
-        // One that is under way serves whatever rests when it ends: to set a timer costs more than the pause saves.
-        if pause.is_elapsed() {
-            pause.as_mut().reset(Instant::now() + limits::PEER_COMMIT_PAUSE);
-        }
-        pause.poll(context)
+        self.sender.set(Some(context.waker().clone()));
+        Poll::Pending
     }
 
     /// Where the peer is called first.
@@ -135,5 +143,46 @@ impl Outbound {
     /// Loses what is queued; how many messages.
     pub(super) fn clear(&self) -> usize {
         self.queue.take().len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+    use std::pin::pin;
+    use std::time::Duration;
+
+    use chronik_replica::ReplicaMessage;
+    use chronik_wire::types::PartitionKey;
+    use raft::eraftpb::{Message, MessageType};
+
+    use super::super::testing::{PATIENCE, PEER, run};
+    use super::*;
+
+    #[test]
+    fn what_may_wait_does_so_under_load_only_and_leaves_after_the_pause() {
+        let hour = Duration::from_secs(3_600);
+        for (departure, is_busy) in
+            [(Departure::WithNext, true), (Departure::WithNext, false), (Departure::AtOnce, true)]
+        {
+            run(async move {
+                let outbound = Outbound::new(PEER, None);
+                let append = Message { msg_type: MessageType::MsgAppend, ..Message::default() };
+                assert!(
+                    outbound.push(
+                        PeerMessage::Replica(PartitionKey::META, ReplicaMessage::Raft(append)),
+                        departure
+                    )
+                );
+                let now = Instant::now();
+                let appended = if is_busy { now + hour } else { now - 2 * limits::PEER_APPEND_PAUSE };
+                outbound.appended.set((appended, appended));
+                let mut pause = pin!(tokio::time::sleep(hour));
+                let first = poll_fn(|context| Poll::Ready(outbound.poll_due(context, pause.as_mut()))).await;
+                assert_eq!(first.is_pending(), departure == Departure::WithNext && is_busy);
+                let due = poll_fn(|context| outbound.poll_due(context, pause.as_mut()));
+                tokio::time::timeout(PATIENCE, due).await.expect("the pause ends");
+            });
+        }
     }
 }

@@ -4,7 +4,7 @@
 //! own group would make Raft send them again, since its answer says that all before it has arrived; so it keeps its
 //! place.
 //!
-//! An append without entries tells what is committed. The next append tells it as well, and takes its place.
+//! Appends of one group that wait together become one, which is answered once.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,72 +14,67 @@ use chronik_wire::types::PartitionKey;
 
 use crate::connection::output::Output;
 use crate::limits;
+use crate::peers::Departure;
 
 /// The two lines. Within each of them order is kept.
 #[derive(Default)]
 pub(super) struct Queue {
-    urgent: VecDeque<Vec<Bytes>>,
+    urgent: VecDeque<PeerMessage>,
     others: VecDeque<Waiting>,
     /// How many of the others were ever taken out: where one of them is now follows from where it was.
     others_taken: u64,
     other_bytes: usize,
-    /// Empty appends among the others, each the last append of its partition.
-    empty_appends: BTreeMap<PartitionKey, u64>,
-    /// How many of the others need not be sent any more.
-    dropped: usize,
-    /// How many messages of a partition are among the others.
-    partitions: BTreeMap<PartitionKey, usize>,
+    /// Where the last message of each partition is among the others.
+    last_of_partition: BTreeMap<PartitionKey, u64>,
+    /// One of the others is to leave at once, or was while some of them waited.
+    is_pressed: bool,
 }
 
 struct Waiting {
-    partition: Option<PartitionKey>,
-    /// None if it need not be sent any more.
-    pieces: Vec<Bytes>,
+    message: PeerMessage,
+    bytes: usize,
 }
 
 impl Queue {
     /// Takes a message in; false, and it is lost, when its line is full.
-    pub(super) fn push(&mut self, message: &PeerMessage) -> bool {
-        let pieces = message.encode();
-        let bytes = length(&pieces);
-        let partition = match message {
-            PeerMessage::Replica(key, _) => Some(*key),
-            PeerMessage::Node(_) => None,
-        };
-        let waits = |key: &PartitionKey| message.is_heartbeat() && self.partitions.contains_key(key);
-        if message.is_urgent() && !partition.as_ref().is_some_and(waits) {
+    pub(super) fn push(&mut self, mut message: PeerMessage, departure: Departure) -> bool {
+        let partition = partition_of(&message);
+        let last = partition.and_then(|key| self.last_of_partition.get(&key).copied());
+        if message.is_urgent() && !(message.is_heartbeat() && last.is_some()) {
             let full = self.urgent.len() >= limits::PEER_QUEUE_MESSAGES_MAX;
             if !full {
-                self.urgent.push_back(pieces);
+                self.urgent.push_back(message);
             }
             return !full;
         }
+        let bytes = size_bytes(&message);
         let full = self.others.len() >= limits::PEER_QUEUE_MESSAGES_MAX
             || (self.other_bytes + bytes > limits::PEER_QUEUE_BYTES_MAX && !self.others.is_empty());
         if full || bytes > limits::PEER_FRAME_BYTES_MAX {
             return false;
         }
-        if let Some(key) = partition.filter(|_| message.is_append()) {
-            self.drop_empty_append(key);
-            if message.is_empty_append() {
-                self.empty_appends.insert(key, self.others_taken + self.others.len() as u64);
-            }
-        }
         self.other_bytes += bytes;
-        if let Some(key) = partition {
-            *self.partitions.entry(key).or_default() += 1;
+        self.is_pressed |= departure == Departure::AtOnce;
+        if !last.is_some_and(|place| self.merge_into(place, &mut message, bytes)) {
+            if let Some(key) = partition {
+                self.last_of_partition.insert(key, self.others_taken + self.others.len() as u64);
+            }
+            self.others.push_back(Waiting { message, bytes });
         }
-        self.others.push_back(Waiting { partition, pieces });
         true
     }
 
-    fn drop_empty_append(&mut self, key: PartitionKey) {
-        if let Some(place) = self.empty_appends.remove(&key)
-            && let Some(waiting) = self.others.get_mut((place - self.others_taken) as usize)
-        {
-            self.other_bytes -= length(&std::mem::take(&mut waiting.pieces));
-            self.dropped += 1;
+    fn merge_into(&mut self, place: u64, message: &mut PeerMessage, bytes: usize) -> bool {
+        let waiting = &mut self.others[(place - self.others_taken) as usize];
+        let fits = waiting.bytes + bytes <= limits::PEER_WRITE_BYTES || message.is_empty_append();
+        let merged = match (&mut waiting.message, message) {
+            (PeerMessage::Replica(_, first), PeerMessage::Replica(_, next)) => fits && first.merge(next),
+            _ => false,
+        };
+        if merged {
+            waiting.bytes += bytes;
         }
+        merged
     }
 
     /// How many messages wait.
@@ -87,49 +82,52 @@ impl Queue {
         self.urgent.len() + self.others.len()
     }
 
-    /// Whether nothing waits but word of what is committed.
+    /// Whether all that waits may go with what comes next, and is not enough for a write.
     pub(super) fn may_rest(&self) -> bool {
-        self.urgent.is_empty() && self.others.len() == self.empty_appends.len() + self.dropped
+        self.urgent.is_empty() && !self.is_pressed && self.other_bytes < limits::PEER_WRITE_BYTES
     }
 
     /// Moves messages to the writing half until it has enough for a write: what is urgent waits for no more than that
     /// and the message in it that was begun.
     pub(super) fn fill(&mut self, output: &mut Output) {
         while output.pending_bytes() < limits::PEER_WRITE_BYTES {
-            let Some(pieces) = self.urgent.pop_front().or_else(|| self.next_other()) else { return };
-            if !pieces.is_empty() {
-                output.push(pieces);
-            }
+            let Some(message) = self.urgent.pop_front().or_else(|| self.next_other()) else { return };
+            output.push(message.encode());
         }
     }
 
-    fn next_other(&mut self) -> Option<Vec<Bytes>> {
-        let Waiting { partition, pieces } = self.others.pop_front()?;
-        let place = self.others_taken;
+    fn next_other(&mut self) -> Option<PeerMessage> {
+        let Waiting { message, bytes } = self.others.pop_front()?;
+        if let Some(key) = partition_of(&message)
+            && self.last_of_partition.get(&key) == Some(&self.others_taken)
+        {
+            self.last_of_partition.remove(&key);
+        }
         self.others_taken += 1;
-        self.other_bytes -= length(&pieces);
-        self.dropped -= usize::from(pieces.is_empty());
-        let Some(key) = partition else { return Some(pieces) };
-        if self.empty_appends.get(&key) == Some(&place) {
-            self.empty_appends.remove(&key);
-        }
-        if let Some(count) = self.partitions.get_mut(&key) {
-            *count -= 1;
-            if *count == 0 {
-                self.partitions.remove(&key);
-            }
-        }
-        Some(pieces)
+        self.other_bytes -= bytes;
+        self.is_pressed &= !self.others.is_empty();
+        Some(message)
     }
 }
 
-fn length(pieces: &[Bytes]) -> usize {
-    pieces.iter().map(Bytes::len).sum()
+fn partition_of(message: &PeerMessage) -> Option<PartitionKey> {
+    match message {
+        PeerMessage::Replica(key, _) => Some(*key),
+        PeerMessage::Node(_) => None,
+    }
+}
+
+fn size_bytes(message: &PeerMessage) -> usize {
+    match message {
+        PeerMessage::Replica(_, message) => message.size_bytes(),
+        PeerMessage::Node(_) => message.encode().iter().map(Bytes::len).sum(),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use Departure::{AtOnce, WithNext};
     use chronik_broker::NodeMessage;
     use chronik_log::{Index, Term};
     use chronik_replica::ReplicaMessage;
@@ -139,42 +137,46 @@ mod tests {
         PartitionKey { topic: TopicId(7), partition: PartitionIndex(partition) }
     }
 
-    /// An append of a partition's leader, with so many entries.
-    fn append(partition: i32, entries: u64) -> PeerMessage {
-        let mut message = raft::eraftpb::Message::default();
+    /// An append of a partition's leader, with so many entries of so many bytes behind `index`.
+    fn append(partition: i32, index: u64, entries: u64, bytes: usize) -> PeerMessage {
+        let mut message = raft::eraftpb::Message { index, ..Default::default() };
         message.set_msg_type(raft::eraftpb::MessageType::MsgAppend);
-        let entry = |index| raft::eraftpb::Entry { index, ..Default::default() };
-        message.set_entries((1..=entries).map(entry).collect());
+        let entry = |index| raft::eraftpb::Entry { index, data: vec![7; bytes].into(), ..Default::default() };
+        message.set_entries((index + 1..=index + entries).map(entry).collect());
         PeerMessage::Replica(key(partition), ReplicaMessage::Raft(message))
     }
 
-    fn written(queue: &mut Queue) -> usize {
-        let mut output = Output::default();
-        queue.fill(&mut output);
-        output.pending_bytes()
+    #[track_caller]
+    fn assert_holds(queue: &mut Queue, expected: &[PeerMessage]) {
+        let taken: Vec<_> =
+            std::iter::from_fn(|| queue.next_other()).map(|message| message.encode()).collect();
+        assert!(taken == expected.iter().map(PeerMessage::encode).collect::<Vec<_>>());
+        assert!(queue.may_rest() && queue.other_bytes == 0 && queue.last_of_partition.is_empty());
     }
 
     #[test]
-    fn word_of_what_is_committed_goes_with_the_next_append() {
+    fn appends_of_a_group_that_wait_together_become_one() {
         let mut queue = Queue::default();
-        assert!(queue.push(&append(0, 0)) && queue.push(&append(1, 0)));
-        assert!(queue.may_rest());
-        assert!(queue.push(&append(0, 1)));
-        assert!(!queue.may_rest());
-        let alone = |message: &PeerMessage| {
+        for message in [append(0, 4, 0, 9), append(1, 4, 1, 9), append(0, 4, 2, 9), append(0, 6, 1, 9)] {
+            assert!(queue.push(message, WithNext));
+        }
+        assert_holds(&mut queue, &[append(0, 4, 3, 9), append(1, 4, 1, 9)]);
+        // Neither with what was sent, nor across a gap or another message, nor beyond the size of a write.
+        let sleep = PeerMessage::Replica(key(0), ReplicaMessage::Sleep { term: Term(1), index: Index(10) });
+        let large = append(0, 11, 1, limits::PEER_WRITE_BYTES);
+        let apart = [append(0, 7, 1, 9), append(0, 9, 1, 9), sleep, append(0, 10, 1, 9), large];
+        apart.iter().for_each(|message| assert!(queue.push(message.clone(), AtOnce)));
+        assert_holds(&mut queue, &apart);
+    }
+
+    #[test]
+    fn the_queue_rests_until_something_is_to_leave_at_once_or_fills_a_write() {
+        let large = append(1, 0, 1, limits::PEER_WRITE_BYTES);
+        for (message, departure) in [(append(0, 1, 1, 9), AtOnce), (heartbeat(), AtOnce), (large, WithNext)] {
             let mut queue = Queue::default();
-            assert!(queue.push(message));
-            written(&mut queue)
-        };
-        let expected = alone(&append(1, 0)) + alone(&append(0, 1));
-        assert_eq!(written(&mut queue), expected, "partition 0 needs one message");
-        assert!(queue.len() == 0 && queue.may_rest() && queue.other_bytes == 0);
-        // What was sent is not taken back.
-        assert!(queue.push(&append(0, 0)));
-        assert_eq!(written(&mut queue), alone(&append(0, 0)));
-        assert!(queue.push(&append(0, 2)) && queue.push(&append(0, 0)) && queue.push(&append(0, 0)));
-        assert_eq!(written(&mut queue), alone(&append(0, 2)) + alone(&append(0, 0)));
-        assert!(queue.partitions.is_empty() && queue.empty_appends.is_empty() && queue.dropped == 0);
+            assert!(queue.push(append(0, 0, 1, 9), WithNext) && queue.may_rest());
+            assert!(queue.push(message, departure) && !queue.may_rest());
+        }
     }
 
     fn large() -> PeerMessage {
@@ -192,12 +194,12 @@ mod tests {
     #[test]
     fn signs_of_life_go_before_what_is_large() {
         let mut queue = Queue::default();
-        (0..9).for_each(|_| assert!(queue.push(&large())));
+        (0..9).for_each(|_| assert!(queue.push(large(), AtOnce)));
         let mut output = Output::default();
         queue.fill(&mut output);
         let (pending, write_bytes) = (output.pending_bytes(), limits::PEER_WRITE_BYTES);
         assert!(pending >= write_bytes && pending < 2 * write_bytes, "{pending} bytes");
-        assert!(queue.push(&heartbeat()));
+        assert!(queue.push(heartbeat(), AtOnce));
         queue.fill(&mut Output::default());
         assert_eq!((queue.urgent.len(), queue.others.len()), (0, 5), "it left with the next write");
     }
@@ -205,9 +207,9 @@ mod tests {
     #[test]
     fn a_full_line_of_records_takes_signs_of_life() {
         let mut queue = Queue::default();
-        while queue.push(&large()) {}
+        while queue.push(large(), AtOnce) {}
         assert!(queue.other_bytes <= limits::PEER_QUEUE_BYTES_MAX);
-        assert!(queue.push(&heartbeat()));
+        assert!(queue.push(heartbeat(), AtOnce));
     }
 
     #[test]
@@ -219,10 +221,10 @@ mod tests {
         };
         let mut queue = Queue::default();
         let sleep = ReplicaMessage::Sleep { term: Term(1), index: Index(1) };
-        assert!(queue.push(&PeerMessage::Replica(key(0), sleep)));
-        assert!(queue.push(&heartbeat(0)) && queue.push(&heartbeat(1)));
+        assert!(queue.push(PeerMessage::Replica(key(0), sleep), AtOnce));
+        assert!(queue.push(heartbeat(0), AtOnce) && queue.push(heartbeat(1), AtOnce));
         assert_eq!((queue.urgent.len(), queue.others.len()), (1, 2));
         queue.fill(&mut Output::default());
-        assert!(queue.len() == 0 && queue.partitions.is_empty() && queue.other_bytes == 0);
+        assert!(queue.len() == 0 && queue.last_of_partition.is_empty() && queue.other_bytes == 0);
     }
 }
