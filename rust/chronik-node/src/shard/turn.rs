@@ -127,9 +127,9 @@ impl Shard {
         }
     }
 
-    /// Passes over all nodes until nothing moves. False if something is left to do: also when a node has applied
-    /// something, since then answers are ready, and what the other nodes have to do for it can wait until they are
-    /// written. They come first in the next turn: a node that was always passed over would fall behind.
+    /// Passes over all nodes until nothing moves. False if something is left to do: once a node has applied something,
+    /// answers are ready, and whoever has work then waits until they are written. That one comes first in the next
+    /// turn: a node that was always passed over would fall behind.
     fn turn(&self, now_ms: u64) -> bool {
         let hosted_nodes = self.hosted_nodes.borrow();
         let first = self.next_node.take().min(hosted_nodes.len());
@@ -139,15 +139,17 @@ impl Shard {
         // A thawed node takes a little of its backlog per turn, so that its clients get in between.
         let mut backlogged = false;
         awake().for_each(|(_, hosted)| backlogged |= hosted.catch_up());
+        let mut has_answers = false;
         for _ in 0..limits::TURN_PASSES_MAX {
             let mut moved = false;
             for (at, hosted) in awake() {
-                let applied = hosted.applied();
-                moved |= self.pass(hosted, now_ms);
-                if hosted.applied() != applied {
-                    self.next_node.set(at + 1);
+                if has_answers && hosted.host.borrow().is_dirty() {
+                    self.next_node.set(at);
                     return false;
                 }
+                let applied = hosted.applied();
+                moved |= self.pass(hosted, now_ms);
+                has_answers |= hosted.applied() != applied;
             }
             if !moved {
                 return !backlogged;
