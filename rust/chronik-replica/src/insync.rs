@@ -18,6 +18,8 @@ struct Member {
     caught_up_ms: u64,
     heard_ms: u64,
     expelled: bool,
+    /// Its node has fallen silent, and may be there all the same.
+    doubted: bool,
 }
 
 impl Member {
@@ -28,6 +30,7 @@ impl Member {
             caught_up_ms: now_ms,
             heard_ms: now_ms,
             expelled: false,
+            doubted: false,
         }
     }
 
@@ -66,7 +69,7 @@ impl InSync {
         };
         member.caught_up_ms = member.caught_up_ms.max(caught_up_ms);
         member.mark = Some((log_end, now_ms));
-        member.expelled = false;
+        (member.expelled, member.doubted) = (false, false);
     }
 
     /// A member got its vote, holding the log but for what is on its way.
@@ -84,6 +87,13 @@ impl InSync {
     pub(crate) fn expel(&mut self, node: NodeId) {
         if let Some(member) = self.members.iter_mut().find(|member| member.node == node) {
             member.expel();
+        }
+    }
+
+    /// The node of a member has fallen silent: it leaves the set now, and is awaited for the rest of the lag.
+    pub(crate) fn doubt(&mut self, node: NodeId) {
+        if let Some(member) = self.members.iter_mut().find(|member| member.node == node) {
+            (member.doubted, member.mark) = (true, None);
         }
     }
 
@@ -105,6 +115,12 @@ impl InSync {
 
     /// Whether a member is in sync.
     pub(crate) fn contains(&self, node: NodeId, lag_max_ms: u64, now_ms: u64) -> bool {
+        self.awaits(node, lag_max_ms, now_ms)
+            && !self.members.iter().any(|member| member.node == node && member.doubted)
+    }
+
+    /// Whether a member is in sync, or would be but for the silence of its node.
+    pub(crate) fn awaits(&self, node: NodeId, lag_max_ms: u64, now_ms: u64) -> bool {
         let member = self.members.iter().find(|member| member.node == node);
         member.is_some_and(|member| !member.expelled && (self.frozen || in_time(member, lag_max_ms, now_ms)))
     }

@@ -169,6 +169,18 @@ fn a_member_that_was_silent_for_a_moment_wakes_nobody_later() {
     assert_eq!(world.view(1).in_sync.len(), 3);
 }
 
+/// Operators stop the next node when no partition is under-replicated.
+#[test]
+fn a_member_whose_node_is_silent_is_not_in_sync() {
+    let mut world = sleeping();
+    world.crash(3, UnsyncedPolicy::Keep);
+    world.tell_down(3, false);
+    assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
+    world.restart(3);
+    world.tell_up(3);
+    world.until("it is back", |world| world.view(1).in_sync.len() == 3);
+}
+
 /// Nobody may have noticed that it was away.
 #[test]
 fn groups_led_by_a_node_that_comes_back_without_its_disk_elect() {

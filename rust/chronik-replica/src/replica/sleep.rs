@@ -115,8 +115,8 @@ fn is_quiet(replica: &Replica, shared: &Shared) -> bool {
             }
             let in_sync = &followers.in_sync;
             if shared.down.contains(&node) || !in_sync.heard_within(node, silence_ms, shared.now_ms) {
-                // Stay awake until the in-sync set has noticed.
-                !in_sync.contains(node, lag_max_ms, shared.now_ms)
+                // One that is only cut off from here would win an election among sleepers.
+                !in_sync.awaits(node, lag_max_ms, shared.now_ms)
             } else {
                 member.matched(node) == last
             }
@@ -171,7 +171,7 @@ pub(crate) fn is_to_wake(replica: &Replica, node: NodeId) -> bool {
     member.sleep.asleep && member.is_voter(node) && (member.leads() || member.leader() == Some(node))
 }
 
-/// A node went down. If it is certain and the node led, this member elects without waiting for a timeout.
+/// A node went down: it is in sync no more. If it is certain and the node led, this member elects without waiting for a timeout.
 pub(crate) fn on_peer_down(replica: &mut Replica, node: NodeId, certain: bool, shared: &mut Shared) {
     let member = &mut replica.member;
     if member.is_stopped() || !member.is_voter(node) {
@@ -180,6 +180,8 @@ pub(crate) fn on_peer_down(replica: &mut Replica, node: NodeId, certain: bool, s
     if member.leads() {
         if certain {
             replica.followers.in_sync.expel(node);
+        } else {
+            replica.followers.in_sync.doubt(node);
         }
         // A leader that slept on might be one without a majority.
         return member.wake_up(shared);

@@ -160,7 +160,9 @@ fn close_idle_segment(replica: &mut Replica, now_wall_ms: i64, shared: &mut Shar
 /// little behind goes on with entries.
 fn held_by_all(replica: &Replica, shared: &Shared) -> Offset {
     let (member, applied) = (&replica.member, replica.applied());
-    let in_sync = replica.followers.in_sync.iter(replica.settings.replica_lag_max_ms, shared.now_ms);
+    let lag_max_ms = replica.settings.replica_lag_max_ms;
+    let in_sync =
+        member.others().filter(|node| replica.followers.in_sync.awaits(*node, lag_max_ms, shared.now_ms));
     let slowest = in_sync.map(|node| member.matched(node)).min().unwrap_or(applied).min(applied);
     replica.log().offset_after_index(slowest).unwrap_or_else(|_| replica.log().log_start())
 }
