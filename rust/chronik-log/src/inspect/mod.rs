@@ -186,7 +186,7 @@ impl LogFiles {
 
     /// Reads where the log begins and where it ends.
     fn find_ends(&mut self) -> Result<(), LogError> {
-        let Some(last) = self.files.len().checked_sub(1) else { return Ok(()) };
+        let Some(last) = self.files.len().checked_sub(1) else { return self.find_end_without_entries() };
         let mut newest = segment::describe(&self.disk, &self.dir, &self.files[last], true)?;
         self.first_offset = match last {
             0 => newest.base_offset,
@@ -201,6 +201,18 @@ impl LogFiles {
             self.damage.push(LogError::corrupt(path, newest.size_bytes - newest.torn_bytes, reason));
         }
         self.newest = Some(newest);
+        Ok(())
+    }
+
+    /// A log of which retention has left nothing stands where the snapshot before its first entry does.
+    fn find_end_without_entries(&mut self) -> Result<(), LogError> {
+        let before = self.state.map_or(Index::ZERO, |state| state.first_index.prev());
+        if self.snapshots.contains(&before) {
+            match snapshot::load(&*self.disk, &self.dir, before) {
+                Ok(snapshot) => self.first_offset = snapshot.next_offset,
+                Err(error) => self.note(error)?,
+            }
+        }
         Ok(())
     }
 

@@ -189,3 +189,20 @@ fn a_copy_of_one_segment_is_read_by_its_name() {
     assert_eq!(entries.last().map(Entry::next_offset), Some(files.log_end()));
     assert!(LogFiles::open_file(&disk, DIR, "state").unwrap().is_none());
 }
+
+#[test]
+fn a_log_without_entries_begins_and_ends_at_its_snapshot() {
+    let disk = MemDisk::new();
+    let snapshot = crate::Snapshot {
+        index: Index(9),
+        term: Term(4),
+        next_offset: Offset(6),
+        log_start: Offset(6),
+        conf_state: Default::default(),
+        machine: Default::default(),
+        prefix: Default::default(),
+    };
+    written(&disk, 2).install_snapshot(&snapshot).unwrap();
+    let files = look(&disk);
+    assert_eq!((files.segment_count(), files.log_start(), files.log_end()), (0, Offset(6), Offset(6)));
+}
