@@ -7,8 +7,9 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Generator
-from contextlib import closing
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from threading import Event, Thread
 
 import pytest
 from kafka import KafkaAdminClient, KafkaConsumer
@@ -20,7 +21,7 @@ from ports import free_ports
 
 MIB = 1 << 20
 VOLUME_BYTES = 256 * MIB
-KAFKA_STORAGE_ERROR = 56
+REQUEST_TIMED_OUT, KAFKA_STORAGE_ERROR = 7, 56
 SERVER = Path(sys.executable).parent / "chronik-server"
 
 
@@ -50,9 +51,29 @@ class Volume:
         return stat.f_bavail * stat.f_frsize
 
     def fill(self, free_bytes: int) -> None:
-        """Another program takes all but so many bytes, at once: the server answers by giving some up."""
+        """Another program takes all but so many bytes, at once."""
         with (self._seen_from_here / "others").open("wb") as others:
             os.posix_fallocate(others.fileno(), 0, self.free_bytes() - free_bytes)
+
+    @contextmanager
+    def kept_full(self) -> Generator[None]:
+        """Another program takes every byte as soon as it is free."""
+        ended = Event()
+
+        def take_all() -> None:
+            with (self._seen_from_here / "others").open("ab", buffering=0) as others:
+                while not ended.wait(0.001):
+                    with suppress(OSError):
+                        others.write(bytes(MIB))
+
+        self.fill(free_bytes=0)
+        taking = Thread(target=take_all)
+        taking.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            taking.join()
 
     def close(self) -> None:
         self._holder.kill()
@@ -68,9 +89,11 @@ class Server:
         self.address = f"127.0.0.1:{self._port}"
         self.start()
 
-    def start(self) -> None:
+    def start(self, *flags: str, file_bytes_max: int | None = None) -> None:
         starts = self.log().count("is ready") if self._log.exists() else 0
-        command = [SERVER, "--data-dir", self._data_dir, "--kafka-port", self._port]
+        command = [SERVER, "--data-dir", self._data_dir, "--kafka-port", self._port, *flags]
+        if file_bytes_max:
+            command = ["prlimit", f"--fsize={file_bytes_max}", *command]
         with self._log.open("ab") as log:
             self._process = self._volume.run(*command, stdout=log, stderr=log)
         wait_for(lambda: self.log().count("is ready") > starts, 30, "the node is ready")
@@ -145,10 +168,41 @@ def test_a_nearly_full_disk_refuses_records_and_nothing_else(volume, server, top
     assert_a_group_reads_on(server, end=2)
 
 
-def test_topics_can_be_deleted_when_others_took_the_last_byte(volume, server, topics):
-    volume.fill(free_bytes=0)
-    assert server.produce("kept", b"refused") == KAFKA_STORAGE_ERROR
-    wait_for(lambda: volume.free_bytes() > 0, 15, "what was set aside is given up")
+def test_lower_retention_frees_a_nearly_full_disk(volume, server):
+    server.stop()
+    server.start("--set", "log.retention.check.interval.ms=100")
     with administering(server) as admin:
-        admin.delete_topics(["large"])
+        admin.create_topics([NewTopic("large", 1, 1)])
+        for _ in range(60):
+            assert server.produce("large", os.urandom(MIB - 1_000)) == 0
+        volume.fill(free_bytes=40 * MIB)
+        assert server.produce("large", b"refused") == KAFKA_STORAGE_ERROR
+        admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, "large", {"retention.ms": "1"})])
+    wait_for(lambda: server.produce("large", b"taken") == 0, 20, "room for records")
+
+
+def test_topics_can_be_deleted_while_others_take_the_last_byte(volume, server, topics):
+    with volume.kept_full():
+        assert server.produce("kept", b"refused") == KAFKA_STORAGE_ERROR
+        wait_for(lambda: "0 MiB are free" in server.log(), 10)
+        server.stop()
+        server.start()
+        with administering(server) as admin:
+            # More than the last block of the metadata has room for.
+            admin.create_topics([NewTopic(f"{number}-{'x' * 200}", 1, 1) for number in range(30)], timeout_ms=0)
+            admin.delete_topics(["large"])
+            assert "large" not in admin.list_topics()
+    volume.fill(free_bytes=120 * MIB)
     wait_for(lambda: server.produce("kept", b"second") == 0, 20, "room for records")
+
+
+def test_a_write_that_the_free_space_does_not_foretell_is_named_in_the_log(server):
+    """As when a quota is used up."""
+    server.stop()
+    server.start(file_bytes_max=MIB // 2)
+    with administering(server) as admin:
+        admin.create_topics([NewTopic("large", 1, 1)])
+    with Connection(server.address) as connection:
+        assert connection.produce("large", [bytes(MIB - 1_000)], timeout_ms=100).error_code == REQUEST_TIMED_OUT
+    assert "may not grow further; raise the limit of file sizes" in server.log()
+    assert server.produce("large", b"refused") == KAFKA_STORAGE_ERROR

@@ -186,8 +186,6 @@ pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Time between two looks at the space left on a node's volume.
 pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// Space that a server sets aside on its volume for the cluster's own groups, should others take the rest.
-pub const SPACE_SET_ASIDE_BYTES: u64 = 16 << 20;
 
 // ---- work on logs --------------------------------------------------------------------------------------------------
 

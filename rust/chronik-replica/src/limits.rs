@@ -101,8 +101,17 @@ pub const CAMPAIGN_TRIES_MAX: u8 = 4;
 
 /// Free disk space below which appends are refused unless configured otherwise, in bytes.
 pub const DISK_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
-/// The reserve has so many parts, and the cluster's own groups write until one is left.
+/// The reserve has so many parts, and the cluster's own groups write until one is left, unless space is set aside.
 pub const DISK_RESERVE_PARTS: u64 = 16;
+
+/// Space that a server sets aside on its volume for the cluster's own groups, should others take the rest, in bytes.
+pub const SPACE_SET_ASIDE_BYTES: u64 = 16 << 20;
+
+/// What is given up of it beyond the entries that are to be written, in bytes: blocks, and those of a new file.
+pub const SPACE_RELEASED_BYTES_MIN: u64 = 32 << 10;
+
+/// Shortest time between two log lines of a host about writes that have to wait, in milliseconds.
+pub const STALL_NOTICE_MS: u64 = 10_000;
 
 /// How long the disk's word on its free space holds where there is much, in milliseconds, and how much that is, in
 /// bytes.

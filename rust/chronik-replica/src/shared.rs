@@ -61,6 +61,8 @@ pub(crate) struct Shared {
     /// Replicas that have stopped because their data is damaged, until the I/O layer is told.
     pub(crate) damaged: Vec<PartitionKey>,
     room: Cell<KnownRoom>,
+    /// No log line about a write that waits before this time.
+    stall_untold_until_ms: u64,
     messages: Vec<(NodeId, PartitionKey, ReplicaMessage)>,
     leader_changes: BTreeMap<PartitionKey, LeaderChange>,
     wake: Arc<dyn Fn() + Send + Sync>,
@@ -96,6 +98,7 @@ impl Shared {
             unread_segments: BTreeSet::new(),
             damaged: Vec::new(),
             room: Cell::default(),
+            stall_untold_until_ms: 0,
             messages: Vec::new(),
             leader_changes: BTreeMap::new(),
             wake,
@@ -221,6 +224,15 @@ impl Shared {
         let ample_bytes = free_bytes.saturating_sub(limits::DISK_ROOM_AMPLE_BYTES);
         self.room.set(KnownRoom { ample_bytes, until_ms: self.now_ms + limits::DISK_ROOM_KNOWN_MS });
         free_bytes >= wanted_bytes
+    }
+
+    /// Thousands of replicas may wait for the disk, and try again with every tick.
+    pub(crate) fn is_time_to_tell_of_stall(&mut self) -> bool {
+        let is_time = self.now_ms >= self.stall_untold_until_ms;
+        if is_time {
+            self.stall_untold_until_ms = self.now_ms + limits::STALL_NOTICE_MS;
+        }
+        is_time
     }
 
     fn want_turn(&mut self) {

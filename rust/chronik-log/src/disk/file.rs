@@ -17,6 +17,7 @@ use bytes::Bytes;
 use super::at_hand::{self, ColdBytes};
 use super::open_files::{Descriptor, open_directory};
 use super::removal::{Removals, is_removed};
+use super::reserve::Reserve;
 use super::system_error::cannot_sync_directories;
 use super::{Disk, DiskError, DiskFile};
 use crate::limits::VECTORED_PIECES_MAX;
@@ -28,6 +29,7 @@ pub struct FileDisk {
     /// Directories whose own name in the root is not durable yet.
     unsynced_dirs: Mutex<BTreeSet<String>>,
     removals: Removals,
+    reserve: Reserve,
     syncs_directories: bool,
 }
 
@@ -47,6 +49,7 @@ impl FileDisk {
             root: root.to_path_buf(),
             unsynced_dirs: Mutex::default(),
             removals: Removals::default(),
+            reserve: Reserve::in_folder(root),
             syncs_directories,
         };
         for name in names(root)?.iter().filter(|name| is_removed(name)) {
@@ -152,6 +155,18 @@ impl Disk for FileDisk {
     fn available_bytes(&self) -> Result<Option<u64>, DiskError> {
         let stat = self.volume()?;
         Ok(Some(stat.f_bavail.saturating_mul(stat.f_frsize)))
+    }
+
+    fn reserve(&self, bytes: u64) -> Result<(), DiskError> {
+        self.reserve.fill(bytes)
+    }
+
+    fn reserved_bytes(&self) -> u64 {
+        self.reserve.bytes()
+    }
+
+    fn release_reserved(&self, bytes: u64) -> bool {
+        self.reserve.release(bytes)
     }
 
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {

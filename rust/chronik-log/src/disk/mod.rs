@@ -19,6 +19,8 @@ mod open_files;
 mod read_only;
 #[allow(clippy::disallowed_methods, reason = "the way to files")]
 mod removal;
+#[allow(clippy::disallowed_methods, reason = "the way to files")]
+mod reserve;
 mod system_error;
 
 use std::fmt;
@@ -109,6 +111,21 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     /// Bytes that can still be written; `None` if there is no bound.
     fn available_bytes(&self) -> Result<Option<u64>, DiskError>;
+
+    /// Sets so many bytes aside in all, where other programs may take the rest.
+    fn reserve(&self, _bytes: u64) -> Result<(), DiskError> {
+        Ok(())
+    }
+
+    /// Bytes that are set aside; they are not among the available ones.
+    fn reserved_bytes(&self) -> u64 {
+        0
+    }
+
+    /// Makes so many of them available, or what is left. False if that is nothing.
+    fn release_reserved(&self, _bytes: u64) -> bool {
+        false
+    }
 
     /// Size of the volume; `None` if there is none.
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {

@@ -1,18 +1,16 @@
 //! The space left on a node's volume: says when it runs out and when it is back, and sets some aside for the time when
 //! other programs have taken the rest. Without it the cluster could not write down that a topic is deleted.
 
-use std::fs::{self, File, OpenOptions};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use chronik_log::Disk;
-use chronik_replica::limits::{DISK_RESERVE_BYTES, DISK_RESERVE_PARTS};
+use chronik_log::{Disk, DiskError};
+use chronik_replica::limits::{DISK_RESERVE_BYTES, SPACE_SET_ASIDE_BYTES};
 
-use crate::limits::{SPACE_CHECK_INTERVAL, SPACE_SET_ASIDE_BYTES};
+use crate::limits::SPACE_CHECK_INTERVAL;
 
-/// The file that holds the space set aside, in the data folder.
-const FILE_NAME: &str = "space.reserved";
+/// Free bytes from which on space is set aside: records are still taken then.
+const PLENTY_BYTES: u64 = DISK_RESERVE_BYTES + 2 * SPACE_SET_ASIDE_BYTES;
 
 /// A node's volume.
 pub(super) struct Space {
@@ -20,24 +18,14 @@ pub(super) struct Space {
     disk: Arc<dyn Disk>,
     /// Clients' records are refused.
     short: bool,
-    /// The file is there.
-    set_aside: bool,
-    /// The file system has refused to set space aside. It is not asked again.
+    /// No space could be set aside the last time, and the log has said so.
     refused: bool,
 }
 
-/// What there is to do, by the space that is free.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Verdict {
-    short: bool,
-    set_aside: bool,
-}
-
 impl Space {
-    /// Looks at the volume of `folder` for the first time, so that a node starts on a full one too.
+    /// Looks at the volume of `folder` for the first time.
     pub(super) fn open(folder: &Path, disk: Arc<dyn Disk>) -> Space {
-        let set_aside = folder.join(FILE_NAME).exists();
-        let mut space = Space { folder: folder.to_owned(), disk, short: false, set_aside, refused: false };
+        let mut space = Space { folder: folder.to_owned(), disk, short: false, refused: false };
         space.look();
         space
     }
@@ -53,17 +41,19 @@ impl Space {
     fn look(&mut self) {
         // A volume that cannot be asked is left to the writes, which name the real error.
         let Ok(Some(free_bytes)) = self.disk.available_bytes() else { return };
-        let verdict = judge(free_bytes, self.short, self.set_aside);
-        if verdict.short != self.short {
-            self.short = verdict.short;
+        if is_short(free_bytes, self.short) != self.short {
+            self.short = !self.short;
             self.report(free_bytes);
         }
-        if verdict.set_aside != self.set_aside && !self.refused {
-            let file = self.folder.join(FILE_NAME);
-            let changed = if verdict.set_aside { reserve(&file) } else { fs::remove_file(&file) };
-            // Without the file a full volume needs people to free the first bytes, as with most programs.
-            self.refused = changed.is_err();
-            self.set_aside = file.exists();
+        if free_bytes >= PLENTY_BYTES && self.disk.reserved_bytes() < SPACE_SET_ASIDE_BYTES {
+            self.note_reserve(self.disk.reserve(SPACE_SET_ASIDE_BYTES));
+        }
+    }
+
+    fn note_reserve(&mut self, reserved: Result<(), DiskError>) {
+        let refused_before = std::mem::replace(&mut self.refused, reserved.is_err());
+        if let (Err(error), false) = (reserved, refused_before) {
+            tracing::warn!(%error, "too little space is set aside for deleting topics on a full disk");
         }
     }
 
@@ -81,61 +71,18 @@ impl Space {
     }
 }
 
-/// Goes by a little more than the bounds where things become better, so that nothing flutters.
-fn judge(free_bytes: u64, short: bool, set_aside: bool) -> Verdict {
-    let margin = if short { SPACE_SET_ASIDE_BYTES } else { 0 };
-    let plenty = free_bytes >= DISK_RESERVE_BYTES + 2 * SPACE_SET_ASIDE_BYTES;
-    Verdict {
-        short: free_bytes < DISK_RESERVE_BYTES + margin,
-        set_aside: if set_aside { free_bytes >= DISK_RESERVE_BYTES / DISK_RESERVE_PARTS } else { plenty },
-    }
-}
-
-fn reserve(path: &Path) -> io::Result<()> {
-    let file = OpenOptions::new().write(true).create(true).truncate(true).open(path)?;
-    allocate(&file).inspect_err(|_| drop(fs::remove_file(path)))
-}
-
-#[cfg(any(target_os = "linux", target_os = "android", target_os = "freebsd"))]
-fn allocate(file: &File) -> io::Result<()> {
-    Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, SPACE_SET_ASIDE_BYTES)?)
-}
-
-#[cfg(not(any(target_os = "linux", target_os = "android", target_os = "freebsd")))]
-fn allocate(file: &File) -> io::Result<()> {
-    io::copy(&mut io::Read::take(io::repeat(1), SPACE_SET_ASIDE_BYTES), &mut &*file).map(drop)
+/// Goes by a little more than the bound where things become better, so that nothing flutters.
+fn is_short(free_bytes: u64, was_short: bool) -> bool {
+    free_bytes < DISK_RESERVE_BYTES + if was_short { SPACE_SET_ASIDE_BYTES } else { 0 }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const MIB: u64 = 1 << 20;
-
     #[test]
     fn space_is_short_below_the_reserve_until_there_is_clearly_more() {
-        let short = |free_mib: u64, was_short| judge(free_mib * MIB, was_short, true).short;
-        assert_eq!([63, 64].map(|free_mib| short(free_mib, false)), [true, false]);
-        assert_eq!([64, 79, 80].map(|free_mib| short(free_mib, true)), [true, true, false]);
-    }
-
-    #[test]
-    fn what_is_set_aside_is_given_up_only_when_the_cluster_itself_cannot_write() {
-        let keeps = |free_mib: u64| judge(free_mib * MIB, true, true).set_aside;
-        assert_eq!([0, 3, 4, 60].map(keeps), [false, false, true, true]);
-        let begins = |free_mib: u64| judge(free_mib * MIB, true, false).set_aside;
-        assert_eq!([4, 80, 95, 96].map(begins), [false, false, false, true]);
-    }
-
-    #[test]
-    fn the_file_takes_its_space_from_the_volume() {
-        use std::os::unix::fs::MetadataExt;
-
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join(FILE_NAME);
-        reserve(&path).expect("a volume with room");
-        let file = fs::metadata(&path).expect("the file");
-        assert_eq!(file.len(), SPACE_SET_ASIDE_BYTES);
-        assert!(file.blocks() * 512 >= SPACE_SET_ASIDE_BYTES, "a file with holes takes nothing");
+        assert_eq!([63, 64].map(|free_mib| is_short(free_mib << 20, false)), [true, false]);
+        assert_eq!([64, 79, 80].map(|free_mib| is_short(free_mib << 20, true)), [true, true, false]);
     }
 }

@@ -1,6 +1,7 @@
 //! Room on the disk. What clients write ends while some is left, so that the cluster can still do what frees space.
 
-use chronik_log::LogError;
+use chronik_log::{LogError, Shortage};
+use chronik_wire::types::PartitionKey;
 use raft::eraftpb::Entry;
 
 use crate::entry;
@@ -13,33 +14,53 @@ pub(super) struct DiskRoom {
     /// Groups with a machine are the cluster's own: without them no topic can be deleted, no setting changed and no
     /// group go on, which is what people need when the disk is full.
     has_machine: bool,
+    is_metadata: bool,
     /// The disk was full when this replica last wanted to write.
     met_full_disk: bool,
 }
 
 impl DiskRoom {
-    pub(super) fn new(has_machine: bool) -> DiskRoom {
-        DiskRoom { has_machine, met_full_disk: false }
+    pub(super) fn new(key: PartitionKey, has_machine: bool) -> DiskRoom {
+        DiskRoom { has_machine, is_metadata: key == PartitionKey::META, met_full_disk: false }
     }
 
     /// Whether a leader may append `bytes` of records.
     pub(super) fn has_room_to_append(&self, bytes: usize, shared: &Shared) -> bool {
-        shared.has_room(bytes, self.reserve_bytes(shared))
+        shared.has_room(bytes, self.reserve_bytes(shared)) || self.may_use_reserved(bytes, false, shared)
     }
 
     /// Whether a member may write what its leader sends. It goes nearer to the end than the leader does, so that what
     /// is appended anywhere has room here.
     pub(super) fn has_room_to_follow(&self, entries: &[Entry], shared: &Shared) -> bool {
-        let bytes: usize = entries.iter().map(|entry| entry.data.len()).sum();
-        // Moves of the log start free space, and so does a member that goes elsewhere. All such entries are small.
-        let helps = |entry: &Entry| entry::is_control(entry) || entry::is_members(entry);
-        let reserve_bytes = if entries.iter().all(helps) { 0 } else { self.reserve_bytes(shared) / 2 };
-        bytes == 0 || shared.has_room(bytes, reserve_bytes)
+        let bytes = data_bytes(entries);
+        let helps = entries.iter().all(helps);
+        let reserve_bytes = if helps { 0 } else { self.reserve_bytes(shared) / 2 };
+        bytes == 0 || shared.has_room(bytes, reserve_bytes) || self.may_use_reserved(bytes, helps, shared)
     }
 
     /// Whether a member may write a piece of a file that it is sent.
     pub(super) fn has_room_for_piece(&self, bytes: usize, shared: &Shared) -> bool {
         shared.has_room(bytes, self.reserve_bytes(shared) / 2)
+    }
+
+    /// Whether the space that is set aside has `bytes` for this group. Coordinators get half of it, and entries that
+    /// help another quarter; the rest is the metadata's.
+    fn may_use_reserved(&self, bytes: usize, helps: bool, shared: &Shared) -> bool {
+        let kept_bytes = match (self.is_metadata, helps, self.has_machine) {
+            (true, _, _) => 0,
+            (_, true, _) => limits::SPACE_SET_ASIDE_BYTES / 4,
+            (_, _, true) => limits::SPACE_SET_ASIDE_BYTES / 2,
+            _ => return false,
+        };
+        shared.disk.reserved_bytes() > kept_bytes + bytes as u64
+    }
+
+    /// The disk did not take these entries. True if it has been given room for another try, which must follow at once.
+    pub(super) fn make_room(&self, entries: &[Entry], error: &LogError, shared: &Shared) -> bool {
+        let bytes = data_bytes(entries);
+        matches!(error, LogError::DiskFull { shortage: Shortage::Space | Shortage::Quota, .. })
+            && self.may_use_reserved(bytes, entries.iter().all(helps), shared)
+            && shared.disk.release_reserved(bytes as u64 + limits::SPACE_RELEASED_BYTES_MIN)
     }
 
     /// Free bytes that appends leave.
@@ -65,6 +86,16 @@ impl DiskRoom {
     pub(super) fn forget_full(&mut self) {
         self.met_full_disk = false;
     }
+}
+
+/// Moves of the log start free space, and so does a member that goes elsewhere; both need a leader's first entry. All
+/// such entries are small.
+fn helps(entry: &Entry) -> bool {
+    entry::is_control(entry) || entry::is_members(entry) || entry.data.is_empty()
+}
+
+fn data_bytes(entries: &[Entry]) -> usize {
+    entries.iter().map(|entry| entry.data.len()).sum()
 }
 
 /// A full disk is a condition, not a fault: the replica waits for space instead of stopping.

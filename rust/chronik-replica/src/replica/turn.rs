@@ -159,9 +159,16 @@ impl Replica {
 
     /// Persists a ready and finishes it, or keeps it while the disk is full.
     fn take_ready(&mut self, mut ready: Ready, shared: &mut Shared) {
-        match self.write_ready(&ready, shared) {
+        let mut written = self.write_ready(&ready, shared);
+        if written.as_ref().is_err_and(|error| self.member.room.make_room(ready.entries(), error, shared)) {
+            written = self.write_ready(&ready, shared);
+        }
+        match written {
             Ok(()) => {}
             Err(error) if is_disk_full(&error) => {
+                if shared.is_time_to_tell_of_stall() {
+                    tracing::warn!(node = %self.member.node(), %error, "a replica waits until it can write again");
+                }
                 self.member.room.note_full(shared);
                 self.readies.stall(ready);
                 return;

@@ -66,7 +66,7 @@ impl RaftMember {
             member_status: election::MemberStatus::new(spec.successor, spec.voter_status),
             elections: election::Elections::default(),
             snapshots_sent: replication::SnapshotsSent::default(),
-            room: DiskRoom::new(spec.has_machine),
+            room: DiskRoom::new(spec.key, spec.has_machine),
             sleep: SleepState::default(),
         };
         member.fix_election_timeout(shared);

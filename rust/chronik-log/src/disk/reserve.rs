@@ -1,0 +1,79 @@
+//! A file that holds space for the time when other programs have taken the rest. It is given up a little at a time and
+//! only for a write that follows at once, since they would take that too.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+
+use super::DiskError;
+
+const FILE_NAME: &str = "space.reserved";
+
+/// The space set aside in a data directory; none until it is asked for.
+#[derive(Debug)]
+pub(super) struct Reserve {
+    path: PathBuf,
+}
+
+impl Reserve {
+    pub(super) fn in_folder(root: &Path) -> Reserve {
+        Reserve { path: root.join(FILE_NAME) }
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        fs::metadata(&self.path).map_or(0, |file| file.len())
+    }
+
+    /// Lets it grow to so many bytes.
+    pub(super) fn fill(&self, bytes: u64) -> Result<(), DiskError> {
+        let file = OpenOptions::new().write(true).create(true).truncate(false).open(&self.path);
+        let filled = file.and_then(|file| allocate(&file, bytes).or_else(|_| write_up_to(&file, bytes)));
+        filled.map_err(|source| DiskError::of_system("set space aside in", &self.path, source))
+    }
+
+    /// Gives up so many bytes, or what is left. False if that is nothing.
+    pub(super) fn release(&self, bytes: u64) -> bool {
+        let held = self.bytes();
+        let shorten = |file: File| file.set_len(held.saturating_sub(bytes));
+        held > 0 && OpenOptions::new().write(true).open(&self.path).and_then(shorten).is_ok()
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn allocate(file: &File, bytes: u64) -> io::Result<()> {
+    Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, bytes)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn allocate(_: &File, _: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Where space cannot be allocated without writing it, as on some file servers.
+fn write_up_to(mut file: &File, bytes: u64) -> io::Result<()> {
+    let held = file.seek(SeekFrom::End(0))?;
+    io::copy(&mut io::repeat(1).take(bytes.saturating_sub(held)), &mut file).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt;
+
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn the_file_takes_its_space_from_the_volume_and_gives_it_back_in_portions() {
+        let folder = tempfile::tempdir().unwrap();
+        let reserve = Reserve::in_folder(folder.path());
+        let taken = || fs::metadata(&reserve.path).unwrap().blocks() * 512;
+        assert!(!reserve.release(MIB));
+        reserve.fill(2 * MIB).unwrap();
+        assert!(taken() >= 2 * MIB, "a file with holes takes nothing");
+        assert!(reserve.release(MIB) && reserve.bytes() == MIB && taken() < 2 * MIB);
+        write_up_to(&OpenOptions::new().write(true).open(&reserve.path).unwrap(), 3 * MIB).unwrap();
+        assert_eq!(reserve.bytes(), 3 * MIB);
+        assert!(reserve.release(9 * MIB) && !reserve.release(1));
+    }
+}
