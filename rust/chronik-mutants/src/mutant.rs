@@ -104,6 +104,11 @@ mutants! {
     /// The index file of a segment does not say which terms begin there: a log that is opened from it knows them no
     /// more. Caught by: a replica that finds damage on a sound disk.
     IndexFileForgetsTerms = "index-file-forgets-terms",
+    /// Entries that a slow disk does not have at hand are taken for damaged. Caught by: a replica that stops on a sound
+    /// disk.
+    SlowReadIsDamage = "slow-read-is-damage",
+    /// Each log bounds its recent entries, and nobody their sum. Caught by: a node above its budget.
+    TailsUnbounded = "tails-unbounded",
     /// What only a missing descriptor prevented stops a replica for good. Caught by: a replica that stops on a sound
     /// disk.
     PassingErrorStops = "passing-error-stops",

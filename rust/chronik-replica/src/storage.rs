@@ -137,6 +137,10 @@ impl Storage for LogStorage {
         // Whoever waits for the disk learns what is wrong with it.
         let waits = !context.can_async() || misses >= limits::COLD_READ_TRIES_MAX;
         let (read, cold) = if waits { (read(), None) } else { at_hand(read) };
+        if cold.is_some() && planted(Mutant::SlowReadIsDamage) {
+            self.note(read.expect_err("what is not at hand was not read"));
+            return Ok(Vec::new());
+        }
         if let Some(bytes) = cold {
             let mut cold = self.cold.borrow_mut();
             misses += 1;

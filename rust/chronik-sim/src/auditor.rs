@@ -116,6 +116,10 @@ impl Auditor {
         image: &MetaImage,
     ) -> Vec<(PartitionKey, u64)> {
         self.forget_removed(node, incarnation, host, image);
+        let tail_bytes: usize = running(host).map(|replica| replica.log().tail_bytes()).sum();
+        if tail_bytes > host.config().tail_bytes_max {
+            self.violate(format!("node {node} holds {tail_bytes} bytes of recent entries, above its budget"));
+        }
         let mut elected = Vec::new();
         for key in host.keys() {
             if let Some(replica) = host.replica(key)

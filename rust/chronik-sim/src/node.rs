@@ -221,7 +221,7 @@ impl Node {
                 SyncPlan::Os => SyncMode::Never,
             },
             disk_reserve_bytes: DISK_RESERVE_BYTES,
-            tail_bytes_max: TAIL_BYTES_MAX,
+            tail_bytes_max: plan.tail_bytes.map_or(TAIL_BYTES_MAX, |bytes| bytes as usize),
             faults: Faults { gate: if plan.gate_off { GateMode::Off } else { GateMode::On } },
             ..HostConfig::for_test(id)
         };

@@ -56,6 +56,9 @@ pub struct ClusterPlan {
     /// The topics are compacted. Every record has a key of its own, so that none is ever superseded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compacted: bool,
+    /// Budget of each node for the recent entries of its logs, in bytes, where it is less than usual.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tail_bytes: Option<u64>,
     /// The read gate is switched off: the checker must find stale reads in such a cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gate_off: bool,

@@ -22,7 +22,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_broker::CloseReason;
 use chronik_broker::PeerMessage;
-use chronik_replica::SyncJob;
+use chronik_replica::{ColdRead, SyncJob};
 use chronik_wire::types::NodeId;
 
 use crate::coverage::Sights;
@@ -46,6 +46,8 @@ const EVENTS_MAX: u64 = 10_000_000;
 
 /// Mean time that a step of work on a log takes, in microseconds.
 const LOG_TASK_STEP_US: u64 = 3_000;
+/// Mean time of a read from a slow disk: long enough for elections and truncations to come in between.
+const COLD_READ_US: u64 = 40_000;
 
 /// A cluster under simulation.
 pub(crate) struct Simulation {
@@ -184,6 +186,7 @@ impl Simulation {
             Event::Turn(id, incarnation) => self.turn(id, incarnation),
             Event::Deliver { link, sent_us, receiver, frame } => self.deliver(link, sent_us, receiver, frame),
             Event::Synced(id, incarnation, end) => self.synced(id, incarnation, end),
+            Event::ColdRead(id, incarnation, read) => self.cold_read(id, incarnation, read),
             Event::LogTask(id, incarnation) => self.work_on_log(id, incarnation),
             Event::Request(number) => self.request(number),
             Event::Answer(number, answer) => {
@@ -272,17 +275,23 @@ impl Simulation {
             return;
         }
         let Some(output) = self.servers.turn(id, incarnation) else { return };
-        if let Some(node) = self.servers.node(id) {
-            for read in &output.cold_reads {
-                read.run();
-                node.host.borrow_mut().on_cold_read(read.key());
-            }
+        for read in output.cold_reads {
+            self.board.after(1 + self.random.around(COLD_READ_US), Event::ColdRead(id, incarnation, read));
         }
         if let Some(job) = output.sync {
             self.start_sync(id, incarnation, job);
         }
         for (to, key, message) in output.messages {
             self.send(id, to, &PeerMessage::Replica(key, message));
+        }
+    }
+
+    fn cold_read(&mut self, id: NodeId, incarnation: Incarnation, read: ColdRead) {
+        if self.servers.must_wait(id, incarnation) {
+            self.servers.keep(id, Event::ColdRead(id, incarnation, read));
+        } else if let Some(node) = self.servers.node_in(id, incarnation) {
+            read.run();
+            node.host.borrow_mut().on_cold_read(read.key());
         }
     }
 

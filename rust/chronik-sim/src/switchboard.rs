@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use chronik_broker::LocalFuture;
 use chronik_broker::NodeStatus;
-use chronik_replica::{SyncJob, SyncReport};
+use chronik_replica::{ColdRead, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
 
 use crate::engine::{Agenda, Owner, Tasks, Trace};
@@ -36,6 +36,8 @@ pub(crate) enum Event {
     Deliver { link: Link, sent_us: u64, receiver: Incarnation, frame: Bytes },
     /// A node's sync ends: the work itself, or its result if the disk was quick.
     Synced(NodeId, Incarnation, SyncEnd),
+    /// What a leader wanted from its disk has been read.
+    ColdRead(NodeId, Incarnation, ColdRead),
     /// A node's work on a log goes on.
     LogTask(NodeId, Incarnation),
     /// A client's request arrives.

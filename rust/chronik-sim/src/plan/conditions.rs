@@ -1,5 +1,5 @@
 //! Conditions that last a while and that nodes must get over by themselves: descriptors run out, a node falls silent,
-//! logs have many closed segments.
+//! logs have many closed segments, memory is short.
 //!
 //! Each has a generator of its own, so that schedules of known seeds keep their other faults.
 
@@ -19,6 +19,11 @@ pub(super) fn lengthen(cluster: &mut ClusterPlan, workload: &mut WorkloadPlan, r
     cluster.retention_ms = 0;
     workload.deletes_records = false;
     workload.batch_records = random.between(1, 12);
+}
+
+/// In some schedules memory holds a few recent entries, or none.
+pub(super) fn tighten(cluster: &mut ClusterPlan, random: &mut Random) {
+    cluster.tail_bytes = random.chance(200).then(|| random.below(2_000));
 }
 
 pub(super) fn with_conditions(

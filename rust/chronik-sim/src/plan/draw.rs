@@ -22,6 +22,7 @@ pub(super) fn plan(seed: u64, duration_ms: u64) -> Plan {
     conditions::lengthen(&mut cluster, &mut workload, &mut random.fork(8));
     let faults = conditions::with_conditions(faults, &mut random.fork(9), &cluster, duration_ms);
     workload.users = random.fork(10).chance(250);
+    conditions::tighten(&mut cluster, &mut random.fork(11));
     Plan { seed, duration_ms, cluster, network, workload, faults }
 }
 
@@ -55,6 +56,7 @@ fn cluster(random: &mut Random) -> ClusterPlan {
         retention_bytes: if small_segments && random.chance(500) { random.between(2_000, 40_000) } else { 0 },
         // Drawn later, in `age`: one draw more here would change the schedule of every seed.
         retention_ms: 0,
+        tail_bytes: None,
         compacted: small_segments && segment_bytes.is_multiple_of(3),
         gate_off: false,
     }
