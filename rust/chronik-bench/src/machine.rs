@@ -48,6 +48,11 @@ impl CpuClock {
         }
     }
 
+    /// Processor time of the server since.
+    pub fn server_time(&self) -> Duration {
+        CpuClock::read(self.server_pid).server.saturating_sub(self.server)
+    }
+
     /// What was used since.
     pub fn used(&self) -> CpuUse {
         let now = CpuClock::read(self.server_pid);

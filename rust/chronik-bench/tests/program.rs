@@ -61,7 +61,11 @@ fn both_loops_drive_the_null_broker() {
 
 #[test]
 fn a_cluster_is_driven_like_any_broker() {
-    let server = Server::start(&["serve", "cluster"]);
+    ["cluster", "servers"].into_iter().for_each(drive);
+}
+
+fn drive(kind: &str) {
+    let server = Server::start(&["serve", kind]);
     let output = program()
         .args(["produce", "--bootstrap", &server.address, "--replication-factor", "3", "--partitions", "3"])
         .args(["--connections", "6", "--requests", "600"])

@@ -24,6 +24,8 @@ use crate::topics;
 const REQUESTS_PER_ROUND: u64 = 3_000;
 /// Requests before the first round.
 const WARM_UP_REQUESTS: u64 = 1_000;
+/// Processor time that a produce over TCP should take, in microseconds.
+const TCP_CPU_US_MAX: f64 = 80.0;
 /// Rate of the open loop, per second.
 const OPEN_RATE: f64 = 1_000.0;
 /// Rate of produces in the end-to-end run, per second: slow enough for the consumer to be parked again.
@@ -54,7 +56,7 @@ pub fn produce_rows(settings: &Settings, transport: &str) -> Result<Vec<Row>, Be
     paced::closed_loop(&mut client, WARM_UP_REQUESTS, |client| produce(client, &frame))?;
     round_trips(&mut echo, &frame.bytes, WARM_UP_REQUESTS)?;
 
-    let clock = CpuClock::read(Some(server.pid()));
+    let (clock, echo_clock) = (CpuClock::read(Some(server.pid())), CpuClock::read(Some(echo_server.pid())));
     let (mut closed, mut open) = (Vec::new(), Vec::new());
     for _ in 0..settings.rounds {
         let floor = round_trips(&mut echo, &frame.bytes, REQUESTS_PER_ROUND)?;
@@ -62,6 +64,9 @@ pub fn produce_rows(settings: &Settings, transport: &str) -> Result<Vec<Row>, Be
         closed.push((reached, floor));
     }
     let closed_cpu = clock.used();
+    let requests = settings.rounds as f64 * REQUESTS_PER_ROUND as f64;
+    let [cpu_us, echo_cpu_us] =
+        [clock, echo_clock].map(|clock| clock.server_time().as_secs_f64() * 1e6 / requests);
     let clock = CpuClock::read(Some(server.pid()));
     for _ in 0..settings.rounds {
         let count = OPEN_RATE as u64 / 2;
@@ -79,8 +84,27 @@ pub fn produce_rows(settings: &Settings, transport: &str) -> Result<Vec<Row>, Be
     // Over TCP the way is two hops longer; the goal there is performance goal 9.
     let limits = if transport == "tcp" { (2.5, 4.0) } else { (1.5, 3.0) };
     let mut rows = beside_round_trip(&name("closed loop"), &closed, limits, closed_cpu)?;
+    if transport == "tcp" {
+        rows.push(cpu_row(&name("closed loop"), cpu_us, echo_cpu_us, closed_cpu));
+    }
     rows.extend(beside_round_trip(&name(&format!("open loop at {OPEN_RATE}/s")), &open, limits, open_cpu)?);
     Ok(rows)
+}
+
+/// Processor time of all nodes for one produce. The least that they read and write is three times what the echo does:
+/// request and answer, and the append and its answer at both ends.
+fn cpu_row(what: &str, cpu_us: f64, echo_cpu_us: f64, cpu: CpuUse) -> Row {
+    let floor_us = 3.0 * echo_cpu_us;
+    Row {
+        what: format!("{what}, processor time"),
+        reached: format!("{cpu_us:.0} µs"),
+        limit: format!("3 echoes {floor_us:.0} µs"),
+        ratio: format!("{:.2}", cpu_us / floor_us),
+        target: format!("≤ {TCP_CPU_US_MAX} µs"),
+        verdict: Verdict::of(cpu_us <= TCP_CPU_US_MAX),
+        cpu: cpu.shares(),
+        marks: cpu.marks(),
+    }
 }
 
 /// Rows for p50 and p99 of rounds paired with their floor.

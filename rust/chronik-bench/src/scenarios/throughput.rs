@@ -49,6 +49,7 @@ struct Round {
     single: Sample,
     replicated: Sample,
     over_tcp: Sample,
+    servers: Sample,
     stream_mb_per_s: f64,
 }
 
@@ -58,8 +59,9 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let sink = settings.serve(&["sink"])?;
     let inproc = settings.serve(&["cluster"])?;
     let tcp = settings.serve(&["cluster", "--transport", "tcp"])?;
+    let servers = settings.serve(&["servers"])?;
     // The first round pays for memory the process does not have yet; it is not the one to compare.
-    for (server, replication_factor) in [(&null, 1), (&inproc, 1), (&inproc, 3), (&tcp, 3)] {
+    for (server, replication_factor) in [(&null, 1), (&inproc, 1), (&inproc, 3), (&tcp, 3), (&servers, 3)] {
         round(server, usize::MAX, replication_factor, BATCHES_PER_ROUND)?;
     }
     let mut rounds = Vec::new();
@@ -69,6 +71,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             single: round(&inproc, number, 1, BATCHES_PER_ROUND)?,
             replicated: round(&inproc, number, 3, BATCHES_PER_ROUND)?,
             stream_mb_per_s: stream_bytes_per_s(sink.address()?, STREAM_BYTES)? / 1e6,
+            servers: round(&servers, number, 3, BATCHES_PER_ROUND)?,
             over_tcp: round(&tcp, number, 3, BATCHES_PER_ROUND)?,
         });
     }
@@ -92,9 +95,17 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             marks: cpu.marks(),
         })
     };
+    let third_of_stream = |round: &Round| round.stream_mb_per_s / 3.0;
     Ok(vec![
         row("RF 3, in process", "own RF 1", |round| round.replicated, |round| round.single.mb_per_s, 0.6)?,
         row("RF 1", "null broker", |round| round.single, |round| round.null.mb_per_s, 0.5)?,
-        row("RF 3, TCP", "stream / 3", |round| round.over_tcp, |round| round.stream_mb_per_s / 3.0, 0.6)?,
+        row(
+            "RF 3, TCP, all nodes on one thread",
+            "stream / 3",
+            |round| round.over_tcp,
+            third_of_stream,
+            0.6,
+        )?,
+        row("RF 3, TCP, a thread for each node", "stream / 3", |round| round.servers, third_of_stream, 0.8)?,
     ])
 }

@@ -1,8 +1,9 @@
-//! What a child process can be: an echo, a sink, a null broker, an idle process, or a chronik cluster.
+//! What a child process can be: an echo, a sink, a null broker, an idle process, a chronik cluster, or three servers.
 
 mod cluster;
 mod echo;
 mod null_broker;
+mod servers;
 
 use std::io::{BufRead, Write};
 use std::net::TcpListener;
@@ -30,6 +31,8 @@ pub enum Kind {
     Idle,
     /// A chronik cluster in this process
     Cluster(crate::cluster::ClusterArgs),
+    /// Three nodes with a thread each, which talk over TCP
+    Servers,
 }
 
 /// Arguments of `serve`.
@@ -58,6 +61,7 @@ pub fn run(args: ServeArgs) -> Result<(), BenchError> {
             Ok(())
         }
         Kind::Cluster(args) => cluster::run(&args),
+        Kind::Servers => servers::run(),
     }
 }
 

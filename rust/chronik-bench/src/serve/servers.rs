@@ -1,0 +1,46 @@
+//! Three nodes as `chronik-server` runs them, in memory: each has a thread of its own, and they talk over TCP.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use chronik_node::{HostPort, NodeId, NodeOptions, NodeServer};
+
+use super::{answer_lines, ready};
+use crate::cluster::failed;
+use crate::error::BenchError;
+
+const NODES: i32 = 3;
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Serves until standard input ends.
+pub(super) fn run() -> Result<(), BenchError> {
+    let peers = free_addresses().map_err(BenchError::io("finding free ports"))?;
+    let start = |(node, raft): &(NodeId, HostPort)| {
+        NodeServer::start(NodeOptions {
+            raft: Some(raft.clone()),
+            peers: peers.iter().filter(|(other, _)| other != node).cloned().collect(),
+            shards: Some(1),
+            ..NodeOptions::new(*node)
+        })
+    };
+    let servers =
+        peers.iter().map(start).collect::<Result<Vec<_>, _>>().map_err(failed("starting a node"))?;
+    for server in &servers {
+        if !server.wait_ready(READY_TIMEOUT).map_err(failed("waiting for a node"))? {
+            return Err(BenchError::Unexpected("the nodes did not find each other".into()));
+        }
+    }
+    ready(&format!("address={}", servers[0].kafka_address()));
+    answer_lines(|_| String::new());
+    Ok(())
+}
+
+/// The nodes must know each other's before they start.
+fn free_addresses() -> std::io::Result<Vec<(NodeId, HostPort)>> {
+    let host = "127.0.0.1";
+    let held = (1..=NODES).map(|_| TcpListener::bind((host, 0))).collect::<Result<Vec<_>, _>>()?;
+    let address = |(node, held): (i32, &TcpListener)| {
+        Ok((NodeId(node), HostPort { host: host.to_owned(), port: held.local_addr()?.port() }))
+    };
+    (1..).zip(&held).map(address).collect()
+}
