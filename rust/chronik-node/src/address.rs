@@ -31,11 +31,13 @@ pub enum AddressError {
     /// An IPv6 address that leaves open where the port begins.
     #[error("\"{0}\" has too many colons; write an IPv6 address in brackets, as in [::1]:9092")]
     Brackets(String),
-    /// A listener that would need what this broker does not have.
-    #[error("\"{0}\" does not ask for PLAINTEXT, and nothing else is offered; write host:port")]
+    /// A protocol that has to be asked for elsewhere.
+    #[error(
+        "\"{0}\" does not ask for PLAINTEXT; write host:port, and name other protocols in Kafka's `listeners`"
+    )]
     Protocol(String),
     /// A character no host name has.
-    #[error("\"{0}\" has a host with a space or a slash in it; write host:port")]
+    #[error("\"{0}\" has a character that no host name has; write host:port")]
     BadHost(String),
 }
 
@@ -109,7 +111,7 @@ pub fn split(text: &str) -> Result<(String, Option<u16>), AddressError> {
     if host.is_empty() {
         return Err(AddressError::NoHost(text.to_owned()));
     }
-    if host.contains(|letter: char| letter.is_whitespace() || letter == '/' || letter == ',') {
+    if host.contains(|letter: char| !letter.is_alphanumeric() && !".-_:".contains(letter)) {
         return Err(AddressError::BadHost(text.to_owned()));
     }
     let port = match port {
@@ -131,7 +133,7 @@ fn without_protocol(text: &str) -> Result<&str, AddressError> {
 
 /// Splits a list element at its colons, leaving a bracketed IPv6 host whole: `[::1]:9092:5001` gives three parts.
 pub fn split_parts(text: &str) -> Vec<&str> {
-    let text = text.trim();
+    let text = without_protocol(text.trim()).unwrap_or(text);
     match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, after)) => {
             let mut parts = vec![host];
@@ -194,7 +196,9 @@ mod tests {
         assert_eq!(reason("[::1]9092"), AddressError::BadPort("[::1]9092".into()));
         assert_eq!(reason("PLAINTEXT://node1"), AddressError::NoPort("PLAINTEXT://node1".into()));
         assert_eq!(reason("SSL://node1:9092"), AddressError::Protocol("SSL://node1:9092".into()));
-        assert_eq!(reason("a b:1"), AddressError::BadHost("a b:1".into()));
+        for text in ["a b:1", "localhost;:1", "\"localhost:1", "${HOST}:1", "user@host:1"] {
+            assert_eq!(reason(text), AddressError::BadHost(text.into()));
+        }
     }
 
     #[test]
@@ -210,5 +214,6 @@ mod tests {
         assert_eq!(split_parts("node1:9092:5001"), ["node1", "9092", "5001"]);
         assert_eq!(split_parts("[::1]:9092:9291:5001"), ["::1", "9092", "9291", "5001"]);
         assert_eq!(split_parts("[::1]"), ["::1"]);
+        assert_eq!(split_parts("PLAINTEXT://node1:9092:5001"), ["node1", "9092", "5001"]);
     }
 }
