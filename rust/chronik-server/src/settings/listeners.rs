@@ -3,6 +3,8 @@
 //! Nothing is open to other machines by accident: without a bind and an advertised address the Kafka listener is on
 //! loopback, and the Raft listener is on the own entry's host, never on all interfaces unless asked.
 
+use std::net::Ipv6Addr;
+
 use chronik_node::address::{HostPort, is_loopback, listen_host, split};
 
 use super::kafka_config::KafkaConfig;
@@ -175,6 +177,9 @@ fn kafka_listener(
         (Some(bind), _) => (listen_host(&bind.value.0).to_owned(), bind.source.clone()),
         (None, Some(told)) if is_loopback(told) => {
             (listen_host(told).to_owned(), Source::Derived("the advertised host is loopback".to_owned()))
+        }
+        (None, Some(told)) if told.parse::<Ipv6Addr>().is_ok() => {
+            (Ipv6Addr::UNSPECIFIED.to_string(), Source::Derived("the advertised host is of IPv6".to_owned()))
         }
         (None, Some(_)) => (ALL_INTERFACES.to_owned(), Source::Default),
         (None, None) => {

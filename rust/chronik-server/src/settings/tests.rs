@@ -202,7 +202,7 @@ fn listeners_open_to_other_machines_only_when_asked() {
     );
     assert_eq!(
         listener(&[("CHRONIK_ADVERTISED_ADDR", "[fd00::1]:19092"), ("CHRONIK_KAFKA_PORT", "9000")]),
-        expected("1", "0.0.0.0:9000", "fd00::1:19092", "")
+        expected("1", "[::]:9000", "fd00::1:19092", "")
     );
     assert_eq!(
         listener(&[("CHRONIK_BIND_ADDR", "10.0.0.1:7000"), ("CHRONIK_ADVERTISED_PORT", "7001")]),
@@ -520,4 +520,10 @@ fn addresses_to_join_that_reach_nobody_are_mistakes() {
     );
     let nameless = mistakes(&[("--join", "a:5001")], &[], "");
     assert_eq!(nameless, ["this node has no id; set node_id in the file, CHRONIK_NODE_ID or --node-id"]);
+}
+
+#[test]
+fn a_node_listens_in_the_family_of_the_address_that_clients_are_told() {
+    let listener = |told| valid(&[("--advertise", told)], &[], "").kafka.value.to_string();
+    assert_eq!(["[fd01::1]", "10.0.0.1", "[::1]"].map(listener), ["[::]:9092", "0.0.0.0:9092", "[::1]:9092"]);
 }
