@@ -13,6 +13,7 @@
 
 mod cli;
 mod dump;
+mod encoding;
 pub mod env;
 mod file;
 pub mod findings;
@@ -168,7 +169,7 @@ fn resolve(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Settings>, 
         None => None,
         Some(path) => match std::fs::read(&path.value)
             .map_err(|error| error.to_string())
-            .and_then(file::decoded)
+            .and_then(encoding::decoded)
         {
             Ok(text) => Some((path.value.display().to_string(), text)),
             Err(error) => {
