@@ -67,6 +67,8 @@ pub(crate) struct PeerTable {
 pub(crate) struct ConfigFile {
     /// Single values by their key.
     pub(crate) values: BTreeMap<&'static str, Written>,
+    /// Values whose key is one of ours in another spelling.
+    pub(crate) respelt: BTreeMap<&'static str, Written>,
     /// The members of the cluster.
     pub(crate) peers: Vec<PeerTable>,
     /// `[config]`: Kafka broker configuration by its Kafka names.
@@ -80,11 +82,18 @@ impl ConfigFile {
         let reader = Reader { name, text };
         for error in &errors {
             let at = error.span().map_or(0, |span| span.start);
-            findings.mistake(reader.place(at), format!("not valid TOML: {}", first_line(error.message())));
+            let cause = reader.pasted_character(at).unwrap_or_else(|| first_line(error.message()));
+            findings.mistake(reader.place(at), format!("not valid TOML: {cause}"));
         }
         let mut file = ConfigFile::default();
         if errors.is_empty() {
             reader.table("", table.get_ref(), &mut file, findings);
+        }
+        for (key, other) in &file.respelt {
+            if let Some(own) = file.values.get(key) {
+                findings
+                    .warn(&other.place, format!("ignored, since {key} is set at {}; keep one", own.place));
+            }
         }
         file
     }
@@ -99,6 +108,21 @@ impl Reader<'_> {
     fn place(&self, at: usize) -> String {
         let before = self.text.get(..at).unwrap_or(self.text);
         format!("{}:{}", self.name, before.matches('\n').count() + 1)
+    }
+
+    /// What web pages and word processors put in the line at `at`, and nobody sees.
+    fn pasted_character(&self, at: usize) -> Option<&'static str> {
+        let start = self.text.get(..at)?.rfind('\n').map_or(0, |end| end + 1);
+        let line = first_line(&self.text[start..]);
+        line.split('#').next()?.chars().find_map(|letter| match letter {
+            '\u{a0}' | '\u{202f}' | '\u{200b}' => {
+                Some("the line has a space that is no plain one; type it anew")
+            }
+            '“' | '”' | '„' | '‘' | '’' => {
+                Some("the line has typographic quotes; write plain ones")
+            }
+            _ => None,
+        })
     }
 
     fn table(&self, prefix: &str, table: &DeTable<'_>, file: &mut ConfigFile, findings: &mut Findings) {
@@ -161,15 +185,19 @@ impl Reader<'_> {
                 return;
             }
         }
+        let text_of =
+            |known| scalar(value).or_else(|| LIST_KEYS.contains(&known).then(|| list(value)).flatten());
         let Some(known) = known else {
-            if !IGNORED_KEYS.contains(&key.as_str()) {
+            if let Some((known, text)) = respelt(&key, KEYS).and_then(|known| Some((known, text_of(known)?)))
+            {
+                file.respelt.insert(known, Written { text, place });
+            } else if !IGNORED_KEYS.contains(&key.as_str()) {
                 let all = KEYS.iter().copied().chain(["peers", "cluster", "config", "bind", "advertise"]);
                 findings.warn(place, unknown(&key, all));
             }
             return;
         };
-        let text = scalar(value).or_else(|| LIST_KEYS.contains(known).then(|| list(value)).flatten());
-        match text {
+        match text_of(known) {
             Some(text) => {
                 let earlier = file.values.insert(known, Written { text, place: place.clone() });
                 if let Some(earlier) = earlier {
@@ -192,17 +220,15 @@ impl Reader<'_> {
         let mut read = PeerTable { place, values: BTreeMap::new() };
         for (key, value) in table {
             let place = self.place(key.span().start);
-            let known = PEER_KEYS.iter().find(|known| **known == key.get_ref().as_ref());
-            match (known, scalar(value.get_ref())) {
-                (Some(known), Some(text)) => {
+            let key = key.get_ref().as_ref();
+            match (respelt(key, PEER_KEYS), scalar(value.get_ref())) {
+                (Some(known), Some(text)) if known == key || !read.values.contains_key(known) => {
                     read.values.insert(known, Written { text, place });
                 }
-                (Some(known), None) => {
+                (Some(known), None) if known == key => {
                     findings.mistake(place, format!("{known} of a peer must be a single value"));
                 }
-                (None, _) => {
-                    findings.warn(place, unknown(key.get_ref(), PEER_KEYS.iter().copied()));
-                }
+                _ => findings.warn(place, unknown_of_a_peer(key)),
             }
         }
         file.peers.push(read);
@@ -258,6 +284,22 @@ fn list(value: &DeValue<'_>) -> Option<String> {
     let elements: Option<Vec<String>> =
         value.as_array()?.iter().map(|element| scalar(element.get_ref())).collect();
     elements.map(|elements| elements.join(","))
+}
+
+/// The known key that this one is but for case and what stands between its words: `node-id`, `nodeId`, `NODE_ID`.
+fn respelt(key: &str, known: &[&'static str]) -> Option<&'static str> {
+    let letters = |key: &str| key.replace(['_', '-'], "").to_ascii_lowercase();
+    known.iter().copied().find(|known| letters(known) == letters(key))
+}
+
+fn unknown_of_a_peer(key: &str) -> String {
+    if respelt(key, KEYS).is_some() {
+        format!("{key} is ignored, since below [[peers]] it belongs to a peer; move it above the first table")
+    } else if ["host", "hostname", "address", "port"].contains(&key) {
+        format!("unknown key {key:?} is ignored; write addr = \"host:port\"")
+    } else {
+        unknown(key, PEER_KEYS.iter().copied())
+    }
 }
 
 fn unknown<'a>(key: &str, known: impl IntoIterator<Item = &'a str>) -> String {
@@ -329,13 +371,13 @@ mod tests {
 
     #[test]
     fn unknown_keys_are_warnings_with_the_nearest_name() {
-        let (_, findings) = read("nodeid = 1\n\n[[peers]]\nid = 1\nraftport = 5001\n[zebra]\nx = 1\n");
+        let (_, findings) = read("nod_id = 1\n\n[[peers]]\nid = 1\nraft_prt = 5001\n[zebra]\nx = 1\n");
         let texts: Vec<String> = findings.warnings.iter().map(ToString::to_string).collect();
         assert_eq!(
             texts,
             [
-                "node.toml:1: unknown key \"nodeid\" is ignored; did you mean \"node_id\"?",
-                "node.toml:5: unknown key \"raftport\" is ignored; did you mean \"raft_port\"?",
+                "node.toml:1: unknown key \"nod_id\" is ignored; did you mean \"node_id\"?",
+                "node.toml:5: unknown key \"raft_prt\" is ignored; did you mean \"raft_port\"?",
                 "node.toml:6: unknown key \"zebra\" is ignored",
             ]
         );

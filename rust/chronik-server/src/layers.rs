@@ -93,7 +93,8 @@ impl Layers<'_> {
         {
             return Some(Sourced { value: text.to_owned(), source: Source::Environment(variable.name) });
         }
-        let written = self.file.values.get(setting.key?)?;
+        let key = setting.key?;
+        let written = self.file.values.get(key).or_else(|| self.file.respelt.get(key))?;
         Some(Sourced { value: written.text.clone(), source: Source::File(written.place.clone()) })
     }
 

@@ -183,8 +183,14 @@ fn resolve(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Settings>, 
         file: text.as_ref().map(|(name, text)| (name.as_str(), text.as_str())),
         cores: std::thread::available_parallelism().map_or(1, usize::from),
         check_kafka_key: &check_kafka_key,
+        holds_data: &holds_data,
     };
     Ok(Settings::resolve(&inputs))
+}
+
+fn holds_data(folder: &std::path::Path) -> bool {
+    let identity = chronik_log::read_identity(&chronik_log::ReadOnlyDisk::new(folder));
+    matches!(identity, Ok(Some(_)) | Err(chronik_log::LogError::Corrupt { .. }))
 }
 
 /// Asks the catalogue about one key, so that its answer can be given the key's place.

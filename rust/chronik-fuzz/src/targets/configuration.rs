@@ -44,6 +44,7 @@ pub fn run(data: &[u8]) -> Verdict {
         file: Some(("node.toml", file)),
         cores: 4,
         check_kafka_key: &check_kafka_key,
+        holds_data: &|_| false,
     };
     let (settings, findings) = Settings::resolve(&inputs);
     assert_eq!(settings.is_some(), findings.mistakes.is_empty(), "settings or mistakes: {findings:?}");

@@ -50,12 +50,7 @@ impl KafkaConfig {
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Option<Sourced<T>> {
         let own = layers.value(own, findings, &parse);
-        // Kafka's -1 means "no number of its own". A text that does not parse has been reported by the catalogue.
-        let kafka = self.0.get(kafka_name).filter(|kafka| kafka.value != "-1");
-        let kafka = kafka.and_then(|kafka| {
-            parse(&kafka.value).ok().map(|value| Sourced { value, source: kafka.source.clone() })
-        });
-        match (own, kafka) {
+        match (own, self.parsed(kafka_name, parse)) {
             (Some(own), Some(kafka)) if own.value != kafka.value => {
                 findings.mistake(
                     kafka.source.to_string(),
@@ -68,6 +63,34 @@ impl KafkaConfig {
             }
             (own, kafka) => own.or(kafka),
         }
+    }
+
+    /// A value by its Kafka name, as a setting of ours.
+    pub(super) fn parsed<T>(
+        &self,
+        name: &str,
+        parse: impl Fn(&str) -> Result<T, String>,
+    ) -> Option<Sourced<T>> {
+        // Kafka's -1 means "no number of its own". A text that does not parse has been reported by the catalogue.
+        let kafka = self.0.get(name).filter(|kafka| kafka.value != "-1")?;
+        parse(&kafka.value).ok().map(|value| Sourced { value, source: kafka.source.clone() })
+    }
+
+    /// Takes out those of these names whose value is not the one in force, each with a warning that gives the cause.
+    pub(super) fn drop_unless(
+        &mut self,
+        names: &[&str],
+        is_in_force: impl Fn(&str) -> bool,
+        cause: &str,
+        findings: &mut Findings,
+    ) {
+        self.0.retain(|name, given| {
+            let is_ignored = names.contains(&name.as_str()) && !is_in_force(&given.value);
+            if is_ignored {
+                findings.warn(given.source.to_string(), format!("{name} is not in force: {cause}"));
+            }
+            !is_ignored
+        });
     }
 
     /// A value by its Kafka name.

@@ -11,7 +11,7 @@ pub(crate) mod replication;
 pub(crate) mod storage;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use chronik_node::Durability;
 use chronik_node::address::HostPort;
@@ -40,6 +40,8 @@ pub struct Inputs<'a> {
     pub cores: usize,
     /// Checks one Kafka broker key and its value.
     pub check_kafka_key: &'a CheckKafkaKey,
+    /// Whether a node has its files in a directory.
+    pub holds_data: &'a dyn Fn(&Path) -> bool,
 }
 
 /// Checks a Kafka broker key and its value. `Ok`: warnings. `Err`: mistakes.
@@ -111,6 +113,7 @@ const GATE_CAP_MS: Setting = Setting {
 const KAFKA_FETCH_FROM_FOLLOWERS: &str = "chronik.fetch.from.followers";
 const KAFKA_GATE_CAP_MS: &str = "chronik.fetch.follower.max.wait.ms";
 const RACK: Setting = Setting { flag: Some("--rack"), variable: Some(env::RACK), key: Some("rack") };
+const KAFKA_RACK: &str = "broker.rack";
 const LOG: Setting = Setting { flag: Some("--log"), variable: Some(env::RUST_LOG), key: Some("log") };
 
 impl Settings {
@@ -130,7 +133,7 @@ impl Settings {
 
     /// `None` only after a mistake was recorded. Parts that do not depend on each other are all looked at regardless.
     fn from_layers(layers: &Layers<'_>, inputs: &Inputs<'_>, findings: &mut Findings) -> Option<Settings> {
-        let kafka_config = KafkaConfig::read(layers, inputs.check_kafka_key, findings);
+        let mut kafka_config = KafkaConfig::read(layers, inputs.check_kafka_key, findings);
         let membership = membership::resolve(layers, findings);
         let listeners = membership
             .as_ref()
@@ -140,8 +143,8 @@ impl Settings {
             .and_then(|members| replication::resolve(layers, members.known_size(), &kafka_config, findings));
         let member = membership.as_ref().filter(|members| members.is_cluster());
         let member = member.map(|members| members.node_id.value);
-        let storage = storage::resolve(layers, inputs.cores, member, &kafka_config, findings);
-        let rack = layers.value(RACK, findings, rack);
+        let storage = storage::resolve(layers, inputs, member, &kafka_config, findings);
+        let rack = layers.value(RACK, findings, rack).or_else(|| kafka_config.parsed(KAFKA_RACK, rack));
         let fetch_from_followers =
             kafka_config.either(layers, FETCH_FROM_FOLLOWERS, KAFKA_FETCH_FROM_FOLLOWERS, findings, switch);
         let gate_cap_ms = kafka_config.either(layers, GATE_CAP_MS, KAFKA_GATE_CAP_MS, findings, |text| {
@@ -151,6 +154,23 @@ impl Settings {
             logging::parse_filter(text).map(|_| text.to_owned()).map_err(|error| error.to_string())
         });
         let (membership, listeners, replication) = (membership?, listeners?, replication?);
+        let is_own_id = |id: &str| id == "-1" || id == membership.node_id.value.to_string();
+        let own_id =
+            format!("this is node {}; set node_id, CHRONIK_NODE_ID or --node-id", membership.node_id.value);
+        kafka_config.drop_unless(&["node.id", "broker.id"], is_own_id, &own_id, findings);
+        if let Some(rack) = &rack {
+            let own_rack = format!("{} says {}", rack.source, rack.value);
+            kafka_config.drop_unless(&[KAFKA_RACK], |other| other == rack.value, &own_rack, findings);
+        }
+        let data_dir = &storage.data_dir.value;
+        let own_dir =
+            format!("the data is in {}; a node has one directory, set by data_dir", data_dir.display());
+        kafka_config.drop_unless(
+            &storage::KAFKA_DATA_DIR,
+            |dir| layers.at_home(dir) == *data_dir,
+            &own_dir,
+            findings,
+        );
         Some(Settings {
             http: http::resolve(layers, &listeners, &membership.peers, findings),
             node_id: membership.node_id,
@@ -183,8 +203,9 @@ pub fn config_path(
     environment: &BTreeMap<String, String>,
 ) -> Option<Sourced<PathBuf>> {
     let from = Setting { flag: Some("--config"), variable: Some(env::CLUSTER_CONFIG), key: None };
-    let path = Layers { flags, environment, file: ConfigFile::default() }.text(from)?;
-    Some(Sourced { value: PathBuf::from(path.value), source: path.source })
+    let layers = Layers { flags, environment, file: ConfigFile::default() };
+    let path = layers.text(from)?;
+    Some(Sourced { value: layers.at_home(&path.value), source: path.source })
 }
 
 /// Variables without effect give a note, unknown ones of our name space a warning.

@@ -4,14 +4,18 @@ use std::path::PathBuf;
 
 use chronik_node::Durability;
 
+use super::Inputs;
 use super::kafka_config::KafkaConfig;
 use crate::env;
 use crate::findings::Findings;
-use crate::layers::{Layers, Setting, Sourced, number};
+use crate::layers::{Layers, Setting, Source, Sourced, number};
 use crate::size::parse_size;
 
 /// Kafka's name for the segment size.
 pub(crate) const KAFKA_SEGMENT_BYTES: &str = "log.segment.bytes";
+
+/// Kafka's names for the data directory, the first before the second.
+pub(super) const KAFKA_DATA_DIR: [&str; 2] = ["log.dirs", "log.dir"];
 
 const DATA_DIR: Setting =
     Setting { flag: Some("--data-dir"), variable: Some(env::DATA_DIR), key: Some("data_dir") };
@@ -41,19 +45,15 @@ pub(super) struct Storage {
 /// Resolves it; after a recorded mistake the default stands in. `member`: this node's id in a cluster.
 pub(super) fn resolve(
     layers: &Layers<'_>,
-    cores: usize,
+    inputs: &Inputs<'_>,
     member: Option<i32>,
     kafka_config: &KafkaConfig,
     findings: &mut Findings,
 ) -> Storage {
-    let data_dir = layers.value(DATA_DIR, findings, |text| match text {
-        "" => Err("the data directory has no name; write a path"),
-        text => Ok(layers.at_home(text)),
-    });
     let shards = layers.value(SHARDS, findings, number(1, SHARDS_MAX as u64));
-    let cores = cores.clamp(1, SHARDS_MAX);
+    let cores = inputs.cores.clamp(1, SHARDS_MAX);
     Storage {
-        data_dir: data_dir.unwrap_or_else(|| Sourced::default_value(default_data_dir(member))),
+        data_dir: data_dir(layers, inputs, default_data_dir(member), kafka_config, findings),
         durability: layers
             .value(DURABILITY, findings, durability)
             .unwrap_or(Sourced::default_value(Durability::Fsync)),
@@ -65,6 +65,43 @@ pub(super) fn resolve(
             None => Sourced::derived(cores, "default, one per core"),
         },
     }
+}
+
+/// Earlier releases passed over other spellings of the key and Kafka's names for it: a node that has its data in the
+/// default directory for that reason must not start on an empty one.
+fn data_dir(
+    layers: &Layers<'_>,
+    inputs: &Inputs<'_>,
+    default: PathBuf,
+    kafka_config: &KafkaConfig,
+    findings: &mut Findings,
+) -> Sourced<PathBuf> {
+    let path = |text: &str| match text {
+        "" => Err("the data directory has no name; write a path".to_owned()),
+        text => Ok(layers.at_home(text)),
+    };
+    let own = layers.value(DATA_DIR, findings, path);
+    let is_respelt = |own: &Sourced<PathBuf>| {
+        matches!(own.source, Source::File(_)) && !layers.file.values.contains_key("data_dir")
+    };
+    let is_new_name = own.as_ref().is_none_or(is_respelt);
+    let first_of_list = |list: &str| path(list.split(',').next().unwrap_or(list).trim());
+    let named =
+        own.or_else(|| KAFKA_DATA_DIR.iter().find_map(|name| kafka_config.parsed(name, first_of_list)));
+    let Some(named) = named else { return Sourced::default_value(default) };
+    if is_new_name && (inputs.holds_data)(&default) && !(inputs.holds_data)(&named.value) {
+        let (found, wanted) = (default.display(), named.value.display());
+        let text =
+            format!("{found} holds this node's data and is used; stop the node and move it to {wanted}");
+        findings.warn(named.source.to_string(), text);
+        return Sourced::default_value(default);
+    }
+    if named.value.to_string_lossy().starts_with('~') {
+        let text =
+            format!("no home directory is known for {}, so it is taken as it stands", named.value.display());
+        findings.warn(named.source.to_string(), text);
+    }
+    named
 }
 
 /// Members of one cluster are often tried out in one directory, and each needs files of its own.

@@ -27,6 +27,7 @@ fn resolve(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &str) -> 
         file: (!file.is_empty()).then_some(("node.toml", file)),
         cores: 2,
         check_kafka_key: &check_kafka_key,
+        holds_data: &|folder| folder.ends_with("node-3") || folder.ends_with("moved"),
     })
 }
 
@@ -451,7 +452,7 @@ fn what_containers_and_env_files_make_of_values_is_understood() {
 
 #[test]
 fn a_misspelt_name_is_told_with_the_mistake_that_it_causes() {
-    let file = node_file(1).replace("node_id", "nodeid");
+    let file = node_file(1).replace("node_id", "nod_id");
     let (settings, findings) = resolve(&[], &[], &file);
     assert!(settings.is_none());
     let lines = mistake_lines(&findings);
@@ -526,4 +527,73 @@ fn addresses_to_join_that_reach_nobody_are_mistakes() {
 fn a_node_listens_in_the_family_of_the_address_that_clients_are_told() {
     let listener = |told| valid(&[("--advertise", told)], &[], "").kafka.value.to_string();
     assert_eq!(["[fd01::1]", "10.0.0.1", "[::1]"].map(listener), ["[::]:9092", "0.0.0.0:9092", "[::1]:9092"]);
+}
+
+fn warnings(flags: &[(&'static str, &str)], file: &str) -> Vec<String> {
+    resolve(flags, &[], file).1.warnings.iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn keys_are_understood_in_other_spellings_and_the_usual_one_wins() {
+    let file = "NODE_ID = 2\ndataDir = \"/srv\"\n[[peers]]\nID = 2\naddr = \"localhost:1\"\nraft-port = 2\n";
+    let settings = valid(&[], &[], file);
+    assert_eq!((settings.node_id.value, settings.peers[0].raft.port), (2, 2));
+    assert_eq!(settings.data_dir.value, Path::new("/srv"));
+    assert_eq!(warnings(&[], file), [""; 0]);
+    let both = "kafka-port = 1\nkafka_port = 2\n";
+    assert_eq!(valid(&[], &[], both).kafka.value.port, 2);
+    assert_eq!(
+        warnings(&[], both),
+        ["node.toml:1: ignored, since kafka_port is set at node.toml:2; keep one"]
+    );
+}
+
+#[test]
+fn a_key_below_the_last_peer_and_a_pasted_character_are_named_as_the_cause() {
+    let below = warnings(&[], &(node_file(1) + "data_dir = \"/srv\"\nhost = \"a\"\n"));
+    assert!(below[0].ends_with("it belongs to a peer; move it above the first table"), "{below:?}");
+    assert!(below[1].ends_with("write addr = \"host:port\""), "{below:?}");
+    for (file, cause) in
+        [("rack =\u{a0}\"a\"", "a space that is no plain one"), ("rack = “a”", "typographic quotes")]
+    {
+        let found = mistakes(&[], &[], file);
+        assert!(found[0].contains(cause), "{found:?}");
+    }
+}
+
+#[test]
+fn kafkas_names_for_directory_rack_and_id_are_heeded_or_said_not_to_be() {
+    let file = "[config]\nlog.dirs = \"/srv/kafka\"\nbroker.rack = \"r\"\nnode.id = 7\n";
+    let settings = valid(&[], &[], file);
+    assert_eq!(settings.data_dir.value, Path::new("/srv/kafka"));
+    assert_eq!((settings.rack.unwrap().value.as_str(), settings.node_id.value), ("r", 1));
+    assert!(!settings.kafka_config.contains_key("node.id"), "it is not shown as in force");
+    let own = [("--data-dir", "/srv/own"), ("--rack", "own")];
+    assert_eq!(
+        warnings(&own, file),
+        [
+            "node.toml:4: node.id is not in force: this is node 1; set node_id, CHRONIK_NODE_ID or --node-id",
+            "node.toml:3: broker.rack is not in force: --rack says own",
+            "node.toml:2: log.dirs is not in force: the data is in /srv/own; a node has one directory, set by data_dir",
+        ]
+    );
+}
+
+#[test]
+fn a_name_that_was_passed_over_takes_no_node_away_from_its_data() {
+    let in_force = |before: &str, after: &str| {
+        valid(&[], &[], &format!("{before}{}{after}", node_file(3))).data_dir.value
+    };
+    assert_eq!(in_force("data-dir = \"/srv\"\n", ""), Path::new("./data/node-3"));
+    assert_eq!(in_force("", "[config]\nlog.dirs = \"/srv\"\n"), Path::new("./data/node-3"));
+    assert_eq!(in_force("data-dir = \"/moved\"\n", ""), Path::new("/moved"));
+    assert_eq!(in_force("data_dir = \"/srv\"\n", ""), Path::new("/srv"));
+}
+
+#[test]
+fn the_file_is_found_below_the_home_directory_and_a_tilde_without_one_is_named() {
+    let flags = BTreeMap::from([("--config", "~/node.toml".to_owned())]);
+    let environment = BTreeMap::from([("HOME".to_owned(), "/home/ada".to_owned())]);
+    assert_eq!(config_path(&flags, &environment).unwrap().value, Path::new("/home/ada/node.toml"));
+    assert!(warnings(&[("--data-dir", "~/data")], "")[0].contains("no home directory is known"));
 }
