@@ -69,9 +69,9 @@ class Chronik:
             self._process.wait()
 
 
-def wait_until_served(broker: Broker, topic: str) -> None:
-    """Returns when a client is told where the topic ends."""
-    partition = TopicPartition(topic, 0)
+def wait_until_served(broker: Broker, topic: str, index: int = 0) -> None:
+    """Returns when a client is told where a partition of the topic ends."""
+    partition = TopicPartition(topic, index)
 
     def served() -> bool:
         try:

@@ -3,22 +3,25 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import ExitStack
+from multiprocessing import get_context
 from signal import SIGKILL, SIGTERM
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from .brokers import Broker, cpu_seconds, forget_cached_files, resident_bytes, wait_until_served
+from .brokers import Broker, cpu_seconds, forget_cached_files, resident_bytes, wait_for_quiet_disk, wait_until_served
 from .clients import LoneProducer, Reader
 from .slow_disk import slow_reads
 
 VALUE = b"x" * 60_000
 SEGMENT_BYTES = 60_000
 PARTITIONS_OF_A_TOPIC = 1_000
+WIDE_PARTITIONS = 400
 QUIET_SECONDS = 3.0
-DELETION_SECONDS = 10.0
+DELETION_SECONDS = 15.0
 READERS = 8
 READING_SECONDS = 15.0
 
@@ -38,18 +41,44 @@ def starts(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
 
 
 def deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
-    """The longest wait of a lone producer while a large topic goes."""
+    """The longest wait of a lone producer while a large topic goes.
+
+    What was just written is in memory too, and a virtual machine that hands memory back to its host holds up its disk
+    meanwhile: the last figure shows that without any deletion.
+    """
     broker.start()
-    create(broker.address, "large")
     create(broker.address, "small")
-    write(broker.address, "large", int(gigabytes * 1e9 / len(VALUE)))
-    with LoneProducer(broker.address, "small") as producer:
+    admin = AdminClient({"bootstrap.servers": broker.address})
+    kinds = {"old": "on the disk alone", "wide": f"there in {WIDE_PARTITIONS} partitions", "new": "just written"}
+    for topic, where in kinds.items():
+        width = WIDE_PARTITIONS if topic == "wide" else 1
+        create(broker.address, topic, width)
+        write(broker.address, topic, int(gigabytes * 1e9 / len(VALUE)), width)
+        if topic != "new":
+            forget_cached_files(broker.data)
+        wait = longest_wait(broker, lambda topic=topic: admin.delete_topics([topic])[topic].result())
+        yield f"longest wait of a producer while {gigabytes:g} GB are deleted that are {where}", wait
+    memory = bytearray(b"x") * int(gigabytes * 1e9)
+    yield "the same while another program frees as much memory", longest_wait(broker, memory.clear)
+
+
+def longest_wait(broker: Broker, disturb: Callable[[], object]) -> str:
+    wait_for_quiet_disk(broker.data.parent)
+    # In a process of its own, for `disturb` may hold the interpreter's lock.
+    with ProcessPoolExecutor(1, get_context("spawn")) as other:
+        other.submit(time.monotonic).result()
+        waits = other.submit(waits_after_quiet, broker.address)
+        time.sleep(QUIET_SECONDS + 1)
+        disturb()
+        return f"{max(waits.result()) * 1_000:.0f} ms"
+
+
+def waits_after_quiet(address: str) -> list[float]:
+    with LoneProducer(address, "small") as producer:
         time.sleep(QUIET_SECONDS)
         producer.waits.clear()
-        admin = AdminClient({"bootstrap.servers": broker.address})
-        admin.delete_topics(["large"])["large"].result()
         time.sleep(DELETION_SECONDS)
-    yield f"longest wait of a producer while {gigabytes:g} GB are deleted", f"{max(producer.waits) * 1_000:.0f} ms"
+    return producer.waits
 
 
 def old_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
@@ -88,7 +117,7 @@ def segments(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
 
 
 def partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
-    """Writes to all partitions; what the process takes for each."""
+    """Writes to all partitions; what the process takes for each, and for a start with them."""
     process = broker.start()
     topics = [f"many-{number}" for number in range(count // PARTITIONS_OF_A_TOPIC)]
     empty = resident_bytes(process)
@@ -105,6 +134,15 @@ def partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
     producer.flush()
     yield f"{count:,} partitions written to", "all" if not failed else f"{len(failed)} refused: {failed[0]}"
     yield "memory of each", f"{(resident_bytes(process) - empty) / count / 1024:.0f} KiB"
+    broker.end(SIGTERM)
+    forget_cached_files(broker.data)
+    began = time.monotonic()
+    broker.start()
+    seconds = []
+    for topic, partition in ((topics[0], 0), (topics[-1], PARTITIONS_OF_A_TOPIC - 1)):
+        wait_until_served(broker, topic, partition)
+        seconds.append(f"{time.monotonic() - began:.1f} s")
+    yield "start with them, until the first is served; the last", "; ".join(seconds)
 
 
 def create(address: str, topic: str, partitions: int = 1, config: Mapping[str, str] | None = None) -> None:
@@ -113,14 +151,14 @@ def create(address: str, topic: str, partitions: int = 1, config: Mapping[str, s
     admin.create_topics([NewTopic(topic, partitions, 1, config=dict(config or {}))])[topic].result()
 
 
-def write(address: str, topic: str, count: int) -> None:
+def write(address: str, topic: str, count: int, partitions: int = 1) -> None:
     """One batch for each value."""
     limits = {"batch.size": 1, "queue.buffering.max.messages": 1_000}
     producer = Producer({"bootstrap.servers": address, **limits})
-    for _ in range(count):
+    for number in range(count):
         while True:
             try:
-                producer.produce(topic, VALUE, partition=0)
+                producer.produce(topic, VALUE, partition=number % partitions)
                 break
             except BufferError:
                 producer.poll(0.05)
