@@ -91,6 +91,28 @@ fn large_files_and_directories_are_gone_at_once_and_their_space_soon() {
 }
 
 #[test]
+fn many_directories_only_lose_their_names_before_the_call_returns() {
+    let root = tempfile::tempdir().unwrap();
+    let disk = FileDisk::open(root.path()).unwrap();
+    // The thread waits for this reader, and so cannot have come to the directories.
+    disk.create_dir("kept").unwrap();
+    let reader = disk.create("kept", "a").unwrap();
+    reader.append(&[Bytes::from(vec![1; 20 << 20])]).unwrap();
+    let dirs: Vec<String> = (0..40).map(|number| format!("p{number}")).collect();
+    for dir in &dirs[1..] {
+        disk.create_dir(dir).unwrap();
+        disk.create(dir, "a").unwrap();
+    }
+    disk.remove("kept", "a").unwrap();
+    disk.remove_dirs(&dirs).unwrap();
+    assert_eq!(disk.list_dirs().unwrap(), ["kept"]);
+    assert!(root.path().join("p39.removed/a").exists());
+    drop(reader);
+    disk.finish_removals();
+    assert_eq!(std::fs::read_dir(root.path()).unwrap().count(), 1);
+}
+
+#[test]
 fn a_removed_file_is_whole_for_those_who_still_read_it() {
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();

@@ -235,7 +235,7 @@ fn a_panic_stops_one_replica_and_the_others_go_on() {
     let other = world.confirmed_leader(key(3)).unwrap().0;
     let mut answer = world.host(other).append(key(3), batch(&["c"]), Acks::All, LATE);
     assert_eq!(world.wait(&mut answer), ok(0), "other groups of the host carry on");
-    world.host(2).remove_replica(KEY, false).unwrap();
+    world.host(2).close_replica(KEY).unwrap();
     world.open(NodeId(2), KEY, TopicSettings::default());
     world.until("opened anew it catches up", |world| world.view(2).high_watermark == Offset(2));
 }
@@ -249,7 +249,7 @@ fn removal_answers_whoever_waits() {
     assert!(world.host(2).park(KEY, &waiter));
     world.settle();
     assert!(is_open(&mut gate));
-    world.host(2).remove_replica(KEY, true).unwrap();
+    assert!(remove_with_data(world.host(2)));
     assert_eq!(gate.try_recv().unwrap().unwrap_err().kind, GateErrorKind::Removed);
     assert_eq!(waiter.take(), vec![KEY]);
     assert!(world.host(2).view(KEY).is_err());

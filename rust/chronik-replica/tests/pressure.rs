@@ -173,7 +173,7 @@ fn the_sync_of_a_removed_replica_says_nothing_about_its_successor() {
     world.node(1).hold_syncs = true;
     let mut lost = world.append(1, batch(&["old"]));
     world.settle();
-    world.host(1).remove_replica(KEY, true).unwrap();
+    assert!(remove_with_data(world.host(1)));
     assert_eq!(lost.try_recv().unwrap(), Err(AppendError::TimedOut));
     world.open(NodeId(1), KEY, TopicSettings::default());
     world.node(1).hold_syncs = false;

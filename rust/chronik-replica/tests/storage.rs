@@ -680,7 +680,7 @@ fn data_of_a_replica_that_could_not_be_opened_stays_until_the_partition_goes() {
     let dirs = world.node(3).disk.list_dirs().unwrap();
     world.host(3).remove_directory(&dirs[0]).unwrap();
     assert_eq!(world.node(3).disk.list_dirs().unwrap(), dirs, "it is no orphan");
-    world.host(3).remove_replica(KEY, true).unwrap();
+    assert!(remove_with_data(world.host(3)));
     assert!(world.node(3).disk.list_dirs().unwrap().is_empty());
     assert!(matches!(world.host(3).view(KEY), Err(ReplicaError::NotHosted(_))));
     world.open(NodeId(3), KEY, TopicSettings::default());

@@ -16,8 +16,7 @@ use std::sync::Arc;
 use chronik_coord::{Assignment, MetaImage, Topic, TopicConfig};
 use chronik_log::LogConfig;
 use chronik_replica::{
-    CompactionRules, Host, LeaderChange, MemberId, ReplicaError, ReplicaSpec, TargetMember, TopicSettings,
-    VoterStatus,
+    CompactionRules, Host, LeaderChange, MemberId, ReplicaSpec, TargetMember, TopicSettings, VoterStatus,
 };
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
@@ -150,7 +149,7 @@ impl Partitions {
             let generation = host.replica(key).map(|replica| replica.member().generation);
             if member.map(|member| member.generation) != generation {
                 let topic = image.topic_by_id(key.topic).map_or("", |topic| &topic.name);
-                self.remove_replica(&mut host, key, topic);
+                self.remove_replicas(&mut host, [key], topic);
             }
         }
     }
@@ -167,29 +166,34 @@ impl Partitions {
     /// Removes the replicas that have moved away from this node, or that are members no more.
     fn leave_partitions(&self, before: &Topic, now: &Topic) {
         let own = self.node.config.node;
-        for (key, assignment) in self.own_partitions(before) {
+        let leaves = |(key, assignment): &(PartitionKey, &Assignment)| {
             let stays = now.partition(key.partition).and_then(|now| now.member(own));
-            if stays.map(id_of) != assignment.member(own).map(id_of) {
-                self.remove_replica(&mut self.hosts.own().borrow_mut(), key, &now.name);
-            }
-        }
+            stays.map(id_of) != assignment.member(own).map(id_of)
+        };
+        let left = self.own_partitions(before).filter(leaves).map(|(key, _)| key);
+        self.remove_replicas(&mut self.hosts.own().borrow_mut(), left, &now.name);
     }
 
-    fn remove_replica(&self, host: &mut Host, key: PartitionKey, topic: &str) {
-        self.coordinators.remove(key);
-        if let Some(timeline) = &self.node.config.timeline
-            && let Some(replica) = host.replica(key).filter(|replica| replica.leads())
-        {
-            let change = LeaderChange { key, leader: None, epoch: replica.leader_epoch(), isr: Vec::new() };
-            timeline.note_removed_leader(self.runtime.now_us(), self.node.config.node, topic, change);
-        }
-        match host.remove_replica(key, true) {
-            // One that was never created leaves nothing behind.
-            Ok(()) | Err(ReplicaError::NotHosted(_)) => {}
-            Err(error) => {
-                tracing::warn!(node = self.node.config.node.0, topic, partition = key.partition.0, %error,
-                    "data of a partition that is not here any more is left behind");
+    /// Removes replicas of one topic, and their directories in one go.
+    fn remove_replicas(&self, host: &mut Host, keys: impl IntoIterator<Item = PartitionKey>, topic: &str) {
+        let node = self.node.config.node;
+        let mut dirs = Vec::new();
+        for key in keys {
+            self.coordinators.remove(key);
+            if let Some(timeline) = &self.node.config.timeline
+                && let Some(replica) = host.replica(key).filter(|replica| replica.leads())
+            {
+                let change =
+                    LeaderChange { key, leader: None, epoch: replica.leader_epoch(), isr: Vec::new() };
+                timeline.note_removed_leader(self.runtime.now_us(), node, topic, change);
             }
+            // One that was never created leaves nothing behind.
+            dirs.extend(host.close_replica(key));
+        }
+        if !dirs.is_empty()
+            && let Err(error) = host.disk().remove_dirs(&dirs)
+        {
+            tracing::warn!(node = node.0, topic, %error, "data of a partition that is not here any more is left behind");
         }
     }
 
@@ -224,7 +228,7 @@ impl Partitions {
                 continue;
             }
             if known.is_some() {
-                self.remove_replica(&mut host, key, &topic.name);
+                self.remove_replicas(&mut host, [key], &topic.name);
             }
             let spec = ReplicaSpec {
                 key,
@@ -250,11 +254,8 @@ impl Partitions {
     }
 
     fn remove_topic(&self, topic: &Topic) {
-        let mut host = self.hosts.own().borrow_mut();
-        for (key, _) in self.own_partitions(topic) {
-            self.remove_replica(&mut host, key, &topic.name);
-        }
-        drop(host);
+        let keys = self.own_partitions(topic).map(|(key, _)| key);
+        self.remove_replicas(&mut self.hosts.own().borrow_mut(), keys, &topic.name);
         self.node.view(|view| {
             for partition in 0..topic.partitions.len() {
                 view.forget(PartitionKey::new(topic.id, PartitionIndex(partition as i32)));

@@ -105,12 +105,15 @@ impl Disk for FileDisk {
     }
 
     fn remove_dir(&self, dir: &str) -> Result<(), DiskError> {
-        let path = self.root.join(dir);
-        match self.removals.remove_dir(&path) {
-            Ok(()) => self.sync_path(&self.root),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            Err(source) => Err(DiskError::of_system("remove directory", &path, source)),
-        }
+        self.remove_dirs(&[dir.to_owned()])
+    }
+
+    fn remove_dirs(&self, dirs: &[String]) -> Result<(), DiskError> {
+        let paths: Vec<PathBuf> = dirs.iter().map(|dir| self.root.join(dir)).collect();
+        let (renamed, failure) = self.removals.remove_dirs(&paths);
+        self.sync_path(&self.root)?;
+        renamed.into_iter().for_each(|path| self.removals.resume(path));
+        failure.map_or(Ok(()), Err)
     }
 
     fn create(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {

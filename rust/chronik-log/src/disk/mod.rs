@@ -80,6 +80,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Removes a directory and its files, durably. No error if there is none.
     fn remove_dir(&self, dir: &str) -> Result<(), DiskError>;
 
+    /// The same with several, for the price of one sync.
+    fn remove_dirs(&self, dirs: &[String]) -> Result<(), DiskError> {
+        dirs.iter().try_for_each(|dir| self.remove_dir(dir))
+    }
+
     /// Creates an empty file. Fails if it exists.
     fn create(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError>;
 

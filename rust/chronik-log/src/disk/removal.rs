@@ -1,5 +1,5 @@
-//! Gives the space of large files back on a thread of its own. Their names go at once; the file system takes seconds
-//! for gigabytes, in which a serving thread would serve nobody.
+//! Gives the space of large files, and of many, back on a thread of its own. Their names go at once; the file system
+//! takes seconds for gigabytes, in which a serving thread would serve nobody.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -10,13 +10,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use super::DiskError;
 use super::open_files::LastUsers;
 
 /// Bytes up to which removing does not take long.
 const SMALL_BYTES: u64 = 16 << 20;
+/// The same for directories that go together.
+const FEW_DIRECTORIES: usize = 16;
 /// What is taken from a file at a time, and the pause after it.
 const PIECE_BYTES: u64 = 8 << 20;
 const PIECE_PAUSE: Duration = Duration::from_millis(5);
+/// Files up to this size go without either.
+const TINY_BYTES: u64 = 256 << 10;
 /// How long a file waits for those who still read it, before it is given back in one piece behind them.
 const LAST_USERS_MAX: Duration = Duration::from_secs(10);
 /// Files that wait for the thread, each with a descriptor. The next one is closed where it is removed, in one piece.
@@ -50,28 +55,28 @@ impl Removals {
         Ok(())
     }
 
-    /// Removes a directory and its files.
-    pub(super) fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        let mut bytes = 0;
-        for entry in fs::read_dir(path)? {
-            bytes += entry?.metadata().map_or(0, |file| file.len());
+    /// Takes the names of directories away, and small ones with their files. Once that is durable the others, which are
+    /// returned, go to [`resume`](Self::resume). One that fails keeps no other; its error comes with them.
+    pub(super) fn remove_dirs(&self, paths: &[PathBuf]) -> (Vec<PathBuf>, Option<DiskError>) {
+        let is_little = paths.len() <= FEW_DIRECTORIES
+            && paths.iter().map(|path| size_of_dir(path)).sum::<u64>() <= SMALL_BYTES;
+        let (mut renamed, mut failure) = (Vec::new(), None);
+        for path in paths {
+            let mut aside = path.as_os_str().to_owned();
+            aside.push(SUFFIX);
+            // A full disk may have no room for the new name, and an earlier directory of that name may still have it.
+            if !is_little && fs::rename(path, &aside).is_ok() {
+                renamed.push(aside.into());
+            } else if let Err(source) = fs::remove_dir_all(path)
+                && source.kind() != io::ErrorKind::NotFound
+            {
+                failure.get_or_insert(DiskError::of_system("remove directory", path, source));
+            }
         }
-        if bytes <= SMALL_BYTES {
-            return fs::remove_dir_all(path);
-        }
-        let mut renamed = path.as_os_str().to_owned();
-        renamed.push(SUFFIX);
-        let renamed = PathBuf::from(renamed);
-        if renamed.exists() {
-            // Of a directory that had this name before.
-            fs::remove_dir_all(&renamed)?;
-        }
-        fs::rename(path, &renamed)?;
-        self.give_back(Removed::Directory(renamed));
-        Ok(())
+        (renamed, failure)
     }
 
-    /// Goes on with a directory that an earlier process had begun to remove.
+    /// Goes on with a directory that has lost its name, here or in an earlier process.
     pub(super) fn resume(&self, path: PathBuf) {
         self.give_back(Removed::Directory(path));
     }
@@ -129,9 +134,18 @@ impl Removed {
     }
 }
 
+fn size_of_dir(path: &Path) -> u64 {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    entries.map(|entry| entry.metadata().map_or(0, |file| file.len())).sum()
+}
+
+/// Those that are worth a pause.
 fn shorten_files(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
-        shorten(&OpenOptions::new().write(true).open(entry?.path())?)?;
+        let entry = entry?;
+        if entry.metadata()?.len() > TINY_BYTES {
+            shorten(&OpenOptions::new().write(true).open(entry.path())?)?;
+        }
     }
     Ok(())
 }

@@ -128,26 +128,15 @@ impl Host {
         Ok(())
     }
 
-    /// Removes a replica. Whoever waits for it is answered now.
-    ///
-    /// # Errors
-    /// It is not hosted here, or its directory could not be removed; it is gone from the host in any case.
-    pub fn remove_replica(&mut self, key: PartitionKey, delete_data: bool) -> Result<(), ReplicaError> {
+    /// Takes a replica away; whoever waits for it is answered now. Returns its directory, which stays, if it was hosted
+    /// here.
+    pub fn close_replica(&mut self, key: PartitionKey) -> Option<String> {
         let unopened = self.unopened.forget(key);
         self.replicas.with(key, on_removed);
-        let dir = match self.replicas.remove(key) {
-            Some(replica) => {
-                self.replicas.shared.counters.replicas_removed.increment();
-                self.forget_jobs(key);
-                replica.dir().to_owned()
-            }
-            None => unopened.ok_or(ReplicaError::NotHosted(key))?,
-        };
-        if !delete_data {
-            return Ok(());
-        }
-        let removed = self.replicas.shared.disk.remove_dir(&dir);
-        removed.map_err(|error| ReplicaError::Log { key, source: chronik_log::LogError::Disk(error) })
+        let Some(replica) = self.replicas.remove(key) else { return unopened };
+        self.replicas.shared.counters.replicas_removed.increment();
+        self.forget_jobs(key);
+        Some(replica.dir().to_owned())
     }
 
     /// What is under way for a replica says nothing about the next one of that name.

@@ -249,7 +249,7 @@ impl World {
         }
         self.node(node).stays.insert(KEY, generation);
         if let Some(host) = &mut self.node(node).host {
-            let _ = host.remove_replica(KEY, true);
+            remove_with_data(host);
             self.open(NodeId(node), KEY, TopicSettings::default());
         } else {
             self.node(node).keys.insert(KEY, TopicSettings::default());
@@ -283,7 +283,7 @@ impl World {
         self.node(node).keys.remove(&KEY);
         self.node(node).stays.remove(&KEY);
         if let Some(host) = &mut self.node(node).host {
-            let _ = host.remove_replica(KEY, true);
+            remove_with_data(host);
         }
     }
 
@@ -638,6 +638,11 @@ impl World {
 }
 
 pub type GateReceiver = tokio::sync::oneshot::Receiver<Result<GatePass, GateError>>;
+
+/// False if the replica was not there.
+pub fn remove_with_data(host: &mut Host) -> bool {
+    host.close_replica(KEY).is_some_and(|dir| host.disk().remove_dir(&dir).is_ok())
+}
 
 /// A batch of plain records.
 pub fn batch(values: &[&str]) -> BytesMut {
