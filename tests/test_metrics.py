@@ -22,7 +22,7 @@ from support import ROOT
 from web import Web
 
 GROUP = 'a "quoted"\\\nname'
-NOT_LEADER_OR_FOLLOWER = 6
+NOT_LEADER_OR_FOLLOWER, COORDINATOR_LOAD_IN_PROGRESS = 6, 14
 
 
 def commit(cluster, group, topic, offsets):
@@ -147,6 +147,36 @@ def server(folder, *arguments, **variables):
         process.wait(30)
 
 
+@contextmanager
+def held_up(folder, partition):
+    """The only log of a partition with that number cannot be opened until the file is closed."""
+    [state] = folder.glob(f"data/*-{partition}/state")
+    with state.open("rb") as held:
+        # Whoever else opens the file waits, and the signal that says so is one that does nothing.
+        fcntl.fcntl(held, fcntl.F_SETSIG, signal.SIGURG)
+        fcntl.fcntl(held, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        yield held
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="a lease holds the start up")
+def test_groups_are_not_listed_before_all_their_logs_are_open(tmp_path):
+    (kafka,) = free_ports(1)
+    arguments = ("--kafka-port", kafka, "--set", "offsets.topic.num.partitions=2")
+
+    def listed():
+        with Connection(f"127.0.0.1:{kafka}") as connection:
+            connection.ask("FindCoordinator", 1, key="readers")
+            return connection.ask("ListGroups", 2)["error_code"]
+
+    with server(tmp_path, *arguments) as log:
+        wait_for(lambda: "is ready" in log() and listed() == 0 and any(tmp_path.glob("data/*-1/state")), 30)
+    with held_up(tmp_path, partition=1) as held, server(tmp_path, *arguments) as log:
+        wait_for(lambda: "1 of 2 replicas are open" in log(), 30)
+        assert listed() == COORDINATOR_LOAD_IN_PROGRESS
+        held.close()
+        wait_for(lambda: listed() == 0, 30)
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="a lease holds the start up")
 def test_a_server_serves_the_logs_that_are_open_and_tells_how_many_they_are(tmp_path, capfd):
     kafka, http = free_ports(2)
@@ -155,25 +185,23 @@ def test_a_server_serves_the_logs_that_are_open_and_tells_how_many_they_are(tmp_
         wait_for(lambda: "is ready" in log(), 30)
         with Connection(f"127.0.0.1:{kafka}") as connection:
             connection.create_topic("orders", 5, 1)
-    [state] = tmp_path.glob("data/*-3/state")
-    with state.open("rb") as held:
-        # Whoever else opens the file waits, and the signal that says so is one that does nothing.
-        fcntl.fcntl(held, fcntl.F_SETSIG, signal.SIGURG)
-        fcntl.fcntl(held, fcntl.F_SETLEASE, fcntl.F_WRLCK)
-        with server(tmp_path, *arguments) as log:
-            wait_for(lambda: "4 of 5 replicas are open" in log(), 30)
-            with Connection(f"127.0.0.1:{kafka}") as connection:
-                assert connection.produce("orders", [b"x"], partition=4).error_code == 0
-                assert connection.produce("orders", [b"x"], partition=3).error_code == NOT_LEADER_OR_FOLLOWER
-            assert "is ready" not in log()
-            assert web.ask("/readyz")[::2] == (503, "node 1 starts, 4 of 5 replicas are open\n")
-            assert web.status("/healthz") == 200
-            assert [(one["done"], one["total"]) for one in web.api("progress")["work"]] == [(4, 5)]
-            assert web.scrape().values("chronik_work_done_ratio", kind="opening") == [0.8]
-            cli.main(["cluster", "describe", "-b", f"127.0.0.1:{kafka}", "--http", web.url, "--timeout", "1"])
-            assert re.search(r"opening.*80 ?%", capfd.readouterr().out)
-            held.close()
-            wait_for(lambda: web.status("/readyz") == 200, 30)
+    with held_up(tmp_path, partition=3) as held, server(tmp_path, *arguments) as log:
+        wait_for(lambda: "4 of 5 replicas are open" in log(), 30)
+        with Connection(f"127.0.0.1:{kafka}") as connection:
+            assert connection.produce("orders", [b"x"], partition=4).error_code == 0
+            assert connection.produce("orders", [b"x"], partition=3).error_code == NOT_LEADER_OR_FOLLOWER
+            # The metadata is followed meanwhile.
+            connection.create_topic("later", 1, 1)
+            assert connection.produce("later", [b"x"]).error_code == 0
+        assert "is ready" not in log()
+        assert web.ask("/readyz")[::2] == (503, "node 1 starts, 4 of 5 replicas are open\n")
+        assert web.status("/healthz") == 200
+        assert [(one["done"], one["total"]) for one in web.api("progress")["work"]] == [(4, 5)]
+        assert web.scrape().values("chronik_work_done_ratio", kind="opening") == [0.8]
+        cli.main(["cluster", "describe", "-b", f"127.0.0.1:{kafka}", "--http", web.url, "--timeout", "1"])
+        assert re.search(r"opening.*80 ?%", capfd.readouterr().out)
+        held.close()
+        wait_for(lambda: web.status("/readyz") == 200, 30)
 
 
 def test_the_metrics_port_has_no_page(tmp_path):

@@ -98,8 +98,8 @@ pub const SHARE_WRITE_MS: u64 = 5_000;
 pub const SHARE_CALL_MS: u64 = 1_000;
 /// Pause before a replica that could not be opened for want of descriptors or space is tried again.
 pub const REOPEN_MS: u64 = 1_000;
-/// Logs that one shard has handed to other threads to be opened.
-pub const LOGS_OPENING_MAX: usize = 32;
+/// Logs that one shard has handed to other threads to be opened: fewer than it has of them, so that readers get one.
+pub const LOGS_OPENING_MAX: usize = 6;
 
 /// Damaged replicas that are replaced by one command.
 pub const REPAIRS_PER_COMMAND_MAX: usize = 1_000;

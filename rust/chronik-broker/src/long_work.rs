@@ -1,8 +1,7 @@
 //! How far a node is with work that takes long. Whoever does it says so here, and any thread may ask.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use chronik_coord::MetaImage;
 use chronik_wire::messages::describe_log_dirs::WorkProgress;
@@ -79,17 +78,8 @@ type DoneOf = (u64, u64);
 pub struct LongWork {
     opening: Mutex<BTreeMap<usize, DoneOf>>,
     /// Shards whose logs are being read.
-    reading: AtomicUsize,
+    reading: Mutex<BTreeSet<usize>>,
     compactions: Mutex<BTreeMap<PartitionKey, DoneOf>>,
-}
-
-/// Counts a shard among those whose logs are being read.
-pub(crate) struct Reading<'a>(&'a AtomicUsize);
-
-impl Drop for Reading<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::AcqRel);
-    }
 }
 
 impl LongWork {
@@ -112,15 +102,19 @@ impl LongWork {
         (done < total).then_some((done, total))
     }
 
-    /// A shard has its logs read, until the result is dropped.
-    pub(crate) fn read_logs(&self) -> Reading<'_> {
-        self.reading.fetch_add(1, Ordering::AcqRel);
-        Reading(&self.reading)
+    /// Whether logs of a shard are being read.
+    pub(crate) fn set_reading(&self, shard: usize, is_reading: bool) {
+        let mut reading = lock(&self.reading);
+        if is_reading {
+            reading.insert(shard);
+        } else {
+            reading.remove(&shard);
+        }
     }
 
     /// Whether the opening waits for the disk. Else what is not open waits for metadata that names it.
     pub fn reads_logs(&self) -> bool {
-        self.reading.load(Ordering::Acquire) > 0
+        !lock(&self.reading).is_empty()
     }
 
     /// How far the compaction of a partition is; `None` when it is over.

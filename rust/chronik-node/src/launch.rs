@@ -246,6 +246,7 @@ pub(crate) fn all_joined(shard: &Shard) -> bool {
         });
         registered
             && hosted.state.long_work.opening().is_none()
+            && !hosted.state.long_work.reads_logs()
             && hosted.state.view(|view| {
                 hosted_nodes.iter().all(|other| view.is_alive(other.node))
                     && view.leader(chronik_wire::types::PartitionKey::META).is_some()

@@ -94,7 +94,12 @@ impl Context {
         let own = self.broker.node.config.node;
         let mut replies = Vec::new();
         for key in topics::partitions(&self.broker.node.image(), K::TOPIC) {
-            if self.broker.coordinators.node_of(key) == Some(own) {
+            let coordinator = self.broker.coordinators.node_of(key);
+            if coordinator.is_none() && self.broker.node.long_work.opening().is_some() {
+                // Its log may be among those that are not open yet.
+                return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+            }
+            if coordinator == Some(own) {
                 let reply = self.broker.coordinators.ask::<K>(key, request()).await;
                 replies.push(reply.ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?);
             }

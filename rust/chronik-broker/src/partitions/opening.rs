@@ -1,16 +1,19 @@
 //! Creates the replicas that the metadata places here. Logs that were on the disk at the start are opened several at a
 //! time and away from the shard, which serves each partition as soon as it is there.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
-use chronik_coord::Topic;
-use chronik_replica::{LogRecovery, RecoveredLog, ReplicaError, ReplicaSpec, TargetMember};
-use chronik_wire::types::TopicId;
-use futures_util::{StreamExt, stream};
+use chronik_coord::{MetaImage, Topic};
+use chronik_replica::{Host, LogRecovery, RecoveredLog, ReplicaError, ReplicaSpec, TargetMember};
+use chronik_wire::types::NodeId;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 
 use super::Partitions;
 use crate::limits;
 use crate::lock::lock;
+use crate::runtime::{LocalFuture, Runtime};
 
 /// A replica that is to be created.
 pub(super) struct NewReplica {
@@ -21,31 +24,59 @@ pub(super) struct NewReplica {
     pub(super) target: Option<Vec<TargetMember>>,
 }
 
-impl Partitions {
-    /// Creates replicas whose logs are on the disk. Returns the topics with one that is worth another try.
-    pub(super) async fn open_replicas(&self, replicas: Vec<NewReplica>) -> Vec<TopicId> {
-        if replicas.is_empty() {
-            return Vec::new();
-        }
-        let _reading = self.node.long_work.read_logs();
-        let with_log = async |new: NewReplica| {
-            let recovery = self.hosts.own().borrow().log_recovery(new.spec.key, &new.spec.dir, &new.spec.log);
-            let elsewhere = RecoveryElsewhere::new(recovery);
-            self.runtime.run_blocking(elsewhere.work()).await;
-            (new, elsewhere.finish())
-        };
-        let mut opened = stream::iter(replicas).map(with_log).buffer_unordered(limits::LOGS_OPENING_MAX);
-        let mut again = Vec::new();
-        while let Some((new, log)) = opened.next().await {
-            let topic = new.topic.id;
-            if self.create_replica(new, log).is_err_and(|error| error.is_passing()) {
-                again.push(topic);
-            }
-            self.node.long_work.note_opened(self.shard, 1);
-        }
-        again
+impl NewReplica {
+    /// Whether the metadata still has it, after the time that its log took.
+    pub(super) fn is_in(&self, image: &MetaImage, node: NodeId) -> bool {
+        let member = image.assignment(self.spec.key).and_then(|assignment| assignment.member(node));
+        member.is_some_and(|member| member.generation == self.spec.generation)
+    }
+}
+
+/// Replicas that wait for their logs, by directory.
+#[derive(Default)]
+pub(super) struct Openings {
+    replicas: BTreeMap<String, NewReplica>,
+    waiting: VecDeque<(String, LogRecovery)>,
+    running: FuturesUnordered<LocalFuture<(String, Option<RecoveredLog>)>>,
+}
+
+impl Openings {
+    pub(super) fn is_empty(&self) -> bool {
+        self.replicas.is_empty()
     }
 
+    /// Whether another thread may be in this directory.
+    pub(super) fn uses(&self, dir: &str) -> bool {
+        self.replicas.contains_key(dir)
+    }
+
+    /// Takes a replica in, or newer settings for one that waits.
+    pub(super) fn add(&mut self, new: NewReplica, host: &Host) {
+        let ReplicaSpec { key, dir, log, .. } = &new.spec;
+        if !self.uses(dir) {
+            self.waiting.push_back((dir.clone(), host.log_recovery(*key, dir, log)));
+        }
+        self.replicas.insert(dir.clone(), new);
+    }
+
+    /// The next replica whose log has been read; `None` if none waits. Nothing is lost if the call is given up.
+    pub(super) async fn next(&mut self, runtime: &dyn Runtime) -> Option<(NewReplica, Option<RecoveredLog>)> {
+        while self.running.len() < limits::LOGS_OPENING_MAX
+            && let Some((dir, recovery)) = self.waiting.pop_front()
+        {
+            let elsewhere = RecoveryElsewhere::new(recovery);
+            let has_run = runtime.run_blocking(elsewhere.work());
+            self.running.push(Box::pin(async move {
+                has_run.await;
+                (dir, elsewhere.finish())
+            }));
+        }
+        let (dir, log) = self.running.next().await?;
+        Some((self.replicas.remove(&dir)?, log))
+    }
+}
+
+impl Partitions {
     /// Creates a replica; without `log` it is opened here and now.
     pub(super) fn create_replica(
         &self,

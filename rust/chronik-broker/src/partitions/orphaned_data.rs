@@ -9,12 +9,14 @@ use chronik_coord::MetaImage;
 use chronik_wire::types::PartitionKey;
 
 use super::Partitions;
+use super::opening::Openings;
 use super::reconcile::partition_of;
 use crate::hosts::Hosts;
 
 impl Partitions {
-    /// Removes what this shard is responsible for. The image must be of this start, and no log being opened.
-    pub(super) fn remove_orphaned_data(&self, image: &MetaImage) {
+    /// Removes what this shard is responsible for. The image must be of this start. A log that is being read is judged when
+    /// that is done.
+    pub(super) fn remove_orphaned_data(&self, image: &MetaImage, openings: &Openings) {
         let node = self.node.config.node;
         let mut host = self.hosts.own().borrow_mut();
         let directories = match host.directories() {
@@ -33,7 +35,7 @@ impl Partitions {
                 && here.is_none_or(|member| member.generation != *generation)
         };
         for directory in directories {
-            if partition_of(&directory).filter(is_orphaned).is_none() {
+            if partition_of(&directory).filter(is_orphaned).is_none() || openings.uses(&directory) {
                 continue;
             }
             if !self.node.start.had_metadata() {

@@ -16,15 +16,15 @@ use std::sync::Arc;
 use chronik_coord::{Assignment, MetaImage, Topic, TopicConfig};
 use chronik_log::LogConfig;
 use chronik_replica::{
-    CompactionRules, Host, LeaderChange, MemberId, ReplicaSpec, TargetMember, TopicSettings, VoterStatus,
+    CompactionRules, Host, LeaderChange, MemberId, RecoveredLog, ReplicaSpec, TargetMember, TopicSettings,
+    VoterStatus,
 };
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
 use super::Partitions;
-use super::opening::NewReplica;
+use super::opening::{NewReplica, Openings};
 use crate::hosts::Hosts;
 use crate::limits;
-use crate::runtime::until;
 
 /// What was done for each topic last time, to notice what has changed.
 #[derive(Default)]
@@ -40,6 +40,7 @@ pub(crate) struct Reconciled {
     is_current: bool,
     /// Topics with a replica here that is not created before that.
     held_back: BTreeSet<TopicId>,
+    openings: Openings,
 }
 
 impl Partitions {
@@ -60,40 +61,65 @@ impl Partitions {
                 done.is_current = true;
                 done.topics.clear();
                 self.remove_unplaced(&image);
-                self.remove_orphaned_data(&image);
+                self.remove_orphaned_data(&image, &done.openings);
             }
-            let on_disk = self.reconcile(&image, &mut done);
-            done.unopened.extend(self.open_replicas(on_disk).await);
-            if done.is_current {
-                // What is not open by now belongs to no topic any more.
-                self.node.long_work.note_opened(self.shard, u64::MAX);
-            }
-            self.damaged_replicas.replace();
+            self.reconcile(&image, &mut done);
             if done.held_back.is_empty() {
                 self.node.set_placed(self.shard, image.offset);
             }
-            self.node.wake();
-            let changed = async {
-                tokio::select! {
+            self.tell_progress(&done);
+            let again_at_ms = self.runtime.now_ms() + limits::REOPEN_MS;
+            loop {
+                let (new, log) = tokio::select! {
                     biased;
-                    changed = images.changed() => changed.is_ok(),
+                    changed = images.changed() => if changed.is_ok() { break } else { return },
                     // Another thread may have registered the node since it was asked above.
-                    registered = self.node.start.registers_by(image.offset), if !done.is_current => registered,
-                }
-            };
-            let changed = if done.unopened.is_empty() {
-                Some(changed.await)
-            } else {
-                until(&*self.runtime, self.runtime.now_ms() + limits::REOPEN_MS, changed).await
-            };
-            if changed == Some(false) {
-                return;
+                    registered = self.node.start.registers_by(image.offset), if !done.is_current => {
+                        if registered { break } else { return }
+                    }
+                    Some(opened) = done.openings.next(&*self.runtime) => opened,
+                    () = self.runtime.sleep_until(again_at_ms), if !done.unopened.is_empty() => break,
+                };
+                self.on_log_read(&image, new, log, &mut done);
             }
             let again = [std::mem::take(&mut done.unopened), std::mem::take(&mut done.held_back)];
             for id in again.into_iter().flatten() {
                 done.topics.remove(&id);
             }
         }
+    }
+
+    fn on_log_read(
+        &self,
+        image: &MetaImage,
+        new: NewReplica,
+        log: Option<RecoveredLog>,
+        done: &mut Reconciled,
+    ) {
+        let topic = new.topic.id;
+        if !new.is_in(image, self.node.config.node) {
+            drop(log);
+            if done.is_current {
+                self.remove_directories(&self.hosts.own().borrow(), &[new.spec.dir], &new.topic.name);
+            }
+        } else if self.create_replica(new, log).is_err_and(|error| error.is_passing()) {
+            done.unopened.insert(topic);
+        }
+        self.node.long_work.note_opened(self.shard, 1);
+        if done.openings.is_empty() {
+            self.tell_progress(done);
+        }
+    }
+
+    /// To whoever waits for the start, and to the repair of what was found damaged.
+    fn tell_progress(&self, done: &Reconciled) {
+        self.node.long_work.set_reading(self.shard, !done.openings.is_empty());
+        if done.is_current && done.openings.is_empty() {
+            // What is not open by now belongs to no topic any more.
+            self.node.long_work.note_opened(self.shard, u64::MAX);
+        }
+        self.damaged_replicas.replace();
+        self.node.wake();
     }
 
     fn found_directories(&self) -> BTreeSet<String> {
@@ -103,8 +129,7 @@ impl Partitions {
         directories.unwrap_or_default().into_iter().collect()
     }
 
-    /// Returns the replicas that are missing still, since their logs have to be read.
-    fn reconcile(&self, image: &MetaImage, done: &mut Reconciled) -> Vec<NewReplica> {
+    fn reconcile(&self, image: &MetaImage, done: &mut Reconciled) {
         let gone: Vec<TopicId> =
             done.topics.keys().filter(|id| image.topic_by_id(**id).is_none()).copied().collect();
         for id in gone {
@@ -119,7 +144,6 @@ impl Partitions {
         let overrides = [None, Some(node)].map(|whose| image.broker_overrides(whose).clone());
         let same_defaults = done.overrides == overrides;
         done.overrides = overrides;
-        let mut on_disk = Vec::new();
         for topic in image.topics() {
             let known = done.topics.get(&topic.id);
             if same_defaults && known.is_some_and(|known| Arc::ptr_eq(known, topic)) {
@@ -130,14 +154,13 @@ impl Partitions {
             }
             for new in self.place_topic(image, topic, done) {
                 if done.found.contains(&new.spec.dir) {
-                    on_disk.push(new);
+                    done.openings.add(new, &self.hosts.own().borrow());
                 } else if self.create_replica(new, None).is_err_and(|error| error.is_passing()) {
                     done.unopened.insert(topic.id);
                 }
             }
             done.topics.insert(topic.id, Arc::clone(topic));
         }
-        on_disk
     }
 
     /// Removes the replicas that were opened by an image of the past and are not here any more.
@@ -190,10 +213,14 @@ impl Partitions {
             // One that was never created leaves nothing behind.
             dirs.extend(host.close_replica(key));
         }
+        self.remove_directories(host, &dirs, topic);
+    }
+
+    fn remove_directories(&self, host: &Host, dirs: &[String], topic: &str) {
         if !dirs.is_empty()
-            && let Err(error) = host.disk().remove_dirs(&dirs)
+            && let Err(error) = host.disk().remove_dirs(dirs)
         {
-            tracing::warn!(node = node.0, topic, %error, "data of a partition that is not here any more is left behind");
+            tracing::warn!(node = self.node.config.node.0, topic, %error, "data of a partition that is not here any more is left behind");
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chronik_broker::NodeStatus;
 use chronik_wire::types::NodeId;
@@ -254,12 +254,16 @@ impl NodeRunner {
 
     /// The time in which logs are read does not count towards the limit.
     pub(super) fn await_joined(&self, limit: Duration) -> Result<(), ClusterError> {
+        let mut left = limit;
         loop {
             let joined_unless_reading = |shard: &Shard| {
                 let joined = launch::all_joined(shard);
                 (joined || launch::any_reads_logs(shard)).then_some(joined)
             };
-            match self.shards.find(limit, joined_unless_reading)? {
+            let began = Instant::now();
+            let found = self.shards.find(left, joined_unless_reading)?;
+            left = left.saturating_sub(began.elapsed());
+            match found {
                 Some(true) => return Ok(()),
                 Some(false) => self.await_logs()?,
                 None => {

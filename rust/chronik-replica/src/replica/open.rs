@@ -39,6 +39,8 @@ pub(crate) fn open(
     let log_error = |source| ReplicaError::Log { key, source };
     count_repairs(&opened, &shared.counters);
     let mut log = opened?;
+    // The settings may have changed while the log was read.
+    log.set_config(shared.config.sync.log_config(spec.log)).map_err(log_error)?;
     let mut state = ReplicatedState { machine: spec.machine, ..ReplicatedState::default() };
     let mut members = Members::of(spec.voters.iter().copied().map(MemberId::initial));
     let mut applied = Index::ZERO;
