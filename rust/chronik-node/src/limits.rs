@@ -88,8 +88,8 @@ pub const PEER_WRITE_BYTES: usize = 256 << 10;
 pub const PEER_READ_BYTES: usize = 2 << 20;
 /// Messages queued towards one peer.
 pub const PEER_QUEUE_MESSAGES_MAX: usize = 65_536;
-/// How long a leader that appends all the time may keep what no acknowledgement waits for, so that it goes with the next
-/// append: word of what is committed, and entries for followers beyond the majority.
+/// How long a leader that appends all the time may keep what no acknowledgement waits for, so that it goes with the
+/// next append: word of what is committed, and entries for followers beyond the majority.
 pub const PEER_APPEND_PAUSE: Duration = Duration::from_millis(1);
 /// Time for a connection to one address of a peer.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

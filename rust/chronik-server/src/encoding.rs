@@ -1,7 +1,7 @@
 //! The bytes of a configuration file, as text.
 
-/// The text of a file as editors save one: UTF-8, or UTF-16 as Windows' do. Without a byte order mark the first character
-/// tells, which in TOML is one of ASCII.
+/// The text of a file as editors save one: UTF-8, or UTF-16 as Windows' do. Without a byte order mark the first
+/// character tells, which in TOML is one of ASCII.
 pub(crate) fn decoded(bytes: Vec<u8>) -> Result<String, String> {
     let wide = |unit: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = bytes.as_chunks().0.iter().map(|pair| unit(*pair)).collect();

@@ -5,6 +5,7 @@ mod opening;
 mod orphaned_data;
 pub(crate) mod reassignment_reports;
 pub(crate) mod reconcile;
+mod settings;
 
 use std::rc::Rc;
 use std::sync::Arc;

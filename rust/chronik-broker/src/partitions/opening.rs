@@ -105,8 +105,8 @@ impl Partitions {
     }
 }
 
-/// A recovery that another thread runs. Dropped, it is called off or waited for: it may write, and a node that has ended
-/// must leave its files to the next one.
+/// A recovery that another thread runs. Dropped, it is called off or waited for: it may write, and a node that has
+/// ended must leave its files to the next one.
 struct RecoveryElsewhere(Arc<Mutex<Progress>>);
 
 #[derive(Default)]

@@ -14,8 +14,8 @@ use super::reconcile::partition_of;
 use crate::hosts::Hosts;
 
 impl Partitions {
-    /// Removes what this shard is responsible for. The image must be of this start. A log that is being read is judged when
-    /// that is done.
+    /// Removes what this shard is responsible for. The image must be of this start. A log that is being read is judged
+    /// when that is done.
     pub(super) fn remove_orphaned_data(&self, image: &MetaImage, openings: &Openings) {
         let node = self.node.config.node;
         let mut host = self.hosts.own().borrow_mut();

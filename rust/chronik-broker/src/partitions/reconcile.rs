@@ -13,16 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_coord::{Assignment, MetaImage, Topic, TopicConfig};
-use chronik_log::LogConfig;
-use chronik_replica::{
-    CompactionRules, Host, LeaderChange, MemberId, RecoveredLog, ReplicaSpec, TargetMember, TopicSettings,
-    VoterStatus,
-};
+use chronik_coord::{Assignment, MetaImage, Topic};
+use chronik_replica::{Host, LeaderChange, MemberId, RecoveredLog, ReplicaSpec, TargetMember, VoterStatus};
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
 use super::Partitions;
 use super::opening::{NewReplica, Openings};
+use super::settings::{log_config, topic_settings};
 use crate::hosts::Hosts;
 use crate::limits;
 
@@ -220,7 +217,8 @@ impl Partitions {
         if !dirs.is_empty()
             && let Err(error) = host.disk().remove_dirs(dirs)
         {
-            tracing::warn!(node = self.node.config.node.0, topic, %error, "data of a partition that is not here any more is left behind");
+            tracing::warn!(node = self.node.config.node.0, topic, %error,
+                "data of a partition that is not here any more is left behind");
         }
     }
 
@@ -328,43 +326,6 @@ pub(crate) fn partition_of(directory: &str) -> Option<(PartitionKey, u32)> {
     let key = PartitionKey::new(topic, PartitionIndex(partition.parse().ok()?));
     let generation = generation.parse().ok()?;
     (directory_of(key, generation) == directory).then_some((key, generation))
-}
-
-fn topic_settings(config: &TopicConfig, replica_lag_max_ms: u64) -> TopicSettings {
-    // Without the delete policy nothing is dropped for its age or size.
-    let bound = |limit: Option<i64>| {
-        limit.filter(|_| config.cleanup.delete).and_then(|limit| u64::try_from(limit).ok())
-    };
-    TopicSettings {
-        min_insync_replicas: config.min_insync_replicas,
-        replica_lag_max_ms,
-        retention_ms: bound(config.retention_ms),
-        retention_bytes: bound(config.retention_bytes),
-        compaction: config.cleanup.compact.then(|| CompactionRules {
-            min_lag_ms: config.min_compaction_lag_ms,
-            max_lag_ms: max_compaction_lag_ms(config),
-            min_dirty_millionths: config.min_cleanable_dirty_millionths,
-            delete_retention_ms: config.delete_retention_ms,
-        }),
-        ..TopicSettings::default()
-    }
-}
-
-/// Kafka's largest number stands for "no such bound".
-fn max_compaction_lag_ms(config: &TopicConfig) -> Option<u64> {
-    Some(config.max_compaction_lag_ms).filter(|lag_ms| *lag_ms < i64::MAX as u64)
-}
-
-fn log_config(config: &TopicConfig) -> LogConfig {
-    // Only closed segments are compacted: they close as early as the largest lag demands.
-    let lag_ms = max_compaction_lag_ms(config).filter(|_| config.cleanup.compact);
-    let segment_ms = u64::try_from(config.segment_ms).ok();
-    LogConfig {
-        segment_bytes: config.segment_bytes as u64,
-        segment_ms: segment_ms.into_iter().chain(lag_ms).min(),
-        index_interval_bytes: u32::try_from(config.index_interval_bytes).unwrap_or(u32::MAX),
-        ..LogConfig::default()
-    }
 }
 
 #[cfg(test)]

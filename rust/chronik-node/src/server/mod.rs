@@ -263,7 +263,8 @@ impl NodeServer {
         self.state.describe_access()
     }
 
-    /// Waits until this node has opened its logs, is registered and knows a controller. False when that takes longer than `limit`.
+    /// Waits until this node has opened its logs, is registered and knows a controller. False when that takes longer
+    /// than `limit`.
     pub fn wait_ready(&self, limit: Duration) -> Result<bool, ClusterError> {
         let answer = self.ports[0].call(move |shard| {
             Box::pin(async move {

@@ -112,8 +112,8 @@ impl ReplicaMessage {
         matches!(self, ReplicaMessage::Raft(message) if self.is_append() && message.entries.is_empty())
     }
 
-    /// Takes in what `next` says, where one append can say both. Else false, and both are as they were. The caller bounds
-    /// the size.
+    /// Takes in what `next` says, where one append can say both. Else false, and both are as they were. The caller
+    /// bounds the size.
     pub fn merge(&mut self, next: &mut ReplicaMessage) -> bool {
         match (self, next) {
             (ReplicaMessage::Raft(first), ReplicaMessage::Raft(next)) => portion::merge(first, next),

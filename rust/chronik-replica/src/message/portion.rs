@@ -46,8 +46,8 @@ fn next_portion(head: &mut Message, entries: Vec<Entry>) -> Message {
     portion
 }
 
-/// Lets `first` say what `next` says too, if that is an append of the same leader that goes on where it ends. The result
-/// is one that the leader could have sent in place of `next`.
+/// Lets `first` say what `next` says too, if that is an append of the same leader that goes on where it ends. The
+/// result is one that the leader could have sent in place of `next`.
 pub(super) fn merge(first: &mut Message, next: &mut Message) -> bool {
     let is_append = |message: &Message| message.get_msg_type() == MessageType::MsgAppend;
     let follows = is_append(first)

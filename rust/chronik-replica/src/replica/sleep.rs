@@ -171,7 +171,8 @@ pub(crate) fn is_to_wake(replica: &Replica, node: NodeId) -> bool {
     member.sleep.asleep && member.is_voter(node) && (member.leads() || member.leader() == Some(node))
 }
 
-/// A node went down: it is in sync no more. If it is certain and the node led, this member elects without waiting for a timeout.
+/// A node went down: it is in sync no more. If it is certain and the node led, this member elects without waiting for a
+/// timeout.
 pub(crate) fn on_peer_down(replica: &mut Replica, node: NodeId, certain: bool, shared: &mut Shared) {
     let member = &mut replica.member;
     if member.is_stopped() || !member.is_voter(node) {
