@@ -124,7 +124,7 @@ def partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
     for topic in topics:
         create(broker.address, topic, PARTITIONS_OF_A_TOPIC)
     failed: list[str] = []
-    producer = Producer({"bootstrap.servers": broker.address, "linger.ms": 5})
+    producer = Producer({"bootstrap.servers": broker.address, "linger.ms": 5, "log_level": 0})
     for topic in topics:
         for partition in range(PARTITIONS_OF_A_TOPIC):
             producer.produce(
