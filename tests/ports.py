@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 BLOCK = 100
 BLOCKS = range(20_000, 32_000, BLOCK)
+CONNECT_SECONDS = 5.0
 
 
 def own_ports() -> Iterator[int]:
@@ -36,6 +37,15 @@ def is_free(port: int) -> bool:
     """True when nobody listens there."""
     try:
         socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return False
+    return True
+
+
+def listens(port: int) -> bool:
+    """True when a connection is accepted there. To wait for a server with `is_free` could take the port from it."""
+    try:
+        socket.create_connection(("127.0.0.1", port), timeout=CONNECT_SECONDS).close()
     except OSError:
         return False
     return True

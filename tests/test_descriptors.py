@@ -16,7 +16,7 @@ from kafka import KafkaAdminClient, KafkaProducer
 from kafka.admin import NewTopic
 
 from chronik.testing import wait_for
-from ports import free_ports, is_free
+from ports import free_ports, listens
 
 FEW = 256
 _, MOST = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -46,11 +46,13 @@ def test_a_test_process_gets_as_many_as_select_can_handle():
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the limit of another process from /proc")
 def test_a_server_takes_all_that_the_system_allows(tmp_path):
+    (port,) = free_ports(1)
     server_program = Path(sys.executable).parent / "chronik-server"
-    command = with_few_descriptors(server_program, "--data-dir", tmp_path, "--kafka-port", free_ports(1)[0])
+    command = with_few_descriptors(server_program, "--data-dir", tmp_path, "--kafka-port", port)
     with subprocess.Popen(command, stderr=subprocess.DEVNULL) as server:
         try:
-            wait_for(lambda: open_files_limit(server.pid) != FEW)
+            # Until the server listens the limit may still be the shell's, from before or after `ulimit`.
+            wait_for(lambda: listens(port))
             assert open_files_limit(server.pid) in {MOST, -1}
         finally:
             server.terminate()
@@ -63,7 +65,7 @@ def test_a_server_has_more_partitions_than_descriptors(tmp_path):
     command = with_few_descriptors(server_program, "--data-dir", tmp_path, "--kafka-port", port, limit="-HS")
     with subprocess.Popen(command, stderr=subprocess.DEVNULL) as server:
         try:
-            wait_for(lambda: not is_free(port))
+            wait_for(lambda: listens(port))
             admin = KafkaAdminClient(bootstrap_servers=address)
             admin.create_topics([NewTopic("many", partitions, 1)])
             producer = KafkaProducer(bootstrap_servers=address)

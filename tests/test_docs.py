@@ -29,7 +29,7 @@ from confluent_kafka.admin import AdminClient
 
 import chronik
 from chronik.testing import Connection, wait_for
-from ports import free_ports, is_free
+from ports import free_ports, listens
 from support import ROOT
 
 BIN = Path(sys.executable).parent
@@ -295,7 +295,7 @@ def test_the_server_of_the_readme_takes_and_gives_a_record(terminal: Terminal):
     server, produce, consume = commands_under(README, "A server")
     port = terminal.ports[9092]
     terminal.start(server, CHRONIK_KAFKA_PORT=str(port))
-    wait_for(lambda: not is_free(port), 30)
+    wait_for(lambda: listens(port), 30)
     terminal.run(produce)
     terminal.start(consume)
     wait_for(lambda: "hello" in terminal.output(1).read_text(), 30)
@@ -332,7 +332,7 @@ def test_the_certificates_of_the_security_page_serve_a_client(terminal: Terminal
     (settings,) = [block for block in BLOCKS if (block.page.name, block.language) == ("server-security.md", "toml")]
     (tmp_path / "node.toml").write_text(terminal.translated(settings.text))
     terminal.start("chronik-server --config node.toml --data-dir data")
-    wait_for(lambda: not is_free(terminal.ports[9093]), 30)
+    wait_for(lambda: listens(terminal.ports[9093]), 30)
     client = {
         "bootstrap.servers": f"localhost:{terminal.ports[9093]}",
         "security.protocol": "SASL_SSL",

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from chronik.testing import wait_for
-from ports import free_ports, is_free
+from ports import free_ports, is_free, listens
 
 PROGRAM = Path(sys.executable).parent / "chronik-server"
 
@@ -34,7 +34,7 @@ def server(folder: Path, port: int | None = None, **settings: object) -> Iterato
     with (folder / "server.log").open("wb") as log:
         process = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
     try:
-        wait_for(lambda: not is_free(kafka_port), 30, "the server")
+        wait_for(lambda: listens(kafka_port), 30, "the server")
         yield kafka_port
     finally:
         process.kill()
