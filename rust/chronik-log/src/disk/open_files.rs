@@ -1,8 +1,8 @@
 //! Descriptors of log files, of which a process has a limited number: the file that was not used for longest gives its
 //! own to the next one, and is opened again when it is needed.
 //!
-//! A file with bytes that were never synced is synced before it is closed: the error of a write that the system tries
-//! later would be told to nobody.
+//! A file that was written is synced before it is closed: the error of a write that the system tries later would be
+//! told to nobody. One that was only read is just closed.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -59,8 +59,10 @@ struct Inner {
     file: Mutex<Option<(u64, Arc<File>)>>,
     /// Since it was last looked at.
     used: AtomicBool,
-    /// Written since the last sync began, perhaps by an earlier process.
+    /// Written since the last sync began.
     unsynced: AtomicBool,
+    /// Until then it may hold bytes that an earlier process wrote and never synced.
+    was_synced: AtomicBool,
     sync_failed: AtomicBool,
 }
 
@@ -71,7 +73,8 @@ impl Descriptor {
             path,
             file: Mutex::new(None),
             used: AtomicBool::new(false),
-            unsynced: AtomicBool::new(true),
+            unsynced: AtomicBool::new(false),
+            was_synced: AtomicBool::new(false),
             sync_failed: AtomicBool::new(false),
         });
         inner.open(options)?;
@@ -99,8 +102,12 @@ impl Descriptor {
     /// Makes durable what the file holds. A failure sticks.
     pub(super) fn sync(&self) -> io::Result<()> {
         let file = lock(&self.0.file).as_ref().map(|(_, file)| Arc::clone(file));
-        // One that is closed was synced before, and nobody has written since.
-        file.map_or(Ok(()), |file| self.0.sync(&file))
+        match file {
+            Some(file) => self.0.sync(&file),
+            // Nobody has written since, or it would have been synced again before it was closed.
+            None if self.0.was_synced.load(Ordering::Acquire) => Ok(()),
+            None => self.0.sync(&*self.file()?),
+        }
     }
 
     pub(super) fn sync_has_failed(&self) -> bool {
@@ -142,7 +149,9 @@ impl Inner {
         // What is written meanwhile is for the next sync.
         self.unsynced.store(false, Ordering::Release);
         // The kernel may have dropped the dirty pages: a second fsync would succeed and lie.
-        file.sync_data().inspect_err(|_| self.sync_failed.store(true, Ordering::Release))
+        file.sync_data().inspect_err(|_| self.sync_failed.store(true, Ordering::Release))?;
+        self.was_synced.store(true, Ordering::Release);
+        Ok(())
     }
 
     /// Closes the file unless it is in use, and syncs it before if need be. False if it stays open.
@@ -219,4 +228,29 @@ impl OpenFiles {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    /// A file whose every sync fails, and so shows.
+    fn unsyncable() -> Descriptor {
+        Descriptor::open("/dev/null".into(), OpenOptions::new().read(true).write(true)).expect("Linux has it")
+    }
+
+    #[test]
+    fn a_file_is_synced_before_it_is_closed_only_if_it_was_written() {
+        let (read, written) = (unsyncable(), unsyncable());
+        assert!(written.write(|_| ()).is_ok());
+        assert!(read.0.close() && !read.sync_has_failed());
+        assert!(!written.0.close() && written.sync_has_failed());
+    }
+
+    #[test]
+    fn the_first_sync_reaches_a_file_that_was_closed_meanwhile() {
+        let file = unsyncable();
+        assert!(file.0.close());
+        assert!(file.sync().is_err() && file.sync_has_failed());
+    }
 }
