@@ -107,6 +107,11 @@ impl PartitionLog {
         self.state.get().hard
     }
 
+    /// A commit index that is durable, or will be with the next sync. That of the hard state may be larger.
+    pub fn promised_commit(&self) -> Index {
+        self.state.promised_commit()
+    }
+
     /// Writes the hard state. With `must_sync` the log is dirty afterwards; a mere advance of the commit
     /// index needs no sync.
     ///

@@ -15,11 +15,13 @@ pub(super) struct SmallState {
     file: StateFile,
     /// The file holds promises that were not handed to a sync.
     dirty: bool,
+    /// The commit index of the last promise since the log was opened.
+    promised_commit: Index,
 }
 
 impl SmallState {
     pub(super) fn new(state: LogState, file: StateFile) -> SmallState {
-        SmallState { state, file, dirty: false }
+        SmallState { state, file, dirty: false, promised_commit: Index::ZERO }
     }
 
     pub(super) fn get(&self) -> LogState {
@@ -39,6 +41,11 @@ impl SmallState {
     /// The next sync includes the file.
     pub(super) fn mark_dirty(&mut self) {
         self.dirty = true;
+        self.promised_commit = self.state.hard.commit;
+    }
+
+    pub(super) fn promised_commit(&self) -> Index {
+        self.promised_commit
     }
 
     /// The file, if it must be synced.

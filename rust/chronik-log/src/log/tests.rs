@@ -701,3 +701,15 @@ fn the_scenarios_above_kill_their_bugs() {
         assert!(outcome.is_err(), "{} survives", mutant.name());
     }
 }
+
+#[test]
+fn a_commit_index_is_promised_only_by_a_write_that_must_be_synced() {
+    let disk = MemDisk::new();
+    let mut log = filled(&disk, 10);
+    log.append(&entries(11..=12, 1)).unwrap();
+    log.set_hard_state(HardState { commit: Index(12), ..log.hard_state() }, false).unwrap();
+    log.sync_now().unwrap();
+    assert_eq!(log.promised_commit(), Index(10));
+    disk.crash(UnsyncedPolicy::Drop);
+    assert_eq!(open(&disk).unwrap().hard_state().commit, Index(10));
+}

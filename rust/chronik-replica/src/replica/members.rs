@@ -194,7 +194,7 @@ pub(super) fn apply(
     let member = &mut replica.member;
     match promise_commit(member.log_mut(), index).and_then(|()| sync_promise(member, shared)) {
         Ok(()) => {}
-        // The next change writes it again, or the next tick.
+        // The next change writes it again.
         Err(error) if is_disk_full(&error) => member.room.note_full(shared),
         Err(error) => return Err(error.to_string()),
     }

@@ -186,11 +186,11 @@ pub(super) fn write(ready: &Ready, member: &mut RaftMember, shared: &mut Shared)
 /// Who holds a change of members knows durably that the one before it is committed. Else it could start again with
 /// members of long ago and win an election among them.
 pub(super) fn promise_commit(log: &mut PartitionLog, commit: Index) -> Result<(), LogError> {
-    let written = log.hard_state();
-    if commit <= written.commit || planted(Mutant::MembersForgotten) {
+    if commit <= log.promised_commit() || planted(Mutant::MembersForgotten) {
         return Ok(());
     }
-    log.set_hard_state(HardState { commit, ..written }, true)
+    let written = log.hard_state();
+    log.set_hard_state(HardState { commit: commit.max(written.commit), ..written }, true)
 }
 
 /// Term and vote are promises: written and synced. The commit index is only a help for the next start, which learns the
