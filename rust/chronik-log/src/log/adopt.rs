@@ -28,6 +28,11 @@ pub(super) fn adopt(log: &mut PartitionLog, doubtful_from: Index) -> Result<(), 
     let state = log.state.get();
     let is_synced = last > Index::ZERO && last == state.synced_through && doubtful_from > last;
     if is_synced && !log.recovery.has_repaired() {
+        if log.terms.term_at(last) == state.hard.term {
+            // As after a clean stop. The entry keeps the term through a power cut, and a vote in it counts no more:
+            // the term has its leader, and no other candidate of it has a log as new as this one.
+            return Ok(());
+        }
         // Only the promises of the state file may be newer than the last sync: they go with the next one.
         log.state.mark_dirty();
         return log.write_state(state);

@@ -713,3 +713,31 @@ fn a_commit_index_is_promised_only_by_a_write_that_must_be_synced() {
     disk.crash(UnsyncedPolicy::Drop);
     assert_eq!(open(&disk).unwrap().hard_state().commit, Index(10));
 }
+
+/// A log whose state file says that all of it is synced, as a replica at rest leaves it.
+fn at_rest(disk: &MemDisk) -> PartitionLog {
+    let mut log = filled(disk, 10);
+    log.set_hard_state(log.hard_state(), true).unwrap();
+    log.sync_now().unwrap();
+    log
+}
+
+#[test]
+fn a_log_that_was_at_rest_opens_without_a_sync() {
+    let disk = MemDisk::new();
+    drop(at_rest(&disk));
+    let before = disk.sync_count();
+    let log = open(&disk).unwrap();
+    assert_eq!((log.last_index(), log.dirty(), disk.sync_count()), (Index(10), false, before));
+}
+
+#[test]
+fn a_vote_in_a_term_without_an_entry_is_synced_again_after_a_kill() {
+    let disk = MemDisk::new();
+    let voted = HardState { term: Term(2), vote: 3, commit: Index(10) };
+    at_rest(&disk).set_hard_state(voted, true).unwrap();
+    disk.kill();
+    open(&disk).unwrap().sync_now().unwrap();
+    disk.crash(UnsyncedPolicy::Drop);
+    assert_eq!(open(&disk).unwrap().hard_state(), voted);
+}
