@@ -1,6 +1,6 @@
 //! The operating system's files: positioned vectored writes, `fdatasync`, directory syncs.
 //!
-//! With [`open_files`](super::open_files) the one place of the core rooms that touches `std::fs`. It decides nothing:
+//! With the modules it uses the one place of the core rooms that touches `std::fs`. It decides nothing:
 //! when to sync, and what an error means for the replica, is the business of the log and the I/O layer.
 
 use std::collections::BTreeSet;
@@ -15,10 +15,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 
 use super::at_hand::{self, ColdBytes};
-use super::open_files::{Descriptor, open_directory};
+use super::directory_syncs::DirectorySyncs;
+use super::open_files::Descriptor;
 use super::removal::{Removals, is_removed};
 use super::reserve::Reserve;
-use super::system_error::cannot_sync_directories;
 use super::{Disk, DiskError, DiskFile};
 use crate::limits::VECTORED_PIECES_MAX;
 
@@ -30,27 +30,19 @@ pub struct FileDisk {
     unsynced_dirs: Mutex<BTreeSet<String>>,
     removals: Removals,
     reserve: Reserve,
-    syncs_directories: bool,
+    directories: DirectorySyncs,
 }
 
 impl FileDisk {
     /// Uses `root`, which is created if it does not exist.
     pub fn open(root: &Path) -> Result<FileDisk, DiskError> {
         fs::create_dir_all(root).map_err(|source| DiskError::of_system("create directory", root, source))?;
-        // A process that was killed may have left directories whose names are not durable, and does not remember
-        // which.
-        let syncs_directories = syncs_directories(root)?;
-        // The root's own name is nobody else's to make durable, but its parent may be one that refuses.
-        if let Some(parent) = root.parent() {
-            let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-            let _ = sync_directory(parent);
-        }
         let disk = FileDisk {
             root: root.to_path_buf(),
             unsynced_dirs: Mutex::default(),
             removals: Removals::default(),
             reserve: Reserve::in_folder(root),
-            syncs_directories,
+            directories: DirectorySyncs::open(root)?,
         };
         for name in names(root)?.iter().filter(|name| is_removed(name)) {
             disk.removals.resume(root.join(name));
@@ -61,11 +53,7 @@ impl FileDisk {
     /// Whether the names of files can be made durable here. Where the file system never does it, syncs of directories
     /// are left out, and a crash of the machine may take new files with it.
     pub fn syncs_directories(&self) -> bool {
-        self.syncs_directories
-    }
-
-    fn sync_path(&self, path: &Path) -> Result<(), DiskError> {
-        if self.syncs_directories { sync_directory(path) } else { Ok(()) }
+        self.directories.are_possible()
     }
 
     fn open_path(&self, options: &OpenOptions, path: PathBuf) -> Result<Arc<dyn DiskFile>, DiskError> {
@@ -111,7 +99,7 @@ impl Disk for FileDisk {
     fn remove_dirs(&self, dirs: &[String]) -> Result<(), DiskError> {
         let paths: Vec<PathBuf> = dirs.iter().map(|dir| self.root.join(dir)).collect();
         let (renamed, failure) = self.removals.remove_dirs(&paths);
-        self.sync_path(&self.root)?;
+        self.directories.sync(&self.root)?;
         renamed.into_iter().for_each(|path| self.removals.resume(path));
         failure.map_or(Ok(()), Err)
     }
@@ -139,13 +127,13 @@ impl Disk for FileDisk {
     }
 
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
-        self.sync_path(&self.root.join(dir))?;
+        self.directories.sync(&self.root.join(dir))?;
         let is_new = {
             let unsynced = self.unsynced_dirs.lock().unwrap_or_else(PoisonError::into_inner);
             unsynced.contains(dir)
         };
         if is_new {
-            self.sync_path(&self.root)?;
+            self.directories.sync(&self.root)?;
             self.unsynced_dirs.lock().unwrap_or_else(PoisonError::into_inner).remove(dir);
         }
         Ok(())
@@ -298,15 +286,6 @@ impl DiskFile for OsFile {
     }
 }
 
-/// Syncs a directory, to learn whether that can be done there at all.
-fn syncs_directories(path: &Path) -> Result<bool, DiskError> {
-    match sync_directory(path) {
-        Ok(()) => Ok(true),
-        Err(error) if cannot_sync_directories(&error) => Ok(false),
-        Err(error) => Err(error),
-    }
-}
-
 /// Reads as much as is in memory. `None` where the system cannot tell.
 #[cfg(target_os = "linux")]
 fn read_cached(file: &File, buffer: &mut [u8], position: u64) -> Option<usize> {
@@ -375,26 +354,4 @@ pub(super) fn read_file(
     }
     buffer.truncate(most);
     Ok(Bytes::from(buffer))
-}
-
-fn sync_directory(path: &Path) -> Result<(), DiskError> {
-    let directory =
-        open_directory(path).map_err(|source| DiskError::of_system("open directory", path, source))?;
-    directory.sync_all().map_err(|source| DiskError::of_sync("sync directory", path, source))
-}
-
-#[cfg(all(test, target_os = "linux"))]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_system_that_cannot_sync_directories_is_known_by_its_answer() {
-        // That of processes is one of them.
-        let refused = sync_directory(Path::new("/proc")).unwrap_err();
-        assert!(cannot_sync_directories(&refused), "{refused}");
-        assert!(!syncs_directories(Path::new("/proc")).unwrap());
-        let folder = tempfile::tempdir().unwrap();
-        assert!(syncs_directories(folder.path()).unwrap());
-        assert!(syncs_directories(&folder.path().join("missing")).is_err());
-    }
 }

@@ -10,6 +10,7 @@
 //! bytes that never arrived read as zeros, never as those of another file.
 
 mod at_hand;
+mod directory_syncs;
 #[allow(clippy::disallowed_methods, reason = "the way to files")]
 mod file;
 mod mem;

@@ -1,0 +1,62 @@
+//! Makes the names of files durable, as far as the file system can.
+
+use std::path::Path;
+
+use super::DiskError;
+use super::open_files::open_directory;
+use super::system_error::cannot_sync_directories;
+
+/// Syncs the directories below one root.
+#[derive(Debug)]
+pub(super) struct DirectorySyncs {
+    are_possible: bool,
+}
+
+impl DirectorySyncs {
+    /// Syncs the root, which also shows whether that can be done there at all: a process that was killed may have left
+    /// directories whose names are not durable, and does not remember which.
+    pub(super) fn open(root: &Path) -> Result<DirectorySyncs, DiskError> {
+        let are_possible = match sync_directory(root) {
+            Ok(()) => true,
+            Err(error) if cannot_sync_directories(&error) => false,
+            Err(error) => return Err(error),
+        };
+        // The root's own name is nobody else's to make durable, but its parent may be one that refuses.
+        if let Some(parent) = root.parent() {
+            let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+            let _ = sync_directory(parent);
+        }
+        Ok(DirectorySyncs { are_possible })
+    }
+
+    pub(super) fn are_possible(&self) -> bool {
+        self.are_possible
+    }
+
+    /// Does nothing where it is not possible.
+    pub(super) fn sync(&self, path: &Path) -> Result<(), DiskError> {
+        if self.are_possible { sync_directory(path) } else { Ok(()) }
+    }
+}
+
+fn sync_directory(path: &Path) -> Result<(), DiskError> {
+    let directory =
+        open_directory(path).map_err(|source| DiskError::of_system("open directory", path, source))?;
+    directory.sync_all().map_err(|source| DiskError::of_sync("sync directory", path, source))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_system_that_cannot_sync_directories_is_known_by_its_answer() {
+        // That of processes is one of them.
+        let refused = sync_directory(Path::new("/proc")).unwrap_err();
+        assert!(cannot_sync_directories(&refused), "{refused}");
+        assert!(!DirectorySyncs::open(Path::new("/proc")).unwrap().are_possible());
+        let folder = tempfile::tempdir().unwrap();
+        assert!(DirectorySyncs::open(folder.path()).unwrap().are_possible());
+        assert!(DirectorySyncs::open(&folder.path().join("missing")).is_err());
+    }
+}
