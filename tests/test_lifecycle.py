@@ -61,6 +61,18 @@ def test_two_hundred_clusters_leave_nothing_behind():
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.skipif(not Path("/proc/self/fd").is_dir(), reason="lists descriptors in /proc")
+def test_a_stopped_cluster_has_nothing_open_in_its_folder(tmp_path: Path):
+    def open_there() -> list[Path]:
+        targets = (Path(os.path.realpath(link)) for link in Path("/proc/self/fd").iterdir())
+        return [target for target in targets if target.is_relative_to(tmp_path)]
+
+    with chronik.Cluster(3, data_dir=tmp_path) as cluster:
+        cluster.create_topic("t")
+        assert open_there()
+    assert open_there() == []
+
+
 def test_import_does_no_work():
     done = run_python(
         """

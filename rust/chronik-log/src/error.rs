@@ -2,7 +2,7 @@
 
 use chronik_wire::types::{NodeId, Offset};
 
-use crate::disk::{DiskError, Shortage};
+use crate::disk::{DiskError, Shortage, lacks_descriptors};
 use crate::{Index, Term};
 
 /// A failure of a [`PartitionLog`](crate::PartitionLog). Unless a variant says otherwise the log is as it was
@@ -96,10 +96,7 @@ impl LogError {
     pub fn is_passing(&self) -> bool {
         match self {
             LogError::DiskFull { .. } | LogError::Disk(DiskError::NotAtHand { .. }) => true,
-            LogError::Disk(DiskError::Io { source, .. }) => {
-                let code = source.raw_os_error().map(rustix::io::Errno::from_raw_os_error);
-                matches!(code, Some(rustix::io::Errno::MFILE | rustix::io::Errno::NFILE))
-            }
+            LogError::Disk(DiskError::Io { source, .. }) => lacks_descriptors(source),
             _ => false,
         }
     }

@@ -54,7 +54,7 @@ fn many_files_share_few_descriptors() {
     }
     let links = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
     let targets = links.filter_map(|link| std::fs::read_link(link.path()).ok());
-    let open = targets.filter(|target| target.starts_with(root.path())).count();
+    let open = targets.filter(|target| target.starts_with(root.path().join("p"))).count();
     // Tests beside this one have files as well.
     assert!((1..=MAX).contains(&open), "{open} files are open");
     for (number, file) in files.iter().enumerate() {
@@ -213,19 +213,39 @@ fn a_file_that_may_not_grow_refuses_the_append_and_keeps_the_log_whole() {
     if let Some(root) = std::env::var_os(LIMITED_ROOT) {
         return fill_until_refused(Path::new(&root));
     }
+    let name = "a_file_that_may_not_grow_refuses_the_append_and_keeps_the_log_whole";
+    let told = run_limited(name, "-f 64");
+    assert!(told.contains("refused after"), "the limit was never reached: {told}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_directory_is_synced_while_no_descriptor_is_left() {
+    let Some(root) = std::env::var_os(LIMITED_ROOT) else {
+        let told = run_limited("a_directory_is_synced_while_no_descriptor_is_left", "-n 64");
+        return assert!(told.contains("synced beside"), "the test did not run: {told}");
+    };
+    let disk = FileDisk::open(Path::new(&root)).unwrap();
+    disk.create_dir("p").unwrap();
+    let others: Vec<_> = std::iter::from_fn(|| std::fs::File::open("/dev/null").ok()).collect();
+    assert!(disk.create("p", "f").is_err());
+    disk.sync_dir("p").unwrap();
+    println!("synced beside {} open files", others.len());
+}
+
+/// Runs one of these tests in a process with a `ulimit` and a directory of its own; what it printed.
+fn run_limited(test: &str, limit: &str) -> String {
     let root = tempfile::tempdir().unwrap();
-    let program = std::env::current_exe().unwrap();
-    let script = "trap '' XFSZ; ulimit -f 64; exec \"$0\" --exact --nocapture \
-                  a_file_that_may_not_grow_refuses_the_append_and_keeps_the_log_whole";
+    let script = format!("trap '' XFSZ; ulimit {limit}; exec \"$0\" --exact --nocapture {test}");
     let output = Command::new("bash")
-        .args(["-c", script])
-        .arg(program)
+        .args(["-c", &script])
+        .arg(std::env::current_exe().unwrap())
         .env(LIMITED_ROOT, root.path())
         .output()
         .unwrap();
     let told = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{told}{}", String::from_utf8_lossy(&output.stderr));
-    assert!(told.contains("refused after"), "the limit was never reached: {told}");
+    told.into_owned()
 }
 
 #[cfg(target_os = "linux")]

@@ -1,15 +1,20 @@
 //! Makes the names of files durable, as far as the file system can.
 
+use std::fs::File;
+use std::io;
 use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::DiskError;
 use super::open_files::open_directory;
-use super::system_error::cannot_sync_directories;
+use super::system_error::{cannot_sync_directories, lacks_descriptors};
 
 /// Syncs the directories below one root.
 #[derive(Debug)]
 pub(super) struct DirectorySyncs {
     are_possible: bool,
+    /// Kept open for the times when nothing can be opened.
+    root: Mutex<Option<File>>,
 }
 
 impl DirectorySyncs {
@@ -26,16 +31,48 @@ impl DirectorySyncs {
             let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
             let _ = sync_directory(parent);
         }
-        Ok(DirectorySyncs { are_possible })
+        let root =
+            open_directory(root).map_err(|source| DiskError::of_system("open directory", root, source))?;
+        Ok(DirectorySyncs { are_possible, root: Mutex::new(Some(root)) })
     }
 
     pub(super) fn are_possible(&self) -> bool {
         self.are_possible
     }
 
-    /// Does nothing where it is not possible.
+    /// Does nothing where it is not possible. Without a descriptor for the directory the whole file system is synced:
+    /// that is slow, but a sync that fails stops its replica.
     pub(super) fn sync(&self, path: &Path) -> Result<(), DiskError> {
-        if self.are_possible { sync_directory(path) } else { Ok(()) }
+        if !self.are_possible {
+            return Ok(());
+        }
+        match sync_directory(path) {
+            Err(DiskError::Io { source, .. }) if lacks_descriptors(&source) => {
+                let synced = self.root().as_ref().and_then(sync_file_system).unwrap_or(Err(source));
+                synced.map_err(|source| DiskError::of_sync("sync directory", path, source))
+            }
+            synced => synced,
+        }
+    }
+
+    /// Keeps nothing open from now on.
+    pub(super) fn close(&self) {
+        *self.root() = None;
+    }
+
+    fn root(&self) -> MutexGuard<'_, Option<File>> {
+        self.root.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// `None` where the system cannot.
+fn sync_file_system(any_of_its_files: &File) -> Option<io::Result<()>> {
+    #[cfg(target_os = "linux")]
+    return Some(rustix::fs::syncfs(any_of_its_files).map_err(io::Error::from));
+    #[cfg(not(target_os = "linux"))]
+    {
+        let _ = any_of_its_files;
+        None
     }
 }
 

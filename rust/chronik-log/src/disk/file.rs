@@ -143,6 +143,10 @@ impl Disk for FileDisk {
         self.removals.finish();
     }
 
+    fn close(&self) {
+        self.directories.close();
+    }
+
     fn available_bytes(&self) -> Result<Option<u64>, DiskError> {
         let stat = self.volume()?;
         Ok(Some(stat.f_bavail.saturating_mul(stat.f_frsize)))

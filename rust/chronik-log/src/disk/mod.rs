@@ -37,6 +37,7 @@ pub use open_files::limit_open_files;
 pub use read_only::ReadOnlyDisk;
 use system_error::Remedy;
 pub use system_error::Shortage;
+pub(crate) use system_error::lacks_descriptors;
 
 /// An open file. Shared with the disk thread, which only calls [`sync`](DiskFile::sync).
 pub trait DiskFile: Send + Sync + fmt::Debug {
@@ -114,6 +115,9 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     /// Waits until the space of all that was removed is given back, which may take longer than the removal.
     fn finish_removals(&self) {}
+
+    /// Gives back the descriptors that the disk keeps for itself, when no log is on it any more.
+    fn close(&self) {}
 
     /// Bytes that can still be written; `None` if there is no bound.
     fn available_bytes(&self) -> Result<Option<u64>, DiskError>;

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use rustix::io::Errno;
+use super::system_error::lacks_descriptors;
 
 /// Files that are looked at to find one that can be closed.
 const LOOKED_AT_MAX: usize = 1024;
@@ -180,16 +180,12 @@ impl Drop for Inner {
 
 impl OpenFiles {
     fn open(&self, options: &OpenOptions, path: &Path) -> io::Result<File> {
-        let full = |error: &io::Error| {
-            let code = error.raw_os_error().map(Errno::from_raw_os_error);
-            matches!(code, Some(Errno::MFILE | Errno::NFILE))
-        };
         if lock(&self.open).files.len() >= self.max.load(Ordering::Relaxed) {
             self.close_one();
         }
         for _ in 0..CLOSED_FOR_ONE_MAX {
             match options.open(path) {
-                Err(error) if full(&error) && self.close_one() => {}
+                Err(error) if lacks_descriptors(&error) && self.close_one() => {}
                 opened => return opened,
             }
         }

@@ -94,6 +94,11 @@ impl fmt::Display for Remedy<'_> {
     }
 }
 
+/// Whether the process or the system has no descriptor left.
+pub(crate) fn lacks_descriptors(error: &io::Error) -> bool {
+    matches!(code(error), Some(Errno::MFILE | Errno::NFILE))
+}
+
 /// Whether an error of a directory's sync says that its file system never syncs one.
 pub(super) fn cannot_sync_directories(error: &DiskError) -> bool {
     let DiskError::Io { source, .. } = error else { return false };

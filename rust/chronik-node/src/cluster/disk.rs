@@ -54,6 +54,7 @@ impl NodeDisk {
             NodeDisk::Memory(disk) => disk.wipe(),
             NodeDisk::Files { disk, lock } => {
                 disk.finish_removals();
+                disk.close();
                 *lock.lock() = None;
             }
         }
