@@ -10,6 +10,7 @@ use bytes::Bytes;
 use chronik_broker::{Broker, Connection, RequestClass};
 use chronik_coord::ConnectionSettings;
 use chronik_wire::types::NodeId;
+use socket2::SockRef;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
@@ -87,6 +88,8 @@ fn admit(
 ) -> Result<(), String> {
     let patience = Patience::from(&settings(shard, node));
     stream.set_nodelay(true).map_err(|error| error.to_string())?;
+    // As in Kafka. Where idle connections are never closed, nothing else ends that of a client that vanished.
+    SockRef::from(&stream).set_keepalive(true).map_err(|error| error.to_string())?;
     let id = NEXT_CONNECTION.fetch_add(1, Ordering::Relaxed);
     let mut connection = Connection::new(id, address, *kind == ListenerKind::Pinned);
     if let ListenerKind::Named(name) = kind {

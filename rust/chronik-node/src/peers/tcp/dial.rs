@@ -6,6 +6,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -89,11 +90,16 @@ async fn connect(place: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Has the kernel end the connection when sent bytes are not acknowledged for `limit`. Its own patience is a quarter of
-/// an hour. Where it has no such option, what is unsent and what is unheard decide alone.
+/// Has the kernel ask a peer that is silent, and end the connection when sent bytes are not acknowledged for `limit`.
+/// Its own patience is a quarter of an hour. Where it has no such option, what is unsent and unheard decide alone.
 pub(super) fn limit_retries(stream: &TcpStream, limit: Duration) {
+    // The kernel counts these in whole seconds.
+    let probes = TcpKeepalive::new().with_time(limit.max(Duration::from_secs(1)));
+    if let Err(error) = SockRef::from(stream).set_tcp_keepalive(&probes) {
+        tracing::debug!(%error, "the kernel does not ask a silent peer");
+    }
     #[cfg(any(target_os = "linux", target_os = "android"))]
-    if let Err(error) = socket2::SockRef::from(stream).set_tcp_user_timeout(Some(limit)) {
+    if let Err(error) = SockRef::from(stream).set_tcp_user_timeout(Some(limit)) {
         tracing::debug!(%error, "the kernel keeps its own time for lost connections");
     }
     #[cfg(not(any(target_os = "linux", target_os = "android")))]
@@ -103,8 +109,7 @@ pub(super) fn limit_retries(stream: &TcpStream, limit: Duration) {
 /// Has the kernel take no more than it can soon send: what it has, nothing urgent can overtake.
 pub(super) fn limit_unsent(stream: &TcpStream) {
     #[cfg(any(target_os = "linux", target_os = "android"))]
-    if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(limits::PEER_WRITE_BYTES as u32)
-    {
+    if let Err(error) = SockRef::from(stream).set_tcp_notsent_lowat(limits::PEER_WRITE_BYTES as u32) {
         tracing::debug!(%error, "the kernel takes what it likes to send");
     }
     #[cfg(not(any(target_os = "linux", target_os = "android")))]
@@ -244,7 +249,9 @@ mod tests {
             let stream = TcpStream::connect(there.local_addr().unwrap()).await.unwrap();
             let limit = Duration::from_secs(3);
             limit_retries(&stream, limit);
-            assert_eq!(socket2::SockRef::from(&stream).tcp_user_timeout().unwrap(), Some(limit));
+            let socket = SockRef::from(&stream);
+            assert_eq!(socket.tcp_user_timeout().unwrap(), Some(limit));
+            assert_eq!((socket.keepalive().unwrap(), socket.tcp_keepalive_time().unwrap()), (true, limit));
         });
     }
 }

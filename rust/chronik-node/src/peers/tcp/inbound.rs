@@ -14,7 +14,7 @@ use super::outbound::Outbound;
 use super::secret::Caller;
 use super::silence::silence;
 use super::stream::PeerStream;
-use super::{ANYBODY, Hello, HelloError, Peers, answering};
+use super::{ANYBODY, Hello, HelloError, Peers, answering, dial};
 use crate::connection::input::Input;
 use crate::limits;
 use crate::ports::OpenPort;
@@ -154,6 +154,7 @@ async fn greet(
     scope: &Rc<TaskScope>,
 ) -> Result<(PeerStream, Hello), HelloError> {
     socket.set_nodelay(true)?;
+    dial::limit_retries(&socket, peers.plan.silence_limit);
     let mut stream = match &peers.plan.security.tls {
         Some(tls) => tls.accept(socket).await?,
         None => PeerStream::Plain(socket),
