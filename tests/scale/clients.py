@@ -61,6 +61,11 @@ class Reader(_Background):
         _, end = self._consumer.get_watermark_offsets(TopicPartition(topic, 0), timeout=60)
         self._consumer.assign([TopicPartition(topic, 0, int(end * part))])
 
+    def _run(self) -> None:
+        super()._run()
+        # Else the client would go on fetching.
+        self._consumer.close()
+
     def step(self) -> None:
         for message in self._consumer.consume(100, timeout=0.1):
             self.bytes += len(message.value() or b"")

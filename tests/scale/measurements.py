@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping
-from concurrent.futures import ProcessPoolExecutor
-from contextlib import ExitStack
+from concurrent.futures import Executor, ProcessPoolExecutor
+from contextlib import ExitStack, contextmanager
 from multiprocessing import get_context
 from signal import SIGKILL, SIGTERM
+from statistics import median
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -20,10 +21,11 @@ VALUE = b"x" * 60_000
 SEGMENT_BYTES = 60_000
 PARTITIONS_OF_A_TOPIC = 1_000
 WIDE_PARTITIONS = 400
-QUIET_SECONDS = 3.0
+WARM_UP_SECONDS = 3.0
 DELETION_SECONDS = 15.0
 READERS = 8
-READING_SECONDS = 15.0
+READING_ROUNDS = 5
+READING_SECONDS = 4.0
 
 
 def starts(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
@@ -64,43 +66,53 @@ def deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
 
 def longest_wait(broker: Broker, disturb: Callable[[], object]) -> str:
     wait_for_quiet_disk(broker.data.parent)
-    # In a process of its own, for `disturb` may hold the interpreter's lock.
-    with ProcessPoolExecutor(1, get_context("spawn")) as other:
-        other.submit(time.monotonic).result()
-        waits = other.submit(waits_after_quiet, broker.address)
-        time.sleep(QUIET_SECONDS + 1)
+    with other_process() as other:
+        waits = other.submit(waits_of_a_producer, broker.address, DELETION_SECONDS)
+        time.sleep(WARM_UP_SECONDS + 1)
         disturb()
         return f"{max(waits.result()) * 1_000:.0f} ms"
 
 
-def waits_after_quiet(address: str) -> list[float]:
+@contextmanager
+def other_process() -> Iterator[Executor]:
+    """For the producer whose waits count: here it would also wait for the interpreter's lock."""
+    with ProcessPoolExecutor(1, get_context("spawn")) as other:
+        other.submit(time.monotonic).result()
+        yield other
+
+
+def waits_of_a_producer(address: str, seconds: float) -> list[float]:
     with LoneProducer(address, "small") as producer:
-        time.sleep(QUIET_SECONDS)
+        time.sleep(WARM_UP_SECONDS)
         producer.waits.clear()
-        time.sleep(DELETION_SECONDS)
+        time.sleep(seconds)
     return producer.waits
 
 
 def old_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
-    """A lone producer, without and with others who read what is not in memory."""
+    """A lone producer, in turns without and with others who read what is not in memory."""
     process = broker.start()
     create(broker.address, "large")
     create(broker.address, "small")
     write(broker.address, "large", int(gigabytes * 1e9 / len(VALUE)))
-    with ExitStack() as open_ones:
-        producer = open_ones.enter_context(LoneProducer(broker.address, "small"))
-        time.sleep(QUIET_SECONDS)
-        quiet = producer.waits.copy()
-        disk = open_ones.enter_context(slow_reads(process, broker.data))
-        forget_cached_files(broker.data)
-        producer.waits.clear()
-        readers = [open_ones.enter_context(Reader(broker.address, "large", part / READERS)) for part in range(READERS)]
-        time.sleep(READING_SECONDS)
-        busy = producer.waits.copy()
-        read = sum(reader.bytes for reader in readers)
+    quiet, busy, read = [], [], 0
+    with other_process() as other, slow_reads(process, broker.data) as disk:
+        for _ in range(READING_ROUNDS):
+            forget_cached_files(broker.data)
+            wait_for_quiet_disk(broker.data.parent)
+            quiet.append(other.submit(waits_of_a_producer, broker.address, READING_SECONDS).result())
+            readers = [Reader(broker.address, "large", part / READERS) for part in range(READERS)]
+            with ExitStack() as reading:
+                for reader in readers:
+                    reading.enter_context(reader)
+                busy.append(other.submit(waits_of_a_producer, broker.address, READING_SECONDS).result())
+            read += sum(reader.bytes for reader in readers)
     what = f"p50 and p99 of a producer while {READERS} consumers read old data from {disk}; without them"
     yield what, f"{quantiles(busy)}; {quantiles(quiet)}"
-    yield "what those consumers read meanwhile", f"{read / READING_SECONDS / 1e6:.0f} MB/s"
+    ratios = [quantile(slowed, 0.99) / quantile(alone, 0.99) for slowed, alone in zip(busy, quiet, strict=True)]
+    yield "that p99 beside the quiet one", f"{median(ratios):.1f} times ({min(ratios):.1f} to {max(ratios):.1f})"
+    seconds = READING_ROUNDS * (WARM_UP_SECONDS + READING_SECONDS)
+    yield "what those consumers read meanwhile", f"{read / seconds / 1e6:.0f} MB/s"
 
 
 def segments(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
@@ -166,7 +178,11 @@ def write(address: str, topic: str, count: int, partitions: int = 1) -> None:
     producer.flush()
 
 
-def quantiles(seconds: list[float]) -> str:
-    """The median and the 99th of a hundred, in milliseconds."""
-    ordered = sorted(seconds)
-    return " and ".join(f"{ordered[int(len(ordered) * share)] * 1_000:.1f}" for share in (0.5, 0.99)) + " ms"
+def quantiles(rounds: list[list[float]]) -> str:
+    """The median and the 99th of a hundred, each the median of the rounds', in milliseconds."""
+    seconds = (median(quantile(waits, share) for waits in rounds) for share in (0.5, 0.99))
+    return " and ".join(f"{second * 1_000:.1f}" for second in seconds) + " ms"
+
+
+def quantile(seconds: list[float], share: float) -> float:
+    return sorted(seconds)[int(len(seconds) * share)]
