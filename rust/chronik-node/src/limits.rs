@@ -55,6 +55,8 @@ pub const TAILS_MEMORY_PART: usize = 8;
 pub const NODE_REQUEST_BYTES_MAX: usize = 512 << 20;
 /// Bytes of answers not yet taken by the client. Beyond it no further request of the connection starts.
 pub const ANSWER_BYTES_MAX: usize = 8 << 20;
+/// A buffer of small answers that has grown beyond this is given back when they are written.
+pub const WRITE_BUFFER_BYTES_KEPT: usize = 1 << 10;
 /// Pieces handed to one vectored write.
 pub const WRITE_PIECES_MAX: usize = 64;
 

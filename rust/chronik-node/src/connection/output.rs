@@ -1,14 +1,15 @@
 //! Answers out: the writing half of a connection.
 //!
-//! An answer is a few small pieces and slices of the log. All that are ready leave together in vectored writes; nothing
-//! is copied together first.
+//! An answer is a few small pieces and slices of the log. All that are ready leave together. Small pieces are copied
+//! into one, which costs less than the system takes for each of them; the others are not copied.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use chronik_wire::limits::SHARE_BYTES;
 use tokio::io::AsyncWrite;
 
 use crate::limits;
@@ -17,6 +18,10 @@ use crate::limits;
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     pieces: VecDeque<Bytes>,
+    /// The small ones that follow the last of `pieces`.
+    tail: BytesMut,
+    /// The buffer behind the tail may be more than a connection at rest shall keep.
+    has_grown: bool,
     bytes: usize,
 }
 
@@ -26,8 +31,17 @@ impl Output {
         let length: usize = answer.iter().map(Bytes::len).sum();
         // Answers are far below 2 GiB: a fetch is bounded by the broker, everything else by its request.
         let prefix = u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes();
-        self.pieces.push_back(Bytes::copy_from_slice(&prefix));
-        self.pieces.extend(answer.into_iter().filter(|piece| !piece.is_empty()));
+        self.tail.put_slice(&prefix);
+        for piece in answer {
+            if piece.len() < SHARE_BYTES {
+                self.tail.put_slice(&piece);
+            } else {
+                self.has_grown = true;
+                let tail = self.tail.split().freeze();
+                self.pieces.extend([tail, piece].into_iter().filter(|piece| !piece.is_empty()));
+            }
+        }
+        self.has_grown |= self.tail.capacity() > limits::WRITE_BUFFER_BYTES_KEPT;
         self.bytes += length + prefix.len();
     }
 
@@ -42,21 +56,24 @@ impl Output {
         context: &mut Context<'_>,
         stream: &mut (impl AsyncWrite + Unpin),
     ) -> Poll<io::Result<usize>> {
-        if self.pieces.is_empty() {
+        if self.bytes == 0 {
             return Poll::Ready(Ok(0));
         }
-        let mut slices = [IoSlice::new(&[]); limits::WRITE_PIECES_MAX];
-        let mut count = 0;
-        for (slice, piece) in slices.iter_mut().zip(&self.pieces) {
-            *slice = IoSlice::new(piece);
-            count += 1;
-        }
-        let written = match Pin::new(stream).poll_write_vectored(context, &slices[..count]) {
-            Poll::Ready(Ok(0)) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-            Poll::Ready(Ok(written)) => written,
-            Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-            Poll::Pending => return Poll::Pending,
+        let written = if self.pieces.is_empty() {
+            ready!(Pin::new(stream).poll_write(context, &self.tail))?
+        } else {
+            let mut slices = [IoSlice::new(&[]); limits::WRITE_PIECES_MAX];
+            let pieces = self.pieces.iter().map(|piece| &piece[..]).chain([&self.tail[..]]);
+            let mut count = 0;
+            for (slice, piece) in slices.iter_mut().zip(pieces) {
+                *slice = IoSlice::new(piece);
+                count += 1;
+            }
+            ready!(Pin::new(stream).poll_write_vectored(context, &slices[..count]))?
         };
+        if written == 0 {
+            return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+        }
         self.consume(written);
         Poll::Ready(Ok(written))
     }
@@ -71,6 +88,13 @@ impl Output {
             written -= piece.len();
             self.pieces.pop_front();
         }
+        if written < self.tail.len() {
+            self.tail.advance(written);
+        } else if std::mem::take(&mut self.has_grown) {
+            self.tail = BytesMut::new();
+        } else {
+            self.tail.clear();
+        }
     }
 }
 
@@ -81,13 +105,27 @@ mod tests {
     use tokio::io::{AsyncReadExt, duplex};
 
     #[test]
+    fn small_answers_are_one_piece_and_a_buffer_that_grew_is_given_back() {
+        let mut output = Output::default();
+        let mut context = Context::from_waker(std::task::Waker::noop());
+        for (answers, is_kept) in [(1, true), (1_000, false)] {
+            (0..answers).for_each(|_| output.push(vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")]));
+            assert!(output.pieces.is_empty());
+            let mut sent = Vec::new();
+            assert!(output.poll_write(&mut context, &mut sent).is_ready());
+            assert_eq!(sent, b"\0\0\0\x02ab".repeat(answers));
+            assert_eq!((output.pending_bytes(), output.tail.capacity() > 0), (0, is_kept));
+        }
+    }
+
+    #[test]
     fn answers_arrive_whole_and_in_order_through_a_narrow_pipe() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             let (mut near, mut far) = duplex(97);
             let mut output = Output::default();
             let mut expected = Vec::new();
-            for size in [0_usize, 5, 1_000, 3] {
+            for size in [0_usize, 5, 1_000, 3, 2_000, 600, 400] {
                 let body = vec![size as u8; size];
                 expected.extend_from_slice(&(size as u32 + 2).to_be_bytes());
                 expected.extend_from_slice(b"ab");
