@@ -79,8 +79,8 @@ impl Broker {
 
     /// Serves one request frame (without its length prefix). The answer is the response frame in pieces, without its
     /// length prefix, or nothing for a produce with `acks=0`.
-    pub async fn handle(&self, connection: &Connection, frame: Bytes) -> Outcome {
-        dispatch::handle(Rc::clone(&self.parts), connection, frame).await
+    pub fn handle(&self, connection: &Connection, frame: Bytes) -> impl Future<Output = Outcome> {
+        dispatch::handle(Rc::clone(&self.parts), connection, frame)
     }
 
     /// Has a node, which may be this one, serve a request frame with the rights of a client, or with all. It counts as

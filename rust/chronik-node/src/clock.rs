@@ -3,10 +3,13 @@
 //! Deadlines, ticks and heartbeats use the monotonic clock. The broker clock is real time plus an offset; it stamps
 //! records, drives retention and the time-outs of groups and transactions, and never decides a read.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::watch;
 use tokio::time::Instant;
+
+/// Longer than a process runs, and no overflow of an instant.
+const NEVER: Duration = Duration::from_secs(30 * 365 * 86_400);
 
 /// The clocks of one cluster or server. Cheap to clone; clones share the offset.
 #[derive(Debug, Clone)]
@@ -33,9 +36,7 @@ impl Clock {
 
     /// The instant at which `now_ms` reads `at_ms`.
     pub(crate) fn instant(&self, at_ms: u64) -> Instant {
-        // A deadline of "never" must not overflow the instant; a day is longer than any wait here.
-        let ahead = at_ms.min(self.now_ms().saturating_add(86_400_000));
-        self.start + std::time::Duration::from_millis(ahead)
+        self.start + Duration::from_millis(at_ms).min(NEVER)
     }
 
     /// Broker time in milliseconds since the Unix epoch.

@@ -38,7 +38,8 @@ impl DirtyReplicas {
     pub(crate) fn take_turn(&mut self) -> Vec<PartitionKey> {
         if self.keys.len() <= limits::REPLICAS_PER_TURN_MAX {
             self.turns_owed = 0;
-            return std::mem::take(&mut self.keys).into_iter().collect();
+            // One by one, so that the set keeps its memory.
+            return std::iter::from_fn(|| self.keys.pop_first()).collect();
         }
         self.turns_owed = self.turns_owed.saturating_sub(1);
         let metadata = self.keys.take(&PartitionKey::META);

@@ -188,7 +188,7 @@ impl Shared {
 
     /// Takes the notes.
     pub(crate) fn take_leader_changes(&mut self) -> Vec<LeaderChange> {
-        std::mem::take(&mut self.leader_changes).into_values().collect()
+        std::iter::from_fn(|| self.leader_changes.pop_first()).map(|(_, change)| change).collect()
     }
 
     /// A replica has stopped: nobody works for it any more.

@@ -112,9 +112,9 @@ fn topics(request: &ProduceRequest, version: i16) -> Vec<TopicName> {
 fn flatten(request: ProduceRequest, version: i16) -> (Vec<(TopicName, i32)>, Vec<Option<Bytes>>) {
     let (mut wanted, mut records) = (Vec::new(), Vec::new());
     for topic in request.topic_data {
-        let name = TopicName::of(version >= BY_ID_FROM, &topic.name, topic.topic_id);
+        let name = || TopicName::of(version >= BY_ID_FROM, &topic.name, topic.topic_id);
         for partition in topic.partition_data {
-            wanted.push((name.clone(), partition.index));
+            wanted.push((name(), partition.index));
             records.push(partition.records);
         }
     }
@@ -143,7 +143,9 @@ async fn start_all(
     let mut pending: Vec<Pending> =
         started.await.into_iter().map(|started| started.unwrap_or_else(absent)).collect();
     if let Some(transaction) = &common.transaction {
-        transactional::verify(transaction, context, &mut pending, common.acks, common.deadline_ms).await;
+        // Boxed, or the future of every produce would have room for it.
+        let Common { acks, deadline_ms, .. } = *common;
+        Box::pin(transactional::verify(transaction, context, &mut pending, acks, deadline_ms)).await;
     }
     drop(in_order);
     pending
@@ -324,7 +326,7 @@ fn respond(
             // This node is all that exists behind that address.
             result.current_leader = LeaderIdAndEpoch::default();
         }
-        if context.version >= LEADER_HINT_FROM {
+        if context.version >= LEADER_HINT_FROM && result.error_code.is_error() {
             leaders.push(result.current_leader.clone());
         }
         if last.as_ref() != Some(&topic) {

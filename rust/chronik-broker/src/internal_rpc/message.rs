@@ -181,7 +181,7 @@ impl PeerMessage {
             PeerMessage::Replica(key, message) => {
                 head.put_u8(KIND_REPLICA);
                 put_key(&mut head, *key);
-                std::iter::once(head.freeze()).chain(message.encode()).collect()
+                message.encode_behind(head)
             }
             PeerMessage::Node(message) => message.encode(head),
         }

@@ -71,7 +71,8 @@ impl TopicLookup {
                 }
             });
         }
-        if missing.is_empty() || self.controller.barrier(deadline_ms).await.is_err() {
+        // Boxed, as it is rare and every request's future would have room for it.
+        if missing.is_empty() || Box::pin(self.controller.barrier(deadline_ms)).await.is_err() {
             return results;
         }
         let image = self.node.image();

@@ -228,7 +228,7 @@ impl Host {
 
     /// Groups led here that have reached their target, each named once per change and leader.
     pub fn take_arrivals(&mut self) -> Vec<PartitionKey> {
-        std::mem::take(&mut self.replicas.shared.arrivals).into_iter().collect()
+        std::iter::from_fn(|| self.replicas.shared.arrivals.pop_first()).collect()
     }
 
     /// Replicas that have stopped since the last call because their data is damaged.

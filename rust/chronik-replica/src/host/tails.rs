@@ -26,11 +26,11 @@ pub(super) struct Tails {
 impl Tails {
     /// A replica has had its turn, and its log holds so many bytes.
     pub(super) fn note(&mut self, key: PartitionKey, bytes: usize) {
-        self.forget(key);
-        if bytes > 0 {
-            self.bytes += bytes;
-            self.by_key.insert(key, Tail { bytes, turn: self.turn });
+        if bytes == 0 {
+            return self.forget(key);
         }
+        let before = self.by_key.insert(key, Tail { bytes, turn: self.turn });
+        self.bytes = self.bytes + bytes - before.map_or(0, |tail| tail.bytes);
     }
 
     pub(super) fn forget(&mut self, key: PartitionKey) {

@@ -54,9 +54,10 @@ pub(crate) fn is_sendable(kind: MessageType) -> bool {
     TYPES.iter().any(|(known, _)| *known == kind)
 }
 
-pub(super) fn encode(message: &ReplicaMessage) -> Vec<Bytes> {
-    let mut head = BytesMut::with_capacity(64);
-    let mut pieces = vec![Bytes::new()];
+pub(super) fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
+    // The head's place, and room for one payload.
+    let mut pieces = Vec::with_capacity(2);
+    pieces.push(Bytes::new());
     match message {
         ReplicaMessage::Raft(message) => encode_raft(RAFT, message, &mut head, &mut pieces),
         ReplicaMessage::Learner(message) => encode_raft(LEARNER, message, &mut head, &mut pieces),

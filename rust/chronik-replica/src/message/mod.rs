@@ -10,7 +10,7 @@ mod portion;
 pub(crate) use codec::is_sendable;
 pub(crate) use portion::in_portions;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use chronik_log::compaction::PrefixPlace;
 use chronik_log::{Index, Term};
 use chronik_wire::codec::DecodeError;
@@ -151,7 +151,12 @@ impl ReplicaMessage {
     /// The message as pieces: the head first, then the payloads as they are, not copied. A receiver decodes their
     /// concatenation.
     pub fn encode(&self) -> Vec<Bytes> {
-        codec::encode(self)
+        self.encode_behind(BytesMut::new())
+    }
+
+    /// The same with a first piece that begins with `head`.
+    pub fn encode_behind(&self, head: BytesMut) -> Vec<Bytes> {
+        codec::encode(self, head)
     }
 
     /// Decodes one whole message. Payloads are slices of `bytes`.
