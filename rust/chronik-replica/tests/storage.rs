@@ -677,9 +677,9 @@ fn a_partition_whose_log_is_damaged_is_refused_as_stopped_and_the_others_go_on()
 #[test]
 fn data_of_a_replica_that_could_not_be_opened_stays_until_the_partition_goes() {
     let (mut world, _) = unopened(flip_a_segment);
-    let dirs = world.node(3).disk.list_dirs().unwrap();
-    world.host(3).remove_directory(&dirs[0]).unwrap();
-    assert_eq!(world.node(3).disk.list_dirs().unwrap(), dirs, "it is no orphan");
+    world.node(3).disk.create_dir("nobody's").unwrap();
+    assert_eq!(world.host(3).unused_directories().unwrap(), ["nobody's"], "the other is no orphan");
+    world.node(3).disk.remove_dir("nobody's").unwrap();
     assert!(remove_with_data(world.host(3)));
     assert!(world.node(3).disk.list_dirs().unwrap().is_empty());
     assert!(matches!(world.host(3).view(KEY), Err(ReplicaError::NotHosted(_))));

@@ -18,8 +18,8 @@ impl Partitions {
     /// when that is done.
     pub(super) fn remove_orphaned_data(&self, image: &MetaImage, openings: &Openings) {
         let node = self.node.config.node;
-        let mut host = self.hosts.own().borrow_mut();
-        let directories = match host.directories() {
+        let host = self.hosts.own().borrow();
+        let mut directories = match host.unused_directories() {
             Ok(directories) => directories,
             Err(error) => {
                 tracing::warn!(node = node.0, %error, "data of deleted topics cannot be looked for");
@@ -34,29 +34,28 @@ impl Partitions {
                 && Hosts::shard_of(*key, self.node.config.shards) == self.shard
                 && here.is_none_or(|member| member.generation != *generation)
         };
-        for directory in directories {
-            if partition_of(&directory).filter(is_orphaned).is_none() || openings.uses(&directory) {
-                continue;
-            }
-            if !self.node.start.had_metadata() {
-                // Its metadata was lost or never there: then a missing topic is no proof that it was deleted.
-                tracing::warn!(
+        directories.retain(|name| partition_of(name).filter(is_orphaned).is_some() && !openings.uses(name));
+        let (Some(first), count) = (directories.first(), directories.len()) else { return };
+        if !self.node.start.had_metadata() {
+            // Its metadata was lost or never there: then a missing topic is no proof that it was deleted.
+            tracing::warn!(
+                node = node.0,
+                count,
+                first,
+                "keeping data of unknown topic until metadata is loaded"
+            );
+            return;
+        }
+        match host.disk().remove_dirs(&directories) {
+            Ok(()) => {
+                tracing::info!(
                     node = node.0,
-                    directory,
-                    "keeping data of unknown topic until metadata is loaded"
-                );
-                continue;
+                    count,
+                    first,
+                    "removed data of topics that were deleted meanwhile"
+                )
             }
-            match host.remove_directory(&directory) {
-                Ok(()) => tracing::info!(
-                    node = node.0,
-                    directory,
-                    "removed data of a topic that was deleted meanwhile"
-                ),
-                Err(error) => {
-                    tracing::warn!(node = node.0, directory, %error, "data of a deleted topic is left behind")
-                }
-            }
+            Err(error) => tracing::warn!(node = node.0, %error, "data of a deleted topic is left behind"),
         }
     }
 }

@@ -164,13 +164,16 @@ impl Partitions {
     fn remove_unplaced(&self, image: &MetaImage) {
         let own = self.node.config.node;
         let mut host = self.hosts.own().borrow_mut();
-        for key in host.keys().filter(|key| *key != PartitionKey::META).collect::<Vec<_>>() {
+        let mut unplaced: BTreeMap<TopicId, Vec<PartitionKey>> = BTreeMap::new();
+        for key in host.keys().filter(|key| *key != PartitionKey::META) {
             let member = image.assignment(key).and_then(|assignment| assignment.member(own));
             let generation = host.replica(key).map(|replica| replica.member().generation);
             if member.map(|member| member.generation) != generation {
-                let topic = image.topic_by_id(key.topic).map_or("", |topic| &topic.name);
-                self.remove_replicas(&mut host, [key], topic);
+                unplaced.entry(key.topic).or_default().push(key);
             }
+        }
+        for (topic, keys) in unplaced {
+            self.remove_replicas(&mut host, keys, image.topic_by_id(topic).map_or("", |topic| &topic.name));
         }
     }
 

@@ -18,6 +18,7 @@ mod tails;
 mod unopened;
 
 use std::any::Any;
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -159,16 +160,15 @@ impl Host {
         self.replicas.shared.disk.list_dirs()
     }
 
-    /// Removes a directory that is left over from an earlier incarnation. One that a replica of this host uses stays,
-    /// also if the replica could not be opened.
+    /// Those of the directories that no replica of this host uses, be it open or not.
     ///
     /// # Errors
-    /// The disk cannot remove it.
-    pub fn remove_directory(&mut self, dir: &str) -> Result<(), DiskError> {
-        if self.unopened.uses(dir) || self.replicas.uses(dir) {
-            return Ok(());
-        }
-        self.replicas.shared.disk.remove_dir(dir)
+    /// The disk cannot be read.
+    pub fn unused_directories(&self) -> Result<Vec<String>, DiskError> {
+        let used: BTreeSet<&str> = self.replicas.dirs().chain(self.unopened.dirs()).collect();
+        let mut directories = self.directories()?;
+        directories.retain(|dir| !used.contains(dir.as_str()));
+        Ok(directories)
     }
 
     /// A replica, for inspection.

@@ -33,8 +33,8 @@ impl Replicas {
     }
 
     /// Whether the log of one lies in this directory.
-    pub(super) fn uses(&self, dir: &str) -> bool {
-        self.by_key.values().any(|replica| replica.dir() == dir)
+    pub(super) fn dirs(&self) -> impl Iterator<Item = &str> {
+        self.by_key.values().map(|replica| replica.dir())
     }
 
     pub(super) fn add(&mut self, replica: Replica) {

@@ -35,8 +35,8 @@ impl Unopened {
         self.failures.contains_key(&key)
     }
 
-    pub(super) fn uses(&self, dir: &str) -> bool {
-        self.failures.values().any(|failure| failure.dir == dir)
+    pub(super) fn dirs(&self) -> impl Iterator<Item = &str> {
+        self.failures.values().map(|failure| failure.dir.as_str())
     }
 
     /// What a call about a replica that is not there is told.
