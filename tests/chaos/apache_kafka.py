@@ -10,7 +10,7 @@ from pathlib import Path
 from signal import SIGTERM
 
 from chronik.testing import Recording
-from parity.reference import format_storage, java
+from parity.reference import format_storage, java, settings_of_a_member
 
 from .faults import Faults
 from .run import HISTORY_FILE, TOPIC, create_topics, failover_times, failovers
@@ -32,21 +32,9 @@ class KafkaServers(Servers):
         return java(HEAP, "kafka.Kafka", str(self._folder / f"node{id}.properties"))
 
     def _write_file(self, id: int) -> None:
-        real = self._real[id]
-        between_nodes = f"BROKERS://{real.pinned},CONTROLLER://{real.raft}"
-        settings = {
-            "process.roles": "broker,controller",
-            "node.id": str(id),
-            "broker.rack": f"rack-{id}",
-            "log.dirs": str(self._folder / f"data{id}"),
-            "min.insync.replicas": "2",
-            "controller.quorum.voters": ",".join(f"{other}@{self._real[other].raft}" for other in NODES),
-            "controller.listener.names": "CONTROLLER",
-            "inter.broker.listener.name": "BROKERS",
-            "listener.security.protocol.map": "CLIENTS:PLAINTEXT,BROKERS:PLAINTEXT,CONTROLLER:PLAINTEXT",
-            "listeners": f"CLIENTS://{real.kafka},{between_nodes}",
-            "advertised.listeners": f"CLIENTS://{self.addresses[id]},{between_nodes}",
-        }
+        real, controllers = self._real[id], {other: self._real[other].raft for other in NODES}
+        addresses = {"brokers": real.pinned, "clients": real.kafka, "advertised": self.addresses[id]}
+        settings = settings_of_a_member(id, self._folder / f"data{id}", controllers, **addresses)
         format_storage(self._folder / f"node{id}.properties", settings)
 
 

@@ -48,6 +48,26 @@ def format_storage(properties: Path, settings: Mapping[str, str]) -> None:
     subprocess.run(command, check=True, timeout=START_SECONDS, stdout=subprocess.DEVNULL)
 
 
+def settings_of_a_member(
+    id: int, data: Path, controllers: Mapping[int, str], *, brokers: str, clients: str, advertised: str
+) -> dict[str, str]:
+    """Of one of several nodes, each broker and controller; with its addresses for other brokers and for clients."""
+    between_nodes = f"BROKERS://{brokers},CONTROLLER://{controllers[id]}"
+    return {
+        "process.roles": "broker,controller",
+        "node.id": str(id),
+        "broker.rack": f"rack-{id}",
+        "log.dirs": str(data),
+        "min.insync.replicas": "2",
+        "controller.quorum.voters": ",".join(f"{other}@{address}" for other, address in controllers.items()),
+        "controller.listener.names": "CONTROLLER",
+        "inter.broker.listener.name": "BROKERS",
+        "listener.security.protocol.map": "CLIENTS:PLAINTEXT,BROKERS:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "listeners": f"CLIENTS://{clients},{between_nodes}",
+        "advertised.listeners": f"CLIENTS://{advertised},{between_nodes}",
+    }
+
+
 class ApacheKafka:
     """One node that is its own controller. Its log stays in `target/parity`."""
 
