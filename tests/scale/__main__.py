@@ -11,6 +11,7 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
 from pathlib import Path
 
 from parity.reference import ApacheKafka, missing_tool
@@ -19,8 +20,11 @@ from . import tls
 from .brokers import Broker, Chronik, wait_for_quiet_disk
 from .clusters import in_flight, returning, stopped
 from .measurements import deletion, old_reads, partitions, segments, starts
+from .nodes import Nodes, chronik_nodes, kafka_nodes
 
 DESCRIPTORS = 1_024
+# Else Kafka only renames the files, and removes them a minute after the measurement.
+DELETES_AT_ONCE = {"log.segment.delete.delay.ms": "0"}
 Figures = Iterator[tuple[str, str]]
 OF_A_BROKER = ("starts", "deletion", "old-reads", "segments", "partitions")
 OF_A_CLUSTER = ("returning", "in-flight", "stopped")
@@ -36,10 +40,9 @@ def main() -> int:
         "segments": lambda broker: segments(broker, options.segments),
         "partitions": lambda broker: partitions(broker, options.partitions),
     }
-    of_a_cluster: dict[str, Callable[[Path], Figures]] = {
-        "returning": lambda folder: returning(folder, gigabytes * 3 / 8),
-        "in-flight": lambda folder: in_flight(folder, gigabytes / 8),
-        "stopped": lambda folder: stopped(folder, gigabytes / 4),
+    of_a_cluster: dict[str, Callable[[Nodes], Figures]] = {
+        "returning": lambda nodes: returning(nodes, gigabytes * 3 / 8),
+        "in-flight": lambda nodes: in_flight(nodes, gigabytes / 8),
     }
     sys.stdout.reconfigure(line_buffering=True)
     with_kafka = not options.only_chronik and missing_tool() is None
@@ -47,9 +50,11 @@ def main() -> int:
     for name in options.only:
         others = {}
         if name in of_a_cluster:
-            with tempfile.TemporaryDirectory(prefix="chronik-scale-") as folder:
-                wait_for_quiet_disk(Path(folder))
-                own = dict(of_a_cluster[name](Path(folder)))
+            own = measured_on_three(of_a_cluster[name], chronik_nodes)
+            if with_kafka:
+                others = measured_on_three(of_a_cluster[name], kafka_nodes)
+        elif name == "stopped":
+            own = dict(stopped(gigabytes / 4))
         elif name == "tls":
             # Kafka does not sync either, and waits for the disk would hide what TLS costs.
             own = measured(
@@ -61,7 +66,7 @@ def main() -> int:
             own = measured(of_a_broker[name], lambda data: Chronik(data, DESCRIPTORS))
             if with_kafka:
                 # As many descriptors as the system allows: it keeps several for each segment.
-                others = measured(of_a_broker[name], lambda data: ApacheKafka({}, data))
+                others = measured(of_a_broker[name], lambda data: ApacheKafka(DELETES_AT_ONCE, data))
         for what, figure in own.items():
             print(f"| {what} | {figure} | {others.get(what, 'not measured')} |")
     return 0
@@ -76,6 +81,15 @@ def measured(measurement: Callable[[Broker], Figures], start: Callable[[Path], B
     finally:
         broker.end()
         shutil.rmtree(folder)
+
+
+def measured_on_three(
+    measurement: Callable[[Nodes], Figures], start: Callable[[Path], AbstractContextManager[Nodes]]
+) -> dict[str, str]:
+    with tempfile.TemporaryDirectory(prefix="chronik-scale-") as folder:
+        wait_for_quiet_disk(Path(folder))
+        with start(Path(folder)) as nodes:
+            return dict(measurement(nodes))
 
 
 def arguments() -> argparse.Namespace:

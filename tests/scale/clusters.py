@@ -1,46 +1,42 @@
-"""Three nodes in one process, on files: what a cluster does with much data, and what it leaves behind."""
+"""What a cluster of three nodes does with much data, and what it leaves behind."""
 
 from __future__ import annotations
 
 import os
 import time
 from collections.abc import Iterator
-from pathlib import Path
 
 from confluent_kafka import KafkaError, Message, Producer
-from confluent_kafka.admin import AdminClient
 
 import chronik
-from chronik.testing import wait_for
+from chronik._kafka import PartitionInfo
+from chronik.testing import Connection, wait_for
 
 from .brokers import resident_bytes
-from .measurements import VALUE, write
+from .measurements import VALUE, create, write
+from .nodes import NODES, Nodes
 
 RETURN_SECONDS = 600.0
+LEADERS_SECONDS = 60.0
 REQUEST_BYTES = 256_000
 IN_FLIGHT = 256
 
 
-def returning(folder: Path, gigabytes: float) -> Iterator[tuple[str, str]]:
+def returning(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
     """A node that was down while much was written."""
-    with chronik.Cluster(3, data_dir=folder) as cluster:
-        cluster.create_topic("large")
-        node = cluster.followers("large")[0]
-        node.kill()
-        write(cluster.bootstrap_servers, "large", int(gigabytes * 1e9 / len(VALUE)))
-        admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
-        began = time.monotonic()
-        node.restart()
-
-        def is_in_sync() -> bool:
-            return node.id in admin.list_topics("large").topics["large"].partitions[0].isrs
-
-        wait_for(is_in_sync, RETURN_SECONDS, f"node {node.id} to be in sync")
-        seconds = time.monotonic() - began
-    yield f"a node comes back {gigabytes:g} GB behind: until it is in sync", f"{seconds:.0f} s"
+    (partition,) = create_led(nodes, 1)
+    leader = nodes.addresses[partition.leader]
+    away = next(id for id in NODES if id != partition.leader)
+    nodes.kill(away)
+    wait_for(lambda: away not in partitions_at(leader)[0].in_sync, RETURN_SECONDS, f"node {away} to be missed")
+    write(leader, "large", int(gigabytes * 1e9 / len(VALUE)))
+    began = time.monotonic()
+    nodes.start(away)
+    wait_for(lambda: away in partitions_at(leader)[0].in_sync, RETURN_SECONDS, f"node {away} to be in sync")
+    yield f"a node comes back {gigabytes:g} GB behind: until it is in sync", f"{time.monotonic() - began:.0f} s"
 
 
-def in_flight(folder: Path, gigabytes: float) -> Iterator[tuple[str, str]]:
+def in_flight(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
     """Large requests, far more at once than the disk can take, on two partitions."""
     failed: list[KafkaError] = []
 
@@ -49,25 +45,24 @@ def in_flight(folder: Path, gigabytes: float) -> Iterator[tuple[str, str]]:
             failed.append(error)
 
     limits = {"batch.size": 1, "max.in.flight": IN_FLIGHT, "queue.buffering.max.messages": IN_FLIGHT, "retries": 0}
-    with chronik.Cluster(3, data_dir=folder) as cluster:
-        cluster.create_topic("large", partitions=2)
-        before = cluster.stats()["elections_won"]
-        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, **limits})
-        count = int(gigabytes * 1e9 / REQUEST_BYTES)
-        for number in range(count):
-            while True:
-                try:
-                    producer.produce("large", b"x" * REQUEST_BYTES, partition=number % 2, on_delivery=on_delivery)
-                    break
-                except BufferError:
-                    producer.poll(0.05)
-        producer.flush()
-        moves = cluster.stats()["elections_won"] - before
+    address = nodes.addresses[NODES[0]]
+    before = sum(partition.leader_epoch for partition in create_led(nodes, 2))
+    producer = Producer({"bootstrap.servers": address, **limits})
+    count = int(gigabytes * 1e9 / REQUEST_BYTES)
+    for number in range(count):
+        while True:
+            try:
+                producer.produce("large", b"x" * REQUEST_BYTES, partition=number % 2, on_delivery=on_delivery)
+                break
+            except BufferError:
+                producer.poll(0.05)
+    producer.flush()
+    moves = sum(partition.leader_epoch for partition in partitions_at(address)) - before
     what = f"{IN_FLIGHT} requests of {REQUEST_BYTES // 1000} KB at a time: refused, and leaders that moved"
     yield what, f"{len(failed)} of {count}, and {moves}"
 
 
-def stopped(_: Path, gigabytes: float) -> Iterator[tuple[str, str]]:
+def stopped(gigabytes: float) -> Iterator[tuple[str, str]]:
     """A cluster in memory that is stopped and still referred to."""
     before = resident_bytes(os.getpid())
     with chronik.Cluster(3) as cluster:
@@ -76,3 +71,19 @@ def stopped(_: Path, gigabytes: float) -> Iterator[tuple[str, str]]:
         held = resident_bytes(os.getpid()) - before
     kept = resident_bytes(os.getpid()) - before
     yield "memory of a cluster before `stop()`, and after it", f"{held / 1e6:,.0f} MB, {kept / 1e6:,.0f} MB"
+
+
+def create_led(nodes: Nodes, count: int) -> list[PartitionInfo]:
+    """Creates the topic; its partitions, once every node knows that all their replicas are in sync."""
+    create(nodes.addresses[NODES[0]], "large", count, replicas=len(NODES))
+
+    def is_whole_at(address: str) -> bool:
+        return [len(partition.in_sync) for partition in partitions_at(address)] == [len(NODES)] * count
+
+    wait_for(lambda: all(map(is_whole_at, nodes.addresses.values())), LEADERS_SECONDS, "the new topic")
+    return partitions_at(nodes.addresses[NODES[0]])
+
+
+def partitions_at(address: str) -> list[PartitionInfo]:
+    with Connection(address) as connection:
+        return [partition for topic in connection.metadata(["large"]).topics for partition in topic.partitions]

@@ -157,10 +157,12 @@ def partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
     yield "start with them, until the first is served; the last", "; ".join(seconds)
 
 
-def create(address: str, topic: str, partitions: int = 1, config: Mapping[str, str] | None = None) -> None:
+def create(
+    address: str, topic: str, partitions: int = 1, config: Mapping[str, str] | None = None, replicas: int = 1
+) -> None:
     admin = AdminClient({"bootstrap.servers": address, "log_level": 0})
     admin.list_topics(timeout=60)  # waits until the broker answers
-    admin.create_topics([NewTopic(topic, partitions, 1, config=dict(config or {}))])[topic].result()
+    admin.create_topics([NewTopic(topic, partitions, replicas, config=dict(config or {}))])[topic].result()
 
 
 def write(address: str, topic: str, count: int, partitions: int = 1) -> None:
