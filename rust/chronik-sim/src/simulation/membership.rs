@@ -193,6 +193,8 @@ impl Changes {
         }
         let accepted = change.attempt.get() == Attempt::Accepted;
         match change.wish.clone() {
+            // It was told to leave before this had come about.
+            Wish::Joined(id) | Wish::Readmitted(id) if servers.has_left(id) => return false,
             Wish::Joined(id) => {
                 let joined = image.has_vote(id) && servers.is_settled(PartitionKey::META);
                 if joined {
