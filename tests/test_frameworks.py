@@ -17,6 +17,8 @@ from test_docs import DOCS, Block, blocks_of
 REQUIREMENTS = ROOT / "tests" / "frameworks.txt"
 EXAMPLES = [block for block in blocks_of(DOCS / "frameworks.md") if block.language == "python"]
 
+pytestmark = pytest.mark.timeout(900)  # the first test may install the frameworks
+
 
 @pytest.mark.skipif(sys.version_info >= (3, 13), reason="bytewax is not there for Python 3.13 and newer")
 @pytest.mark.parametrize("block", EXAMPLES, ids=lambda block: block.heading)

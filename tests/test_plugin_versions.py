@@ -17,6 +17,8 @@ import pytest
 import chronik
 from environments import link_chronik, python_with
 
+pytestmark = pytest.mark.timeout(900)  # the first test of a version may install it
+
 SHARED = "attrs==26.1.0 execnet==2.1.2 iniconfig==2.3.1 packaging==26.3 Pygments==2.21.0 typing_extensions==4.16.0"
 OLD = "py==1.11.0 pytest-forked==1.6.0 pytest-xdist==2.5.0 toml==0.10.2 tomli==2.4.0"
 NEW = "exceptiongroup==1.3.1 pluggy==1.7.0 tomli==2.4.0"
