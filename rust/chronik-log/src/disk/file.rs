@@ -217,6 +217,12 @@ impl OsFile {
         Some(Err(at_hand::miss(&self.descriptor.path().display().to_string(), bytes)))
     }
 
+    fn overwrite(&self, file: &File, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        file.write_all_at(bytes, position).map_err(|source| self.failed("write", source))?;
+        self.length.fetch_max(position + bytes.len() as u64, Ordering::AcqRel);
+        Ok(())
+    }
+
     fn write_pieces(&self, file: &File, start: u64, pieces: &[Bytes]) -> Result<u64, DiskError> {
         let mut position = start;
         for group in pieces.chunks(VECTORED_PIECES_MAX) {
@@ -261,11 +267,13 @@ impl DiskFile for OsFile {
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        self.change(|file| {
-            file.write_all_at(bytes, position).map_err(|source| self.failed("write", source))?;
-            self.length.fetch_max(position + bytes.len() as u64, Ordering::AcqRel);
-            Ok(())
-        })
+        self.change(|file| self.overwrite(file, position, bytes))
+    }
+
+    fn write_unpromised_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        self.check_writable()?;
+        let written = self.descriptor.write_unpromised(|file| self.overwrite(file, position, bytes));
+        written.map_err(|source| self.failed("open", source))?
     }
 
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError> {

@@ -56,6 +56,11 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Overwrites bytes in place, or extends the file; a gap reads as zeros.
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError>;
 
+    /// The same for bytes that nothing rests on: nobody needs to hear of it if the system fails to write them later.
+    fn write_unpromised_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        self.write_at(position, bytes)
+    }
+
     /// Reads at least `at_least` bytes, and up to `at_most` if they are at hand without a copy or a second
     /// request. Fails when the file ends before `at_least`.
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError>;

@@ -2,7 +2,7 @@
 //! own to the next one, and is opened again when it is needed.
 //!
 //! A file that was written is synced before it is closed: the error of a write that the system tries later would be
-//! told to nobody. One that was only read is just closed.
+//! told to nobody. That holds up whoever wants its descriptor, which may be a shard, so other files go first.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -61,7 +61,7 @@ struct Inner {
     used: AtomicBool,
     /// Written since the last sync began.
     unsynced: AtomicBool,
-    /// Until then it may hold bytes that an earlier process wrote and never synced.
+    /// Else it may hold unsynced bytes of an earlier process, or unpromised ones.
     was_synced: AtomicBool,
     sync_failed: AtomicBool,
 }
@@ -96,6 +96,14 @@ impl Descriptor {
         let written = write(&file);
         // Noted behind the write, since a sync that began before covers nothing of it; a file in use is not closed.
         self.0.unsynced.store(true, Ordering::Release);
+        Ok(written)
+    }
+
+    /// The same for a change that need not be synced before the file is closed.
+    pub(super) fn write_unpromised<T>(&self, write: impl FnOnce(&File) -> T) -> io::Result<T> {
+        let file = self.file()?;
+        let written = write(&file);
+        self.0.was_synced.store(false, Ordering::Release);
         Ok(written)
     }
 
@@ -148,10 +156,9 @@ impl Inner {
     fn sync(&self, file: &File) -> io::Result<()> {
         // What is written meanwhile is for the next sync.
         self.unsynced.store(false, Ordering::Release);
-        // The kernel may have dropped the dirty pages: a second fsync would succeed and lie.
-        file.sync_data().inspect_err(|_| self.sync_failed.store(true, Ordering::Release))?;
         self.was_synced.store(true, Ordering::Release);
-        Ok(())
+        // The kernel may have dropped the dirty pages: a second fsync would succeed and lie.
+        file.sync_data().inspect_err(|_| self.sync_failed.store(true, Ordering::Release))
     }
 
     /// Closes the file unless it is in use, and syncs it before if need be. False if it stays open.
@@ -204,7 +211,8 @@ impl OpenFiles {
         lock(&self.open).files.remove(&place);
     }
 
-    /// Closes a file that was not used since it was last looked at. False if there is none.
+    /// Closes a file that was not used since it was last looked at, if possible one that needs no sync. False if there is
+    /// none.
     fn close_one(&self) -> bool {
         let next = || {
             let mut open = lock(&self.open);
@@ -214,11 +222,19 @@ impl OpenFiles {
             open.looked_at = place;
             Some(file)
         };
+        let mut unsynced = Vec::new();
         // A file is let go of outside the lock: the last to do so takes it out of the list.
-        std::iter::from_fn(next)
-            .take(LOOKED_AT_MAX)
-            .flatten()
-            .any(|file| !file.used.swap(false, Ordering::Relaxed) && file.close())
+        for file in std::iter::from_fn(next).take(LOOKED_AT_MAX).flatten() {
+            if file.used.swap(false, Ordering::Relaxed) {
+                continue;
+            }
+            if file.unsynced.load(Ordering::Acquire) {
+                unsynced.push(file);
+            } else if file.close() {
+                return true;
+            }
+        }
+        unsynced.iter().any(|file| file.close())
     }
 }
 
@@ -241,6 +257,27 @@ mod tests {
         assert!(written.write(|_| ()).is_ok());
         assert!(read.0.close() && !read.sync_has_failed());
         assert!(!written.0.close() && written.sync_has_failed());
+    }
+
+    #[test]
+    fn unpromised_bytes_are_synced_when_that_is_asked_for_and_not_to_close_the_file() {
+        let file = unsyncable();
+        file.0.was_synced.store(true, Ordering::Release);
+        assert!(file.write_unpromised(|_| ()).is_ok());
+        assert!(file.0.close() && !file.sync_has_failed());
+        assert!(file.sync().is_err());
+    }
+
+    #[test]
+    fn a_file_that_needs_a_sync_is_the_last_to_give_up_its_descriptor() {
+        let (written, read) = (unsyncable(), unsyncable());
+        assert!(written.write(|_| ()).is_ok());
+        let files = [&written, &read].map(|file| Arc::downgrade(&file.0));
+        let open = Open { files: (1..).zip(files).collect(), next: 2, looked_at: 0 };
+        let both = OpenFiles { max: AtomicUsize::new(2), open: Mutex::new(open) };
+        assert!(both.close_one());
+        assert!(lock(&read.0.file).is_none() && !written.sync_has_failed());
+        assert!(!both.close_one() && written.sync_has_failed(), "now it was the other's turn");
     }
 
     #[test]

@@ -125,12 +125,14 @@ impl PartitionLog {
             hard.commit,
             self.dir()
         );
-        if hard == self.hard_state() && !must_sync {
-            return Ok(());
-        }
-        self.write_state(LogState { hard, ..self.state.get() })?;
-        if must_sync && self.config.fsync {
-            self.state.mark_dirty();
+        let state = LogState { hard, ..self.state.get() };
+        if must_sync {
+            self.write_state(state)?;
+            if self.config.fsync {
+                self.state.mark_dirty();
+            }
+        } else if hard != self.hard_state() {
+            self.state.write_unpromised(state, &mut self.dir, self.config.fsync)?;
         }
         Ok(())
     }

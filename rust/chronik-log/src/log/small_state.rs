@@ -81,6 +81,20 @@ impl SmallState {
         Ok(())
     }
 
+    /// The same for a state that promises no more than the one before.
+    pub(super) fn write_unpromised(
+        &mut self,
+        state: LogState,
+        dir: &mut LogDir,
+        fsync: bool,
+    ) -> Result<(), LogError> {
+        dir.check_writable()?;
+        self.ensure_created(dir, fsync)?;
+        dir.poisoning_unless_passing(self.file.write_unpromised(&state))?;
+        self.state = state;
+        Ok(())
+    }
+
     /// Writes a state and waits until it is durable.
     pub(super) fn write_durably(
         &mut self,
