@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 BLOCK = 100
 BLOCKS = range(20_000, 32_000, BLOCK)
-CONNECT_SECONDS = 5.0
+CONNECT_SECONDS = 1.0
 
 
 def own_ports() -> Iterator[int]:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Mapping
 
-from ports import free_ports
+from ports import free_ports, listens
 
 HOST = "127.0.0.1"
 PROTOCOLS = "listener.security.protocol.map"
@@ -24,10 +23,4 @@ class Listeners:
         }
 
     def answer(self) -> bool:
-        """Not by taking the ports for a moment, which could be just when the broker wants them."""
-        try:
-            for port in self.ports.values():
-                socket.create_connection((HOST, port), timeout=1).close()
-        except OSError:
-            return False
-        return True
+        return all(map(listens, self.ports.values()))
