@@ -211,8 +211,8 @@ impl OpenFiles {
         lock(&self.open).files.remove(&place);
     }
 
-    /// Closes a file that was not used since it was last looked at, if possible one that needs no sync. False if there is
-    /// none.
+    /// Closes a file that was not used since it was last looked at, if possible one that needs no sync. False if there
+    /// is none.
     fn close_one(&self) -> bool {
         let next = || {
             let mut open = lock(&self.open);
