@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
+import warnings
 from pathlib import Path
 
 import pytest
@@ -16,6 +18,7 @@ from test_docs import DOCS, Block, blocks_of
 
 REQUIREMENTS = ROOT / "tests" / "frameworks.txt"
 EXAMPLES = [block for block in blocks_of(DOCS / "frameworks.md") if block.language == "python"]
+CHRONIK_FRAME = re.compile(r"chronik/[\w/]+\.py:\d+: in ")
 
 pytestmark = pytest.mark.timeout(900)  # the first test may install the frameworks
 
@@ -33,14 +36,27 @@ def test_an_application_of_a_framework_is_tested(block: Block, tmp_path: Path):
     requirements = [line for line in REQUIREMENTS.read_text().splitlines() if not line.startswith("#")]
     python = python_with(requirements, "frameworks")
     (tmp_path / "test_block.py").write_text(block.text)
+    packages = link_chronik(tmp_path / "package")
+    done = run_example(python, tmp_path / "test_block.py", packages)
+    if is_a_race_outside_chronik(done.stdout):
+        warnings.warn(f"the example ran a second time after this:\n{done.stdout}", stacklevel=1)
+        done = run_example(python, tmp_path / "test_block.py", packages)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def run_example(python: Path, example: Path, packages: Path) -> subprocess.CompletedProcess[str]:
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("PYTEST", "PYTHON"))}
-    done = subprocess.run(
-        [python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "test_block.py"],
-        cwd=tmp_path,
-        env=environment | {"PYTHONPATH": str(link_chronik(tmp_path / "package"))},
+    return subprocess.run(
+        [python, "-m", "pytest", "-q", "--tb=short", "--disable-warnings", "-p", "no:cacheprovider", example.name],
+        cwd=example.parent,
+        env=environment | {"PYTHONPATH": str(packages)},
         capture_output=True,
         text=True,
         timeout=120,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def is_a_race_outside_chronik(report: str) -> bool:
+    """Faust and the clients share dictionaries between their threads without a lock."""
+    return "dictionary changed size during iteration" in report and not CHRONIK_FRAME.search(report)
