@@ -740,6 +740,27 @@ fn a_host_that_ends_is_held_up_by_no_log_with_many_segments() {
 }
 
 #[test]
+fn a_log_that_grows_all_the_time_keeps_no_other_from_its_index_files() {
+    let mut world = World::new(1);
+    world.log = small_segments();
+    world.node(1).hold_compactions = true;
+    for key in [KEY, key(1)] {
+        world.create_all(key, TopicSettings::default());
+        for _ in 0..30 {
+            let mut answer = world.host(1).append(key, batch(&[&big()]), Acks::All, LATE);
+            world.wait(&mut answer).unwrap();
+        }
+    }
+    let host = world.host(1);
+    let indexed = [(); 4].map(|()| {
+        let mut task = host.take_log_task().unwrap();
+        host.on_log_task_done(task.step(u64::MAX).unwrap());
+        task.key()
+    });
+    assert_eq!(indexed, [KEY, key(1), KEY, key(1)]);
+}
+
+#[test]
 fn settings_that_switch_syncs_off_strand_no_promise() {
     let mut world = deferred();
     world.node(2).hold_syncs = true;

@@ -3,6 +3,8 @@
 //!
 //! A host that is never asked for one serves everything as right; it keeps more, and opens its logs more slowly.
 
+use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use chronik_log::compaction::{CompactionDone, CompactionJob, CompactionProgress};
@@ -103,6 +105,8 @@ pub(super) struct LogTaskState {
     /// Whose task is under way.
     under_way: Option<(PartitionKey, u64)>,
     started: u64,
+    /// Who was last asked for an index file. Logs that grow all the time must not keep the others from theirs.
+    indexed_last: Option<PartitionKey>,
 }
 
 impl LogTaskState {
@@ -135,7 +139,8 @@ impl LogTaskState {
                 return Some(self.begin(key, Work::Compaction(job)));
             }
         }
-        while let Some(key) = replicas.shared.closed_segments.pop_first() {
+        while let Some(key) = take_next(&mut replicas.shared.closed_segments, self.indexed_last) {
+            self.indexed_last = Some(key);
             match replicas.with(key, |replica, _| segments::take_job(replica)).flatten() {
                 Some(job) if job.is_check() => drop(replicas.shared.unread_segments.insert(key)),
                 Some(job) => return Some(self.begin(key, Work::Segment(job))),
@@ -175,4 +180,11 @@ impl LogTaskState {
             Err(error) => compact::on_done(replica, Err(error), shared),
         });
     }
+}
+
+/// Takes the key behind `last` out of the set; after the largest comes the smallest.
+fn take_next(keys: &mut BTreeSet<PartitionKey>, last: Option<PartitionKey>) -> Option<PartitionKey> {
+    let behind = last.and_then(|last| keys.range((Bound::Excluded(last), Bound::Unbounded)).next());
+    let next = *behind.or(keys.first())?;
+    keys.take(&next)
 }
