@@ -199,6 +199,10 @@ pub const LOG_TASK_BYTES_PER_SECOND_MAX: u64 = 320 << 20;
 /// Bytes that are read per second at most to find damage before a reader does. Nobody waits for that, and readers may
 /// wait for the disk.
 pub const CHECK_BYTES_PER_SECOND_MAX: u64 = 32 << 20;
+/// Of so many parts of the time a check works one at most.
+pub const CHECK_TIME_PARTS: u32 = 10;
+/// Longest pause after a step, which may have stood still with the whole process.
+pub const LOG_TASK_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Time between the log lines that say how far long work is.
 pub const PROGRESS_NOTICE: Duration = Duration::from_secs(10);

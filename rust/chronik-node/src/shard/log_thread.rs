@@ -67,28 +67,37 @@ impl LogThread {
 impl Worker {
     /// Runs a task to its end. False if the owner has gone meanwhile.
     fn run(&self, mut task: LogTask) -> bool {
-        let bytes_per_second = if task.is_check() {
-            limits::CHECK_BYTES_PER_SECOND_MAX
-        } else {
-            limits::LOG_TASK_BYTES_PER_SECOND_MAX
-        };
         loop {
             let (began, moved_bytes) = (Instant::now(), task.moved_bytes());
             self.long_work.note_compaction(task.key(), task.compaction_progress());
-            if let Some(report) = task.step(limits::LOG_TASK_STEP_BYTES) {
+            let report = task.step(limits::LOG_TASK_STEP_BYTES);
+            let pause = pause_after(task.is_check(), task.moved_bytes() - moved_bytes, began.elapsed());
+            let is_over = report.is_some();
+            if let Some(report) = report {
                 self.long_work.note_compaction(task.key(), None);
                 let Worker { node, incarnation, .. } = *self;
                 self.port.send(Event::LogTaskDone { node, incarnation, report });
-                return true;
             }
-            let moved_bytes = (task.moved_bytes() - moved_bytes) as f64;
-            let due = Duration::from_secs_f64(moved_bytes / bytes_per_second as f64);
-            let pause = due.saturating_sub(began.elapsed());
             if self.going_on.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
                 return false;
             }
+            if is_over {
+                return true;
+            }
         }
     }
+}
+
+/// How long the thread rests after a step. A check also leaves most of the time to others where the disk or the
+/// processor is too slow for its rate.
+fn pause_after(is_check: bool, moved_bytes: u64, took: Duration) -> Duration {
+    let at = |bytes_per_second: u64| Duration::from_secs_f64(moved_bytes as f64 / bytes_per_second as f64);
+    let due = if is_check {
+        at(limits::CHECK_BYTES_PER_SECOND_MAX).max(took * limits::CHECK_TIME_PARTS)
+    } else {
+        at(limits::LOG_TASK_BYTES_PER_SECOND_MAX)
+    };
+    due.saturating_sub(took).min(limits::LOG_TASK_PAUSE_MAX)
 }
 
 impl Drop for LogThread {
@@ -99,5 +108,19 @@ impl Drop for LogThread {
             // No panic comes out of a task.
             let _ = thread.join();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_check_keeps_to_its_rate_on_a_fast_disk_and_to_its_share_of_a_slow_one() {
+        let (bytes, ms) = (limits::CHECK_BYTES_PER_SECOND_MAX / 8, Duration::from_millis);
+        assert_eq!(pause_after(true, bytes, ms(5)), ms(120));
+        assert_eq!(pause_after(true, bytes, ms(100)), ms(900));
+        assert_eq!(pause_after(true, bytes, ms(60_000)), limits::LOG_TASK_PAUSE_MAX);
+        assert_eq!(pause_after(false, bytes, ms(100)), Duration::ZERO);
     }
 }
