@@ -10,6 +10,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod awake;
 mod batch;
 mod catch_up;
 mod compaction;

@@ -23,6 +23,9 @@ pub const APPEND_BYTES_QUEUED_MAX: usize = 64 * 1024 * 1024;
 
 /// Replicas that one turn of a host looks at; the others have theirs in the next.
 pub const REPLICAS_PER_TURN_MAX: usize = 256;
+/// Replicas of a host that are awake before idle ones get only every second tick; with twice as many every third, and
+/// so on, as far as the election timeout has room for it.
+pub const IDLE_REPLICAS_PER_TICK_MAX: usize = 128;
 /// Readies of one group handled in one turn; what is left keeps the group dirty.
 pub const READIES_PER_TURN_MAX: usize = 8;
 

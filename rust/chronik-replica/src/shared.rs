@@ -10,6 +10,7 @@ use chronik_log::Disk;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::LeaderChange;
+use crate::awake::AwakeReplicas;
 use crate::catch_up::CatchUp;
 use crate::config::{HostConfig, VoterStatus};
 use crate::counters::ReplicaCounters;
@@ -41,7 +42,7 @@ pub(crate) struct Shared {
     /// Replicas with something to do in the next turn.
     pub(crate) dirty: DirtyReplicas,
     /// Replicas that want ticks.
-    pub(crate) awake: BTreeSet<PartitionKey>,
+    pub(crate) awake: AwakeReplicas,
     /// When the last ticks came, as many as make an election timeout; none while everybody sleeps.
     ticked_ms: VecDeque<u64>,
     /// Groups led here that have reached their target a short while ago.
@@ -87,7 +88,7 @@ impl Shared {
             ids,
             down: BTreeSet::new(),
             dirty: DirtyReplicas::new(),
-            awake: BTreeSet::new(),
+            awake: AwakeReplicas::default(),
             ticked_ms: VecDeque::new(),
             arrivals: BTreeSet::new(),
             adding_members: BTreeSet::new(),
@@ -122,20 +123,21 @@ impl Shared {
     /// A replica wants no ticks any more. The last one takes the memory of them along: the next will come after a
     /// pause.
     pub(crate) fn want_no_ticks(&mut self, key: PartitionKey) {
-        self.awake.remove(&key);
+        self.awake.remove(key);
         if self.awake.is_empty() {
             self.ticked_ms.clear();
         }
     }
 
-    /// Silence of a member after which its leader doubts that it is there: an election timeout, as long as its ticks
-    /// take at present. On a host with more to do than a tick has time for, heartbeats come late, and nobody is to
-    /// blame.
+    /// Silence of a member after which its leader doubts that it is there: an election timeout, as long as the ticks
+    /// of an idle group take at present. On a host with more to do than a tick has time for, heartbeats come late, and
+    /// nobody is to blame.
     pub(crate) fn silence_ms(&self) -> u64 {
         let promised_ms = self.config.election_timeout_ms();
         let first_ms = self.ticked_ms.front().copied().unwrap_or(self.now_ms);
         let taken_ms = self.now_ms.saturating_sub(first_ms);
-        taken_ms.clamp(promised_ms, limits::TICKS_STRETCHED_MAX * promised_ms)
+        let idle_ms = taken_ms * self.awake.idle_tick_interval(&self.config) as u64;
+        idle_ms.clamp(promised_ms, limits::TICKS_STRETCHED_MAX * promised_ms)
     }
 
     /// The replica gets a place in the next turn.

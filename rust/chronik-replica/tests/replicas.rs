@@ -9,6 +9,7 @@ mod chaos;
 mod compaction;
 mod disk_faults;
 mod gate;
+mod idle_groups;
 mod members;
 mod pressure;
 mod sleep;

@@ -21,7 +21,7 @@ impl Host {
         // leave, and each election would cause the next. The metadata group has a place in every turn.
         if shared.dirty.is_behind() {
             shared.counters.ticks_skipped.increment();
-            if shared.awake.contains(&PartitionKey::META) {
+            if shared.awake.contains(PartitionKey::META) {
                 self.replicas.with(PartitionKey::META, |replica, shared| replica.tick(shared));
             }
             return;
@@ -29,8 +29,7 @@ impl Host {
         shared.see_tick();
         self.untold.tell_sleepers(&mut self.replicas);
         self.feed_followers();
-        let awake: Vec<PartitionKey> = self.replicas.shared.awake.iter().copied().collect();
-        for key in awake {
+        for key in self.replicas.shared.awake.take_due() {
             self.replicas.with(key, |replica, shared| replica.tick(shared));
         }
         self.replicas.shared.dirty.on_ticked();

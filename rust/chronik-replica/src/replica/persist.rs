@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use chronik_log::{HardState, Index, LogError, PartitionLog, SyncBatch, SyncDone, Term};
+use chronik_log::{EntryKind, HardState, Index, LogError, PartitionLog, SyncBatch, SyncDone, Term};
 use chronik_mutants::{Mutant, planted};
 use raft::Ready;
 use raft::eraftpb::{Message, MessageType};
@@ -171,6 +171,10 @@ pub(super) fn write(ready: &Ready, member: &mut RaftMember, shared: &mut Shared)
         member.log_mut().append(&entries)?;
         shared.counters.log_truncations.add(u64::from(replaces));
         member.room.note_written(shared);
+        if entries.iter().any(|entry| entry.kind == EntryKind::Batch) {
+            // That is how a follower learns of it.
+            member.sleep.note_use();
+        }
     }
     if let Some(state) = ready.hs() {
         let state = HardState { term: Term(state.term), vote: state.vote, commit: Index(state.commit) };

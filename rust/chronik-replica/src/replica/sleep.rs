@@ -44,8 +44,11 @@ impl SleepState {
     }
 }
 
-/// A leader's tick: counts how long all has been quiet.
+/// A replica's tick: an idle one may miss the next, and a leader counts how long all has been quiet.
 pub(super) fn tick(replica: &mut Replica, shared: &mut Shared) {
+    if is_idle(replica, shared) {
+        shared.awake.slow_down(replica.key(), &shared.config);
+    }
     if shared.config.hibernate_after_ticks == 0 || !replica.member.leads() {
         return;
     }
@@ -61,6 +64,14 @@ pub(super) fn tick(replica: &mut Replica, shared: &mut Shared) {
         replica.member.sleep.due = true;
         replica.member.mark_dirty(shared);
     }
+}
+
+/// Whether nobody waits for this replica: no client uses it, the cluster does not, and it has no leader to replace.
+fn is_idle(replica: &Replica, shared: &Shared) -> bool {
+    let member = &replica.member;
+    !member.sleep.in_use
+        && replica.state.machine.is_none()
+        && !member.leader().is_some_and(|leader| shared.down.contains(&leader))
 }
 
 /// Whether no client has wanted anything of a quiet group, which was only elected or moved, and a heartbeat has

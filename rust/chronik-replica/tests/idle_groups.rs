@@ -1,0 +1,61 @@
+//! Groups that are awake by the hundred although nobody uses them get fewer ticks, and nothing else changes.
+
+use crate::harness::*;
+use chronik_log::UnsyncedPolicy;
+use chronik_replica::*;
+use chronik_wire::types::NodeId;
+
+const GROUPS: i32 = 4 * limits::IDLE_REPLICAS_PER_TICK_MAX as i32;
+/// As in [`HostConfig::for_test`].
+const ELECTION_TICKS: usize = 15;
+
+/// Groups that never sleep.
+fn awake(groups: i32) -> World {
+    let mut world = World::with(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
+    (0..groups).for_each(|at| world.create_all(key(at), TopicSettings::default()));
+    world
+}
+
+fn messages_per_group(groups: i32) -> u64 {
+    let mut world = awake(groups);
+    world.delivered = 0;
+    world.ticks(4 * ELECTION_TICKS);
+    assert_eq!(world.sum(|counters| &counters.campaigns), groups as u64, "heartbeats came too late");
+    world.delivered / groups as u64
+}
+
+#[test]
+fn many_idle_groups_send_a_quarter_of_the_heartbeats() {
+    assert_eq!(4 * messages_per_group(GROUPS), messages_per_group(10));
+}
+
+#[test]
+fn a_member_that_gets_every_tick_is_content_with_a_leader_that_does_not() {
+    let mut world = World::with(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
+    world.create_all(KEY, TopicSettings::default());
+    (1..GROUPS).for_each(|at| world.open(NodeId(1), key(at), TopicSettings::default()));
+    world.ticks(10 * ELECTION_TICKS);
+    assert_eq!(world.counters(2).campaigns.get() + world.counters(3).campaigns.get(), 0);
+}
+
+#[test]
+fn a_group_that_is_written_to_replaces_its_leader_as_fast_as_if_it_were_alone() {
+    let failover_ticks = |groups| {
+        let mut world = awake(groups);
+        world.produce(1, batch(&["a"])).unwrap();
+        world.crash(1, UnsyncedPolicy::Drop);
+        world.until("another leader", |world| world.confirmed_leader(KEY).is_some())
+    };
+    assert_eq!(failover_ticks(GROUPS), failover_ticks(1));
+}
+
+#[test]
+fn idle_groups_whose_leader_is_down_wait_no_longer_than_others() {
+    let mut world = awake(GROUPS);
+    world.crash(1, UnsyncedPolicy::Drop);
+    world.tell_down(1, false);
+    world.ticks(2 * ELECTION_TICKS + 4);
+    let leaderless = (0..GROUPS).filter(|at| world.confirmed_leader(key(*at)).is_none()).count();
+    // Two candidates of one group may tie.
+    assert!(leaderless < GROUPS as usize / 20, "{leaderless} groups have no leader");
+}
