@@ -2,7 +2,7 @@
 //! time and away from the shard, which serves each partition as soon as it is there.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use chronik_coord::{MetaImage, Topic};
 use chronik_replica::{Host, LogRecovery, RecoveredLog, ReplicaError, ReplicaSpec, TargetMember};
@@ -10,9 +10,8 @@ use chronik_wire::types::NodeId;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
-use super::Partitions;
+use super::{Partitions, blocking};
 use crate::limits;
-use crate::lock::lock;
 use crate::runtime::{LocalFuture, Runtime};
 
 /// A replica that is to be created.
@@ -64,12 +63,8 @@ impl Openings {
         while self.running.len() < limits::LOGS_OPENING_MAX
             && let Some((dir, recovery)) = self.waiting.pop_front()
         {
-            let elsewhere = RecoveryElsewhere::new(recovery);
-            let has_run = runtime.run_blocking(elsewhere.work());
-            self.running.push(Box::pin(async move {
-                has_run.await;
-                (dir, elsewhere.finish())
-            }));
+            let log = blocking::run(runtime, move || recovery.run());
+            self.running.push(Box::pin(async move { (dir, log.await) }));
         }
         let (dir, log) = self.running.next().await?;
         Some((self.replicas.remove(&dir)?, log))
@@ -102,40 +97,5 @@ impl Partitions {
             host.set_target(key, target);
         }
         created
-    }
-}
-
-/// A recovery that another thread runs. Dropped, it is called off or waited for: it may write, and a node that has
-/// ended must leave its files to the next one.
-struct RecoveryElsewhere(Arc<Mutex<Progress>>);
-
-#[derive(Default)]
-struct Progress {
-    waiting: Option<LogRecovery>,
-    done: Option<RecoveredLog>,
-}
-
-impl RecoveryElsewhere {
-    fn new(recovery: LogRecovery) -> RecoveryElsewhere {
-        RecoveryElsewhere(Arc::new(Mutex::new(Progress { waiting: Some(recovery), done: None })))
-    }
-
-    fn work(&self) -> Box<dyn FnOnce() + Send> {
-        let progress = Arc::clone(&self.0);
-        Box::new(move || {
-            let mut progress = lock(&progress);
-            progress.done = progress.waiting.take().map(LogRecovery::run);
-        })
-    }
-
-    /// `None` if no thread has run it.
-    fn finish(self) -> Option<RecoveredLog> {
-        lock(&self.0).done.take()
-    }
-}
-
-impl Drop for RecoveryElsewhere {
-    fn drop(&mut self) {
-        *lock(&self.0) = Progress::default();
     }
 }
