@@ -23,6 +23,8 @@ const FIRST_PORT: u16 = 10_000;
 pub struct SteppedTime {
     /// Milliseconds since the start; only the test moves it.
     pub now_ms: Cell<u64>,
+    /// How long work on another thread takes, in milliseconds; with 0 it is done at once.
+    pub blocking_ms: Cell<u64>,
     random: Cell<u64>,
     new_tasks: RefCell<Vec<(NodeId, LocalFuture<()>)>>,
 }
@@ -57,8 +59,9 @@ struct Sleep {
 impl Future for Sleep {
     type Output = ();
 
-    fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<()> {
-        // Every task is polled in every pass, so nobody needs to be woken.
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        // Every task is polled in every pass, but a set of futures within one polls only those that were woken.
+        context.waker().wake_by_ref();
         if self.time.now_ms.get() >= self.at_ms { Poll::Ready(()) } else { Poll::Pending }
     }
 }
@@ -84,6 +87,14 @@ impl Runtime for SteppedRuntime {
 
     fn spawn(&self, future: LocalFuture<()>) {
         self.time.new_tasks.borrow_mut().push((self.node, future));
+    }
+
+    fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
+        let waited = self.sleep_until(self.now_ms() + self.time.blocking_ms.get());
+        Box::pin(async move {
+            waited.await;
+            work();
+        })
     }
 }
 

@@ -192,6 +192,25 @@ fn a_damaged_replica_is_replaced_by_a_new_one_that_votes() {
     assert!(!fetched.records.is_empty());
 }
 
+#[test]
+fn the_log_of_a_small_topic_is_not_opened_behind_all_of_a_large_one() {
+    let mut cluster = TestCluster::start(1, &Options::default());
+    let node = NodeId(1);
+    let topics = [("a", 1), ("large", 60), ("b", 1), ("larger", 90), ("c", 1)];
+    for (topic, partitions) in topics {
+        cluster.create_topic(topic, partitions, &[]);
+    }
+    cluster.pass_ms(500);
+    let small = ["a", "b", "c"].map(|topic| cluster.key(topic, 0));
+    cluster.kill(node);
+    cluster.slow_down_disks(100);
+    cluster.restart(node);
+    let is_open = |cluster: &TestCluster, key| cluster.node(node).host.borrow().replica(key).is_some();
+    cluster.wait_for("the small topics", |cluster| small.iter().all(|key| is_open(cluster, *key)));
+    let open = cluster.node(node).host.borrow().keys().count();
+    assert!(open < 20, "{open} logs were opened by then");
+}
+
 /// Does all that is to be done about the logs of a node.
 fn work_on_logs(cluster: &TestCluster, node: NodeId) {
     let node = cluster.node(node);

@@ -1,12 +1,12 @@
 //! Creates the replicas that the metadata places here. Logs that were on the disk at the start are opened several at a
 //! time and away from the shard, which serves each partition as soon as it is there.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_coord::{MetaImage, Topic};
 use chronik_replica::{Host, LogRecovery, RecoveredLog, ReplicaError, ReplicaSpec, TargetMember};
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, PartitionIndex};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
@@ -35,7 +35,8 @@ impl NewReplica {
 #[derive(Default)]
 pub(super) struct Openings {
     replicas: BTreeMap<String, NewReplica>,
-    waiting: VecDeque<(String, LogRecovery)>,
+    /// By partition index first, so that no topic waits for all partitions of a larger one.
+    waiting: BTreeMap<(PartitionIndex, String), LogRecovery>,
     running: FuturesUnordered<LocalFuture<(String, Option<RecoveredLog>)>>,
 }
 
@@ -53,7 +54,7 @@ impl Openings {
     pub(super) fn add(&mut self, new: NewReplica, host: &Host) {
         let ReplicaSpec { key, dir, log, .. } = &new.spec;
         if !self.uses(dir) {
-            self.waiting.push_back((dir.clone(), host.log_recovery(*key, dir, log)));
+            self.waiting.insert((key.partition, dir.clone()), host.log_recovery(*key, dir, log));
         }
         self.replicas.insert(dir.clone(), new);
     }
@@ -61,7 +62,7 @@ impl Openings {
     /// The next replica whose log has been read; `None` if none waits. Nothing is lost if the call is given up.
     pub(super) async fn next(&mut self, runtime: &dyn Runtime) -> Option<(NewReplica, Option<RecoveredLog>)> {
         while self.running.len() < limits::LOGS_OPENING_MAX
-            && let Some((dir, recovery)) = self.waiting.pop_front()
+            && let Some(((_, dir), recovery)) = self.waiting.pop_first()
         {
             let log = blocking::run(runtime, move || recovery.run());
             self.running.push(Box::pin(async move { (dir, log.await) }));

@@ -121,6 +121,11 @@ impl TestCluster {
         self.shared.now_ms.get()
     }
 
+    /// From now on work on other threads takes so long.
+    pub fn slow_down_disks(&self, ms: u64) {
+        self.shared.blocking_ms.set(ms);
+    }
+
     pub fn node(&self, id: NodeId) -> &TestNode {
         &self.nodes[&id]
     }
