@@ -115,6 +115,21 @@ fn data_of_a_topic_deleted_while_a_node_was_down_goes_once_the_metadata_is_known
 }
 
 #[test]
+fn a_node_serves_while_a_slow_disk_removes_a_deleted_topic() {
+    let mut cluster = cluster();
+    let (node, key) = (NodeId(3), cluster.key("t", 0));
+    cluster.slow_down_disks(2_000);
+    let topics = vec![DeleteTopicState { name: Some("t".to_owned()), topic_id: TopicId::ZERO }];
+    cluster.call(NodeId(1), 6, &DeleteTopicsRequest { topics, timeout_ms: 100, ..Default::default() });
+    cluster.wait_for("the replica to go", |cluster| cluster.node(node).host.borrow().replica(key).is_none());
+    let offset = cluster.send("first", "meanwhile");
+    assert_eq!(cluster.fetch(node, "first", offset, 0).high_watermark, offset + 1);
+    let is_there = |cluster: &TestCluster| directories(&cluster.node(node).disk).contains(&directory(key));
+    assert!(is_there(&cluster), "the shard removed it by itself");
+    cluster.wait_for("its data to go", |cluster| !is_there(cluster));
+}
+
+#[test]
 fn a_node_that_lost_its_metadata_deletes_nothing() {
     let mut cluster = cluster();
     let node = NodeId(3);

@@ -8,6 +8,7 @@ pub(crate) mod reassignment_reports;
 pub(crate) mod reconcile;
 mod settings;
 
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -26,6 +27,8 @@ pub(crate) struct Partitions {
     shard: usize,
     coordinators: Rc<Coordinators>,
     damaged_replicas: Rc<DamagedReplicas>,
+    /// Directories of replicas that are gone, until the same pass over the image removes them.
+    unwanted: RefCell<Vec<String>>,
 }
 
 impl Partitions {
@@ -36,6 +39,14 @@ impl Partitions {
         damaged_replicas: Rc<DamagedReplicas>,
     ) -> Rc<Partitions> {
         let ShardContext { node, hosts, runtime } = context;
-        Rc::new(Partitions { node, hosts, runtime, shard, coordinators, damaged_replicas })
+        Rc::new(Partitions {
+            node,
+            hosts,
+            runtime,
+            shard,
+            coordinators,
+            damaged_replicas,
+            unwanted: RefCell::default(),
+        })
     }
 }

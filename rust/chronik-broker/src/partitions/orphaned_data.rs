@@ -1,25 +1,44 @@
-//! Data of topics that were deleted, and of replicas that moved away, while this node was down: removed once it is
-//! certain that nobody misses it.
+//! Removes the data of topics that are deleted and of replicas that move away. Where that happened while this node was
+//! down, it does so once it is certain that nobody misses the data.
 //!
 //! Certain means: this start of the node is registered and the metadata is applied up to there, so the image holds
 //! every topic that existed then, and where its replicas are. A directory it has no replica for belongs to nobody. What
 //! has no partition's name, and what a topic of the image could own, is never touched.
 
+use std::sync::Arc;
+
 use chronik_coord::MetaImage;
+use chronik_log::DiskError;
 use chronik_wire::types::PartitionKey;
 
-use super::Partitions;
 use super::opening::Openings;
 use super::reconcile::partition_of;
+use super::{Partitions, blocking};
 use crate::hosts::Hosts;
 
 impl Partitions {
+    /// Removes the directories of the replicas that have just gone.
+    pub(super) async fn remove_unwanted(&self) {
+        let directories = self.unwanted.take();
+        let Some(first) = directories.first().cloned() else { return };
+        if let Some(Err(error)) = self.remove_directories(directories).await {
+            tracing::warn!(node = self.node.config.node.0, first, %error,
+                "data of a partition that is not here any more is left behind");
+        }
+    }
+
+    /// All in one go and away from the shard: hundreds take a disk a while.
+    async fn remove_directories(&self, directories: Vec<String>) -> Option<Result<(), DiskError>> {
+        let disk = Arc::clone(self.hosts.own().borrow().disk());
+        blocking::run(&*self.runtime, move || disk.remove_dirs(&directories)).await
+    }
+
     /// Removes what this shard is responsible for. The image must be of this start. A log that is being read is judged
     /// when that is done.
-    pub(super) fn remove_orphaned_data(&self, image: &MetaImage, openings: &Openings) {
+    pub(super) async fn remove_orphaned_data(&self, image: &MetaImage, openings: &Openings) {
         let node = self.node.config.node;
-        let host = self.hosts.own().borrow();
-        let mut directories = match host.unused_directories() {
+        let unused = self.hosts.own().borrow().unused_directories();
+        let mut directories = match unused {
             Ok(directories) => directories,
             Err(error) => {
                 tracing::warn!(node = node.0, %error, "data of deleted topics cannot be looked for");
@@ -35,7 +54,7 @@ impl Partitions {
                 && here.is_none_or(|member| member.generation != *generation)
         };
         directories.retain(|name| partition_of(name).filter(is_orphaned).is_some() && !openings.uses(name));
-        let (Some(first), count) = (directories.first(), directories.len()) else { return };
+        let (Some(first), count) = (directories.first().cloned(), directories.len()) else { return };
         if !self.node.start.had_metadata() {
             // Its metadata was lost or never there: then a missing topic is no proof that it was deleted.
             tracing::warn!(
@@ -46,8 +65,9 @@ impl Partitions {
             );
             return;
         }
-        match host.disk().remove_dirs(&directories) {
-            Ok(()) => {
+        match self.remove_directories(directories).await {
+            None => {}
+            Some(Ok(())) => {
                 tracing::info!(
                     node = node.0,
                     count,
@@ -55,7 +75,9 @@ impl Partitions {
                     "removed data of topics that were deleted meanwhile"
                 )
             }
-            Err(error) => tracing::warn!(node = node.0, %error, "data of a deleted topic is left behind"),
+            Some(Err(error)) => {
+                tracing::warn!(node = node.0, %error, "data of a deleted topic is left behind")
+            }
         }
     }
 }

@@ -58,9 +58,11 @@ impl Partitions {
                 done.is_current = true;
                 done.topics.clear();
                 self.remove_unplaced(&image);
-                self.remove_orphaned_data(&image, &done.openings);
+                self.remove_unwanted().await;
+                self.remove_orphaned_data(&image, &done.openings).await;
             }
             self.reconcile(&image, &mut done);
+            self.remove_unwanted().await;
             if done.held_back.is_empty() {
                 self.node.set_placed(self.shard, image.offset);
             }
@@ -78,6 +80,7 @@ impl Partitions {
                     () = self.runtime.sleep_until(again_at_ms), if !done.unopened.is_empty() => break,
                 };
                 self.on_log_read(&image, new, log, &mut done);
+                self.remove_unwanted().await;
             }
             let again = [std::mem::take(&mut done.unopened), std::mem::take(&mut done.held_back)];
             for id in again.into_iter().flatten() {
@@ -97,7 +100,7 @@ impl Partitions {
         if !new.is_in(image, self.node.config.node) {
             drop(log);
             if done.is_current {
-                self.remove_directories(&self.hosts.own().borrow(), &[new.spec.dir], &new.topic.name);
+                self.unwanted.borrow_mut().push(new.spec.dir);
             }
         } else if self.create_replica(new, log).is_err_and(|error| error.is_passing()) {
             done.unopened.insert(topic);
@@ -197,10 +200,9 @@ impl Partitions {
         self.remove_replicas(&mut self.hosts.own().borrow_mut(), left, &now.name);
     }
 
-    /// Removes replicas of one topic, and their directories in one go.
+    /// Removes replicas of one topic; their directories are unwanted from now on.
     fn remove_replicas(&self, host: &mut Host, keys: impl IntoIterator<Item = PartitionKey>, topic: &str) {
         let node = self.node.config.node;
-        let mut dirs = Vec::new();
         for key in keys {
             self.coordinators.remove(key);
             if let Some(timeline) = &self.node.config.timeline
@@ -211,17 +213,7 @@ impl Partitions {
                 timeline.note_removed_leader(self.runtime.now_us(), node, topic, change);
             }
             // One that was never created leaves nothing behind.
-            dirs.extend(host.close_replica(key));
-        }
-        self.remove_directories(host, &dirs, topic);
-    }
-
-    fn remove_directories(&self, host: &Host, dirs: &[String], topic: &str) {
-        if !dirs.is_empty()
-            && let Err(error) = host.disk().remove_dirs(dirs)
-        {
-            tracing::warn!(node = self.node.config.node.0, topic, %error,
-                "data of a partition that is not here any more is left behind");
+            self.unwanted.borrow_mut().extend(host.close_replica(key));
         }
     }
 
