@@ -34,6 +34,9 @@ class Processes:
             (folder / f"node{id}.toml").write_text(text)
             self.start(id)
 
+    def peer_port(self, id: int) -> int:
+        return self._ports[5000 + id]
+
     def start(self, id: int) -> None:
         environment = {name: value for name, value in os.environ.items() if not name.startswith("CHRONIK_")}
         environment |= {

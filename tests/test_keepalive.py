@@ -1,0 +1,30 @@
+"""A client or a peer that vanishes without a word leaves no connection behind: the kernel asks for it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from chronik.testing import Connection, wait_for
+
+SOCKETS = Path("/proc/net/tcp")
+ESTABLISHED, KEEPALIVE_TIMER = "01", "02"
+
+pytestmark = pytest.mark.skipif(not SOCKETS.exists(), reason="only Linux shows the timers of sockets")
+
+
+def is_kept_alive(port: int) -> bool:
+    """Whether a connection that was accepted at the port has the timer running."""
+    sockets = (line.split() for line in SOCKETS.read_text().splitlines()[1:])
+    return any(
+        local.endswith(f":{port:04X}") and state == ESTABLISHED and timer.startswith(KEEPALIVE_TIMER)
+        for _, local, _, state, _, timer, *_ in sockets
+    )
+
+
+def test_connections_of_clients_and_of_peers_are_kept_alive(processes):
+    with Connection(processes.addresses[1]) as connection:
+        connection.metadata([])
+        wait_for(lambda: is_kept_alive(int(processes.addresses[1].rpartition(":")[2])), 10, "a client's timer")
+    wait_for(lambda: is_kept_alive(processes.peer_port(1)), 10, "a peer's timer")
