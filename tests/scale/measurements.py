@@ -13,6 +13,8 @@ from statistics import median
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from chaos.run import quantile
+
 from .brokers import Broker, cpu_seconds, forget_cached_files, resident_bytes, wait_for_quiet_disk, wait_until_served
 from .clients import LoneProducer, Reader
 from .slow_disk import slow_reads
@@ -184,7 +186,3 @@ def quantiles(rounds: list[list[float]]) -> str:
     """The median and the 99th of a hundred, each the median of the rounds', in milliseconds."""
     seconds = (median(quantile(waits, share) for waits in rounds) for share in (0.5, 0.99))
     return " and ".join(f"{second * 1_000:.1f}" for second in seconds) + " ms"
-
-
-def quantile(seconds: list[float], share: float) -> float:
-    return sorted(seconds)[int(len(seconds) * share)]
