@@ -43,7 +43,7 @@ class Stock:
         }
 
     def write(self, bootstrap_servers: str) -> None:
-        admin = AdminClient({"bootstrap.servers": bootstrap_servers})
+        admin = AdminClient(settings_for(bootstrap_servers))
         for topic, size in self._topics.items():
             admin.create_topics([NewTopic(topic, size, len(NODES))])[topic].result()
         failed: list[KafkaError] = []
@@ -55,7 +55,7 @@ class Stock:
                 failed.append(error)
 
         limits = {"linger.ms": 5, "queue.buffering.max.kbytes": 64_000}
-        producer = Producer({"bootstrap.servers": bootstrap_servers, "enable.idempotence": True, **limits})
+        producer = Producer({**settings_for(bootstrap_servers), "enable.idempotence": True, **limits})
         places, value = list(self._acknowledged), os.urandom(VALUE_BYTES)
         for number in range(self._records):
             topic, partition = places[number % len(places)]
@@ -76,7 +76,7 @@ class Stock:
 
         def all_told() -> bool:
             # Leaders moved a moment ago, and a client that does not know it yet is told so: the next one asks again.
-            admin = AdminClient({"bootstrap.servers": bootstrap_servers})
+            admin = AdminClient(settings_for(bootstrap_servers))
             left = {TopicPartition(*place): OffsetSpec.latest() for place in self._acknowledged if place not in ends}
             for place, answer in admin.list_offsets(left, request_timeout=READ_SECONDS).items():
                 with suppress(KafkaException):
@@ -97,7 +97,7 @@ class Stock:
         return [problem for place in sample for problem in self._unreadable(bootstrap_servers, *place)]
 
     def _unreadable(self, bootstrap_servers: str, topic: str, partition: int) -> list[str]:
-        settings = {"bootstrap.servers": bootstrap_servers, "group.id": "stock", "check.crcs": True}
+        settings = {**settings_for(bootstrap_servers), "group.id": "stock", "check.crcs": True}
         consumer = Consumer({**settings, "enable.auto.commit": False})
         try:
             consumer.assign([TopicPartition(topic, partition, 0)])
@@ -109,3 +109,8 @@ class Stock:
             return []
         finally:
             consumer.close()
+
+
+def settings_for(bootstrap_servers: str) -> dict[str, str | int]:
+    """Of a client that does not print a line for each connection that a fault ends."""
+    return {"bootstrap.servers": bootstrap_servers, "log_level": 0}
