@@ -26,6 +26,8 @@ pub const REPLICAS_PER_TURN_MAX: usize = 256;
 /// Replicas of a host that are awake before idle ones get only every second tick; with twice as many every third, and
 /// so on, as far as the election timeout has room for it.
 pub const IDLE_REPLICAS_PER_TICK_MAX: usize = 128;
+/// Logs that nobody uses in one sync job; the others wait for the next.
+pub const IDLE_LOGS_PER_SYNC_MAX: usize = 64;
 /// Readies of one group handled in one turn; what is left keeps the group dirty.
 pub const READIES_PER_TURN_MAX: usize = 8;
 

@@ -1,4 +1,4 @@
-//! Groups that are awake by the hundred although nobody uses them get fewer ticks, and nothing else changes.
+//! Groups that are awake by the hundred although nobody uses them leave ticks and syncs to those in use.
 
 use crate::harness::*;
 use chronik_log::UnsyncedPolicy;
@@ -58,4 +58,31 @@ fn idle_groups_whose_leader_is_down_wait_no_longer_than_others() {
     let leaderless = (0..GROUPS).filter(|at| world.confirmed_leader(key(*at)).is_none()).count();
     // Two candidates of one group may tie.
     assert!(leaderless < GROUPS as usize / 20, "{leaderless} groups have no leader");
+}
+
+#[test]
+fn a_write_is_not_synced_together_with_the_votes_of_all_idle_groups() {
+    let mut world = World::with(1, |config| HostConfig { sync: SyncMode::Deferred, ..config });
+    let (node, used) = (NodeId(1), key(GROUPS));
+    world.create_all(used, TopicSettings::default());
+    (0..GROUPS).for_each(|at| world.open(node, key(at), TopicSettings::default()));
+    let now_ms = world.now_ms;
+    let host = world.host(1);
+    let first = host.turn(now_ms).sync.unwrap();
+    let mut answer = host.append(used, batch(&["a"]), Acks::All, LATE);
+    while host.is_dirty() {
+        host.turn(now_ms);
+    }
+    host.on_synced(first.run());
+
+    let second = host.turn(now_ms).sync.unwrap();
+    let (id, logs) = (second.id(), second.into_logs());
+    assert_eq!(logs.len(), 1 + limits::IDLE_LOGS_PER_SYNC_MAX);
+    host.on_synced(SyncReport::new(id, logs.into_iter().map(LogSync::run).collect()));
+    let third = host.turn(now_ms).sync.unwrap();
+    assert_eq!(answer.try_recv().unwrap(), ok(0));
+
+    host.on_synced(third.run());
+    world.settle();
+    assert!((0..GROUPS).all(|at| world.confirmed_leader(key(at)).is_some()), "some were never synced");
 }

@@ -45,7 +45,7 @@ pub struct TurnOutput {
     /// Messages to other nodes, in the order each peer must see them.
     pub messages: Vec<(NodeId, PartitionKey, ReplicaMessage)>,
     /// Logs to sync, only with [`SyncMode::Deferred`](crate::SyncMode::Deferred). At most one job is under way per
-    /// host: the next one leaves in a turn after `on_synced`, with everything that was written meanwhile.
+    /// host: the next one leaves in a turn after `on_synced`, with what was written meanwhile.
     pub sync: Option<SyncJob>,
     /// What is to be read from the disk elsewhere, at most one read per partition at a time.
     pub cold_reads: Vec<ColdRead>,

@@ -1,6 +1,6 @@
-//! Group sync: one job per host covers everything written since the last one.
+//! Group sync: one job per host covers what was written since the last one.
 //!
-//! While a job is under way on the disk thread, turns go on and logs collect; the next job takes them all. Each
+//! While a job is under way on the disk thread, turns go on and logs collect; the next job takes them. Each
 //! replica's promises leave when its part came back.
 
 use std::collections::BTreeSet;
@@ -11,6 +11,8 @@ use chronik_wire::types::PartitionKey;
 
 use super::replicas::{Replicas, panic_text};
 use crate::config::SyncMode;
+use crate::limits;
+use crate::replica::sleep;
 use crate::shared::Shared;
 
 /// Names one sync job of a host.
@@ -132,7 +134,7 @@ impl SyncState {
         if replicas.shared.config.sync != SyncMode::Deferred || self.under_way.is_some() {
             return None;
         }
-        let keys = std::mem::take(&mut replicas.shared.unsynced);
+        let keys = take_unsynced(replicas);
         let mut logs = Vec::with_capacity(keys.len());
         for key in keys {
             if let Some(batch) = replicas.with(key, |replica, _| replica.take_sync()).flatten() {
@@ -140,6 +142,8 @@ impl SyncState {
             }
         }
         if logs.is_empty() {
+            // Those that were left wait for no report.
+            want_next_job(&mut replicas.shared);
             return None;
         }
         self.started += 1;
@@ -158,9 +162,26 @@ impl SyncState {
         for LogSynced { key, result } in report.logs.into_iter().filter(|log| !removed.contains(&log.key)) {
             replicas.with(key, |replica, shared| replica.on_synced(result, shared));
         }
-        if let Some(key) = replicas.shared.unsynced.first().copied() {
-            // The next job leaves with the next turn.
-            replicas.shared.mark_dirty(key);
-        }
+        want_next_job(&mut replicas.shared);
+    }
+}
+
+/// The logs of the next job: all that are in use, and some others. Thousands of idle groups may elect at a time, and
+/// whoever is in one job with all their votes waits for seconds.
+fn take_unsynced(replicas: &mut Replicas) -> BTreeSet<PartitionKey> {
+    let mut keys = std::mem::take(&mut replicas.shared.unsynced);
+    if keys.len() > limits::IDLE_LOGS_PER_SYNC_MAX {
+        let idle = keys.iter().copied().filter(|key| !replicas.get(*key).is_some_and(sleep::is_in_use));
+        let left: BTreeSet<PartitionKey> = idle.skip(limits::IDLE_LOGS_PER_SYNC_MAX).collect();
+        keys.retain(|key| !left.contains(key));
+        replicas.shared.unsynced = left;
+    }
+    keys
+}
+
+/// If logs wait, their job leaves with the next turn.
+fn want_next_job(shared: &mut Shared) {
+    if let Some(key) = shared.unsynced.first().copied() {
+        shared.mark_dirty(key);
     }
 }

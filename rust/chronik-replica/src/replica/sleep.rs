@@ -66,12 +66,14 @@ pub(super) fn tick(replica: &mut Replica, shared: &mut Shared) {
     }
 }
 
-/// Whether nobody waits for this replica: no client uses it, the cluster does not, and it has no leader to replace.
+/// Whether a client has wanted something of the group since it last slept, or it is one of the cluster's own.
+pub(crate) fn is_in_use(replica: &Replica) -> bool {
+    replica.member.sleep.in_use || replica.state.machine.is_some()
+}
+
+/// Whether nobody uses this replica, and it has no leader to replace.
 fn is_idle(replica: &Replica, shared: &Shared) -> bool {
-    let member = &replica.member;
-    !member.sleep.in_use
-        && replica.state.machine.is_none()
-        && !member.leader().is_some_and(|leader| shared.down.contains(&leader))
+    !is_in_use(replica) && !replica.member.leader().is_some_and(|leader| shared.down.contains(&leader))
 }
 
 /// Whether no client has wanted anything of a quiet group, which was only elected or moved, and a heartbeat has
