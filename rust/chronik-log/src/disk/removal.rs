@@ -18,8 +18,8 @@ const SMALL_BYTES: u64 = 16 << 20;
 /// The same for directories that go together.
 const FEW_DIRECTORIES: usize = 16;
 /// What is taken from a file at a time, and the pause after it.
-const PIECE_BYTES: u64 = 8 << 20;
-const PIECE_PAUSE: Duration = Duration::from_millis(5);
+const PIECE_BYTES: u64 = 2 << 20;
+const PIECE_PAUSE: Duration = Duration::from_millis(2);
 /// Files up to this size go without either.
 const TINY_BYTES: u64 = 256 << 10;
 /// How long a file waits for those who still read it, before it is given back in one piece behind them.
