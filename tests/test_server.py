@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import signal
-import statistics
 import subprocess
 import time
 from pathlib import Path
@@ -213,8 +212,7 @@ def test_the_next_write_after_a_leaders_death_takes_at_most_two_seconds(processe
         processes.start(leader)
         processes.wait_until_whole()
         wait_for(lambda: processes.leader(TOPIC) > 0, 10)
-    # Other tests share the machine, and may hold up one round.
-    assert statistics.median(seconds) <= LEADER_KILL_SECONDS, seconds
+    assert max(seconds) <= LEADER_KILL_SECONDS, seconds
 
 
 def seconds_until_written(processes: Processes, dead_leader: int) -> float:
