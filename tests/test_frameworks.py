@@ -58,5 +58,5 @@ def run_example(python: Path, example: Path, packages: Path) -> subprocess.Compl
 
 
 def is_a_race_outside_chronik(report: str) -> bool:
-    """Faust and the clients share dictionaries between their threads without a lock."""
+    """Whether one thread changed a dictionary under another, in code that is not ours."""
     return "dictionary changed size during iteration" in report and not CHRONIK_FRAME.search(report)
