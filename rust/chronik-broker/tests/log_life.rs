@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::harness::client::{fetch_request, one};
 use crate::harness::{Options, TestCluster};
 use chronik_log::{DiskFault, FaultPlan, FileScope};
-use chronik_replica::LogTask;
+use chronik_replica::{LogTask, LogTaskKind};
 use chronik_wire::batch::{BatchBuilder, split_batches};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::PartitionData;
@@ -98,7 +98,7 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
     run_retention(&mut cluster, NOW_MS + HOUR_MS);
     let mut tasks: BTreeMap<NodeId, LogTask> = BTreeMap::new();
     for node in &nodes {
-        let task = cluster.node(*node).host.borrow_mut().take_log_task();
+        let task = cluster.node(*node).host.borrow_mut().take_log_task(LogTaskKind::Long);
         tasks.insert(*node, task.expect("every node has something to do"));
     }
     let mut rounds = 0;
@@ -147,7 +147,7 @@ fn offsets_by_time_are_found_in_a_compacted_log() {
     }
     run_retention(&mut cluster, NOW_MS + HOUR_MS);
     for node in cluster.nodes.values() {
-        let mut task = node.host.borrow_mut().take_log_task().expect("something to do");
+        let mut task = node.host.borrow_mut().take_log_task(LogTaskKind::Long).expect("something to do");
         let report = std::iter::repeat_with(|| task.step(1 << 20)).flatten().next().expect("it ends");
         node.host.borrow_mut().on_log_task_done(report);
     }

@@ -4,7 +4,7 @@ use crate::harness::client::{FETCH_VERSION, fetch_request, one, values};
 use crate::harness::{Options, TestCluster};
 use chronik_broker::PeerMessage;
 use chronik_log::{Disk, DiskFault, FaultPlan, FileScope, MemDisk};
-use chronik_replica::ReplicaMessage;
+use chronik_replica::{LogTaskKind, ReplicaMessage};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
@@ -230,7 +230,7 @@ fn the_log_of_a_small_topic_is_not_opened_behind_all_of_a_large_one() {
 fn work_on_logs(cluster: &TestCluster, node: NodeId) {
     let node = cluster.node(node);
     loop {
-        let Some(mut task) = node.host.borrow_mut().take_log_task() else { return };
+        let Some(mut task) = node.host.borrow_mut().take_log_task(LogTaskKind::Long) else { return };
         let report = std::iter::repeat_with(|| task.step(1 << 20)).flatten().next().expect("it ends");
         node.broker.on_log_task_done(report);
     }

@@ -19,7 +19,8 @@
 //!   [`set_log_start`](PartitionLog::set_log_start) obeys the replicated decision,
 //!   [`wants_boundary_snapshot`](PartitionLog::wants_boundary_snapshot) and
 //!   [`save_snapshot`](PartitionLog::save_snapshot) keep the state at segment ends,
-//!   [`drop_segments_below_log_start`](PartitionLog::drop_segments_below_log_start) frees the space.
+//!   [`drop_segments_below_log_start`](PartitionLog::drop_segments_below_log_start) lets segments go, and
+//!   [`begin_snapshot_job`](PartitionLog::begin_snapshot_job) hands out what of both waits for the disk.
 //!
 //! - *Compaction*: [`compaction_candidate`](PartitionLog::compaction_candidate) proposes,
 //!   [`begin_compaction`](PartitionLog::begin_compaction) obeys the replicated decision, the job runs elsewhere, and
@@ -66,6 +67,7 @@ mod search;
 mod segment;
 mod segment_job;
 mod snapshot;
+mod snapshot_job;
 mod sparse_index;
 mod state;
 mod sync;
@@ -92,6 +94,7 @@ pub use position::{Index, Term};
 pub use segment::SegmentInfo;
 pub use segment_job::{SegmentJob, SegmentReport};
 pub use snapshot::Snapshot;
+pub use snapshot_job::{SnapshotJob, SnapshotReport};
 pub use state::HardState;
 pub use sync::{SyncBatch, SyncDone};
 pub use terms::EpochEnd;

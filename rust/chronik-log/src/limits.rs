@@ -57,6 +57,9 @@ pub(crate) const UNSYNCED_OVERWRITES_MAX: usize = 1024;
 /// buffer alive.
 pub(crate) const PACKED_APPEND_BYTES_MAX: usize = 1 << 10;
 
+/// Snapshots of one log that wait in memory to be stored.
+pub(crate) const SNAPSHOTS_WAITING_MAX: usize = 16;
+
 /// Size at which MemDisk closes a slab of packed appends and begins another.
 pub(crate) const SLAB_BYTES: usize = 64 << 10;
 

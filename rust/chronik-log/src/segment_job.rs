@@ -12,7 +12,7 @@ use crate::index_file::{self, IndexFile, SegmentSummary};
 use crate::limits::SCAN_WINDOW_BYTES;
 use crate::reader::{ReadFault, SegmentReader};
 use crate::segment::{self, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
-use crate::snapshot::{self, Snapshot, SnapshotMark, TEMPORARY_SUFFIX};
+use crate::snapshot::{self, Snapshot, SnapshotMark, TEMPORARY_SUFFIX, Writer};
 use crate::sparse_index::Point;
 
 /// Work on one closed segment. May be dropped at any time; what it wrote is then removed when the log is next opened.
@@ -130,7 +130,7 @@ impl SegmentJob {
             Err(error) => (Err(error), None),
         };
         if let Some(stored) = &state
-            && let Err(error) = snapshot::store_beside(&**disk, dir, stored)
+            && let Err(error) = snapshot::store(&**disk, dir, stored, Writer::SegmentJob)
         {
             (result, state) = (Err(error), None);
         }

@@ -105,18 +105,18 @@ pub(crate) fn parse_file_name(name: &str) -> Option<Index> {
     name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.parse().ok().map(Index)
 }
 
+/// Who stores a snapshot. Each has a temporary name of its own, since two may store the same one at a time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Writer {
+    Log,
+    SegmentJob,
+    SnapshotJob,
+}
+
 /// Writes a snapshot so that it is there whole, or not at all.
-pub(crate) fn store(disk: &dyn Disk, dir: &str, snapshot: &Snapshot) -> Result<(), LogError> {
-    store_through(disk, dir, snapshot, &format!("{}{TEMPORARY_SUFFIX}", file_name(snapshot.index)))
-}
-
-/// The same beside the log, which may store one of the same index meanwhile.
-pub(crate) fn store_beside(disk: &dyn Disk, dir: &str, snapshot: &Snapshot) -> Result<(), LogError> {
-    store_through(disk, dir, snapshot, &format!("{}.beside{TEMPORARY_SUFFIX}", file_name(snapshot.index)))
-}
-
-fn store_through(disk: &dyn Disk, dir: &str, snapshot: &Snapshot, temporary: &str) -> Result<(), LogError> {
+pub(crate) fn store(disk: &dyn Disk, dir: &str, snapshot: &Snapshot, writer: Writer) -> Result<(), LogError> {
     let name = file_name(snapshot.index);
+    let temporary = &format!("{name}.{}{TEMPORARY_SUFFIX}", writer as u8);
     let file = disk.create_anew(dir, temporary)?;
     let written = file.append(&[snapshot.encode()]).and_then(|_| file.sync());
     if let Err(error) = written {
@@ -182,10 +182,10 @@ mod tests {
         let disk = MemDisk::new();
         disk.create_dir("p").unwrap();
         disk.set_quota(Some(10));
-        assert!(matches!(store(&disk, "p", &snapshot()), Err(LogError::DiskFull { .. })));
+        assert!(matches!(store(&disk, "p", &snapshot(), Writer::Log), Err(LogError::DiskFull { .. })));
         assert!(disk.list("p").unwrap().is_empty());
         disk.set_quota(None);
-        store(&disk, "p", &snapshot()).unwrap();
+        store(&disk, "p", &snapshot(), Writer::Log).unwrap();
         assert_eq!(load(&disk, "p", Index(40)).unwrap(), snapshot());
         assert_eq!(disk.list("p").unwrap(), [file_name(Index(40))]);
     }

@@ -61,6 +61,11 @@ impl Default for LogState {
 }
 
 impl LogState {
+    /// Whether the segment of that name is part of the log.
+    pub(crate) fn has_segment(&self, generation: u64, first_index: Index) -> bool {
+        generation == self.generation && first_index >= self.first_index
+    }
+
     fn encode(&self, slot: usize, sequence: u64) -> [u8; SLOT_BYTES] {
         let fields = [
             sequence,

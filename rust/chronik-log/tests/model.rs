@@ -246,9 +246,7 @@ impl World {
             }
             Op::DropSegments => {
                 self.log().drop_segments_below_log_start().unwrap();
-                let first_index = self.log().first_index();
-                self.model.drop_before(first_index);
-                assert!(self.model.first_offset <= self.model.log_start, "readable records were dropped");
+                self.run_snapshot_jobs();
             }
             Op::BeginSegmentJob => self.job = self.log().begin_segment_job(),
             Op::EndSegmentJob => {
@@ -361,6 +359,14 @@ impl World {
         if is_new {
             self.model.saved.insert(index, snapshot);
         }
+        self.run_snapshot_jobs();
+    }
+
+    fn run_snapshot_jobs(&mut self) {
+        self.log().run_snapshot_jobs().unwrap();
+        let first_index = self.log().first_index();
+        self.model.drop_before(first_index);
+        assert!(self.model.first_offset <= self.model.log_start, "readable records were dropped");
     }
 
     fn snapshot_at(&self, index: Index, term: Term, next_offset: Offset) -> Snapshot {

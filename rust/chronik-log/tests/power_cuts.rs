@@ -115,6 +115,7 @@ impl Life {
                 self.log.save_snapshot(&snapshot)?;
             }
         }
+        self.log.run_snapshot_jobs()?;
         self.log.set_log_start(Offset(16))?;
         // Dropped entries are promised no more, from before the first of them goes.
         let kept =
@@ -123,6 +124,7 @@ impl Life {
         self.promised.first_index = kept;
         self.log.drop_segments_below_log_start()?;
         self.append(17, 3, 2)?;
+        self.log.run_snapshot_jobs()?;
         self.sync()?;
         self.finish_segments()?;
         let ahead = Snapshot {

@@ -101,6 +101,9 @@ mutants! {
     /// The index file of a segment is believed whatever the segment holds by now. Caught by: entries that are not
     /// found.
     IndexFileBelieved = "index-file-believed",
+    /// The files of dropped segments go before it is durable that the log begins behind them. Caught by: a power cut in
+    /// between, after which the log does not open.
+    SegmentsGoFirst = "segments-go-first",
     /// The index file of a segment does not say which terms begin there: a log that is opened from it knows them no
     /// more. Caught by: a replica that finds damage on a sound disk.
     IndexFileForgetsTerms = "index-file-forgets-terms",
@@ -245,6 +248,7 @@ impl Mutant {
                 | Mutant::NewestValueDropped
                 | Mutant::OldFilesGoFirst
                 | Mutant::IndexFileBelieved
+                | Mutant::SegmentsGoFirst
                 | Mutant::CompactedAbortsTold
         )
     }

@@ -45,8 +45,8 @@ pub use entry::describe_entry;
 pub use error::{AppendError, ReadError, ReplicaError};
 pub use gate::{GateError, GateErrorKind, GatePass};
 pub use host::{
-    ColdRead, Host, LogRecovery, LogSync, LogSynced, LogTask, LogTaskReport, RecoveredLog, SyncId, SyncJob,
-    SyncReport, TurnOutput,
+    ColdRead, Host, LogRecovery, LogSync, LogSynced, LogTask, LogTaskKind, LogTaskReport, RecoveredLog,
+    SyncId, SyncJob, SyncReport, TurnOutput,
 };
 pub use ids::MemberId;
 pub use members::{Membership, TargetMember};

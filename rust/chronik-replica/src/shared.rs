@@ -53,6 +53,8 @@ pub(crate) struct Shared {
     pub(crate) catch_up: CatchUp,
     /// Replicas whose logs hold bytes that were not handed to a sync yet.
     pub(crate) unsynced: BTreeSet<PartitionKey>,
+    /// Replicas with snapshots to store, or files of dropped segments to remove.
+    pub(crate) snapshotting: BTreeSet<PartitionKey>,
     /// Replicas whose plan to compact is not carried out.
     pub(crate) uncompacted: BTreeSet<PartitionKey>,
     /// Replicas with segments that something may have to be done about.
@@ -94,6 +96,7 @@ impl Shared {
             adding_members: BTreeSet::new(),
             catch_up: CatchUp::default(),
             unsynced: BTreeSet::new(),
+            snapshotting: BTreeSet::new(),
             uncompacted: BTreeSet::new(),
             closed_segments: BTreeSet::new(),
             unread_segments: BTreeSet::new(),
@@ -199,6 +202,7 @@ impl Shared {
         self.unsynced.remove(&key);
         self.adding_members.remove(&key);
         self.catch_up.forget(key);
+        self.snapshotting.remove(&key);
         self.uncompacted.remove(&key);
         self.closed_segments.remove(&key);
         self.unread_segments.remove(&key);

@@ -12,6 +12,7 @@ mod gate;
 mod idle_groups;
 mod members;
 mod pressure;
+mod retention;
 mod sleep;
 mod storage;
 mod transaction_chaos;

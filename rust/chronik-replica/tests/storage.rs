@@ -753,7 +753,7 @@ fn a_log_that_grows_all_the_time_keeps_no_other_from_its_index_files() {
     }
     let host = world.host(1);
     let indexed = [(); 4].map(|()| {
-        let mut task = host.take_log_task().unwrap();
+        let mut task = host.take_log_task(LogTaskKind::Long).unwrap();
         host.on_log_task_done(task.step(u64::MAX).unwrap());
         task.key()
     });

@@ -16,7 +16,8 @@ use chronik_broker::{
 use chronik_coord::Endpoint;
 use chronik_log::MemDisk;
 use chronik_replica::{
-    Faults, GateMode, Host, HostConfig, LogTask, ReplicaCounters, ReplicaError, SyncMode, TurnOutput,
+    Faults, GateMode, Host, HostConfig, LogTask, LogTaskKind, ReplicaCounters, ReplicaError, SyncMode,
+    TurnOutput,
 };
 use chronik_wire::types::NodeId;
 
@@ -181,7 +182,7 @@ pub(crate) struct Node {
     judges_since_ms: Cell<u64>,
     timers: Timers,
     /// The work on a log under way.
-    log_task: RefCell<Option<LogTask>>,
+    log_tasks: RefCell<BTreeMap<LogTaskKind, LogTask>>,
     /// Connections of clients, by number and whether they came to the pinned address.
     connections: RefCell<BTreeMap<(u64, bool), Connection>>,
 }
@@ -284,7 +285,7 @@ impl Node {
             last_heartbeat_ms,
             judges_since_ms,
             timers,
-            log_task: RefCell::new(None),
+            log_tasks: RefCell::default(),
             connections: RefCell::default(),
         })
     }
@@ -350,24 +351,22 @@ impl Node {
         WALL_START_MS + (now_us / 1_000) as i64 + self.clock.wall_offset_ms.get()
     }
 
-    /// Takes the next work on a log up, if there is any and none is under way.
-    pub(crate) fn begin_log_task(&self) -> bool {
-        let mut log_task = self.log_task.borrow_mut();
-        if log_task.is_some() || !self.host.borrow().wants_log_task() {
+    /// Takes the next work on a log up, if there is any and none of its kind is under way.
+    pub(crate) fn begin_log_task(&self, kind: LogTaskKind) -> bool {
+        let mut log_tasks = self.log_tasks.borrow_mut();
+        if log_tasks.contains_key(&kind) || !self.host.borrow().wants_log_task(kind) {
             return false;
         }
-        *log_task = self.host.borrow_mut().take_log_task();
-        log_task.is_some()
+        log_tasks.extend(self.host.borrow_mut().take_log_task(kind).map(|task| (kind, task)));
+        log_tasks.contains_key(&kind)
     }
 
     /// A step of the work under way; false if that was the last.
-    pub(crate) fn step_log_task(&self) -> bool {
-        let mut log_task = self.log_task.borrow_mut();
-        let Some(report) = log_task.as_mut().map(|task| task.step(LOG_TASK_STEP_BYTES)) else {
-            return false;
-        };
-        let Some(report) = report else { return true };
-        *log_task = None;
+    pub(crate) fn step_log_task(&self, kind: LogTaskKind) -> bool {
+        let mut log_tasks = self.log_tasks.borrow_mut();
+        let Some(task) = log_tasks.get_mut(&kind) else { return false };
+        let Some(report) = task.step(LOG_TASK_STEP_BYTES) else { return true };
+        log_tasks.remove(&kind);
         self.broker.on_log_task_done(report);
         false
     }

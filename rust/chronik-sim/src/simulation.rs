@@ -22,7 +22,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_broker::CloseReason;
 use chronik_broker::PeerMessage;
-use chronik_replica::{ColdRead, SyncJob};
+use chronik_replica::{ColdRead, LogTaskKind, SyncJob};
 use chronik_wire::types::NodeId;
 
 use crate::coverage::Sights;
@@ -187,7 +187,7 @@ impl Simulation {
             Event::Deliver { link, sent_us, receiver, frame } => self.deliver(link, sent_us, receiver, frame),
             Event::Synced(id, incarnation, end) => self.synced(id, incarnation, end),
             Event::ColdRead(id, incarnation, read) => self.cold_read(id, incarnation, read),
-            Event::LogTask(id, incarnation) => self.work_on_log(id, incarnation),
+            Event::LogTask(id, incarnation, kind) => self.work_on_log(id, incarnation, kind),
             Event::Request(number) => self.request(number),
             Event::Answer(number, answer) => {
                 let digest = match &answer {
@@ -224,27 +224,28 @@ impl Simulation {
                 let after_us = 1 + self.random.below(node.turn_us.get());
                 self.board.after(after_us, Event::Turn(id, incarnation));
             }
-            let works = node.begin_log_task();
+            let begun = LogTaskKind::ALL.map(|kind| node.begin_log_task(kind).then_some(kind));
             for (to, message) in messages {
                 self.send(id, to, &PeerMessage::Node(message));
             }
-            if works {
-                self.board.after(1 + self.random.around(LOG_TASK_STEP_US), Event::LogTask(id, incarnation));
+            for kind in begun.into_iter().flatten() {
+                self.board
+                    .after(1 + self.random.around(LOG_TASK_STEP_US), Event::LogTask(id, incarnation, kind));
             }
         }
     }
 
     /// A step of a node's work on a log, which its shard does not wait for.
-    fn work_on_log(&mut self, id: NodeId, incarnation: Incarnation) {
+    fn work_on_log(&mut self, id: NodeId, incarnation: Incarnation, kind: LogTaskKind) {
         if self.servers.must_wait(id, incarnation) {
-            self.servers.keep(id, Event::LogTask(id, incarnation));
+            self.servers.keep(id, Event::LogTask(id, incarnation, kind));
             return;
         }
         let Some(node) = self.servers.node_in(id, incarnation) else { return };
-        let goes_on = node.step_log_task();
+        let goes_on = node.step_log_task(kind);
         self.board.note(7, id.0 as u64, u64::from(goes_on));
         if goes_on {
-            self.board.after(1 + self.random.around(LOG_TASK_STEP_US), Event::LogTask(id, incarnation));
+            self.board.after(1 + self.random.around(LOG_TASK_STEP_US), Event::LogTask(id, incarnation, kind));
         }
     }
 

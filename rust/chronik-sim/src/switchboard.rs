@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use chronik_broker::LocalFuture;
 use chronik_broker::NodeStatus;
-use chronik_replica::{ColdRead, SyncJob, SyncReport};
+use chronik_replica::{ColdRead, LogTaskKind, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
 
 use crate::engine::{Agenda, Owner, Tasks, Trace};
@@ -39,7 +39,7 @@ pub(crate) enum Event {
     /// What a leader wanted from its disk has been read.
     ColdRead(NodeId, Incarnation, ColdRead),
     /// A node's work on a log goes on.
-    LogTask(NodeId, Incarnation),
+    LogTask(NodeId, Incarnation, LogTaskKind),
     /// A client's request arrives.
     Request(u64),
     /// The answer to a client's request arrives.

@@ -101,6 +101,7 @@ fn write(input: &mut Input<'_>, log: &mut PartitionLog) -> Written {
         }
         if let Some(boundary) = log.wants_boundary_snapshot(index.prev()) {
             log.save_snapshot(&snapshot(log, boundary)).expect("there is room");
+            log.run_snapshot_jobs().expect("the disk works");
         }
     }
     log.sync_now().expect("the disk works");
@@ -166,6 +167,7 @@ fn compact(log: &mut PartitionLog, plan: CompactionPlan, written: &Written) -> R
     for _ in 0..STEPS_MAX {
         if let CompactionProgress::Done(done) = job.step(500)? {
             assert!(log.finish_compaction(done)?, "nothing else happened to the log");
+            log.run_snapshot_jobs()?;
             return Ok(());
         }
     }

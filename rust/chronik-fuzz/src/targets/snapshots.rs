@@ -108,6 +108,7 @@ fn write(disk: &MemDisk, conf_state: Bytes, machine: Bytes) {
         prefix: Bytes::new(),
     };
     log.save_snapshot(&snapshot).expect("there is room");
+    log.run_snapshot_jobs().expect("the disk works");
     log.sync_now().expect("the disk works");
 }
 

@@ -150,6 +150,7 @@ fn fill(log: &mut PartitionLog, history: &History, until: usize) {
         }
         if let Some(boundary) = log.wants_boundary_snapshot(entry.index.prev()) {
             log.save_snapshot(&snapshot_at(log, boundary)).unwrap();
+            log.run_snapshot_jobs().unwrap();
         }
     }
     log.sync_now().unwrap();
@@ -174,7 +175,8 @@ fn compact(log: &mut PartitionLog, history: &History, plan: CompactionPlan) -> R
     loop {
         let before = job.moved_bytes();
         if let CompactionProgress::Done(done) = job.step(300)? {
-            return log.finish_compaction(done);
+            let counts = log.finish_compaction(done)?;
+            return log.run_snapshot_jobs().map(|()| counts);
         }
         // Whoever bounds its speed counts on this.
         assert!(job.moved_bytes() >= before + 300, "a step does what it is asked for");
@@ -314,6 +316,7 @@ proptest! {
                 for log in &mut logs {
                     log.set_log_start(to).unwrap();
                     log.drop_segments_below_log_start().unwrap();
+log.run_snapshot_jobs().unwrap();
                     check(log, &history, Some(*last));
                 }
                 prop_assert_eq!(read_all(&logs[0], 700), read_all(&logs[1], 5_000));

@@ -2,12 +2,13 @@
 //!
 //! [`PartitionLog`] puts parts together, each of which owns its state: [`dir`] is the directory on the disk,
 //! [`small_state`] what the state file holds, [`segments`] the entries, [`compacted`] what comes before them
-//! in a compacted log, and [`snapshots`] the replica's saved states. This file opens the log, keeps its small
-//! state, and says what must be synced; [`read`] answers questions, and [`write`](mod@write) changes the log.
+//! in a compacted log, [`snapshots`] the replica's saved states, and [`leftovers`] the files that are to go. This file
+//! opens the log, keeps its small state, and says what must be synced; [`read`] answers questions, and
+//! [`write`](mod@write) changes the log.
 //!
 //! What concerns several parts has an order, which stands in one place each: [`recovery`] and [`adopt`] for
 //! opening, [`append`] and [`truncate`] for entries, [`retention`] for old segments, [`install`] for a
-//! snapshot that replaces the log, [`compact`] and [`segment_jobs`] for jobs.
+//! snapshot that replaces the log, [`compact`], [`segment_jobs`] and [`snapshot_jobs`] for jobs.
 //! Must not: look into records, decide what is committed, or know the time.
 
 mod adopt;
@@ -17,6 +18,7 @@ mod compacted;
 mod dir;
 mod install;
 mod kafka_read;
+mod leftovers;
 mod raft_read;
 mod read;
 mod recovery;
@@ -24,6 +26,7 @@ mod retention;
 mod segment_jobs;
 mod segments;
 mod small_state;
+mod snapshot_jobs;
 mod snapshots;
 pub(crate) mod tear;
 mod truncate;
@@ -61,6 +64,7 @@ pub struct PartitionLog {
     tail: Tail,
     compacted: compacted::Compacted,
     snapshots: snapshots::Snapshots,
+    leftovers: leftovers::Leftovers,
     /// Segments that were closed behind this entry get no index file yet.
     rest_behind: Index,
     recovery: RecoveryReport,
@@ -80,6 +84,7 @@ impl PartitionLog {
 
     /// Removes the log and its directory, durably.
     pub fn destroy(self) -> Result<(), LogError> {
+        drop(self.leftovers);
         self.dir.destroy()
     }
 

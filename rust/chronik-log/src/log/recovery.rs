@@ -21,6 +21,7 @@ use chronik_wire::types::Offset;
 use super::adopt::adopt;
 use super::compacted::Compacted;
 use super::dir::LogDir;
+use super::leftovers::Leftovers;
 use super::segments::{FoundSegments, Segments};
 use super::small_state::SmallState;
 use super::snapshots::Snapshots;
@@ -77,13 +78,18 @@ pub(super) fn open(disk: Arc<dyn Disk>, dir: &str, config: Arc<LogConfig>) -> Re
         Err(error) if error.is_passing() && planted(Mutant::UnlistedLogIsEmpty) => Names::default(),
         names => names?,
     };
-    let (state_file, state) = StateFile::open(&*disk, dir, names.has_state)?;
+    let (mut state_file, state) = StateFile::open(&*disk, dir, names.has_state)?;
     if !names.has_state && (!names.segments.is_empty() || names.has_manifest) {
         return Err(LogError::corrupt(format!("{dir}/{STATE_FILE}"), 0, "segments without a state file"));
     }
     let is_new = !names.has_state;
     let mut recovery = Recovery::begin(disk, dir, config, state)?;
     recovery.load_prefix(&names)?;
+    if names.segments.iter().any(|(generation, first_index)| !state.has_segment(*generation, *first_index)) {
+        // The state that does without them may be in the page cache alone.
+        state_file.write(&state)?;
+        state_file.hand_out().map_or(Ok(()), |file| file.sync())?;
+    }
     recovery.remove_leftovers(&names)?;
     let damage = recovery.scan()?;
     if let Some(damage) = damage {
@@ -181,7 +187,7 @@ impl Recovery {
     /// Repeats removals that a crash may have undone, and lists the segments that count.
     fn remove_leftovers(&mut self, names: &Names) -> Result<(), LogError> {
         for (generation, first_index) in &names.segments {
-            if *generation == self.state.generation && *first_index >= self.state.first_index {
+            if self.state.has_segment(*generation, *first_index) {
                 self.files.push(*first_index);
             } else {
                 self.disk.remove(&self.dir, &segment::file_name(*generation, *first_index))?;
@@ -486,6 +492,7 @@ impl Recovery {
             tail: Tail::default(),
             compacted: Compacted::new(self.prefix),
             snapshots: Snapshots::new(snapshots),
+            leftovers: Leftovers::new(),
             rest_behind: Index(u64::MAX),
             recovery: self.report,
         };

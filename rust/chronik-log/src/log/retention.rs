@@ -70,11 +70,11 @@ pub(super) fn drop_segments(log: &mut PartitionLog) -> Result<usize, LogError> {
     };
 
     let (count, last_dropped) = (at + 1, closed[at].last_index());
-    // First the promise to need them no more, durably; whatever removal a crash prevents, recovery repeats.
-    log.write_state_durably(LogState { first_index: last_dropped.next(), ..log.state.get() })?;
+    // A job makes this durable before it removes a file; whatever removal a crash prevents, recovery repeats.
+    log.write_state(LogState { first_index: last_dropped.next(), ..log.state.get() })?;
     log.terms.drop_before(last_dropped, log.log_start());
-    log.segments.remove_oldest(count, &mut log.dir)?;
-    log.snapshots.remove_before(last_dropped, &mut log.dir)?;
+    log.leftovers.add(log.segments.forget_oldest(count));
+    log.leftovers.add(log.snapshots.forget_before(last_dropped));
     // Entries of dropped segments must not be answered from memory.
     log.tail.drop_before(last_dropped.next());
     drop_compacted_files(log)?;

@@ -121,7 +121,7 @@ pub(super) fn finish(log: &mut PartitionLog, report: SegmentReport) -> Result<()
         return report.result.map(drop);
     }
     if let Some(state) = report.state {
-        snapshots::adopt(log, state, report.id.generation)?;
+        snapshots::adopt(log, state);
     }
     let SegmentId { generation, first_index } = report.id;
     let temporary = temporary_name(generation, first_index);

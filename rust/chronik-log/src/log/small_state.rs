@@ -53,6 +53,11 @@ impl SmallState {
         if std::mem::take(&mut self.dirty) { self.file.hand_out() } else { None }
     }
 
+    /// The file, for a sync that no promise waits for.
+    pub(super) fn hand_out(&mut self) -> Option<Arc<dyn DiskFile>> {
+        self.file.hand_out()
+    }
+
     /// The log is synced up to `index`. The next write records it.
     pub(super) fn note_synced(&mut self, index: Index) {
         self.state.synced_through = self.state.synced_through.max(index);

@@ -4,27 +4,46 @@ use super::PartitionLog;
 use super::dir::LogDir;
 use crate::Index;
 use crate::error::LogError;
-use crate::limits::SNAPSHOT_BYTES_MAX;
-use crate::snapshot::{self, Snapshot, SnapshotMark};
+use crate::limits::{SNAPSHOT_BYTES_MAX, SNAPSHOTS_WAITING_MAX};
+use crate::snapshot::{self, Snapshot, SnapshotMark, Writer};
 
-/// Which snapshots are on the disk.
+/// Which snapshots are on the disk, and which wait for a job to store them.
 #[derive(Debug)]
 pub(super) struct Snapshots {
     /// Ascending.
     marks: Vec<SnapshotMark>,
+    /// In the order in which they were taken.
+    waiting: Vec<Snapshot>,
 }
 
 impl Snapshots {
     pub(super) fn new(marks: Vec<SnapshotMark>) -> Snapshots {
-        Snapshots { marks }
+        Snapshots { marks, waiting: Vec::new() }
     }
 
+    /// Whether that one is on the disk.
     pub(super) fn has(&self, index: Index) -> bool {
         self.marks.binary_search_by_key(&index, |mark| mark.index).is_ok()
     }
 
+    /// Whether it is on the disk, or on its way there.
+    pub(super) fn is_taken(&self, index: Index) -> bool {
+        self.has(index) || self.waiting.iter().any(|snapshot| snapshot.index == index)
+    }
+
     pub(super) fn newest(&self) -> Option<Index> {
         self.marks.last().map(|mark| mark.index)
+    }
+
+    pub(super) fn waiting(&self) -> &[Snapshot] {
+        &self.waiting
+    }
+
+    /// Where the disk cannot keep up, the newest takes the place of the one before, whose segment then goes with the
+    /// next.
+    fn add_waiting(&mut self, snapshot: Snapshot) {
+        self.waiting.truncate(SNAPSHOTS_WAITING_MAX - 1);
+        self.waiting.push(snapshot);
     }
 
     fn insert(&mut self, mark: SnapshotMark) {
@@ -32,27 +51,20 @@ impl Snapshots {
         self.marks.insert(at, mark);
     }
 
-    fn remove(&mut self, index: Index, dir: &mut LogDir) -> Result<(), LogError> {
-        self.marks.retain(|mark| mark.index != index);
-        remove_file(index, dir)
-    }
-
-    /// Removes those before the one at `index`.
-    pub(super) fn remove_before(&mut self, index: Index, dir: &mut LogDir) -> Result<(), LogError> {
+    /// Forgets those before the one at `index`; the names of their files.
+    pub(super) fn forget_before(&mut self, index: Index) -> Vec<String> {
+        self.waiting.retain(|snapshot| snapshot.index > index);
         let count = self.marks.partition_point(|mark| mark.index < index);
-        let gone: Vec<Index> = self.marks.drain(..count).map(|mark| mark.index).collect();
-        gone.into_iter().try_for_each(|index| remove_file(index, dir))
+        self.marks.drain(..count).map(|mark| snapshot::file_name(mark.index)).collect()
     }
 
     /// Removes all but this one, which is on the disk.
     pub(super) fn replace_all(&mut self, by: SnapshotMark, dir: &mut LogDir) -> Result<(), LogError> {
+        self.waiting.clear();
         let old = std::mem::replace(&mut self.marks, vec![by]);
-        old.iter().filter(|mark| mark.index != by.index).try_for_each(|mark| remove_file(mark.index, dir))
+        let mut others = old.iter().filter(|mark| mark.index != by.index);
+        others.try_for_each(|mark| dir.remove(&snapshot::file_name(mark.index)))
     }
-}
-
-fn remove_file(index: Index, dir: &mut LogDir) -> Result<(), LogError> {
-    dir.remove(&snapshot::file_name(index))
 }
 
 pub(super) fn load(index: Index, dir: &LogDir) -> Result<Snapshot, LogError> {
@@ -61,34 +73,30 @@ pub(super) fn load(index: Index, dir: &LogDir) -> Result<Snapshot, LogError> {
 
 /// Writes a snapshot, durably.
 pub(super) fn store(snapshot: &Snapshot, dir: &mut LogDir) -> Result<(), LogError> {
-    let stored = snapshot::store(&**dir.disk(), dir.name(), snapshot);
+    let stored = snapshot::store(&**dir.disk(), dir.name(), snapshot, Writer::Log);
     dir.poisoning_unless_passing(stored)?;
     dir.mark_synced();
     Ok(())
 }
 
-/// Stores the replica's state as of an index of this log, which has none yet.
+/// Has the next job store the replica's state as of an index of this log, which has none yet.
 pub(super) fn save(log: &mut PartitionLog, snapshot: &Snapshot) -> Result<(), LogError> {
     check(log, snapshot)?;
     log.ensure_created()?;
-    store(snapshot, &mut log.dir)?;
-    let newest = log.snapshots.newest();
-    log.snapshots.insert(SnapshotMark::from(snapshot));
-    // Any other was looked at when it ceased to be the newest.
-    newest.into_iter().chain([snapshot.index]).try_for_each(|index| remove_if_superseded(log, index))
+    log.snapshots.add_waiting(snapshot.clone());
+    Ok(())
 }
 
-/// Takes note of a snapshot that was stored beside the log of `generation`.
-pub(super) fn adopt(log: &mut PartitionLog, state: SnapshotMark, generation: u64) -> Result<(), LogError> {
-    if log.snapshots.has(state.index) {
-        return Ok(());
+/// Takes note of a snapshot that a job has stored.
+pub(super) fn adopt(log: &mut PartitionLog, stored: SnapshotMark) {
+    log.snapshots.waiting.retain(|snapshot| snapshot.index != stored.index);
+    if log.snapshots.has(stored.index) {
+        return;
     }
     let newest = log.snapshots.newest();
-    if generation != log.segments.generation() || newest > Some(state.index) {
-        return remove_file(state.index, &mut log.dir);
-    }
-    log.snapshots.insert(state);
-    newest.map_or(Ok(()), |index| remove_if_superseded(log, index))
+    log.snapshots.insert(stored);
+    // Any other was looked at when it ceased to be the newest.
+    newest.into_iter().chain([stored.index]).for_each(|index| forget_if_superseded(log, index));
 }
 
 fn check(log: &PartitionLog, snapshot: &Snapshot) -> Result<(), LogError> {
@@ -105,10 +113,10 @@ fn check(log: &PartitionLog, snapshot: &Snapshot) -> Result<(), LogError> {
 }
 
 /// Keeps the newest snapshot, the one before the first entry, and those at boundaries.
-fn remove_if_superseded(log: &mut PartitionLog, index: Index) -> Result<(), LogError> {
+fn forget_if_superseded(log: &mut PartitionLog, index: Index) {
     let before = log.first_index().prev();
-    if Some(index) == log.snapshots.newest() || index == before || log.segments.is_boundary(index) {
-        return Ok(());
+    if Some(index) != log.snapshots.newest() && index != before && !log.segments.is_boundary(index) {
+        log.snapshots.marks.retain(|mark| mark.index != index);
+        log.leftovers.add([snapshot::file_name(index)]);
     }
-    log.snapshots.remove(index, &mut log.dir)
 }

@@ -43,7 +43,7 @@ pub(super) fn filled(disk: &MemDisk, last: u64) -> PartitionLog {
     log
 }
 
-fn state_at(log: &PartitionLog, index: u64) -> Snapshot {
+pub(super) fn state_at(log: &PartitionLog, index: u64) -> Snapshot {
     Snapshot {
         index: Index(index),
         term: log.term(Index(index)).unwrap(),
@@ -429,7 +429,8 @@ fn retention_drops_whole_segments_once_their_boundary_has_a_snapshot() {
     assert_eq!(boundary, segments[1].last_index);
     log.save_snapshot(&state_at(&log, boundary.0)).unwrap();
     assert_eq!(log.wants_boundary_snapshot(boundary), Some(segments[2].last_index));
-    assert_eq!(log.drop_segments_below_log_start().unwrap(), 2);
+    log.run_snapshot_jobs().unwrap();
+    assert_eq!(log.segments(), segments[2..]);
     let term = log.term(boundary).unwrap();
     disk.crash(UnsyncedPolicy::Drop);
     for log in [log, open(&disk).unwrap()] {
@@ -460,7 +461,7 @@ fn an_expired_active_segment_is_closed_and_dropped() {
     assert_eq!(log.drop_segments_below_log_start().unwrap(), 0);
     assert_eq!(log.wants_boundary_snapshot(Index(10)), Some(Index(10)));
     log.save_snapshot(&state_at(&log, 10)).unwrap();
-    assert_eq!(log.drop_segments_below_log_start().unwrap(), 1);
+    log.run_snapshot_jobs().unwrap();
     assert_eq!((log.size_bytes(), log.first_index(), log.last_index()), (0, Index(11), Index(10)));
     assert_eq!(log.retention_candidate(i64::MAX, Some(0), Some(0), log.log_end()), None);
     log.append(&[batch_entry(11, 1, log.log_end().0, 2, b"on")]).unwrap();
@@ -674,8 +675,10 @@ fn a_log_whose_first_snapshot_is_gone_is_refused() {
     let mut log = filled(&disk, 40);
     let boundary = log.segments()[1].last_index;
     log.save_snapshot(&state_at(&log, boundary.0)).unwrap();
+    log.run_snapshot_jobs().unwrap();
     log.set_log_start(log.segments()[2].end_offset).unwrap();
     assert_eq!(log.drop_segments_below_log_start().unwrap(), 2);
+    log.run_snapshot_jobs().unwrap();
     let names = crate::Disk::list(&disk, DIR).unwrap();
     let snapshot = names.iter().find(|name| name.starts_with("snapshot")).unwrap();
     crate::Disk::remove(&disk, DIR, snapshot).unwrap();

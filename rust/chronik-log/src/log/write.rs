@@ -4,7 +4,9 @@
 use bytes::Bytes;
 use chronik_wire::types::Offset;
 
-use super::{PartitionLog, append, compact, compacted, install, retention, segment_jobs, snapshots};
+use super::{
+    PartitionLog, append, compact, compacted, install, retention, segment_jobs, snapshot_jobs, snapshots,
+};
 use crate::Index;
 use crate::compaction::{
     self, AbortedRecords, CompactionDone, CompactionJob, CompactionPlan, CompactionRules, PrefixPlace,
@@ -14,6 +16,7 @@ use crate::error::LogError;
 use crate::segment::Segment;
 use crate::segment_job::{SegmentJob, SegmentReport};
 use crate::snapshot::Snapshot;
+use crate::snapshot_job::{SnapshotJob, SnapshotReport};
 use crate::state::LogState;
 
 impl PartitionLog {
@@ -54,7 +57,8 @@ impl PartitionLog {
     }
 
     /// Drops the segments whose offsets all lie below the log start or are compacted, as far as the snapshot at their
-    /// end is there; returns how many went. Files of the compacted prefix below the log start go as well.
+    /// end is there; returns how many went. [A job](Self::begin_snapshot_job) removes their files. Files of the compacted
+    /// prefix below the log start go at once.
     ///
     /// If the active segment is such a one it is closed, so that
     /// [`wants_boundary_snapshot`](Self::wants_boundary_snapshot) asks for the snapshot that lets it go.
@@ -69,17 +73,39 @@ impl PartitionLog {
     pub fn wants_boundary_snapshot(&self, applied: Index) -> Option<Index> {
         let closed = self.segments.closed();
         let from = closed.partition_point(|segment| segment.last_index() < applied);
-        closed[from..].iter().map(Segment::last_index).find(|index| !self.snapshots.has(*index))
+        closed[from..].iter().map(Segment::last_index).find(|index| !self.snapshots.is_taken(*index))
     }
 
-    /// Stores the replica's state as of an index of this log, durably. Older snapshots that are neither at a
-    /// boundary nor needed go.
+    /// Has [a job](Self::begin_snapshot_job) store the replica's state as of an index of this log. Older snapshots that
+    /// are neither at a boundary nor needed go then.
     ///
     /// # Panics
     /// If the snapshot contradicts the log.
     pub fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
         self.dir.check_writable()?;
-        if self.snapshots.has(snapshot.index) { Ok(()) } else { snapshots::save(self, snapshot) }
+        if self.snapshots.is_taken(snapshot.index) { Ok(()) } else { snapshots::save(self, snapshot) }
+    }
+
+    /// Whether [`begin_snapshot_job`](Self::begin_snapshot_job) brings one.
+    pub fn wants_snapshot_job(&self) -> bool {
+        snapshot_jobs::wants(self)
+    }
+
+    /// The job that removes the files of dropped segments and stores the snapshots that were saved; `None` if there is
+    /// nothing to do. One at a time; the log goes on meanwhile.
+    pub fn begin_snapshot_job(&mut self) -> Option<SnapshotJob> {
+        snapshot_jobs::begin(self)
+    }
+
+    /// Takes note of what a job did, and drops the segments that waited for its snapshots. After an error that
+    /// [passes](LogError::is_passing) the next job goes on; any other poisons the log.
+    pub fn finish_snapshot_job(&mut self, report: SnapshotReport) -> Result<(), LogError> {
+        snapshot_jobs::finish(self, report)
+    }
+
+    /// Runs these jobs at once, until none is wanted.
+    pub fn run_snapshot_jobs(&mut self) -> Result<(), LogError> {
+        snapshot_jobs::run_all(self)
     }
 
     /// Replaces the whole log by a state: it has no entry after the snapshot's index, and everything at or below
@@ -137,7 +163,7 @@ impl PartitionLog {
         let dirty = closed
             .skip_while(|segment| segment.end_offset <= clean_end)
             .take_while(|segment| segment.end_offset <= limit);
-        let can_start_behind = |segment: &Segment| self.snapshots.has(segment.last_index());
+        let can_start_behind = |segment: &Segment| self.snapshots.is_taken(segment.last_index());
         compaction::candidate(now_ms, rules, clean_bytes, dirty, can_start_behind)
     }
 

@@ -1,13 +1,14 @@
 //! One node on one shard: its host, its broker, its tasks, and what waits for it while it is frozen.
 
 use std::cell::{Cell, RefCell};
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_broker::{Broker, Hosts, NodeState, PeerMessage, ShardSender};
 use chronik_log::Disk;
 use chronik_replica::{
-    ColdRead, Host, HostConfig, LogTaskReport, ReplicaError, SyncMode, SyncReport, TurnOutput,
+    ColdRead, Host, HostConfig, LogTaskKind, LogTaskReport, ReplicaError, SyncMode, SyncReport, TurnOutput,
 };
 use chronik_wire::types::NodeId;
 
@@ -82,8 +83,8 @@ pub(crate) struct HostedNode {
     catching_up: Cell<bool>,
     disk_thread: Option<DiskThread>,
     compaction_due_ms: Cell<u64>,
-    /// Started with the first task.
-    log_thread: RefCell<Option<LogThread>>,
+    /// Each is started with its first task.
+    log_threads: RefCell<BTreeMap<LogTaskKind, LogThread>>,
     port: Arc<ShardPort>,
 }
 
@@ -136,7 +137,7 @@ impl HostedNode {
             catching_up: Cell::new(false),
             disk_thread,
             compaction_due_ms: Cell::new(0),
-            log_thread: RefCell::new(None),
+            log_threads: RefCell::default(),
             port,
         }))
     }
@@ -210,44 +211,48 @@ impl HostedNode {
         for read in output.cold_reads.drain(..) {
             self.scope.spawn(read_cold(Rc::clone(&self.host), read));
         }
-        self.start_log_task();
+        self.start_log_tasks();
         Some(output)
     }
 
-    /// Hands the next work on a log to its thread, if there is one to run.
-    fn start_log_task(&self) {
-        if !self.host.borrow().wants_log_task() {
-            return;
-        }
-        let mut thread = self.log_thread.borrow_mut();
-        if thread.is_none() {
-            match LogThread::start(
-                self.node,
-                self.incarnation,
-                Arc::clone(&self.port),
-                Arc::clone(&self.state.long_work),
-            ) {
-                Ok(started) => *thread = Some(started),
-                Err(error) => return tracing::warn!(node = %self.node, %error, "no thread for work on logs"),
+    /// Hands the next work on logs to its threads, if there is any.
+    fn start_log_tasks(&self) {
+        for kind in LogTaskKind::ALL {
+            if self.host.borrow().wants_log_task(kind)
+                && let Err(error) = self.start_log_task(kind)
+            {
+                tracing::warn!(node = %self.node, %error, "no thread for work on logs");
             }
-        }
-        if let (Some(thread), Some(task)) = (thread.as_ref(), self.host.borrow_mut().take_log_task()) {
-            thread.submit(task);
         }
     }
 
-    /// The thread for work on logs has finished a task of this incarnation.
+    fn start_log_task(&self, kind: LogTaskKind) -> std::io::Result<()> {
+        let mut threads = self.log_threads.borrow_mut();
+        let thread = match threads.entry(kind) {
+            Entry::Occupied(started) => started.into_mut(),
+            Entry::Vacant(place) => {
+                let (port, long_work) = (Arc::clone(&self.port), Arc::clone(&self.state.long_work));
+                place.insert(LogThread::start(self.node, self.incarnation, port, long_work)?)
+            }
+        };
+        if let Some(task) = self.host.borrow_mut().take_log_task(kind) {
+            thread.submit(task);
+        }
+        Ok(())
+    }
+
+    /// A thread for work on logs has finished a task of this incarnation.
     pub(crate) fn on_log_task_done(&self, report: LogTaskReport) {
         let _scope = self.scope.log_scope();
         self.broker.on_log_task_done(report);
-        self.start_log_task();
+        self.start_log_tasks();
     }
 
     /// What is due because time passed: retention and compaction.
     pub(crate) fn run_retention(&self, wall_ms: i64) {
         let _scope = self.scope.log_scope();
         self.host.borrow_mut().run_retention(wall_ms);
-        self.start_log_task();
+        self.start_log_tasks();
     }
 
     /// When to look for something to compact again.
@@ -260,7 +265,7 @@ impl HostedNode {
         let _scope = self.scope.log_scope();
         self.compaction_due_ms.set(now_ms.saturating_add(self.state.settings().compaction_pause_ms.max(1)));
         self.host.borrow_mut().run_compaction(wall_ms);
-        self.start_log_task();
+        self.start_log_tasks();
     }
 
     /// The disk thread has finished a job of this incarnation.

@@ -1,5 +1,5 @@
-//! The thread that works on a node's logs while its shard serves: compactions, index files, checks. One task at a time,
-//! a piece at a time, no faster than it may.
+//! A thread that works on a node's logs while its shard serves; each kind of task has its own. One task at a time, a
+//! piece at a time, no faster than it may.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
@@ -54,8 +54,8 @@ impl LogThread {
         Ok(LogThread { tasks: Some(tasks), going_on: Some(going_on), thread: Some(thread) })
     }
 
-    /// Hands over a task. The host has one under way at a time; what waits before it is of replicas that have gone
-    /// since.
+    /// Hands over a task. The host has one of a kind under way at a time; what waits before it is of replicas that have
+    /// gone since.
     pub(crate) fn submit(&self, task: LogTask) {
         if let Some(tasks) = &self.tasks {
             // A thread that is gone takes nothing; the log stays as it is, which is as right.
@@ -69,12 +69,17 @@ impl Worker {
     fn run(&self, mut task: LogTask) -> bool {
         loop {
             let (began, moved_bytes) = (Instant::now(), task.moved_bytes());
-            self.long_work.note_compaction(task.key(), task.compaction_progress());
+            let progress = task.compaction_progress();
+            if progress.is_some() {
+                self.long_work.note_compaction(task.key(), progress);
+            }
             let report = task.step(limits::LOG_TASK_STEP_BYTES);
             let pause = pause_after(task.is_check(), task.moved_bytes() - moved_bytes, began.elapsed());
             let is_over = report.is_some();
             if let Some(report) = report {
-                self.long_work.note_compaction(task.key(), None);
+                if progress.is_some() {
+                    self.long_work.note_compaction(task.key(), None);
+                }
                 let Worker { node, incarnation, .. } = *self;
                 self.port.send(Event::LogTaskDone { node, incarnation, report });
             }

@@ -3,7 +3,7 @@
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::Host;
-use super::log_tasks::{LogTask, LogTaskReport};
+use super::log_tasks::{LogTask, LogTaskKind, LogTaskReport};
 use super::peer_news::PeerNews;
 use super::sync::SyncReport;
 use crate::config::VoterStatus;
@@ -81,13 +81,13 @@ impl Host {
     }
 
     /// Whether [`take_log_task`](Self::take_log_task) may bring something.
-    pub fn wants_log_task(&self) -> bool {
-        self.log_task.wants_one(&self.replicas.shared)
+    pub fn wants_log_task(&self, kind: LogTaskKind) -> bool {
+        self.log_task.wants_one(kind, &self.replicas.shared)
     }
 
-    /// The next task to run, compactions first and checks last; `None` if there is nothing to do or one is under way.
-    pub fn take_log_task(&mut self) -> Option<LogTask> {
-        self.log_task.take(&mut self.replicas)
+    /// The next task of a kind; `None` if there is nothing to do or one is under way.
+    pub fn take_log_task(&mut self, kind: LogTaskKind) -> Option<LogTask> {
+        self.log_task.take(kind, &mut self.replicas)
     }
 
     /// A task ended. Reports of those that are not under way any more are ignored.

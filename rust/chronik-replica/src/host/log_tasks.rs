@@ -1,19 +1,33 @@
-//! Work on logs beside the turns: compactions, and what is to be done about closed segments. At most one task per host
-//! at a time, run by the I/O layer step by step, as fast as it pleases.
+//! Work on logs beside the turns: compactions, snapshots, and what is to be done about closed segments. At most one task
+//! of each [kind](LogTaskKind) per host at a time, run by the I/O layer step by step, as fast as it pleases.
 //!
 //! A host that is never asked for one serves everything as right; it keeps more, and opens its logs more slowly.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use chronik_log::compaction::{CompactionDone, CompactionJob, CompactionProgress};
-use chronik_log::{DiskError, LogError, SegmentJob, SegmentReport};
+use chronik_log::{DiskError, LogError, SegmentJob, SegmentReport, SnapshotJob, SnapshotReport};
 use chronik_wire::types::PartitionKey;
 
 use super::replicas::{Replicas, panic_text};
-use crate::replica::{compact, segments};
+use crate::replica::{compact, segments, snapshots};
 use crate::shared::Shared;
+
+/// Tasks of one kind wait for each other, and never for those of the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LogTaskKind {
+    /// Compactions, index files and checks, which may take minutes.
+    Long,
+    /// Snapshots and removals, without which the disk fills.
+    Short,
+}
+
+impl LogTaskKind {
+    /// Both.
+    pub const ALL: [LogTaskKind; 2] = [LogTaskKind::Short, LogTaskKind::Long];
+}
 
 /// Work on one partition's log. Goes to a thread with time, and its report comes back to [`Host::on_log_task_done`].
 #[derive(Debug)]
@@ -27,6 +41,7 @@ pub struct LogTask {
 enum Work {
     Compaction(CompactionJob),
     Segment(SegmentJob),
+    Snapshot(SnapshotJob),
 }
 
 /// What became of a task.
@@ -34,6 +49,7 @@ enum Work {
 pub struct LogTaskReport {
     key: PartitionKey,
     id: u64,
+    kind: LogTaskKind,
     result: Result<Done, LogError>,
 }
 
@@ -41,12 +57,21 @@ pub struct LogTaskReport {
 enum Done {
     Compaction(CompactionDone),
     Segment(SegmentReport),
+    Snapshot(SnapshotReport),
 }
 
 impl LogTask {
     /// The partition.
     pub fn key(&self) -> PartitionKey {
         self.key
+    }
+
+    /// Which kind it is of.
+    pub fn kind(&self) -> LogTaskKind {
+        match self.work {
+            Work::Compaction(_) | Work::Segment(_) => LogTaskKind::Long,
+            Work::Snapshot(_) => LogTaskKind::Short,
+        }
     }
 
     /// Whether it only reads, for no purpose but to find damage. Nobody waits for that.
@@ -59,6 +84,7 @@ impl LogTask {
         match &self.work {
             Work::Compaction(job) => job.moved_bytes(),
             Work::Segment(job) => job.moved_bytes(),
+            Work::Snapshot(_) => 0,
         }
     }
 
@@ -66,7 +92,7 @@ impl LogTask {
     pub fn compaction_progress(&self) -> Option<(u64, u64)> {
         match &self.work {
             Work::Compaction(job) => Some(job.read_and_total_bytes()),
-            Work::Segment(_) => None,
+            Work::Segment(_) | Work::Snapshot(_) => None,
         }
     }
 
@@ -82,7 +108,7 @@ impl LogTask {
                 source: std::io::Error::other(panic_text(panic.as_ref())),
             })),
         };
-        Some(LogTaskReport { key: self.key, id: self.id, result })
+        Some(LogTaskReport { key: self.key, id: self.id, kind: self.kind(), result })
     }
 }
 
@@ -95,45 +121,69 @@ impl Work {
                 Err(error) => Some(Err(error)),
             },
             Work::Segment(job) => job.step(bytes).map(|report| Ok(Done::Segment(report))),
+            Work::Snapshot(job) => job.step().map(|report| Ok(Done::Snapshot(report))),
         }
     }
 }
 
-/// The host's view of its task.
+/// The host's view of its tasks.
 #[derive(Debug, Default)]
 pub(super) struct LogTaskState {
-    /// Whose task is under way.
-    under_way: Option<(PartitionKey, u64)>,
+    /// Whose tasks are under way.
+    under_way: BTreeMap<LogTaskKind, (PartitionKey, u64)>,
     started: u64,
     /// Who was last asked for an index file. Logs that grow all the time must not keep the others from theirs.
     indexed_last: Option<PartitionKey>,
+    /// The same for snapshots.
+    snapshotted_last: Option<PartitionKey>,
 }
 
 impl LogTaskState {
-    /// A replica is gone: what its task brings is nobody's.
+    /// A replica is gone: what its tasks bring is nobody's.
     pub(super) fn forget(&mut self, key: PartitionKey) {
-        self.under_way = self.under_way.filter(|(running, _)| *running != key);
+        self.under_way.retain(|_, (running, _)| *running != key);
     }
 
     fn begin(&mut self, key: PartitionKey, work: Work) -> LogTask {
         self.started += 1;
-        let id = self.started;
-        self.under_way = Some((key, id));
-        LogTask { key, id, work }
+        let task = LogTask { key, id: self.started, work };
+        self.under_way.insert(task.kind(), (key, task.id));
+        task
     }
 
     /// Whether [`take`](Self::take) may bring something.
-    pub(super) fn wants_one(&self, shared: &Shared) -> bool {
-        let Shared { uncompacted, closed_segments, unread_segments, .. } = shared;
-        let idle = uncompacted.is_empty() && closed_segments.is_empty() && unread_segments.is_empty();
-        self.under_way.is_none() && !idle
+    pub(super) fn wants_one(&self, kind: LogTaskKind, shared: &Shared) -> bool {
+        let Shared { uncompacted, closed_segments, unread_segments, snapshotting, .. } = shared;
+        let idle = match kind {
+            LogTaskKind::Long => {
+                uncompacted.is_empty() && closed_segments.is_empty() && unread_segments.is_empty()
+            }
+            LogTaskKind::Short => snapshotting.is_empty(),
+        };
+        !idle && !self.under_way.contains_key(&kind)
     }
 
-    /// The next task to run, compactions first and checks last; `None` if there is nothing to do or one is under way.
-    pub(super) fn take(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
-        if self.under_way.is_some() {
-            return None;
+    /// The next task of a kind; `None` if there is nothing to do or one is under way.
+    pub(super) fn take(&mut self, kind: LogTaskKind, replicas: &mut Replicas) -> Option<LogTask> {
+        match kind {
+            _ if self.under_way.contains_key(&kind) => None,
+            LogTaskKind::Long => self.take_long(replicas),
+            LogTaskKind::Short => self.take_short(replicas),
         }
+    }
+
+    fn take_short(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
+        while let Some(key) = take_next(&mut replicas.shared.snapshotting, self.snapshotted_last) {
+            self.snapshotted_last = Some(key);
+            if let Some(job) = replicas.with(key, |replica, _| snapshots::take_job(replica)).flatten() {
+                return Some(self.begin(key, Work::Snapshot(job)));
+            }
+        }
+        None
+    }
+
+    /// Compactions first and checks last.
+    fn take_long(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
         while let Some(key) = replicas.shared.uncompacted.pop_first() {
             if let Some(job) = replicas.with(key, compact::take_job).flatten() {
                 return Some(self.begin(key, Work::Compaction(job)));
@@ -157,8 +207,8 @@ impl LogTaskState {
 
     /// Writes the index files that the logs lack, as far as `goes_on` lets it.
     pub(super) fn index_logs(&self, goes_on: &dyn Fn() -> bool, replicas: &mut Replicas) {
-        let busy = self.under_way.map(|(key, _)| key);
-        for key in replicas.keys().filter(|key| Some(*key) != busy).collect::<Vec<_>>() {
+        let is_busy = |key: &PartitionKey| self.under_way.values().any(|(running, _)| running == key);
+        for key in replicas.keys().filter(|key| !is_busy(key)).collect::<Vec<_>>() {
             if !goes_on() {
                 return;
             }
@@ -168,15 +218,16 @@ impl LogTaskState {
 
     /// A task ended. Reports of those that are not under way any more are ignored.
     pub(super) fn on_done(&mut self, report: LogTaskReport, replicas: &mut Replicas) {
-        let LogTaskReport { key, id, result } = report;
-        if self.under_way != Some((key, id)) {
+        let LogTaskReport { key, id, kind, result } = report;
+        if self.under_way.get(&kind) != Some(&(key, id)) {
             return;
         }
-        self.under_way = None;
+        self.under_way.remove(&kind);
         replicas.with(key, |replica, shared| match result {
             Ok(Done::Compaction(done)) => compact::on_done(replica, Ok(done), shared),
             Ok(Done::Segment(report)) => segments::on_done(replica, report, shared),
-            // A segment's job reports its own errors.
+            Ok(Done::Snapshot(report)) => snapshots::on_done(replica, report, shared),
+            // The other jobs report their own errors.
             Err(error) => compact::on_done(replica, Err(error), shared),
         });
     }

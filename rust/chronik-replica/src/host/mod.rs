@@ -35,7 +35,7 @@ use early::EarlyMessages;
 use replicas::{Replicas, broken_invariant};
 
 pub use cold_reads::ColdRead;
-pub use log_tasks::{LogTask, LogTaskReport};
+pub use log_tasks::{LogTask, LogTaskKind, LogTaskReport};
 pub use recovery::{LogRecovery, RecoveredLog};
 pub use sync::{LogSync, LogSynced, SyncId, SyncJob, SyncReport};
 

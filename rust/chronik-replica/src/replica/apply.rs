@@ -11,7 +11,7 @@ use raft::eraftpb::{Entry, Snapshot as RaftSnapshot};
 
 use super::open::restore_error;
 use super::room::is_disk_full;
-use super::{Replica, compact, members, segments, stop, upkeep};
+use super::{Replica, compact, members, segments, snapshots, stop, upkeep};
 use crate::batch::{self, ProducerEffect};
 use crate::entry::{self, Control};
 use crate::members::{MemberChange, Members};
@@ -115,6 +115,7 @@ pub(super) fn apply_control(replica: &mut Replica, data: Bytes, shared: &mut Sha
                     Err(error) if is_disk_full(&error) => member.room.note_full(shared),
                     Err(error) => return Err(error.to_string()),
                 }
+                snapshots::see_to_job(member, shared).map_err(|error| error.to_string())?;
             }
         }
     }
@@ -143,15 +144,13 @@ pub(super) fn save_boundary(replica: &mut Replica, shared: &mut Shared) -> Resul
         return Ok(());
     }
     let snapshot = snapshot(replica);
-    let log = replica.member.log_mut();
-    match log.save_snapshot(&snapshot).and_then(|()| log.drop_segments_below_log_start()) {
-        Err(error) if !is_disk_full(&error) => Err(error),
-        _ => {
-            upkeep::keep_to_size(replica, shared);
-            segments::want_job(&replica.member, shared);
-            Ok(())
-        }
+    match replica.member.log_mut().save_snapshot(&snapshot) {
+        Err(error) if !is_disk_full(&error) => return Err(error),
+        _ => snapshots::see_to_job(&mut replica.member, shared)?,
     }
+    upkeep::keep_to_size(replica, shared);
+    segments::want_job(&replica.member, shared);
+    Ok(())
 }
 
 /// Takes over a leader's snapshot: the log has no entry behind it.

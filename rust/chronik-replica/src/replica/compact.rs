@@ -13,7 +13,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::raft_member::RaftMember;
 use super::room::is_disk_full;
-use super::{Replica, segments, stop};
+use super::{Replica, segments, snapshots, stop};
 use crate::limits;
 use crate::message::ReplicaMessage;
 use crate::shared::Shared;
@@ -56,6 +56,7 @@ pub(crate) fn on_done(replica: &mut Replica, result: Result<CompactionDone, LogE
             shared.counters.compactions.increment();
             forget_compacted_aborts(replica);
             want_job(replica, shared);
+            snapshots::want_job(replica, shared);
         }
         // The log went another way meanwhile, or files that the job was to read have gone since.
         Ok(false) | Err(LogError::Disk(DiskError::NotFound { .. })) => {}

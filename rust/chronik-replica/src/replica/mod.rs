@@ -5,7 +5,8 @@
 //! synced; [`appends`] carries batches from request to answer; [`barrier`] is the read gate at work; [`lead`] and
 //! [`learners`] are the other members as their leader sees them; [`members`] is how members come and go; [`upkeep`] is
 //! what a leader proposes because time passed; [`compact`] fetches compacted files; [`segments`] sees to closed
-//! segments; [`room`] says who may still write when the disk fills; [`sleep`] is hibernation.
+//! segments, and [`snapshots`] to those that go; [`room`] says who may still write when the disk fills; [`sleep`] is
+//! hibernation.
 //!
 //! What concerns all of them has an order, which stands in one place each: [`turn`] for a turn and a tick, [`role`] for
 //! a change of role, leader or term, [`messages`] for a message, [`apply`] for committed entries, [`open`] and [`stop`]
@@ -28,6 +29,7 @@ mod role;
 mod room;
 pub(crate) mod segments;
 pub(crate) mod sleep;
+pub(crate) mod snapshots;
 mod stop;
 mod transactions;
 mod turn;

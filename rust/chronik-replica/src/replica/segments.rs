@@ -5,7 +5,7 @@ use chronik_log::{Index, LogError, SegmentJob, SegmentReport};
 
 use super::raft_member::RaftMember;
 use super::room::is_disk_full;
-use super::{Replica, apply, stop};
+use super::{Replica, apply, snapshots, stop};
 use crate::limits;
 use crate::shared::Shared;
 
@@ -56,6 +56,7 @@ pub(crate) fn take_job(replica: &Replica) -> Option<SegmentJob> {
 /// Writes the index files that the log lacks, at once, as far as `goes_on` lets it: each may have to sync its
 /// segment.
 pub(crate) fn index_log(replica: &mut Replica, goes_on: &dyn Fn() -> bool, shared: &mut Shared) {
+    snapshots::finish(replica, shared);
     if replica.member.is_stopped() {
         return;
     }
@@ -69,6 +70,7 @@ pub(crate) fn index_log(replica: &mut Replica, goes_on: &dyn Fn() -> bool, share
         if !is_done {
             return;
         }
+        snapshots::finish(replica, shared);
     }
 }
 
@@ -84,6 +86,7 @@ pub(crate) fn on_done(replica: &mut Replica, report: SegmentReport, shared: &mut
             let counters = &shared.counters;
             if is_checked { &counters.segments_checked } else { &counters.segments_indexed }.increment();
             want_job(member, shared);
+            snapshots::want_job(replica, shared);
         }
         Err(error) if is_disk_full(&error) => member.room.note_full(shared),
         Err(error) if error.is_passing() => {

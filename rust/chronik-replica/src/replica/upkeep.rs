@@ -5,7 +5,7 @@ use chronik_wire::types::Offset;
 use raft::eraftpb::Entry;
 
 use super::lead::must_lead;
-use super::{Replica, apply, compact, segments, stop};
+use super::{Replica, apply, compact, segments, snapshots, stop};
 use crate::entry::{self, Control};
 use crate::error::ReplicaError;
 use crate::shared::Shared;
@@ -131,6 +131,7 @@ fn propose_log_start(replica: &mut Replica, candidate: Option<Offset>, shared: &
 pub(crate) fn run_compaction(replica: &mut Replica, now_wall_ms: i64, shared: &mut Shared) {
     compact::want_job(replica, shared);
     segments::look_at_rest(replica, shared);
+    snapshots::want_job(replica, shared);
     let Some(rules) = replica.settings.compaction.filter(|_| replica.member.is_confirmed()) else { return };
     if replica.controls.is_deciding() || !replica.state.compaction.is_carried_out(replica.log()) {
         return;

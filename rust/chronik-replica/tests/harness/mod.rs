@@ -47,7 +47,9 @@ pub struct Node {
     job: Option<SyncJob>,
     /// Compactions run only when told.
     pub hold_compactions: bool,
-    compaction: Option<LogTask>,
+    /// The same for snapshots and removals.
+    pub hold_snapshots: bool,
+    log_tasks: BTreeMap<LogTaskKind, LogTask>,
 }
 
 #[derive(Clone, Debug)]
@@ -117,7 +119,8 @@ impl World {
                     hold_syncs: false,
                     job: None,
                     hold_compactions: false,
-                    compaction: None,
+                    hold_snapshots: false,
+                    log_tasks: BTreeMap::new(),
                 },
             );
         }
@@ -328,7 +331,7 @@ impl World {
         let node = self.node(node);
         node.host = None;
         node.job = None;
-        node.compaction = None;
+        node.log_tasks.clear();
         node.disk.crash(policy);
     }
 
@@ -337,7 +340,7 @@ impl World {
         let node = self.node(node);
         node.host = None;
         node.job = None;
-        node.compaction = None;
+        node.log_tasks.clear();
         node.disk.kill();
     }
 
@@ -451,7 +454,9 @@ impl World {
             for id in self.ids() {
                 moved |= self.turn(id);
                 moved |= self.run_sync(id);
-                moved |= self.run_compaction(id);
+                for kind in LogTaskKind::ALL {
+                    moved |= self.run_log_task(id, kind);
+                }
             }
             while let Some(flight) = self.queue.pop_front() {
                 self.deliver(flight);
@@ -464,19 +469,18 @@ impl World {
         panic!("the world does not come to rest");
     }
 
-    /// One step of the node's compaction, if it has one to run.
-    fn run_compaction(&mut self, id: NodeId) -> bool {
+    /// One step of the node's task of that kind, if it has one to run.
+    fn run_log_task(&mut self, id: NodeId, kind: LogTaskKind) -> bool {
         const STEP_BYTES: u64 = 500;
         let node = self.nodes.get_mut(&id).unwrap();
-        let Some(host) = node.host.as_mut().filter(|_| !node.hold_compactions && !node.frozen) else {
-            return false;
-        };
-        if node.compaction.is_none() {
-            node.compaction = host.take_log_task();
+        let is_held = if kind == LogTaskKind::Long { node.hold_compactions } else { node.hold_snapshots };
+        let Some(host) = node.host.as_mut().filter(|_| !is_held && !node.frozen) else { return false };
+        if !node.log_tasks.contains_key(&kind) {
+            node.log_tasks.extend(host.take_log_task(kind).map(|task| (kind, task)));
         }
-        let Some(task) = node.compaction.as_mut() else { return false };
+        let Some(task) = node.log_tasks.get_mut(&kind) else { return false };
         if let Some(report) = task.step(STEP_BYTES) {
-            node.compaction = None;
+            node.log_tasks.remove(&kind);
             host.on_log_task_done(report);
         }
         true

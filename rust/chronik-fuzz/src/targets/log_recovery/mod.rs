@@ -160,6 +160,7 @@ fn drop_old(log: &mut PartitionLog, synced: Index) {
         log.save_snapshot(&snapshot).expect("there is room");
     }
     log.drop_segments_below_log_start().expect("the disk works");
+    log.run_snapshot_jobs().expect("the disk works");
 }
 
 /// The log has opened: what it says must be what was written.

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use chronik_log::{LogConfig, MemDisk, UnsyncedPolicy};
 use chronik_replica::{
     AbortedTransaction, Acks, AppendError, AppendReceiver, EndMarker, Faults, GateError, GatePass, Host,
-    HostConfig, ReplicaCounters, ReplicaMessage, ReplicaSpec, SyncJob, SyncMode, TopicSettings,
+    HostConfig, LogTaskKind, ReplicaCounters, ReplicaMessage, ReplicaSpec, SyncJob, SyncMode, TopicSettings,
 };
 use chronik_wire::batch::{BatchBuilder, BatchHeader, BatchView};
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
@@ -311,6 +311,13 @@ impl Cluster {
         }
         if let Some(job) = target.job.take_if(|_| !target.holds_syncs) {
             host.on_synced(job.run());
+            moved = true;
+        }
+        while !target.holds_syncs
+            && let Some(mut task) = host.take_log_task(LogTaskKind::Short)
+        {
+            let report = std::iter::repeat_with(|| task.step(u64::MAX)).flatten().next();
+            host.on_log_task_done(report.expect("a task ends"));
             moved = true;
         }
         let stopped = host.replica(KEY).and_then(|replica| replica.stop_reason());

@@ -86,11 +86,11 @@ impl Segments {
         Ok(())
     }
 
-    /// Removes the `count` oldest segments, at least one.
-    pub(in crate::log) fn remove_oldest(&mut self, count: usize, dir: &mut LogDir) -> Result<(), LogError> {
+    /// Forgets the `count` oldest segments, at least one; the names of their files.
+    pub(in crate::log) fn forget_oldest(&mut self, count: usize) -> Vec<String> {
         self.first_offset = self.segments[count - 1].end_offset;
-        let removed: Vec<Index> = self.segments.drain(..count).map(|segment| segment.first_index).collect();
-        removed.into_iter().try_for_each(|first_index| remove_files(self.generation, first_index, dir))
+        let generation = self.generation;
+        self.segments.drain(..count).flat_map(|segment| file_names(generation, segment.first_index)).collect()
     }
 
     /// Removes all segments, since the log goes on behind the entry at `index`, with which it ended at
@@ -122,10 +122,15 @@ impl Segments {
     }
 }
 
-/// Removes a segment's files, the index first: it never outlives what it describes.
+/// A segment's files in the order in which they go: the index never outlives what it describes.
+fn file_names(generation: u64, first_index: Index) -> [String; 2] {
+    [index_file::file_name(generation, first_index), segment::file_name(generation, first_index)]
+}
+
 fn remove_files(generation: u64, first_index: Index, dir: &mut LogDir) -> Result<(), LogError> {
-    remove_index_file(generation, first_index, dir)?;
-    dir.remove(&segment::file_name(generation, first_index))
+    let [index, entries] = file_names(generation, first_index);
+    dir.remove_if_there(&index)?;
+    dir.remove(&entries)
 }
 
 fn remove_index_file(generation: u64, first_index: Index, dir: &mut LogDir) -> Result<(), LogError> {

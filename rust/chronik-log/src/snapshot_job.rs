@@ -1,0 +1,73 @@
+//! What keeps a log short and has to wait for the disk, beside the log and on any thread: files that it needs no more
+//! are removed, and snapshots at the ends of its segments are stored.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, PoisonError, RwLock};
+
+use chronik_mutants::{Mutant, planted};
+
+use crate::disk::{Disk, DiskError, DiskFile};
+use crate::error::LogError;
+use crate::snapshot::{self, Snapshot, SnapshotMark, Writer};
+
+/// Work for one log. May be dropped at any time: opening the log removes what is left, and snapshots are taken again
+/// when their entries are applied again.
+#[derive(Debug)]
+pub struct SnapshotJob {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) dir: Box<str>,
+    /// The state file, until it is synced. It says where the log begins, and nothing may go before that is durable.
+    pub(crate) state: Option<Arc<dyn DiskFile>>,
+    pub(crate) leftovers: VecDeque<String>,
+    /// Another log may have the directory once this one is closed, with files of the same names.
+    pub(crate) log_is_open: Arc<RwLock<bool>>,
+    pub(crate) snapshots: VecDeque<Snapshot>,
+    pub(crate) stored: Vec<SnapshotMark>,
+}
+
+/// What became of a job, for [`finish_snapshot_job`](crate::PartitionLog::finish_snapshot_job).
+#[derive(Debug)]
+pub struct SnapshotReport {
+    /// Files that are still there.
+    pub(crate) leftovers: VecDeque<String>,
+    pub(crate) stored: Vec<SnapshotMark>,
+    pub(crate) result: Result<(), LogError>,
+}
+
+impl SnapshotJob {
+    /// Syncs, removes or stores one file; blocks on the disk. The report, once it is over.
+    pub fn step(&mut self) -> Option<SnapshotReport> {
+        let result = self.do_next();
+        if result.is_ok() && !(self.leftovers.is_empty() && self.snapshots.is_empty()) {
+            return None;
+        }
+        let (leftovers, stored) = (std::mem::take(&mut self.leftovers), std::mem::take(&mut self.stored));
+        Some(SnapshotReport { leftovers, stored, result })
+    }
+
+    /// Removals come first: a full disk has no room for a snapshot before.
+    fn do_next(&mut self) -> Result<(), LogError> {
+        if let Some(state) = self.state.take().filter(|_| !planted(Mutant::SegmentsGoFirst)) {
+            state.sync()?;
+        } else if let Some(name) = self.leftovers.front() {
+            self.remove(name)?;
+            self.leftovers.pop_front();
+        } else if let Some(snapshot) = self.snapshots.pop_front() {
+            snapshot::store(&*self.disk, &self.dir, &snapshot, Writer::SnapshotJob)?;
+            self.stored.push(SnapshotMark::from(&snapshot));
+        }
+        Ok(())
+    }
+
+    fn remove(&self, name: &str) -> Result<(), DiskError> {
+        let log_is_open = self.log_is_open.read().unwrap_or_else(PoisonError::into_inner);
+        if !*log_is_open {
+            return Ok(());
+        }
+        match self.disk.remove(&self.dir, name) {
+            // Not every segment has an index file.
+            Err(DiskError::NotFound { .. }) => Ok(()),
+            removed => removed,
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Segments are closed and dropped while the turns go on: what waits for the disk is left to a task.
+#![allow(clippy::unwrap_used, reason = "test code")]
+
+use std::sync::Arc;
+
+use crate::harness::*;
+use chronik_log::{Disk, LogConfig};
+use chronik_replica::*;
+use chronik_wire::types::Offset;
+
+/// One node, whose tasks wait.
+fn with_closed_segments(sync: SyncMode) -> World {
+    let mut world = World::with(1, |config| HostConfig { sync, ..config });
+    world.log = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
+    world.node(1).hold_compactions = true;
+    world.node(1).hold_snapshots = true;
+    world.create_all(KEY, TopicSettings::default());
+    for _ in 0..30 {
+        world.produce(1, batch(&[&"x".repeat(1_000)])).unwrap();
+    }
+    world
+}
+
+fn files(world: &mut World, suffix: &str) -> usize {
+    let dir = world.host(1).replica(KEY).unwrap().log().dir().to_owned();
+    world.node(1).disk.list(&dir).unwrap().iter().filter(|name| name.ends_with(suffix)).count()
+}
+
+fn run_short_tasks(world: &mut World) {
+    world.node(1).hold_snapshots = false;
+    world.settle();
+    world.node(1).hold_snapshots = true;
+}
+
+#[test]
+fn no_turn_waits_for_a_sync_or_a_removal_when_segments_are_closed_or_dropped() {
+    // No sync is one of entries.
+    let mut world = with_closed_segments(SyncMode::Never);
+    let segments = files(&mut world, ".log");
+    assert!(segments > 5);
+    assert_eq!(world.node(1).disk.sync_count(), 0);
+    run_short_tasks(&mut world);
+    assert_eq!(files(&mut world, ".bin"), segments - 1);
+
+    let syncs = world.node(1).disk.sync_count();
+    world.host(1).move_log_start(KEY, Offset(29)).unwrap();
+    world.settle();
+    assert_eq!(world.view(1).log_start, Offset(29));
+    assert_eq!((world.node(1).disk.sync_count(), files(&mut world, ".log")), (syncs, segments));
+    run_short_tasks(&mut world);
+    assert_eq!((files(&mut world, ".log"), files(&mut world, ".bin")), (1, 1));
+}
+
+#[test]
+fn space_is_given_back_while_a_long_task_is_under_way() {
+    let mut world = with_closed_segments(SyncMode::Deferred);
+    let _long = world.host(1).take_log_task(LogTaskKind::Long).expect("segments want index files");
+    world.host(1).move_log_start(KEY, Offset(29)).unwrap();
+    run_short_tasks(&mut world);
+    assert_eq!(files(&mut world, ".log"), 1);
+}
+
+#[test]
+fn a_host_that_ends_leaves_no_dropped_segment_behind() {
+    let mut world = with_closed_segments(SyncMode::Deferred);
+    world.host(1).move_log_start(KEY, Offset(29)).unwrap();
+    world.settle();
+    world.host(1).index_logs(|| true);
+    assert_eq!(files(&mut world, ".log"), 1);
+}
