@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use chronik_mutants::{Mutant, planted};
 
+use crate::compaction::PrefixId;
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::error::LogError;
 use crate::snapshot::{self, Snapshot, SnapshotMark, Writer};
@@ -16,18 +17,22 @@ use crate::snapshot::{self, Snapshot, SnapshotMark, Writer};
 pub struct SnapshotJob {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
+    /// The compacted prefix for whose sake the directory is synced first.
+    pub(crate) unsynced_prefix: Option<PrefixId>,
     /// The state file, until it is synced. It says where the log begins, and nothing may go before that is durable.
     pub(crate) state: Option<Arc<dyn DiskFile>>,
     pub(crate) leftovers: VecDeque<String>,
     /// Another log may have the directory once this one is closed, with files of the same names.
     pub(crate) log_is_open: Arc<RwLock<bool>>,
     pub(crate) snapshots: VecDeque<Snapshot>,
+    pub(crate) synced_prefix: Option<PrefixId>,
     pub(crate) stored: Vec<SnapshotMark>,
 }
 
 /// What became of a job, for [`finish_snapshot_job`](crate::PartitionLog::finish_snapshot_job).
 #[derive(Debug)]
 pub struct SnapshotReport {
+    pub(crate) synced_prefix: Option<PrefixId>,
     /// Files that are still there.
     pub(crate) leftovers: VecDeque<String>,
     pub(crate) stored: Vec<SnapshotMark>,
@@ -42,12 +47,15 @@ impl SnapshotJob {
             return None;
         }
         let (leftovers, stored) = (std::mem::take(&mut self.leftovers), std::mem::take(&mut self.stored));
-        Some(SnapshotReport { leftovers, stored, result })
+        Some(SnapshotReport { synced_prefix: self.synced_prefix, leftovers, stored, result })
     }
 
     /// Removals come first: a full disk has no room for a snapshot before.
     fn do_next(&mut self) -> Result<(), LogError> {
-        if let Some(state) = self.state.take().filter(|_| !planted(Mutant::SegmentsGoFirst)) {
+        if let Some(prefix) = self.unsynced_prefix.take() {
+            self.disk.sync_dir(&self.dir)?;
+            self.synced_prefix = Some(prefix);
+        } else if let Some(state) = self.state.take().filter(|_| !planted(Mutant::SegmentsGoFirst)) {
             state.sync()?;
         } else if let Some(name) = self.leftovers.front() {
             self.remove(name)?;

@@ -57,8 +57,8 @@ pub(crate) struct JobInput {
 pub enum CompactionProgress {
     /// There is more to do.
     Working,
-    /// The files are written and durable; [`finish_compaction`](crate::PartitionLog::finish_compaction) makes them
-    /// count.
+    /// The files and their manifest are durable; [`finish_compaction`](crate::PartitionLog::finish_compaction) makes
+    /// them count.
     Done(CompactionDone),
 }
 
@@ -258,12 +258,14 @@ impl CompactionJob {
         }
         if pass_end == self.input.plan.up_to {
             let (disk, dir) = (&self.input.disk, &self.input.dir);
+            let manifest = self.manifest(&files, removable_from);
+            write_manifest(&**disk, dir, &manifest_of_job(&manifest), &manifest)?;
             for (file, name) in files.iter_mut().zip(self.intermediate.drain(..)) {
                 if let Ok(written) = disk.open(dir, &name) {
                     file.describe(disk, dir, id, &*written);
                 }
             }
-            return Ok(Some(self.result(files, removable_from)));
+            return Ok(Some(CompactionDone { generation: self.input.generation, manifest, files }));
         }
         let source = |file: &PrefixFile| Source {
             name: file_name(id, file.mark.number),
@@ -280,18 +282,16 @@ impl CompactionJob {
         Ok(None)
     }
 
-    /// What the log needs to put the new files in their place.
-    fn result(&self, files: Vec<PrefixFile>, removable_from: Option<Offset>) -> CompactionDone {
+    fn manifest(&self, files: &[PrefixFile], removable_from: Option<Offset>) -> Manifest {
         let input = &self.input;
-        let manifest = Manifest {
+        Manifest {
             up_to: input.plan.up_to,
             tombstones_below: input.plan.tombstones_below,
             starts_at: input.log_start,
             removable_from,
             terms: input.terms.clone(),
             files: files.iter().map(|file| file.mark).collect(),
-        };
-        CompactionDone { generation: input.generation, manifest, files }
+        }
     }
 
     /// Removes what was written so far, as far as the disk lets it.
@@ -305,22 +305,26 @@ impl CompactionJob {
     }
 }
 
-/// Writes a manifest durably under its temporary name.
-pub(crate) fn write_manifest(disk: &dyn Disk, dir: &str, manifest: &Manifest) -> Result<(), LogError> {
-    let name = temporary_manifest();
-    let file = disk.create_anew(dir, &name)?;
+/// Writes a manifest durably under a temporary name, which does not count: opening a log removes it.
+pub(crate) fn write_manifest(
+    disk: &dyn Disk,
+    dir: &str,
+    name: &str,
+    manifest: &Manifest,
+) -> Result<(), LogError> {
+    let file = disk.create_anew(dir, name)?;
     let written = file.append(&[manifest.encode()]).and_then(|_| file.sync());
     if let Err(error) = written {
         // What cannot be removed now is removed when the log is opened.
-        let _ = disk.remove(dir, &name);
+        let _ = disk.remove(dir, name);
         return Err(error.into());
     }
     Ok(())
 }
 
-/// The name of a manifest that does not count yet. Opening a log removes it.
-pub(crate) fn temporary_manifest() -> String {
-    format!("{MANIFEST_FILE}{TEMPORARY_SUFFIX}")
+/// The temporary name of a manifest that a job writes. The log may write another meanwhile.
+pub(crate) fn manifest_of_job(manifest: &Manifest) -> String {
+    format!("{MANIFEST_FILE}-{}-{}{TEMPORARY_SUFFIX}", manifest.up_to.0, manifest.tombstones_below.0)
 }
 
 /// What one step of a stage did.

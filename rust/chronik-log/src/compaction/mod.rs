@@ -52,8 +52,8 @@ pub use job::{CompactionDone, CompactionJob, CompactionProgress};
 pub(crate) use decision::{candidate, is_aged};
 pub(crate) use filter::Aborted;
 pub(crate) use incoming::Incoming;
-pub(crate) use job::{JobInput, Source, temporary_manifest, write_manifest};
-pub(crate) use manifest::{MANIFEST_FILE, Manifest, id_of_file, index_name, is_of_prefix};
+pub(crate) use job::{JobInput, Source, manifest_of_job, write_manifest};
+pub(crate) use manifest::{MANIFEST_FILE, Manifest, PrefixId, id_of_file, index_name, is_of_prefix};
 pub(crate) use prefix::{Prefix, PrefixCheck};
 
 /// A decision to compact, the same at every replica.

@@ -388,6 +388,46 @@ fn a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one() {
     assert!(old > 30 && new > 9, "{old} cuts before the rename, {new} behind it");
 }
 
+/// A second compaction has taken its place, and nobody has synced that.
+fn replaced(disk: &MemDisk, history: &History) -> PartitionLog {
+    let [first, second] = two_plans(history);
+    let mut log = open(disk, &config(600, 0));
+    fill(&mut log, history, history.entries.len());
+    compact(&mut log, history, first).unwrap();
+    let mut job = log.begin_compaction(second, history.aborted.iter().copied()).unwrap().unwrap();
+    let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else { panic!("it has all the time") };
+    let syncs = disk.sync_count();
+    assert!(log.finish_compaction(done).unwrap());
+    assert_eq!(disk.sync_count(), syncs, "whoever owns the log does not wait for the disk");
+    log
+}
+
+#[test]
+fn no_segment_is_dropped_for_a_prefix_that_a_power_cut_can_take_back() {
+    let history = some_history();
+    let [first, _] = two_plans(&history);
+    let disk = MemDisk::new();
+    let mut log = replaced(&disk, &history);
+    log.set_hard_state(HardState { vote: 2, ..log.hard_state() }, true).unwrap();
+    log.sync_now().unwrap();
+    disk.crash(UnsyncedPolicy::Drop);
+    check(&open(&disk, &config(600, 0)), &history, Some(first));
+}
+
+#[test]
+fn the_next_process_finishes_a_replacement_that_a_killed_one_began() {
+    let history = some_history();
+    let [_, second] = two_plans(&history);
+    let disk = MemDisk::new();
+    let first_index = replaced(&disk, &history).first_index();
+    disk.kill();
+    let mut log = open(&disk, &config(600, 0));
+    log.run_snapshot_jobs().unwrap();
+    assert!(log.first_index() > first_index, "the segments that are compacted go");
+    disk.crash(UnsyncedPolicy::Drop);
+    check(&open(&disk, &config(600, 0)), &history, Some(second));
+}
+
 #[test]
 fn a_full_disk_costs_the_compaction_and_nothing_else() {
     let history = some_history();
@@ -420,15 +460,19 @@ fn a_missing_descriptor_costs_the_compaction_and_nothing_else() {
     let mut log = open(&disk, &config(700, 0));
     fill(&mut log, &history, history.entries.len());
     let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
-    let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else { panic!("it has all the time") };
     disk.limit_open_files(Some(0));
-    let refused = log.finish_compaction(done);
+    let refused = job.step(u64::MAX);
     assert!(refused.as_ref().is_err_and(LogError::is_passing), "{refused:?}");
     disk.limit_open_files(None);
     log.set_hard_state(HardState { vote: 2, ..log.hard_state() }, true).unwrap();
     log.sync_now().unwrap();
     check(&log, &history, None);
-    assert!(compact(&mut log, &history, plan).unwrap());
+
+    let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
+    let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else { panic!("it has all the time") };
+    disk.limit_open_files(Some(0));
+    assert!(log.finish_compaction(done).unwrap(), "a result that is written needs none");
+    disk.limit_open_files(None);
     check(&log, &history, Some(plan));
 }
 

@@ -66,7 +66,8 @@ pub(super) fn finish(log: &mut PartitionLog, done: CompactionDone) -> Result<boo
         log.compacted.throw_away(&prefix, &log.dir);
         return Ok(false);
     }
-    log.compacted.replace(prefix, &mut log.dir)?;
+    let old = log.compacted.replace(prefix, &mut log.dir)?;
+    log.leftovers.add(old);
     log.drop_segments_below_log_start()?;
     Ok(true)
 }

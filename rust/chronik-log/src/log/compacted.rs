@@ -1,7 +1,7 @@
 //! The compacted prefix of a log: its replacement, and its way to another member.
 //!
-//! A prefix is replaced by one rename. The files of the old one go after that, and so do the segments that the new one
-//! stands for; whatever of it a crash prevents, opening the log repeats.
+//! A prefix is replaced by one rename. The files of the old one go when that is durable, and so do the segments that
+//! the new one stands for; whatever of it a crash prevents, opening the log repeats.
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, planted};
@@ -10,7 +10,8 @@ use chronik_wire::types::Offset;
 use super::dir::LogDir;
 use super::walk::EntryFiles;
 use crate::compaction::{
-    Incoming, MANIFEST_FILE, Manifest, Prefix, PrefixPlace, index_name, temporary_manifest, write_manifest,
+    Incoming, MANIFEST_FILE, Manifest, Prefix, PrefixId, PrefixPlace, index_name, manifest_of_job,
+    write_manifest,
 };
 use crate::error::LogError;
 use crate::limits::PREFIX_PIECE_BYTES_MAX;
@@ -22,11 +23,27 @@ use crate::snapshot::TEMPORARY_SUFFIX;
 pub(super) struct Compacted {
     prefix: Option<Box<Prefix>>,
     incoming: Option<Box<Incoming>>,
+    /// The prefix whose manifest may lose its name to a power cut, until a job has synced the directory.
+    unsynced: Option<PrefixId>,
 }
 
 impl Compacted {
-    pub(super) fn new(prefix: Option<Box<Prefix>>) -> Compacted {
-        Compacted { prefix, incoming: None }
+    /// What opening the log found. A segment that the prefix stands for would have gone after the sync.
+    pub(super) fn new(prefix: Option<Box<Prefix>>, oldest: Option<&Segment>) -> Compacted {
+        let stands_for_oldest =
+            |manifest: &&Manifest| oldest.is_some_and(|oldest| oldest.end_offset <= manifest.up_to);
+        let unsynced =
+            prefix.as_ref().map(|prefix| &prefix.manifest).filter(stands_for_oldest).map(Manifest::id);
+        Compacted { prefix, incoming: None, unsynced }
+    }
+
+    pub(super) fn unsynced(&self) -> Option<PrefixId> {
+        self.unsynced
+    }
+
+    /// The directory was synced since this prefix took its place.
+    pub(super) fn note_synced(&mut self, id: Option<PrefixId>) {
+        self.unsynced = self.unsynced.filter(|unsynced| Some(*unsynced) != id);
     }
 
     /// The compacted prefix, if there is one.
@@ -61,35 +78,34 @@ impl Compacted {
         self.prefix.as_deref().map(Prefix::names).unwrap_or_default()
     }
 
-    /// Puts a prefix whose files are there in the place of the present one, durably.
-    pub(super) fn replace(&mut self, prefix: Prefix, dir: &mut LogDir) -> Result<(), LogError> {
-        if let Err(error) = write_manifest_of(&prefix.manifest, dir) {
-            self.throw_away(&prefix, dir);
-            return Err(error);
+    /// Puts the prefix that a job has written in the place of the present one. The files that may go once the directory
+    /// is synced.
+    pub(super) fn replace(&mut self, prefix: Prefix, dir: &mut LogDir) -> Result<Vec<String>, LogError> {
+        let old = self.names_beside(&prefix);
+        if planted(Mutant::OldFilesGoFirst) {
+            remove_files(&old, dir)?;
         }
-        self.switch(prefix, dir)
+        dir.rename(&manifest_of_job(&prefix.manifest), MANIFEST_FILE)?;
+        self.unsynced = Some(prefix.manifest.id());
+        self.prefix = Some(Box::new(prefix));
+        Ok(old.into_iter().flat_map(|name| [index_name(&name), name]).collect())
     }
 
-    /// Removes the files of a prefix that does not count, but none of the one that does.
+    /// Removes what a job has written of a prefix that does not count, but no file of the one that does.
     pub(super) fn throw_away(&self, prefix: &Prefix, dir: &LogDir) {
         let current = self.names();
-        for name in prefix.names().into_iter().filter(|name| !current.contains(name)) {
+        let own = prefix.names().into_iter().filter(|name| !current.contains(name));
+        for name in own.flat_map(|name| [index_name(&name), name]).chain([manifest_of_job(&prefix.manifest)])
+        {
             // What cannot be removed now is removed when the log is opened.
-            let _ = dir.disk().remove(dir.name(), &index_name(&name));
             let _ = dir.disk().remove(dir.name(), &name);
         }
     }
 
-    /// Makes the manifest that was written count, with the prefix it names, and lets go of the old files.
-    fn switch(&mut self, prefix: Prefix, dir: &mut LogDir) -> Result<(), LogError> {
-        let kept = prefix.names();
-        let old: Vec<String> = self.names().into_iter().filter(|name| !kept.contains(name)).collect();
-        if planted(Mutant::OldFilesGoFirst) {
-            remove_files(&old, dir)?;
-        }
-        publish_manifest(dir)?;
-        self.prefix = Some(Box::new(prefix));
-        if planted(Mutant::OldFilesGoFirst) { Ok(()) } else { remove_files(&old, dir) }
+    /// Names of the files that count and are none of `next`.
+    fn names_beside(&self, next: &Prefix) -> Vec<String> {
+        let kept = next.names();
+        self.names().into_iter().filter(|name| !kept.contains(name)).collect()
     }
 
     /// Whether a file lies wholly below the log start.
@@ -198,7 +214,10 @@ impl Compacted {
         for name in prefix.names() {
             dir.rename(&format!("{name}{TEMPORARY_SUFFIX}"), &name)?;
         }
-        self.switch(prefix, dir)
+        let old = self.names_beside(&prefix);
+        publish_manifest(dir)?;
+        self.prefix = Some(Box::new(prefix));
+        remove_files(&old, dir)
     }
 }
 
@@ -225,9 +244,13 @@ pub(super) fn decode_manifest(manifest: &Bytes, dir: &LogDir) -> Result<Manifest
     Manifest::decode(manifest).map_err(|reason| LogError::corrupt(dir.path_of(MANIFEST_FILE), 0, reason))
 }
 
+fn temporary_manifest() -> String {
+    format!("{MANIFEST_FILE}{TEMPORARY_SUFFIX}")
+}
+
 /// Writes the manifest of a prefix under a name that does not count yet.
 fn write_manifest_of(manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
-    let written = write_manifest(&**dir.disk(), dir.name(), manifest);
+    let written = write_manifest(&**dir.disk(), dir.name(), &temporary_manifest(), manifest);
     dir.poisoning_unless_passing(written)
 }
 

@@ -55,7 +55,7 @@ fn adopt_prefix(log: &mut PartitionLog, manifest: &Bytes) -> Result<(), LogError
     }
     let manifest = compacted::decode_manifest(manifest, &log.dir)?;
     if log.compacted.covers(manifest.up_to, manifest.tombstones_below) {
-        return Ok(());
+        return if log.compacted.unsynced().is_some() { log.dir.sync() } else { Ok(()) };
     }
     log.compacted.adopt_incoming(&manifest, &mut log.dir)
 }

@@ -203,7 +203,12 @@ impl Recovery {
         }
         let mut current = self.prefix.as_ref().map(|prefix| prefix.names()).unwrap_or_default();
         current.extend(current.iter().map(|name| compaction::index_name(name)).collect::<Vec<_>>());
-        for name in names.compacted.iter().filter(|name| !current.contains(name)).chain(&names.temporary) {
+        let other: Vec<&String> = names.compacted.iter().filter(|name| !current.contains(name)).collect();
+        if !other.is_empty() {
+            // They may be those of the manifest that a power cut would bring back.
+            self.disk.sync_dir(&self.dir)?;
+        }
+        for name in other.into_iter().chain(&names.temporary) {
             self.disk.remove(&self.dir, name)?;
             self.report.leftover_files += 1;
         }
@@ -475,6 +480,7 @@ impl Recovery {
             _ => self.first_offset,
         };
         self.state.log_start = written_log_start.max(oldest).min(self.end_offset);
+        let compacted = Compacted::new(self.prefix, self.segments.first());
         let found = FoundSegments {
             generation: self.state.generation,
             segments: self.segments,
@@ -490,7 +496,7 @@ impl Recovery {
             state: SmallState::new(self.state, state_file),
             terms: self.terms,
             tail: Tail::default(),
-            compacted: Compacted::new(self.prefix),
+            compacted,
             snapshots: Snapshots::new(snapshots),
             leftovers: Leftovers::new(),
             rest_behind: Index(u64::MAX),

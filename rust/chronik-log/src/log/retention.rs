@@ -57,12 +57,17 @@ fn is_older(segment: &Segment, now_ms: i64, limit_ms: u64) -> bool {
 pub(super) fn drop_segments(log: &mut PartitionLog) -> Result<usize, LogError> {
     log.dir.check_writable()?;
     let not_needed_below = log.log_start().max(log.compacted.end());
-    let expired = |segment: &Segment| segment.end_offset <= not_needed_below;
-    if log.segments.active().is_some_and(|segment| segment.has_batches() && expired(segment)) {
+    if log
+        .segments
+        .active()
+        .is_some_and(|active| active.has_batches() && active.end_offset <= not_needed_below)
+    {
         log.segments.close_active();
     }
     let closed = log.segments.closed();
-    let below = closed.partition_point(expired);
+    // A power cut may still take back a prefix that is not synced.
+    let compacted_end = if log.compacted.unsynced().is_some() { Offset::ZERO } else { log.compacted.end() };
+    let below = closed.partition_point(|segment| segment.end_offset <= log.log_start().max(compacted_end));
     let droppable = (0..below).rev().find(|at| log.snapshots.has(closed[*at].last_index()));
     let Some(at) = droppable else {
         drop_compacted_files(log)?;

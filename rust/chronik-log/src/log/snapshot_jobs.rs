@@ -8,7 +8,8 @@ use crate::snapshot_job::{SnapshotJob, SnapshotReport};
 
 /// Whether [`begin`] brings a job.
 pub(super) fn wants(log: &PartitionLog) -> bool {
-    let is_done = log.leftovers.is_empty() && log.snapshots.waiting().is_empty();
+    let is_done =
+        log.leftovers.is_empty() && log.snapshots.waiting().is_empty() && log.compacted.unsynced().is_none();
     !is_done && !log.dir.is_poisoned()
 }
 
@@ -21,18 +22,21 @@ pub(super) fn begin(log: &mut PartitionLog) -> Option<SnapshotJob> {
     Some(SnapshotJob {
         disk: Arc::clone(log.dir.disk()),
         dir: log.dir().into(),
+        unsynced_prefix: log.compacted.unsynced(),
         state: if leftovers.is_empty() { None } else { log.state.hand_out() },
         leftovers,
         log_is_open,
         snapshots: log.snapshots.waiting().iter().cloned().collect(),
+        synced_prefix: None,
         stored: Vec::new(),
     })
 }
 
 /// Takes note of what a job did. What it did not do is left for the next.
 pub(super) fn finish(log: &mut PartitionLog, report: SnapshotReport) -> Result<(), LogError> {
-    let SnapshotReport { leftovers, stored, result } = report;
+    let SnapshotReport { synced_prefix, leftovers, stored, result } = report;
     log.dir.check_writable()?;
+    log.compacted.note_synced(synced_prefix);
     log.leftovers.add(leftovers);
     stored.into_iter().for_each(|mark| snapshots::adopt(log, mark));
     log.dir.poisoning_unless_passing(result)?;

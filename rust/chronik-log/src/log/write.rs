@@ -91,8 +91,8 @@ impl PartitionLog {
         snapshot_jobs::wants(self)
     }
 
-    /// The job that removes the files of dropped segments and stores the snapshots that were saved; `None` if there is
-    /// nothing to do. One at a time; the log goes on meanwhile.
+    /// The job that removes the files of dropped segments and of a replaced prefix, and stores the snapshots that were
+    /// saved; `None` if there is nothing to do. One at a time; the log goes on meanwhile.
     pub fn begin_snapshot_job(&mut self) -> Option<SnapshotJob> {
         snapshot_jobs::begin(self)
     }
@@ -188,8 +188,8 @@ impl PartitionLog {
         compact::begin(self, plan, aborted)
     }
 
-    /// Puts the result of a job in its place, durably; false if the log went another way meanwhile and the result was
-    /// thrown away.
+    /// Puts the result of a job in its place; false if the log went another way meanwhile and the result was thrown
+    /// away. [Another job](Self::begin_snapshot_job) makes that durable and removes what it replaces.
     pub fn finish_compaction(&mut self, done: CompactionDone) -> Result<bool, LogError> {
         compact::finish(self, done)
     }

@@ -15,6 +15,7 @@ use super::persist::Readies;
 use super::raft_member::{MemberSpec, RaftMember};
 use super::role::Leadership;
 use super::segments::{self, Rest};
+use super::snapshots;
 use super::upkeep::Controls;
 use crate::config::{ReplicaSpec, VoterStatus};
 use crate::counters::ReplicaCounters;
@@ -92,6 +93,7 @@ pub(crate) fn open(
     shared.awake.insert(key);
     compact::want_job(&replica, shared);
     segments::want_job(&replica.member, shared);
+    snapshots::see_to_job(&mut replica.member, shared).map_err(log_error)?;
     replica.readies.sync_what_was_read(&mut replica.member, shared).map_err(log_error)?;
     if replica.designated || replica.member.is_sole_voter() {
         replica.member.campaign(shared);
