@@ -64,6 +64,8 @@ struct Inner {
     /// Else it may hold unsynced bytes of an earlier process, or unpromised ones.
     was_synced: AtomicBool,
     sync_failed: AtomicBool,
+    /// Of two syncs at a time the system tells only one that bytes were lost.
+    syncing: Mutex<()>,
 }
 
 impl Descriptor {
@@ -76,6 +78,7 @@ impl Descriptor {
             unsynced: AtomicBool::new(false),
             was_synced: AtomicBool::new(false),
             sync_failed: AtomicBool::new(false),
+            syncing: Mutex::default(),
         });
         inner.open(options)?;
         Ok(Descriptor(inner))
@@ -154,6 +157,10 @@ impl Inner {
     }
 
     fn sync(&self, file: &File) -> io::Result<()> {
+        let _alone = lock(&self.syncing);
+        if self.sync_failed.load(Ordering::Acquire) {
+            return Err(io::Error::other("an earlier sync of it failed"));
+        }
         // What is written meanwhile is for the next sync.
         self.unsynced.store(false, Ordering::Release);
         self.was_synced.store(true, Ordering::Release);
