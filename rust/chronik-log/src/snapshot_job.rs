@@ -2,7 +2,7 @@
 //! are removed, and snapshots at the ends of its segments are stored.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use chronik_mutants::{Mutant, planted};
 
@@ -17,16 +17,24 @@ use crate::snapshot::{self, Snapshot, SnapshotMark, Writer};
 pub struct SnapshotJob {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
-    /// The compacted prefix for whose sake the directory is synced first.
-    pub(crate) unsynced_prefix: Option<PrefixId>,
-    /// The state file, until it is synced. It says where the log begins, and nothing may go before that is durable.
-    pub(crate) state: Option<Arc<dyn DiskFile>>,
+    /// Until that is done.
+    pub(crate) sync: Option<SyncFirst>,
     pub(crate) leftovers: VecDeque<String>,
     /// Another log may have the directory once this one is closed, with files of the same names.
     pub(crate) log_is_open: Arc<RwLock<bool>>,
     pub(crate) snapshots: VecDeque<Snapshot>,
     pub(crate) synced_prefix: Option<PrefixId>,
     pub(crate) stored: Vec<SnapshotMark>,
+}
+
+/// What is synced before any file goes, with the directory: it names the snapshot and the manifest that take their
+/// place.
+#[derive(Debug)]
+pub(crate) struct SyncFirst {
+    /// It says where the log begins.
+    pub(crate) state: Arc<dyn DiskFile>,
+    /// The compacted prefix that is durable then, if that is news.
+    pub(crate) prefix: Option<PrefixId>,
 }
 
 /// What became of a job, for [`finish_snapshot_job`](crate::PartitionLog::finish_snapshot_job).
@@ -40,10 +48,11 @@ pub struct SnapshotReport {
 }
 
 impl SnapshotJob {
-    /// Syncs, removes or stores one file; blocks on the disk. The report, once it is over.
+    /// Syncs, or removes or stores one file; blocks on the disk. The report, once it is over.
     pub fn step(&mut self) -> Option<SnapshotReport> {
         let result = self.do_next();
-        if result.is_ok() && !(self.leftovers.is_empty() && self.snapshots.is_empty()) {
+        if result.is_ok() && *self.log_is_open() && !(self.leftovers.is_empty() && self.snapshots.is_empty())
+        {
             return None;
         }
         let (leftovers, stored) = (std::mem::take(&mut self.leftovers), std::mem::take(&mut self.stored));
@@ -52,11 +61,10 @@ impl SnapshotJob {
 
     /// Removals come first: a full disk has no room for a snapshot before.
     fn do_next(&mut self) -> Result<(), LogError> {
-        if let Some(prefix) = self.unsynced_prefix.take() {
+        if let Some(sync) = self.sync.take().filter(|_| !planted(Mutant::SegmentsGoFirst)) {
             self.disk.sync_dir(&self.dir)?;
-            self.synced_prefix = Some(prefix);
-        } else if let Some(state) = self.state.take().filter(|_| !planted(Mutant::SegmentsGoFirst)) {
-            state.sync()?;
+            sync.state.sync()?;
+            self.synced_prefix = sync.prefix;
         } else if let Some(name) = self.leftovers.front() {
             self.remove(name)?;
             self.leftovers.pop_front();
@@ -67,8 +75,13 @@ impl SnapshotJob {
         Ok(())
     }
 
+    /// The log is not closed while the answer is kept.
+    fn log_is_open(&self) -> RwLockReadGuard<'_, bool> {
+        self.log_is_open.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn remove(&self, name: &str) -> Result<(), DiskError> {
-        let log_is_open = self.log_is_open.read().unwrap_or_else(PoisonError::into_inner);
+        let log_is_open = self.log_is_open();
         if !*log_is_open {
             return Ok(());
         }

@@ -68,3 +68,16 @@ fn a_host_that_ends_leaves_no_dropped_segment_behind() {
     world.host(1).index_logs(|| true);
     assert_eq!(files(&mut world, ".log"), 1);
 }
+
+#[test]
+fn what_a_killed_node_had_yet_to_drop_goes_after_its_start() {
+    let mut world = with_closed_segments(SyncMode::Deferred);
+    world.host(1).move_log_start(KEY, Offset(29)).unwrap();
+    world.settle();
+    let mut task = world.host(1).take_log_task(LogTaskKind::Short).unwrap();
+    while task.step(u64::MAX).is_none() {}
+    world.kill(1);
+    world.restart(1);
+    run_short_tasks(&mut world);
+    assert_eq!(files(&mut world, ".log"), 1);
+}

@@ -209,7 +209,11 @@ impl Recovery {
             self.disk.sync_dir(&self.dir)?;
         }
         for name in other.into_iter().chain(&names.temporary) {
-            self.disk.remove(&self.dir, name)?;
+            match self.disk.remove(&self.dir, name) {
+                // The last job of a log that was closed has given it its name.
+                Err(DiskError::NotFound { .. }) => {}
+                removed => removed?,
+            }
             self.report.leftover_files += 1;
         }
         Ok(())

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{PartitionLog, retention, snapshots};
 use crate::error::LogError;
-use crate::snapshot_job::{SnapshotJob, SnapshotReport};
+use crate::snapshot_job::{SnapshotJob, SnapshotReport, SyncFirst};
 
 /// Whether [`begin`] brings a job.
 pub(super) fn wants(log: &PartitionLog) -> bool {
@@ -19,11 +19,12 @@ pub(super) fn begin(log: &mut PartitionLog) -> Option<SnapshotJob> {
         return None;
     }
     let (leftovers, log_is_open) = log.leftovers.take();
+    let prefix = log.compacted.unsynced();
+    let state = if leftovers.is_empty() && prefix.is_none() { None } else { log.state.hand_out() };
     Some(SnapshotJob {
         disk: Arc::clone(log.dir.disk()),
         dir: log.dir().into(),
-        unsynced_prefix: log.compacted.unsynced(),
-        state: if leftovers.is_empty() { None } else { log.state.hand_out() },
+        sync: state.map(|state| SyncFirst { state, prefix }),
         leftovers,
         log_is_open,
         snapshots: log.snapshots.waiting().iter().cloned().collect(),
@@ -39,8 +40,14 @@ pub(super) fn finish(log: &mut PartitionLog, report: SnapshotReport) -> Result<(
     log.compacted.note_synced(synced_prefix);
     log.leftovers.add(leftovers);
     stored.into_iter().for_each(|mark| snapshots::adopt(log, mark));
-    log.dir.poisoning_unless_passing(result)?;
-    retention::drop_segments(log).map(drop)
+    match log.dir.poisoning_unless_passing(result) {
+        Ok(()) => retention::drop_segments(log).map(drop),
+        // What the next job removes may give a full disk the room that it lacked.
+        Err(error) if error.is_passing() && !log.dir.is_poisoned() && retention::drop_segments(log)? > 0 => {
+            Ok(())
+        }
+        Err(error) => Err(error),
+    }
 }
 
 /// Runs jobs until none is wanted.
@@ -136,6 +143,21 @@ mod tests {
         disk.set_quota(None);
         log.run_snapshot_jobs().unwrap();
         assert_eq!(log.newest_snapshot().unwrap().unwrap().index, boundary);
+    }
+
+    #[test]
+    fn room_for_one_snapshot_is_enough_to_free_a_full_disk() {
+        let disk = MemDisk::new();
+        let mut log = filled(&disk, LAST);
+        let segments = log.segments();
+        segments[..3]
+            .iter()
+            .for_each(|segment| log.save_snapshot(&state_at(&log, segment.last_index.0)).unwrap());
+        log.set_log_start(segments[2].end_offset).unwrap();
+        let snapshot_bytes = state_at(&log, LAST).encode().len() as u64;
+        disk.set_quota(Some(disk.used_bytes() + snapshot_bytes));
+        log.run_snapshot_jobs().unwrap();
+        assert_eq!(log.segments(), segments[3..]);
     }
 
     #[test]

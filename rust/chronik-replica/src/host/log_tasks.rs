@@ -1,7 +1,8 @@
 //! Work on logs beside the turns: compactions, snapshots, and what is to be done about closed segments. At most one task
 //! of each [kind](LogTaskKind) per host at a time, run by the I/O layer step by step, as fast as it pleases.
 //!
-//! A host that is never asked for one serves everything as right; it keeps more, and opens its logs more slowly.
+//! A host that is never asked for one serves everything as right; it opens its logs more slowly and, unless
+//! it syncs [in its turns](crate::SyncMode::Inline), never gives space back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -227,7 +228,7 @@ impl LogTaskState {
             Ok(Done::Compaction(done)) => compact::on_done(replica, Ok(done), shared),
             Ok(Done::Segment(report)) => segments::on_done(replica, report, shared),
             Ok(Done::Snapshot(report)) => snapshots::on_done(replica, report, shared),
-            // The other jobs report their own errors.
+            // The other jobs report their own errors, panics apart.
             Err(error) => compact::on_done(replica, Err(error), shared),
         });
     }

@@ -175,6 +175,7 @@ pub(super) fn install_snapshot(
     shared.counters.snapshots_installed.increment();
     replica.appends.on_snapshot_applied(stored.index, shared);
     compact::want_job(replica, shared);
+    snapshots::want_job(replica, shared);
     after_apply(replica, visible_before, shared);
     Ok(())
 }

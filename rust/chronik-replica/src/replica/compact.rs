@@ -62,7 +62,7 @@ pub(crate) fn on_done(replica: &mut Replica, result: Result<CompactionDone, LogE
         Ok(false) | Err(LogError::Disk(DiskError::NotFound { .. })) => {}
         Err(error) if is_disk_full(&error) => member.room.note_full(shared),
         Err(error @ LogError::Corrupt { .. }) => segments::stop_damaged(replica, &error, shared),
-        Err(error) => stop(replica, format!("compaction failed: {error}"), shared),
+        Err(error) => stop(replica, format!("work on the log failed: {error}"), shared),
     }
 }
 

@@ -93,7 +93,7 @@ pub(crate) fn open(
     shared.awake.insert(key);
     compact::want_job(&replica, shared);
     segments::want_job(&replica.member, shared);
-    snapshots::see_to_job(&mut replica.member, shared).map_err(log_error)?;
+    snapshots::resume(&mut replica.member, shared).map_err(log_error)?;
     replica.readies.sync_what_was_read(&mut replica.member, shared).map_err(log_error)?;
     if replica.designated || replica.member.is_sole_voter() {
         replica.member.campaign(shared);

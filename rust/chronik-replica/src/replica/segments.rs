@@ -56,7 +56,7 @@ pub(crate) fn take_job(replica: &Replica) -> Option<SegmentJob> {
 /// Writes the index files that the log lacks, at once, as far as `goes_on` lets it: each may have to sync its
 /// segment.
 pub(crate) fn index_log(replica: &mut Replica, goes_on: &dyn Fn() -> bool, shared: &mut Shared) {
-    snapshots::finish(replica, shared);
+    snapshots::run_now(replica, shared);
     if replica.member.is_stopped() {
         return;
     }
@@ -70,7 +70,7 @@ pub(crate) fn index_log(replica: &mut Replica, goes_on: &dyn Fn() -> bool, share
         if !is_done {
             return;
         }
-        snapshots::finish(replica, shared);
+        snapshots::run_now(replica, shared);
     }
 }
 

@@ -1,5 +1,5 @@
 //! Snapshots are stored, and the files of dropped segments removed, by a job that runs elsewhere (see
-//! `host/log_tasks`); on a disk whose sync is instant, at once.
+//! `host/log_tasks`); with [`SyncMode::Inline`], at once.
 
 use chronik_log::{LogError, SnapshotJob, SnapshotReport};
 
@@ -24,7 +24,18 @@ pub(super) fn see_to_job(member: &mut RaftMember, shared: &mut Shared) -> Result
     Ok(())
 }
 
-/// The same, and stops the replica if it must.
+/// The log was just opened: the last process may have ended before it dropped what it could.
+///
+/// # Errors
+/// The disk has failed.
+pub(super) fn resume(member: &mut RaftMember, shared: &mut Shared) -> Result<(), LogError> {
+    if let Err(error) = member.log_mut().drop_segments_below_log_start() {
+        wait_if_full(error, member, shared)?;
+    }
+    see_to_job(member, shared)
+}
+
+/// [`see_to_job`], and stops the replica if it must.
 pub(crate) fn want_job(replica: &mut Replica, shared: &mut Shared) {
     let seen = see_to_job(&mut replica.member, shared);
     stop_on_error(replica, seen, shared);
@@ -49,7 +60,7 @@ pub(crate) fn on_done(replica: &mut Replica, report: SnapshotReport, shared: &mu
 }
 
 /// Does all of it at once: for a host that is about to end.
-pub(super) fn finish(replica: &mut Replica, shared: &mut Shared) {
+pub(super) fn run_now(replica: &mut Replica, shared: &mut Shared) {
     if !replica.member.is_stopped() {
         let finished = run_jobs(&mut replica.member, shared);
         stop_on_error(replica, finished, shared);
