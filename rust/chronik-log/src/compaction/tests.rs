@@ -411,7 +411,9 @@ fn no_segment_is_dropped_for_a_prefix_that_a_power_cut_can_take_back() {
     log.set_hard_state(HardState { vote: 2, ..log.hard_state() }, true).unwrap();
     log.sync_now().unwrap();
     disk.crash(UnsyncedPolicy::Drop);
-    check(&open(&disk, &config(600, 0)), &history, Some(first));
+    let log = open(&disk, &config(600, 0));
+    assert_eq!(log.log_start(), Offset::ZERO);
+    check(&log, &history, Some(first));
 }
 
 #[test]
