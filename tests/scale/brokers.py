@@ -100,12 +100,14 @@ def forget_cached_files(folder: Path) -> None:
             os.close(file)
 
 
-def wait_for_quiet_disk(folder: Path) -> None:
+def wait_for_quiet_disk(folder: Path, seconds_min: float = 0.0) -> None:
     """Returns when syncs are quick again: a disk may be busy for a while with the space of files that were removed."""
     path = folder / "quiet"
     began = quiet_since = time.monotonic()
     with path.open("wb", buffering=0) as file:
-        while (now := time.monotonic()) - quiet_since < QUIET_SECONDS and now - began < BUSY_SECONDS_MAX:
+        while (now := time.monotonic()) - began < BUSY_SECONDS_MAX:
+            if now - quiet_since >= QUIET_SECONDS and now - began >= seconds_min:
+                break
             file.write(b"x")
             os.fdatasync(file.fileno())
             if time.monotonic() - now > SLOW_SYNC_SECONDS:

@@ -25,6 +25,8 @@ PARTITIONS_OF_A_TOPIC = 1_000
 WIDE_PARTITIONS = 400
 WARM_UP_SECONDS = 3.0
 DELETION_SECONDS = 15.0
+SETTLING_SECONDS = 40.0
+"""Up to half a minute after gigabytes were written, a virtual disk stands still for a moment, whatever happens then."""
 READERS = 8
 READING_ROUNDS = 5
 READING_SECONDS = 4.0
@@ -47,13 +49,13 @@ def starts(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
 def deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
     """The longest wait of a lone producer while a large topic goes.
 
-    What was just written is in memory too, and a virtual machine that hands memory back to its host holds up its disk
-    meanwhile: the last figure shows that without any deletion.
+    What is deleted from memory is free there, and a virtual machine that hands memory back to its host holds up its
+    disk meanwhile: the last figure shows that without any deletion.
     """
     broker.start()
     create(broker.address, "small")
     admin = AdminClient({"bootstrap.servers": broker.address})
-    kinds = {"old": "on the disk alone", "wide": f"there in {WIDE_PARTITIONS} partitions", "new": "just written"}
+    kinds = {"old": "on the disk alone", "wide": f"there in {WIDE_PARTITIONS} partitions", "new": "in memory too"}
     for topic, where in kinds.items():
         width = WIDE_PARTITIONS if topic == "wide" else 1
         create(broker.address, topic, width)
@@ -67,7 +69,7 @@ def deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
 
 
 def longest_wait(broker: Broker, disturb: Callable[[], object]) -> str:
-    wait_for_quiet_disk(broker.data.parent)
+    wait_for_quiet_disk(broker.data.parent, SETTLING_SECONDS)
     with other_process() as other:
         waits = other.submit(waits_of_a_producer, broker.address, DELETION_SECONDS)
         time.sleep(WARM_UP_SECONDS + 1)
