@@ -58,7 +58,8 @@ class Stock:
         producer = Producer({**settings_for(bootstrap_servers), "enable.idempotence": True, **limits})
         places, value = list(self._acknowledged), os.urandom(VALUE_BYTES)
         for number in range(self._records):
-            topic, partition = places[number % len(places)]
+            # One partition after the other, so that requests are large: Apache Kafka would take hours otherwise.
+            topic, partition = places[number * len(places) // self._records]
             while True:
                 try:
                     producer.produce(topic, value, partition=partition, on_delivery=on_delivery)
