@@ -57,8 +57,8 @@ impl PartitionLog {
     }
 
     /// Drops the segments whose offsets all lie below the log start or are compacted, as far as the snapshot at their
-    /// end is there; returns how many went. [A job](Self::begin_snapshot_job) removes their files. Files of the compacted
-    /// prefix below the log start go at once.
+    /// end is there; returns how many went. [A job](Self::begin_snapshot_job) removes their files. Files of the
+    /// compacted prefix below the log start go at once.
     ///
     /// If the active segment is such a one it is closed, so that
     /// [`wants_boundary_snapshot`](Self::wants_boundary_snapshot) asks for the snapshot that lets it go.

@@ -1,5 +1,5 @@
-//! Work on logs beside the turns: compactions, snapshots, and what is to be done about closed segments. At most one task
-//! of each [kind](LogTaskKind) per host at a time, run by the I/O layer step by step, as fast as it pleases.
+//! Work on logs beside the turns: compactions, snapshots, and what is to be done about closed segments. At most one
+//! task of each [kind](LogTaskKind) per host at a time, run by the I/O layer step by step, as fast as it pleases.
 //!
 //! A host that is never asked for one serves everything as right; it opens its logs more slowly and, unless
 //! it syncs [in its turns](crate::SyncMode::Inline), never gives space back.
