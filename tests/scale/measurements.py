@@ -14,8 +14,17 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from chaos.run import quantile
+from chronik.testing import wait_for
 
-from .brokers import Broker, cpu_seconds, forget_cached_files, resident_bytes, wait_for_quiet_disk, wait_until_served
+from .brokers import (
+    START_SECONDS,
+    Broker,
+    cpu_seconds,
+    forget_cached_files,
+    resident_bytes,
+    wait_for_quiet_disk,
+    wait_until_served,
+)
 from .clients import LoneProducer, Reader
 from .slow_disk import slow_reads
 
@@ -139,6 +148,9 @@ def partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
     empty = resident_bytes(process)
     for topic in topics:
         create(broker.address, topic, PARTITIONS_OF_A_TOPIC)
+    # Kafka knows a topic some time after it has created it, and a producer that is too early asks again in minutes.
+    admin = AdminClient({"bootstrap.servers": broker.address, "log_level": 0})
+    wait_for(lambda: admin.list_topics(timeout=60).topics.keys() >= set(topics), START_SECONDS, "all topics")
     failed: list[str] = []
     producer = Producer({"bootstrap.servers": broker.address, "linger.ms": 5, "log_level": 0})
     for topic in topics:
