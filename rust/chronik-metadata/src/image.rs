@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
 use crate::assignment::{Assignment, Member};
@@ -63,6 +64,8 @@ pub struct MetaImage {
     pub offset: Offset,
     /// The cluster's id, once it has one.
     pub cluster_id: Option<String>,
+    /// The cluster level.
+    pub level: Level,
     /// The first producer id not yet handed out in a block.
     pub next_producer_id: i64,
     /// Registered brokers by id, alive or not.
@@ -93,6 +96,7 @@ impl Default for MetaImage {
         MetaImage {
             offset: Offset::UNKNOWN,
             cluster_id: None,
+            level: Level::LATEST,
             next_producer_id: 0,
             brokers: Arc::default(),
             by_name: Arc::default(),

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use chronik_log::Disk;
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::LeaderChange;
@@ -36,6 +37,8 @@ pub(crate) struct Shared {
     pub(crate) now_ms: u64,
     /// What this node's promises are worth.
     pub(crate) voter_status: VoterStatus,
+    /// The cluster level, as far as this node has stored it. It gates new messages, entries and files.
+    pub(crate) level: Level,
     pub(crate) ids: RoundIds,
     /// Nodes known to be down.
     pub(crate) down: BTreeSet<NodeId>,
@@ -87,6 +90,7 @@ impl Shared {
             logger: crate::logging::raft_logger(),
             now_ms: 0,
             voter_status: VoterStatus::default(),
+            level: Level::LATEST,
             ids,
             down: BTreeSet::new(),
             dirty: DirtyReplicas::new(),

@@ -24,6 +24,7 @@
 //! - [`batch`]: [`batch::BatchView`], [`batch::validate_produced`], [`batch::stamp`], [`batch::BatchBuilder`].
 //! - [`error_code`]: [`error_code::ErrorCode`] with Kafka's names.
 //! - [`error_response`]: [`error_response::ErrorResponse`], how each API answers with nothing but an error.
+//! - [`level`]: [`level::Level`], which gates new formats during a rolling upgrade.
 //! - [`limits`]: every bound.
 //!
 //! # What holds everywhere
@@ -41,6 +42,7 @@ pub mod error_code;
 pub mod error_response;
 pub mod frame;
 pub mod header;
+pub mod level;
 pub mod limits;
 pub mod messages;
 #[cfg(any(test, feature = "testing"))]

@@ -23,6 +23,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use chronik_log::{Disk, DiskError, LogConfig};
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::config::{HostConfig, ReplicaSpec};
@@ -145,6 +146,16 @@ impl Host {
         self.sync.forget(key);
         self.log_task.forget(key);
         self.tails.forget(key);
+    }
+
+    /// The level whose formats the replicas of this host may write.
+    pub fn level(&self) -> Level {
+        self.replicas.shared.level
+    }
+
+    /// Sets that level. The caller has already stored it on this node's disk.
+    pub fn set_level(&mut self, level: Level) {
+        self.replicas.shared.level = level;
     }
 
     /// The disk of this node.
