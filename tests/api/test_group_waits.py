@@ -41,8 +41,8 @@ def read_with_kafka_python(servers: str, is_over: threading.Event, seen: list[by
         auto_commit_interval_ms=20,
         isolation_level="read_committed",
     )
+    consumer.topics()  # kafka-python can lose its assignment if it joins the group before it has metadata
     while not is_over.is_set():
-        # kafka-python 3.0 forgets its partitions for good when a poll ends in the middle of a rebalance.
         seen += [record.value for records in consumer.poll(500).values() for record in records]
     consumer.close()
 

@@ -22,6 +22,7 @@ from kafka import KafkaConsumer
 
 def bill(address, stop):
     consumer = KafkaConsumer("orders", bootstrap_servers=address, group_id="billing", auto_offset_reset="earliest")
+    consumer.topics()  # kafka-python can lose its assignment if it joins the group before it has metadata
     while not stop.is_set():
         for records in consumer.poll(50).values():
             for record in records:

@@ -143,6 +143,7 @@ def assert_a_group_reads_on(server: Server, end: int) -> None:
     """A member joins, reads up to `end` and commits; the group remembers it."""
     partition = TopicPartition("kept", 0)
     consumer = KafkaConsumer("kept", bootstrap_servers=server.address, group_id="readers", auto_offset_reset="earliest")
+    consumer.topics()  # kafka-python can lose its assignment if it joins the group before it has metadata
 
     def has_read() -> bool:
         consumer.poll(100)
