@@ -7,10 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_metadata::{Action, CommandReply, NewTopic};
 use chronik_replica::{LogTaskReport, ReplicaError};
+use chronik_wire::level::Level;
 use chronik_wire::messages::describe_log_dirs::WorkProgress;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, TopicId};
 
 use crate::admin::topics::Created;
+use crate::cluster::levels::RaiseError;
 use crate::cluster::membership;
 use crate::cluster::registration::Registration;
 use crate::cluster::removal::RemovalError;
@@ -44,6 +46,7 @@ impl Broker {
         hosts: Hosts,
     ) -> Result<Rc<Broker>, ReplicaError> {
         membership::await_voter_status(&node, &mut hosts.own().borrow_mut());
+        hosts.own().borrow_mut().set_level(node.level());
         if shard == 0 {
             membership::open(&node, &hosts, DirectoryId(random_u128(&*runtime)))?;
             replica::open(&node, &mut hosts.own().borrow_mut())?;
@@ -72,7 +75,8 @@ impl Broker {
             let (node, hosts, runtime) = (Arc::clone(node), hosts.clone(), Rc::clone(runtime));
             let context = ShardContext { node, hosts, runtime: Rc::clone(&runtime) };
             let registration = Registration::new(context, Rc::clone(cluster), Rc::clone(controller));
-            runtime.spawn(Box::pin(registration.register_forever()));
+            runtime.spawn(Box::pin(Rc::clone(&registration).register_forever()));
+            runtime.spawn(Box::pin(registration.record_level_forever()));
             runtime.spawn(Box::pin(Rc::clone(cluster).warn_without_vote()));
         }
     }
@@ -128,6 +132,20 @@ impl Broker {
     /// [`RemovalError`]; the node may be on its way out all the same.
     pub async fn remove_node(self: Rc<Self>, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
         self.parts.removal.remove(node, deadline_ms).await
+    }
+
+    /// Raises the cluster level to `level`, and returns when the metadata records it and every live node has stored it.
+    /// With `validate_only` nothing is changed.
+    ///
+    /// # Errors
+    /// [`RaiseError`].
+    pub async fn raise_level(
+        &self,
+        level: Level,
+        validate_only: bool,
+        deadline_ms: u64,
+    ) -> Result<(), RaiseError> {
+        self.parts.cluster.raise_level(level, validate_only, deadline_ms).await
     }
 
     /// Has the controller apply `action` and returns what it replied.

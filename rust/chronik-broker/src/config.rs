@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use chronik_metadata::Endpoint;
 use chronik_security::SecurityProtocol;
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use crate::interception::Interceptions;
@@ -39,6 +40,9 @@ pub struct BrokerConfig {
     pub contacts: Vec<NodeId>,
     /// Whether the cluster is asked to count on this node's disk, should it know another one under its id.
     pub asks_admission: bool,
+    /// The highest cluster level that this node supports: [`Level::LATEST`], except in tests. With [`Level::V1`] the
+    /// node stands in for release 0.1, which neither announces nor follows a level.
+    pub max_level: Level,
     /// The node's rack.
     pub rack: Option<String>,
     /// A random 22-character id, proposed as the cluster's when it has none yet.

@@ -54,6 +54,7 @@ pub use authorization::needed_rights;
 pub use broker::Broker;
 pub use chronik_coordinator::groups::{GroupControl, GroupControlError};
 pub use chronik_security as security;
+pub use cluster::levels::{NodeLevel, RaiseError};
 pub use cluster::removal::RemovalError;
 pub use cluster::view::{ClusterView, HeartbeatOutcome, Leadership};
 pub use config::BrokerConfig;
@@ -66,6 +67,7 @@ pub use interception::{
     Interceptions,
 };
 pub use internal_rpc::controller::ControllerError;
+pub use internal_rpc::level_report::LevelReport;
 pub use internal_rpc::message::{ForwardedClient, NodeMessage, PeerDecodeError, PeerMessage};
 pub use long_work::{LongWork, WorkKind};
 pub use metadata::state::MetadataState;

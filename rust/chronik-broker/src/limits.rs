@@ -50,6 +50,8 @@ pub const PENDING_CALLS_MAX: usize = 10_000;
 pub const FORWARDS_REMEMBERED_MAX: usize = 4_096;
 /// Pause before a controller call is sent again when nothing was heard of it.
 pub const CALL_RESEND_MS: u64 = 500;
+/// How often a request to raise the cluster level checks the reports of the other nodes.
+pub const LEVEL_POLL_MS: u64 = 10;
 /// Pause before the leader of the metadata group is asked again whether its members are who they should be.
 pub const QUORUM_QUESTION_PAUSE_MS: u64 = 50;
 /// Node messages queued towards the transport between two turns.

@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use chronik_log::Members;
+use chronik_log::{Members, StoredLevels};
 use chronik_metadata::{BrokerSettings, CommandId, MetaImage};
 use chronik_security::KnownPasswords;
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 use tokio::sync::watch;
 
@@ -51,6 +52,8 @@ pub struct NodeState {
     pub(crate) coordinators: NodeCoordinators,
     pub(crate) share: Arc<ShareTable>,
     bootstrap: Mutex<Bootstrap>,
+    /// The cluster level as this node's disk stores it.
+    pub(crate) levels: watch::Sender<StoredLevels>,
     buckets: Mutex<Buckets>,
     pub(crate) authorizer: Authorizer,
     /// Passwords that were right, for clients that come back.
@@ -67,7 +70,13 @@ impl NodeState {
     ) -> Arc<NodeState> {
         let view = ClusterView::new(config.node, config.voters.iter().copied());
         let calls = Calls::new(config.incarnation);
-        let bootstrap = Bootstrap::new(config.node, &config.voters, config.designated, config.incarnation);
+        let bootstrap = Bootstrap::new(
+            config.node,
+            &config.voters,
+            config.designated,
+            config.incarnation,
+            config.max_level,
+        );
         let placed = Mutex::new(vec![Offset::UNKNOWN; config.shards.max(1)]);
         Arc::new(NodeState {
             authorizer: Authorizer::new(&config),
@@ -87,6 +96,7 @@ impl NodeState {
             coordinators: NodeCoordinators::default(),
             share: Arc::default(),
             bootstrap: Mutex::new(bootstrap),
+            levels: watch::Sender::new(StoredLevels::at(Level::V1)),
             buckets: Mutex::default(),
             wake,
         })
@@ -105,6 +115,16 @@ impl NodeState {
     /// The configuration that this node acts on now.
     pub fn settings(&self) -> BrokerSettings {
         self.image().broker_settings(self.config.node, &self.config.broker_config)
+    }
+
+    /// The cluster level whose formats this node may write. It is durable on this node's disk.
+    pub fn level(&self) -> Level {
+        self.levels.borrow().active
+    }
+
+    /// The stored levels, now and whenever they rise.
+    pub fn subscribe_levels(&self) -> watch::Receiver<StoredLevels> {
+        self.levels.subscribe()
     }
 
     /// The newest applied metadata.
@@ -176,8 +196,13 @@ impl NodeState {
         self.view_changed.subscribe()
     }
 
-    /// Queues a message for another node. An overfull outbox drops it: every sender resends or heals.
+    /// Queues a message for another node. An overfull outbox drops it: every sender resends or heals. A message
+    /// above this node's level is dropped too: it can only be a response to a peer that stored the level earlier.
     pub(crate) fn send(&self, to: NodeId, message: NodeMessage) {
+        if message.level() > self.level() {
+            tracing::debug!(peer = to.0, "dropping a message above this node's cluster level");
+            return;
+        }
         let mut outbox = lock(&self.outbox);
         if outbox.len() < limits::NODE_OUTBOX_MAX {
             outbox.push((to, message));

@@ -7,6 +7,7 @@ use chronik_log::{Disk, EntryKind, LogError, Offset};
 use chronik_metadata::MetaImage;
 pub use chronik_replica::describe_entry;
 use chronik_replica::{Machine, machine_state};
+use chronik_wire::level::Level;
 use chronik_wire::types::PartitionKey;
 
 use crate::metadata::state::{MetadataMachine, MetadataState};
@@ -28,7 +29,7 @@ pub fn partition_of_directory(directory: &str) -> Option<(PartitionKey, u32)> {
 pub fn metadata_on(disk: &Arc<dyn Disk>) -> Result<Arc<MetaImage>, LogError> {
     let files = LogFiles::open(disk, &directory_of(PartitionKey::META, 0))?;
     let metadata = Arc::new(MetadataState::default());
-    let mut machine = MetadataMachine(Arc::clone(&metadata));
+    let mut machine = MetadataMachine { state: Arc::clone(&metadata), max_level: Level::LATEST };
     let mut restored = files.snapshots().iter().rev().filter_map(|index| {
         let snapshot = files.snapshot(*index).ok()?;
         let state = machine_state(&snapshot).ok()??;
@@ -42,7 +43,8 @@ pub fn metadata_on(disk: &Arc<dyn Disk>) -> Result<Arc<MetaImage>, LogError> {
         for found in files.entries(at, from)?.into_iter().flatten().flatten() {
             // The controller takes commands in the order of their offsets only.
             if found.entry.kind == EntryKind::Batch && found.entry.base_offset > metadata.image().offset {
-                machine.apply(&found.entry.data, found.entry.base_offset, found.entry.index);
+                // Unlike a replica, an offline reader shows whatever it can decode.
+                let _ = machine.apply(&found.entry.data, found.entry.base_offset, found.entry.index);
             }
         }
     }

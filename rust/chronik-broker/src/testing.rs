@@ -11,6 +11,7 @@ use std::task::{Context, Poll};
 
 use chronik_metadata::Endpoint;
 use chronik_security::SecurityProtocol;
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use crate::config::BrokerConfig;
@@ -114,6 +115,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         peer: None,
         contacts: Vec::new(),
         asks_admission: false,
+        max_level: Level::LATEST,
         rack: Some(format!("rack-{node}")),
         cluster_id_proposal: "AAAAAAAAAAAAAAAAAAAAAA".to_owned(),
         broker_config: BTreeMap::new(),

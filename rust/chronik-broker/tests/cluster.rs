@@ -11,6 +11,7 @@ mod delegation_tokens;
 mod follower_reads;
 mod groups;
 mod interception;
+mod levels;
 mod log_life;
 mod logins;
 mod metadata;

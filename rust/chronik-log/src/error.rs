@@ -1,5 +1,6 @@
 //! What can go wrong in a log, one variant per cause a caller treats differently.
 
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 use crate::disk::{DiskError, Shortage, lacks_descriptors};
@@ -79,6 +80,17 @@ pub enum LogError {
         owner: NodeId,
         /// The node that was started.
         node: NodeId,
+    },
+    /// The disk may hold formats that this binary cannot read.
+    #[error(
+        "the data requires cluster level {required}, but this release supports levels up to {supported}; \
+         start the release that wrote the data, or a later one"
+    )]
+    UnsupportedLevel {
+        /// The level that the disk requires.
+        required: Level,
+        /// The highest level that this binary supports.
+        supported: Level,
     },
     /// Any other failure of the disk. After a write it leaves the log poisoned.
     #[error(transparent)]

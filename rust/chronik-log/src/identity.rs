@@ -12,12 +12,17 @@
 //!
 //! The node stands behind the list since it was added to the record: an earlier release reads past it, and a record
 //! without one gets it when its node next starts.
+//!
+//! The record also holds the cluster level. Above level 1 it has another magic number, so release 0.1 refuses the disk.
+//! The levels directly follow that magic number and have their own CRC. Later releases must keep this header, so that
+//! this one can report the level that it does not support instead of corruption.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
 use crate::disk::Disk;
@@ -32,6 +37,8 @@ const FILE: &str = "identity";
 const TEMPORARY_FILE: &str = "identity.tmp";
 
 const MAGIC: [u8; 8] = *b"CHRIDEN1";
+/// Replaces [`MAGIC`] above level 1. It is followed by the levels and their CRC.
+const LEVELS_MAGIC: [u8; 8] = *b"CHRIDEN2";
 /// Begins the part of the record that names the node.
 const OWNER_MAGIC: [u8; 8] = *b"CHRIOWN1";
 /// Its magic, CRC and node id.
@@ -42,6 +49,38 @@ const HEAD_BYTES: usize = 8 + 4 + 16 + 4;
 /// Distance of the two copies: more than the largest record, and never in one sector.
 const COPY_STRIDE_BYTES: usize = 4096;
 const COPIES: usize = 2;
+
+/// The cluster level as a disk stores it. Both values only rise, and `active` never exceeds `required`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StoredLevels {
+    /// The level that a binary must support to open this disk, or to connect to its node.
+    pub required: Level,
+    /// The level whose formats the node writes. It rises after all nodes require it.
+    pub active: Level,
+}
+
+impl StoredLevels {
+    /// The levels of a cluster that is not in the middle of a rise.
+    pub const fn at(level: Level) -> StoredLevels {
+        StoredLevels { required: level, active: level }
+    }
+
+    /// The higher of each level.
+    #[must_use]
+    pub fn merged(self, other: StoredLevels) -> StoredLevels {
+        let active = self.active.max(other.active);
+        StoredLevels { required: self.required.max(other.required).max(active), active }
+    }
+
+    /// Checks that a binary whose highest level is `supported` may use the disk.
+    ///
+    /// # Errors
+    /// [`LogError::UnsupportedLevel`].
+    pub fn check(self, supported: Level) -> Result<(), LogError> {
+        let required = self.required;
+        if required > supported { Err(LogError::UnsupportedLevel { required, supported }) } else { Ok(()) }
+    }
+}
 
 /// The identity of one node's disk.
 #[derive(Debug)]
@@ -57,6 +96,7 @@ struct Record {
     members: Members,
     /// The node whose disk it is; `None` where an earlier release wrote the record.
     owner: Option<NodeId>,
+    levels: StoredLevels,
 }
 
 impl Record {
@@ -72,10 +112,12 @@ impl NodeIdentity {
     /// returns.
     ///
     /// # Errors
-    /// The disk belongs to another node, it fails, or both copies of the record are damaged.
+    /// The disk belongs to another node, requires a level above this release's, or fails, or both copies of the record
+    /// are damaged.
     pub fn open(disk: Arc<dyn Disk>, fresh: DirectoryId, node: NodeId) -> Result<NodeIdentity, LogError> {
         if !disk.list(DIR)?.iter().any(|name| name == FILE) {
-            let record = Record { directory: fresh, members: Members::new(), owner: Some(node) };
+            let levels = StoredLevels::at(Level::V1);
+            let record = Record { directory: fresh, members: Members::new(), owner: Some(node), levels };
             store(&*disk, &record)?;
             return Ok(NodeIdentity { disk, record });
         }
@@ -104,14 +146,34 @@ impl NodeIdentity {
         &self.record.members
     }
 
-    /// Writes the list down, durably. It is written once in the life of a disk.
+    /// The stored cluster level.
+    pub fn levels(&self) -> StoredLevels {
+        self.record.levels
+    }
+
+    /// Durably raises the stored levels to at least `levels`. Writes nothing if they are that high already.
+    ///
+    /// # Errors
+    /// The disk fails; the levels count as unchanged then.
+    pub fn raise_levels(&mut self, levels: StoredLevels) -> Result<(), LogError> {
+        let levels = self.record.levels.merged(levels);
+        if levels == self.record.levels {
+            return Ok(());
+        }
+        self.replace(Record { levels, ..self.record.clone() })
+    }
+
+    /// Writes the list down, durably and together with the cluster's levels. It is written once in the life of a disk.
     ///
     /// # Errors
     /// The disk fails; the list counts as not known here then.
-    pub fn set_members(&mut self, members: Members) -> Result<(), LogError> {
+    pub fn set_members(&mut self, members: Members, levels: StoredLevels) -> Result<(), LogError> {
         assert!(self.record.members.is_empty(), "a disk is a member of one cluster, from one bootstrap");
         assert!(members.len() <= IDENTITY_MEMBERS_MAX, "the caller keeps to the bound of members");
-        let record = Record { members, ..self.record.clone() };
+        self.replace(Record { members, levels: self.record.levels.merged(levels), ..self.record.clone() })
+    }
+
+    fn replace(&mut self, record: Record) -> Result<(), LogError> {
         store(&*self.disk, &record)?;
         self.record = record;
         Ok(())
@@ -123,9 +185,20 @@ impl NodeIdentity {
 /// # Errors
 /// The disk fails, or both copies of the record are damaged.
 pub fn read_identity(disk: &dyn Disk) -> Result<Option<(DirectoryId, Members)>, LogError> {
+    Ok(load_if_present(disk)?.map(|record| (record.directory, record.members)))
+}
+
+/// The cluster level that a disk stores; `None` if no node has started on it.
+///
+/// # Errors
+/// The disk requires a level above this release's or fails, or both copies of the record are corrupt.
+pub fn read_levels(disk: &dyn Disk) -> Result<Option<StoredLevels>, LogError> {
+    Ok(load_if_present(disk)?.map(|record| record.levels))
+}
+
+fn load_if_present(disk: &dyn Disk) -> Result<Option<Record>, LogError> {
     let is_there = disk.list(DIR)?.iter().any(|name| name == FILE);
-    let record = is_there.then(|| load(disk)).transpose()?;
-    Ok(record.map(|record| (record.directory, record.members)))
+    is_there.then(|| load(disk)).transpose()
 }
 
 /// Writes the record so that it is there whole, or the former one is.
@@ -150,7 +223,12 @@ fn load(disk: &dyn Disk) -> Result<Record, LogError> {
     for copy in 0..COPIES {
         let start = (copy * COPY_STRIDE_BYTES) as u64;
         let length = file.len().saturating_sub(start).min(COPY_STRIDE_BYTES as u64) as usize;
-        match decode(file.read_at(start.min(file.len()), length, length)?) {
+        let bytes = file.read_at(start.min(file.len()), length, length)?;
+        // A later release may have changed the rest of the record.
+        if let Ok(levels) = decode_levels(&mut Reader::new(bytes.clone())) {
+            levels.check(Level::LATEST)?;
+        }
+        match decode(bytes) {
             Ok(record) => return Ok(record),
             Err(damage) => reason = damage.to_string(),
         }
@@ -167,7 +245,14 @@ fn encode(record: &Record) -> Bytes {
         body.put_u128(directory.0);
     }
     let mut out = BytesMut::with_capacity(HEAD_BYTES + body.len() + OWNER_BYTES);
-    out.put_slice(&MAGIC);
+    if record.levels.required == Level::V1 {
+        out.put_slice(&MAGIC);
+    } else {
+        out.put_slice(&LEVELS_MAGIC);
+        out.put_u16(record.levels.required.0);
+        out.put_u16(record.levels.active.0);
+        out.put_u32(crc32c::crc32c(&out));
+    }
     out.put_u32(crc32c::crc32c(&body));
     out.put_slice(&body);
     if let Some(owner) = record.owner {
@@ -182,10 +267,9 @@ fn encode(record: &Record) -> Bytes {
 fn decode(bytes: Bytes) -> Result<Record, DecodeError> {
     let mut reader = Reader::new(bytes.clone());
     reader.at("identity");
-    if reader.take(MAGIC.len())? != MAGIC[..] {
-        return Err(DecodeError::inconsistent("identity file has an invalid magic number"));
-    }
+    let levels = decode_levels(&mut reader)?;
     let crc = reader.read_u32()?;
+    let body_start = bytes.len() - reader.remaining();
     let directory = DirectoryId(reader.read_u128()?);
     let count = reader.read_u32()? as usize;
     if count > IDENTITY_MEMBERS_MAX {
@@ -193,10 +277,27 @@ fn decode(bytes: Bytes) -> Result<Record, DecodeError> {
     }
     let member = |_| Ok((NodeId(reader.read_i32()?), DirectoryId(reader.read_u128()?)));
     let members = (0..count).map(member).collect::<Result<_, DecodeError>>()?;
-    if crc != crc32c::crc32c(&bytes[MAGIC.len() + 4..bytes.len() - reader.remaining()]) {
+    if crc != crc32c::crc32c(&bytes[body_start..bytes.len() - reader.remaining()]) {
         return Err(DecodeError::inconsistent("identity file has a CRC mismatch"));
     }
-    Ok(Record { directory, members, owner: decode_owner(reader)? })
+    Ok(Record { directory, members, owner: decode_owner(reader)?, levels })
+}
+
+/// Reads the magic number and the levels that may follow it.
+fn decode_levels(reader: &mut Reader) -> Result<StoredLevels, DecodeError> {
+    let magic = reader.take(MAGIC.len())?;
+    if magic == MAGIC[..] {
+        return Ok(StoredLevels::at(Level::V1));
+    }
+    if magic != LEVELS_MAGIC[..] {
+        return Err(DecodeError::inconsistent("identity file has an invalid magic number"));
+    }
+    let levels = reader.take(4)?;
+    if reader.read_u32()? != crc32c::crc32c_append(crc32c::crc32c(&magic), &levels) {
+        return Err(DecodeError::inconsistent("cluster level in the identity file has a CRC mismatch"));
+    }
+    let mut levels = Reader::new(levels);
+    Ok(StoredLevels { required: Level(levels.read_u16()?), active: Level(levels.read_u16()?) })
 }
 
 /// Reads what follows the list: the node, or nothing.
@@ -225,6 +326,8 @@ mod tests {
 
     const NODE: NodeId = NodeId(7);
 
+    const LEVEL_1: StoredLevels = StoredLevels::at(Level::V1);
+
     fn open(disk: &MemDisk, fresh: u128) -> NodeIdentity {
         open_as(disk, fresh, NODE).unwrap()
     }
@@ -235,7 +338,7 @@ mod tests {
 
     /// Puts a record there as an earlier release wrote it.
     fn store_without_owner(disk: &MemDisk, members: Members) {
-        store(disk, &Record { directory: FRESH, members, owner: None }).unwrap();
+        store(disk, &Record { directory: FRESH, members, owner: None, levels: LEVEL_1 }).unwrap();
     }
 
     fn members(count: usize) -> Members {
@@ -249,7 +352,7 @@ mod tests {
         disk.crash(UnsyncedPolicy::Drop);
         let mut identity = open(&disk, 8);
         assert_eq!((identity.directory(), identity.members().len()), (FRESH, 0));
-        identity.set_members(members(IDENTITY_MEMBERS_MAX)).unwrap();
+        identity.set_members(members(IDENTITY_MEMBERS_MAX), LEVEL_1).unwrap();
         disk.crash(UnsyncedPolicy::Drop);
         let identity = open(&disk, 9);
         assert_eq!((identity.directory(), identity.members()), (FRESH, &members(IDENTITY_MEMBERS_MAX)));
@@ -258,7 +361,7 @@ mod tests {
     #[test]
     fn a_wiped_disk_is_another_one() {
         let disk = MemDisk::new();
-        open(&disk, 7).set_members(members(3)).unwrap();
+        open(&disk, 7).set_members(members(3), LEVEL_1).unwrap();
         for dir in disk.list_dirs().unwrap() {
             disk.remove_dir(&dir).unwrap();
         }
@@ -271,7 +374,7 @@ mod tests {
         let disk = MemDisk::new();
         let mut identity = open(&disk, 7);
         disk.create(DIR, TEMPORARY_FILE).unwrap();
-        identity.set_members(members(2)).unwrap();
+        identity.set_members(members(2), LEVEL_1).unwrap();
         assert_eq!(disk.list(DIR).unwrap(), [FILE]);
         assert_eq!(open(&disk, 8).members(), &members(2));
     }
@@ -281,17 +384,17 @@ mod tests {
         let disk = MemDisk::new();
         let mut identity = open(&disk, 7);
         disk.set_quota(Some(disk.used_bytes()));
-        assert!(matches!(identity.set_members(members(3)), Err(LogError::DiskFull { .. })));
+        assert!(matches!(identity.set_members(members(3), LEVEL_1), Err(LogError::DiskFull { .. })));
         assert!(identity.members().is_empty());
         disk.set_quota(None);
         assert_eq!(open(&disk, 8).directory(), FRESH);
-        identity.set_members(members(3)).unwrap();
+        identity.set_members(members(3), LEVEL_1).unwrap();
     }
 
     #[test]
     fn one_damaged_copy_does_no_harm_and_two_are_reported() {
         let disk = MemDisk::new();
-        open(&disk, 7).set_members(members(3)).unwrap();
+        open(&disk, 7).set_members(members(3), LEVEL_1).unwrap();
         let file = disk.open(DIR, FILE).unwrap();
         for (position, done) in [(20, true), (COPY_STRIDE_BYTES as u64 + 20, false)] {
             file.write_at(position, &[0xff]).unwrap();
@@ -309,7 +412,7 @@ mod tests {
         let refused = |disk: &MemDisk| open_as(disk, 8, NodeId(1)).unwrap_err().to_string();
         let told = "the disk belongs to node 7, but this is node 1; start it as node 7, or give node 1 an empty disk";
         assert_eq!(refused(&disk), told);
-        open(&disk, 8).set_members(members(3)).unwrap();
+        open(&disk, 8).set_members(members(3), LEVEL_1).unwrap();
         assert_eq!(refused(&disk), told, "also where it joined a cluster");
     }
 
@@ -329,8 +432,40 @@ mod tests {
     }
 
     #[test]
+    fn levels_are_durable_only_rise_and_lock_release_0_1_out() {
+        let disk = MemDisk::new();
+        let magic = || disk.open(DIR, FILE).unwrap().read_at(0, 8, 8).unwrap();
+        open(&disk, 7).set_members(members(IDENTITY_MEMBERS_MAX), LEVEL_1).unwrap();
+        assert_eq!(magic(), MAGIC[..]);
+        for levels in [StoredLevels { required: Level::V2, ..LEVEL_1 }, StoredLevels::at(Level::V2)] {
+            open(&disk, 8).raise_levels(levels).unwrap();
+            disk.crash(UnsyncedPolicy::Drop);
+            open(&disk, 8).raise_levels(LEVEL_1).unwrap();
+            assert_eq!(read_levels(&disk).unwrap(), Some(levels));
+            assert_eq!(magic(), LEVELS_MAGIC[..]);
+        }
+        let bytes = encode(&Record { members: members(1), ..open(&disk, 8).record });
+        for bit in 0..bytes.len() * 8 {
+            let mut bad = bytes.to_vec();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            assert!(decode(Bytes::from(bad)).is_err(), "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn the_disk_of_a_later_release_is_refused_and_not_reported_as_corrupt() {
+        let disk = MemDisk::new();
+        let later = Level(Level::LATEST.0 + 1);
+        open(&disk, 7).raise_levels(StoredLevels::at(later)).unwrap();
+        // The later release has its own layout behind the levels.
+        disk.open(DIR, FILE).unwrap().write_at(16, &[0xff; 32]).unwrap();
+        let error = open_as(&disk, 8, NODE).unwrap_err();
+        assert!(matches!(error, LogError::UnsupportedLevel { required, .. } if required == later), "{error}");
+    }
+
+    #[test]
     fn no_damaged_record_is_believed() {
-        let record = Record { directory: FRESH, members: members(3), owner: Some(NODE) };
+        let record = Record { directory: FRESH, members: members(3), owner: Some(NODE), levels: LEVEL_1 };
         let bytes = encode(&record);
         assert_eq!(decode(bytes.clone()), Ok(record.clone()));
         let without_owner = bytes.len() - OWNER_BYTES;

@@ -88,7 +88,7 @@ pub use disk::{
 };
 pub use entry::{Entry, EntryKind};
 pub use error::LogError;
-pub use identity::{Members, NodeIdentity, read_identity};
+pub use identity::{Members, NodeIdentity, StoredLevels, read_identity, read_levels};
 pub use log::{BatchAt, PartitionLog, ReadResult, RecoveryReport};
 pub use position::{Index, Term};
 pub use segment::SegmentInfo;

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_wire::codec::{DecodeError, DecodeErrorKind, EncodeError, Reader};
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 
 use crate::limits;
@@ -101,6 +102,7 @@ macro_rules! coded_newtype {
 coded_newtype!(
     ErrorCode(i16),
     LeaderEpoch(i32),
+    Level(u16),
     DirectoryId(u128),
     NodeId(i32),
     Offset(i64),

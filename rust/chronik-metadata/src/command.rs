@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use chronik_wire::codec::{DecodeError, EncodeError, Reader};
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionIndex, TopicId};
 
 use crate::codec::{self, Coded, coded_struct};
@@ -148,10 +149,44 @@ pub enum Action {
         /// The time by the wall clock; `None` removes the token.
         at_ms: Option<i64>,
     },
+    /// Raises the cluster level. It is proposed only after every node has stored that it requires this level.
+    RaiseLevel {
+        /// The new level. A level that is not above the current one changes nothing.
+        level: Level,
+    },
+}
+
+impl Action {
+    /// The lowest cluster level at which this action may be proposed.
+    pub fn level(&self) -> Level {
+        match self {
+            Action::SetClusterId { .. }
+            | Action::RegisterBroker(_)
+            | Action::UnregisterBroker { .. }
+            | Action::CreateTopics(_)
+            | Action::DeleteTopics(_)
+            | Action::AlterConfigs(_)
+            | Action::AllocateProducerIds { .. }
+            | Action::AlterReassignments(_)
+            | Action::CompleteReassignments { .. }
+            | Action::DrainBroker(_)
+            | Action::ReadmitBroker { .. }
+            | Action::ReplaceReplicas { .. }
+            | Action::CreatePartitions(_)
+            | Action::AlterQuotas(_)
+            | Action::CreateAcls { .. }
+            | Action::DeleteAcls { .. }
+            | Action::NameListeners(_)
+            | Action::AlterScramCredentials(_)
+            | Action::CreateDelegationToken(_)
+            | Action::ExpireDelegationToken { .. } => Level::V1,
+            Action::RaiseLevel { level } => Level::V2.max(*level),
+        }
+    }
 }
 
 impl Coded for Action {
-    const BYTES_MIN: usize = 5;
+    const BYTES_MIN: usize = 3;
 
     fn put(&self, out: &mut Vec<u8>) {
         match self {
@@ -240,6 +275,10 @@ impl Coded for Action {
                 id.put(out);
                 at_ms.put(out);
             }
+            Action::RaiseLevel { level } => {
+                out.push(21);
+                level.put(out);
+            }
         }
     }
 
@@ -266,6 +305,7 @@ impl Coded for Action {
             18 => Action::AlterScramCredentials(Coded::get(from)?),
             19 => Action::CreateDelegationToken(Coded::get(from)?),
             20 => Action::ExpireDelegationToken { id: Coded::get(from)?, at_ms: Coded::get(from)? },
+            21 => Action::RaiseLevel { level: Coded::get(from)? },
             value => return Err(DecodeError::unknown("action", value)),
         })
     }

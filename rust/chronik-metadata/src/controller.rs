@@ -62,17 +62,10 @@ impl Controller {
     /// Decodes and applies one record's bytes.
     ///
     /// # Errors
-    /// Bytes that are no command leave everything but the image's offset unchanged; every replica
-    /// sees the same bytes and skips them alike.
+    /// The bytes are not a command. Nothing changes, and the caller must not apply later records: a replica that runs
+    /// another release may have applied this one.
     pub fn apply_bytes(&mut self, command: &Bytes, at: Offset) -> Result<CommandReply, DecodeError> {
-        match Command::decode(command) {
-            Ok(command) => Ok(self.apply(&command, at)),
-            Err(error) => {
-                self.advance(at);
-                self.publish();
-                Err(error)
-            }
-        }
+        Ok(self.apply(&Command::decode(command)?, at))
     }
 
     /// What applying the action would answer now; changes nothing.

@@ -64,7 +64,7 @@ pub struct MetaImage {
     pub offset: Offset,
     /// The cluster's id, once it has one.
     pub cluster_id: Option<String>,
-    /// The cluster level.
+    /// The cluster level. It is V1 until a command raises it; a new cluster does so before its first registration.
     pub level: Level,
     /// The first producer id not yet handed out in a block.
     pub next_producer_id: i64,
@@ -96,7 +96,7 @@ impl Default for MetaImage {
         MetaImage {
             offset: Offset::UNKNOWN,
             cluster_id: None,
-            level: Level::LATEST,
+            level: Level::V1,
             next_producer_id: 0,
             brokers: Arc::default(),
             by_name: Arc::default(),

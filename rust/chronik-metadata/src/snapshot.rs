@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_wire::codec::DecodeError;
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 use crate::apply::quotas::Quotas;
@@ -30,6 +31,8 @@ const SNAPSHOT_VERSION_WITH_LISTENERS: u8 = 7;
 const SNAPSHOT_VERSION_WITH_CREDENTIALS: u8 = 8;
 /// The same of a cluster that has delegation tokens, behind all that.
 const SNAPSHOT_VERSION_WITH_TOKENS: u8 = 9;
+/// The version at cluster level 2: all of the above, followed by [`Level2Fields`].
+const SNAPSHOT_VERSION_OF_LEVEL_2: u8 = 10;
 
 /// Addresses by broker and by the name of a listener.
 type Listeners = BTreeMap<NodeId, BTreeMap<String, Endpoint>>;
@@ -42,6 +45,7 @@ type Tokens = BTreeMap<String, DelegationToken>;
 pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, CommandReply)>) -> Vec<u8> {
     let (listeners, credentials) = (image.listeners(), &*image.scram_credentials);
     let version = match (listeners.is_empty(), credentials.is_empty()) {
+        _ if image.level >= Level::V2 => SNAPSHOT_VERSION_OF_LEVEL_2,
         _ if !image.delegation_tokens.is_empty() => SNAPSHOT_VERSION_WITH_TOKENS,
         (_, false) => SNAPSHOT_VERSION_WITH_CREDENTIALS,
         (false, true) => SNAPSHOT_VERSION_WITH_LISTENERS,
@@ -58,7 +62,30 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
     if version >= SNAPSHOT_VERSION_WITH_TOKENS {
         image.delegation_tokens.put(&mut out);
     }
+    if version >= SNAPSHOT_VERSION_OF_LEVEL_2 {
+        Level2Fields::from_image(image).put(&mut out);
+    }
     out
+}
+
+/// The state that exists only from cluster level 2 on.
+struct Level2Fields {
+    level: Level,
+}
+coded_struct!(Level2Fields { level: Level });
+
+impl Level2Fields {
+    fn from_image(image: &MetaImage) -> Self {
+        Level2Fields { level: image.level }
+    }
+
+    fn restore(self, image: &mut MetaImage) -> Result<(), DecodeError> {
+        if self.level < Level::V2 {
+            return Err(DecodeError::inconsistent("a snapshot of level 2 has a lower cluster level"));
+        }
+        image.level = self.level;
+        Ok(())
+    }
 }
 
 /// What a snapshot holds.
@@ -74,7 +101,14 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Restored, DecodeError> {
     let version = bytes.first().copied().unwrap_or(SNAPSHOT_VERSION);
     let mut stored: Stored;
     let (mut listeners, mut credentials, mut tokens) = (Listeners::new(), Credentials::new(), Tokens::new());
+    let mut level_2 = None;
     match version {
+        SNAPSHOT_VERSION_OF_LEVEL_2 => {
+            let fields: Level2Fields;
+            ((((stored, listeners), credentials), tokens), fields) =
+                codec::decode_versioned(bytes, version, what, most)?;
+            level_2 = Some(fields);
+        }
         SNAPSHOT_VERSION_WITH_TOKENS => {
             (((stored, listeners), credentials), tokens) =
                 codec::decode_versioned(bytes, version, what, most)?;
@@ -108,6 +142,9 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Restored, DecodeError> {
     }
     image.scram_credentials = Arc::new(credentials);
     image.delegation_tokens = Arc::new(tokens);
+    if let Some(fields) = level_2 {
+        fields.restore(&mut image)?;
+    }
     Ok(Restored { image, cursor, replies })
 }
 

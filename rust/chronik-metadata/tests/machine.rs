@@ -11,6 +11,7 @@ use chronik_metadata::{
     limits,
 };
 use chronik_wire::codec::{DecodeErrorKind, EncodeError};
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
 use common::{Rig, broker, create, id, topic};
 use proptest::collection::vec;
@@ -126,6 +127,7 @@ fn actions() -> impl Strategy<Value = Action> {
         prop_oneof![names().prop_map(TopicRef::Name), (2..12_u128).prop_map(|id| TopicRef::Id(TopicId(id)))];
     prop_oneof![
         "[A-Za-z]{21,22}".prop_map(|cluster_id| Action::SetClusterId { cluster_id }),
+        (1..=2_u16).prop_map(|level| Action::RaiseLevel { level: Level(level) }),
         (0..6).prop_map(|id| Action::RegisterBroker(broker(id))),
         (0..6).prop_map(|id| Action::UnregisterBroker { id: NodeId(id) }),
         (0..6, "[A-B]{0,1}", 0..3_u16).prop_map(|(id, name, port)| {
@@ -292,16 +294,24 @@ fn commands_above_their_bounds_are_refused() {
 }
 
 #[test]
-fn bytes_that_are_no_command_move_only_the_offset() {
+fn bytes_that_are_no_command_change_nothing() {
     let mut rig = Rig::new(1);
     rig.run(create(vec![topic("a", 5)]));
     let at = Offset(rig.next);
     let before = rig.controller.image();
     assert!(rig.controller.apply_bytes(&Bytes::from_static(b"GET / HTTP/1.1"), at).is_err());
-    let mut after = (*rig.controller.image()).clone();
-    assert_eq!(after.offset, at);
-    after.offset = before.offset;
-    assert_eq!(after, *before);
+    assert_eq!(rig.controller.image(), before);
+}
+
+#[test]
+fn the_level_only_rises_and_selects_the_snapshot_version() {
+    let mut rig = Rig::at_level(Level::V1, 1);
+    assert_eq!((rig.controller.image().level, rig.controller.snapshot()[0]), (Level::V1, 6));
+    for level in [Level::V2, Level::V1] {
+        assert_eq!(rig.run(Action::RaiseLevel { level }).body, ReplyBody::Done);
+        assert_eq!((rig.controller.image().level, rig.controller.snapshot()[0]), (Level::V2, 10));
+    }
+    assert_eq!(Controller::restore(&rig.controller.snapshot()).as_ref(), Ok(&rig.controller));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use chronik_broker::{BrokerConfig, Interceptions, LocalFuture, NodeState, Produc
 use chronik_log::Disk;
 use chronik_metadata::Endpoint;
 use chronik_replica::{Faults, GateMode, HostConfig, SyncMode};
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use crate::client_security::ClientSecurity;
@@ -116,6 +117,7 @@ impl NodeSetup {
             peer: self.peer.clone(),
             contacts: self.contacts.clone(),
             asks_admission: self.asks_admission,
+            max_level: Level::LATEST,
             rack: self.rack.clone(),
             cluster_id_proposal: new_cluster_id(),
             broker_config: self.config.clone(),

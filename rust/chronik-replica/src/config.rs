@@ -156,7 +156,11 @@ impl Default for TopicSettings {
 pub trait Machine {
     /// Applies one committed batch, whose first record has `base_offset`: records, and also the control batches that
     /// end transactions.
-    fn apply(&mut self, batch: &Bytes, base_offset: Offset, index: Index);
+    ///
+    /// # Errors
+    /// The batch does not decode. The replica then stops and takes no further snapshot: another replica may have
+    /// applied the batch, so skipping it would make their states differ.
+    fn apply(&mut self, batch: &Bytes, base_offset: Offset, index: Index) -> Result<(), MachineError>;
     /// The whole state, so that `restore` on another replica continues identically.
     fn snapshot(&self) -> Bytes;
     /// Replaces the whole state.
@@ -166,9 +170,10 @@ pub trait Machine {
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), MachineError>;
 }
 
-/// Why a machine could not take a snapshot over.
+/// Why a machine could not decode a batch or a snapshot. The bytes have passed their checksum, so this is not
+/// corruption, and a copy from another replica would not help.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("cannot restore the state machine snapshot: {0}")]
+#[error("{0}; start this node with the release that wrote the data, or a later one")]
 pub struct MachineError(pub String);
 
 /// Everything a replica is created from.

@@ -153,8 +153,13 @@ impl Shared {
         self.want_turn();
     }
 
-    /// A message leaves with the next turn's output.
+    /// A message leaves with the next turn's output. A message above this node's level is dropped: it can only be a
+    /// response to a peer that stored the new level a moment earlier, and that peer retries.
     pub(crate) fn send(&mut self, to: NodeId, key: PartitionKey, message: ReplicaMessage) {
+        if message.level() > self.level {
+            tracing::debug!(?key, peer = to.0, "dropping a message above this node's cluster level");
+            return;
+        }
         self.messages.push((to, key, message));
         self.want_turn();
     }

@@ -360,7 +360,9 @@ fn a_full_disk_refuses_before_the_append_and_recovers() {
 struct Blank;
 
 impl Machine for Blank {
-    fn apply(&mut self, _: &Bytes, _: Offset, _: Index) {}
+    fn apply(&mut self, _: &Bytes, _: Offset, _: Index) -> Result<(), MachineError> {
+        Ok(())
+    }
 
     fn snapshot(&self) -> Bytes {
         Bytes::new()

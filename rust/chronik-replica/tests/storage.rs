@@ -546,8 +546,9 @@ struct Recorder(Rc<RefCell<Vec<Applied>>>);
 type Applied = (i64, Vec<String>);
 
 impl Machine for Recorder {
-    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) {
+    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), MachineError> {
         self.0.borrow_mut().push((base_offset.0, values_of(batch)));
+        Ok(())
     }
 
     fn snapshot(&self) -> Bytes {

@@ -5,6 +5,10 @@
 
 use std::fmt;
 
+use bytes::{BufMut, BytesMut};
+
+use crate::codec::{DecodeError, Reader};
+
 /// A set of formats that all nodes of a cluster can read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level(pub u16);
@@ -21,5 +25,125 @@ impl Level {
 impl fmt::Display for Level {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(formatter)
+    }
+}
+
+/// The version of a chronik release.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReleaseVersion {
+    /// The major version.
+    pub major: u16,
+    /// The minor version.
+    pub minor: u16,
+    /// The patch version.
+    pub patch: u16,
+}
+
+impl ReleaseVersion {
+    /// The version of this build.
+    pub const CURRENT: ReleaseVersion = ReleaseVersion {
+        major: number(env!("CARGO_PKG_VERSION_MAJOR")),
+        minor: number(env!("CARGO_PKG_VERSION_MINOR")),
+        patch: number(env!("CARGO_PKG_VERSION_PATCH")),
+    };
+}
+
+/// Parses one component of the package version at compile time.
+const fn number(text: &str) -> u16 {
+    match u16::from_str_radix(text, 10) {
+        Ok(number) => number,
+        Err(_) => u16::MAX,
+    }
+}
+
+impl fmt::Display for ReleaseVersion {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}.{}.{}", self.major, self.minor, self.patch)
+    }
+}
+
+/// The release of a binary and the range of levels at which it can run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LevelSupport {
+    /// The release.
+    pub release: ReleaseVersion,
+    /// The lowest supported level.
+    pub min: Level,
+    /// The highest supported level.
+    pub max: Level,
+}
+
+impl LevelSupport {
+    /// What this build supports.
+    pub const CURRENT: LevelSupport =
+        LevelSupport { release: ReleaseVersion::CURRENT, min: Level::V1, max: Level::LATEST };
+    /// What a node supports that announces nothing.
+    pub const RELEASE_0_1: LevelSupport = LevelSupport {
+        release: ReleaseVersion { major: 0, minor: 1, patch: 0 },
+        min: Level::V1,
+        max: Level::V1,
+    };
+    /// The length of the binary form.
+    pub const BYTES: usize = 10;
+
+    /// Whether the binary can run at `level`.
+    pub fn includes(&self, level: Level) -> bool {
+        (self.min..=self.max).contains(&level)
+    }
+
+    /// Appends the binary form.
+    pub fn put(&self, out: &mut BytesMut) {
+        let ReleaseVersion { major, minor, patch } = self.release;
+        for number in [self.min.0, self.max.0, major, minor, patch] {
+            out.put_u16(number);
+        }
+    }
+
+    /// Reads the binary form.
+    ///
+    /// # Errors
+    /// The input ends early.
+    pub fn read(reader: &mut Reader) -> Result<LevelSupport, DecodeError> {
+        let (min, max) = (Level(reader.read_u16()?), Level(reader.read_u16()?));
+        let (major, minor, patch) = (reader.read_u16()?, reader.read_u16()?, reader.read_u16()?);
+        Ok(LevelSupport { release: ReleaseVersion { major, minor, patch }, min, max })
+    }
+}
+
+impl fmt::Display for LevelSupport {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "release {}, which supports ", self.release)?;
+        if self.min == self.max {
+            write!(formatter, "only level {}", self.max)
+        } else {
+            write!(formatter, "levels {} to {}", self.min, self.max)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The major and minor version that introduced each level.
+    const INTRODUCED: [(Level, (u16, u16)); 2] = [(Level::V1, (0, 1)), (Level::V2, (0, 2))];
+
+    #[test]
+    fn the_package_version_rises_with_the_level() {
+        assert!(INTRODUCED.is_sorted_by(|a, b| a.0.0 + 1 == b.0.0 && a.1 < b.1));
+        let (level, version) = INTRODUCED[INTRODUCED.len() - 1];
+        assert_eq!(level, Level::LATEST, "a new level needs a new minor version; add both to the table");
+        let ReleaseVersion { major, minor, .. } = ReleaseVersion::CURRENT;
+        assert!((major, minor) >= version, "raise the package version to {version:?}");
+        assert!(env!("CARGO_PKG_VERSION").starts_with(&ReleaseVersion::CURRENT.to_string()));
+    }
+
+    #[test]
+    fn level_support_keeps_its_bytes() {
+        let support = LevelSupport { max: Level(3), ..LevelSupport::RELEASE_0_1 };
+        let mut out = BytesMut::new();
+        support.put(&mut out);
+        assert_eq!(out[..], [0, 1, 0, 3, 0, 0, 0, 1, 0, 0]);
+        assert_eq!(LevelSupport::read(&mut Reader::new(out.freeze())), Ok(support));
     }
 }

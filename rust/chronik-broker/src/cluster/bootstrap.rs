@@ -14,12 +14,17 @@
 //! them all. Why only the designated node: two lists could be made at once. Why its present incarnation: an answer to
 //! an incarnation whose disk was wiped may be older than the list that one made.
 //!
-//! Owns the node's identity and the stage of the agreement. Pure but for the disk, which it writes twice in its life.
+//! The cluster starts at the highest level that all of its initial nodes support. The level is stored with the list.
+//!
+//! Owns the node's identity and the stage of the agreement. Pure but for the disk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_log::{LogError, Members, NodeIdentity};
+use chronik_log::{LogError, Members, NodeIdentity, StoredLevels};
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
+
+use crate::internal_rpc::level_report::LevelReport;
 
 /// How far this node has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,13 +67,23 @@ pub(crate) struct Bootstrap {
     stage: Stage,
     /// New disks that have answered this incarnation of the designated node.
     answers: Members,
+    /// The highest level that each of those nodes supports.
+    max_levels: BTreeMap<NodeId, Level>,
+    /// The highest level that this node supports.
+    max_level: Level,
     /// Nodes that have written the list down, as far as its maker knows.
     confirmed: BTreeSet<NodeId>,
 }
 
 impl Bootstrap {
     /// A node that has not looked at its disk yet.
-    pub(crate) fn new(node: NodeId, voters: &[NodeId], designated: NodeId, incarnation: u64) -> Bootstrap {
+    pub(crate) fn new(
+        node: NodeId,
+        voters: &[NodeId],
+        designated: NodeId,
+        incarnation: u64,
+        max_level: Level,
+    ) -> Bootstrap {
         Bootstrap {
             node,
             voters: voters.iter().copied().collect(),
@@ -77,6 +92,8 @@ impl Bootstrap {
             identity: None,
             stage: Stage::New,
             answers: Members::new(),
+            max_levels: BTreeMap::new(),
+            max_level,
             confirmed: BTreeSet::new(),
         }
     }
@@ -84,8 +101,9 @@ impl Bootstrap {
     /// Takes the identity found on the disk. A cluster of one bootstraps itself.
     ///
     /// # Errors
-    /// The disk fails.
+    /// The disk fails, or requires a level that this node does not support.
     pub(crate) fn open(&mut self, identity: NodeIdentity) -> Result<(), LogError> {
+        identity.levels().check(self.max_level)?;
         self.stage = match identity.members().get(&self.node) {
             _ if identity.members().is_empty() => Stage::New,
             Some(known) if *known == identity.directory() => Stage::Member,
@@ -94,7 +112,7 @@ impl Bootstrap {
         self.answers.insert(self.node, identity.directory());
         self.identity = Some(identity);
         if self.stage == Stage::New && self.voters.len() == 1 && self.voters.contains(&self.node) {
-            self.write(self.answers.clone())?;
+            self.write_new_cluster()?;
             self.stage = Stage::Member;
         }
         Ok(())
@@ -118,6 +136,25 @@ impl Bootstrap {
     /// The list, as far as it is written down here, whether this node is on it or not.
     pub(crate) fn initial_members(&self) -> Members {
         self.identity.as_ref().map(|identity| identity.members().clone()).unwrap_or_default()
+    }
+
+    /// The cluster level as the disk stores it.
+    pub(crate) fn levels(&self) -> StoredLevels {
+        self.identity.as_ref().map_or(StoredLevels::at(Level::V1), NodeIdentity::levels)
+    }
+
+    /// The first disk of the list, which identifies the cluster; `None` while the list is unknown.
+    pub(crate) fn origin(&self) -> Option<DirectoryId> {
+        self.identity.as_ref()?.members().values().next().copied()
+    }
+
+    /// Durably raises the stored levels.
+    ///
+    /// # Errors
+    /// The disk fails, or this node does not support the levels.
+    pub(crate) fn raise_levels(&mut self, levels: StoredLevels) -> Result<(), LogError> {
+        self.levels().merged(levels).check(self.max_level)?;
+        self.identity.as_mut().map_or(Ok(()), |identity| identity.raise_levels(levels))
     }
 
     /// Whom to ask now. While nothing is known these are also `others`, the nodes that have come since.
@@ -153,10 +190,11 @@ impl Bootstrap {
         incarnation: u64,
         directory: DirectoryId,
         members: &Members,
+        levels: LevelReport,
     ) -> Result<Progress, LogError> {
         match self.stage {
-            Stage::New if !members.is_empty() => self.hear_list(members),
-            Stage::New => self.hear_new(from, incarnation, directory),
+            Stage::New if !members.is_empty() => self.hear_list(members, levels.stored),
+            Stage::New => self.hear_new(from, incarnation, directory, levels.support.max),
             Stage::Initiator if members.is_empty() => Ok(Progress::TellAgain),
             Stage::Initiator => {
                 // A disk that is not on the list votes for nobody.
@@ -173,9 +211,9 @@ impl Bootstrap {
         }
     }
 
-    fn hear_list(&mut self, members: &Members) -> Result<Progress, LogError> {
+    fn hear_list(&mut self, members: &Members, levels: StoredLevels) -> Result<Progress, LogError> {
         let Some(own) = self.directory() else { return Ok(Progress::Wait) };
-        self.write(members.clone())?;
+        self.write(members.clone(), levels)?;
         let known = members.get(&self.node).copied();
         if known != Some(own) {
             self.stage = Stage::NotMember;
@@ -190,21 +228,29 @@ impl Bootstrap {
         from: NodeId,
         incarnation: u64,
         directory: DirectoryId,
+        max_level: Level,
     ) -> Result<Progress, LogError> {
         if self.node != self.designated || incarnation != self.incarnation || !self.voters.contains(&from) {
             return Ok(Progress::Wait);
         }
         self.answers.insert(from, directory);
+        self.max_levels.insert(from, max_level);
         if self.answers.len() < self.voters.len() {
             return Ok(Progress::Wait);
         }
-        self.write(self.answers.clone())?;
+        self.write_new_cluster()?;
         self.stage = Stage::Initiator;
         Ok(Progress::Tell)
     }
 
-    fn write(&mut self, members: Members) -> Result<(), LogError> {
-        self.identity.as_mut().map_or(Ok(()), |identity| identity.set_members(members))
+    fn write_new_cluster(&mut self) -> Result<(), LogError> {
+        let level = self.max_levels.values().copied().fold(self.max_level, Level::min);
+        self.write(self.answers.clone(), StoredLevels::at(level))
+    }
+
+    fn write(&mut self, members: Members, levels: StoredLevels) -> Result<(), LogError> {
+        self.levels().merged(levels).check(self.max_level)?;
+        self.identity.as_mut().map_or(Ok(()), |identity| identity.set_members(members, levels))
     }
 }
 
@@ -221,7 +267,7 @@ mod tests {
 
     fn start(id: i32, incarnation: u64, disk: &MemDisk, fresh: u128) -> Bootstrap {
         let voters = [1, 2, 3].map(NodeId);
-        let mut bootstrap = Bootstrap::new(node(id), &voters, node(1), incarnation);
+        let mut bootstrap = Bootstrap::new(node(id), &voters, node(1), incarnation, Level::LATEST);
         let identity = NodeIdentity::open(Arc::new(disk.clone()), DirectoryId(fresh), node(id));
         bootstrap.open(identity.unwrap()).unwrap();
         bootstrap
@@ -230,7 +276,7 @@ mod tests {
     /// `to` hears what `from` says, in answer to a question of `incarnation`.
     fn tell(to: &mut Bootstrap, from: &Bootstrap, incarnation: u64) -> Progress {
         let (directory, members) = from.statement().unwrap();
-        to.on_statement(from.node, incarnation, directory, &members).unwrap()
+        to.on_statement(from.node, incarnation, directory, &members, LevelReport::RELEASE_0_1).unwrap()
     }
 
     fn three() -> ([MemDisk; 3], [Bootstrap; 3]) {
@@ -333,7 +379,7 @@ mod tests {
         disks[0].set_quota(Some(0));
         tell(&mut one, &two, 10);
         let (directory, members) = three.statement().unwrap();
-        assert!(one.on_statement(node(3), 10, directory, &members).is_err());
+        assert!(one.on_statement(node(3), 10, directory, &members, LevelReport::RELEASE_0_1).is_err());
         assert!(one.statement().unwrap().1.is_empty());
         disks[0].set_quota(None);
         assert_eq!(tell(&mut one, &three, 10), Progress::Tell);
@@ -347,7 +393,7 @@ mod tests {
     #[test]
     fn a_cluster_of_one_bootstraps_itself() {
         let disk = MemDisk::new();
-        let mut alone = Bootstrap::new(node(7), &[node(7)], node(7), 1);
+        let mut alone = Bootstrap::new(node(7), &[node(7)], node(7), 1, Level::LATEST);
         alone.open(NodeIdentity::open(Arc::new(disk), DirectoryId(1), node(7)).unwrap()).unwrap();
         assert!(alone.is_member());
     }

@@ -16,6 +16,7 @@ impl Cluster {
             self.on_down(node, false);
         }
         self.answered.borrow_mut().clear();
+        self.advance_level();
         self.send_heartbeats();
         self.ask_for_voter_status();
     }
@@ -116,7 +117,10 @@ impl Cluster {
     fn send_heartbeat(&self, to: NodeId) {
         let leadership_version = self.node.view(|view| view.own_version());
         let incarnation = self.node.config.incarnation;
-        self.node.send(to, NodeMessage::Heartbeat { incarnation, leadership_version });
+        self.node.send(
+            to,
+            NodeMessage::Heartbeat { incarnation, leadership_version, levels: self.node.level_report() },
+        );
     }
 
     fn on_down(&self, node: NodeId, certain: bool) {

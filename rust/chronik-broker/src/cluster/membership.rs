@@ -14,6 +14,7 @@ use chronik_wire::types::{DirectoryId, NodeId};
 use super::Cluster;
 use super::bootstrap::Progress;
 use crate::hosts::Hosts;
+use crate::internal_rpc::level_report::LevelReport;
 use crate::internal_rpc::message::NodeMessage;
 use crate::node_state::NodeState;
 use crate::runtime::until;
@@ -33,6 +34,7 @@ pub(crate) fn open(node: &NodeState, hosts: &Hosts, fresh: DirectoryId) -> Resul
     let opened = NodeIdentity::open(disk, fresh, node.config.node)
         .and_then(|identity| node.bootstrap(|bootstrap| bootstrap.open(identity)));
     opened.map_err(|source| ReplicaError::Identity { source })?;
+    node.publish_levels(hosts);
     if node.is_member() {
         hosts.each(|host| host.set_voter_status(VoterStatus::Voter));
     }
@@ -59,7 +61,8 @@ impl Cluster {
     /// Says what this node is, to another one that asked as `incarnation`.
     pub(crate) fn on_voter_status_request(&self, from: NodeId, incarnation: u64) {
         if let Some((directory, members)) = self.node.bootstrap(|bootstrap| bootstrap.statement()) {
-            self.node.send(from, NodeMessage::VoterStatusReply { incarnation, directory, members });
+            let levels = self.node.level_report();
+            self.node.send(from, NodeMessage::VoterStatusReply { incarnation, directory, members, levels });
         }
     }
 
@@ -70,9 +73,13 @@ impl Cluster {
         incarnation: u64,
         directory: DirectoryId,
         members: &Members,
+        levels: Option<LevelReport>,
     ) {
-        let heard =
-            self.node.bootstrap(|bootstrap| bootstrap.on_statement(from, incarnation, directory, members));
+        let levels = levels.unwrap_or(LevelReport::RELEASE_0_1);
+        let heard = self
+            .node
+            .bootstrap(|bootstrap| bootstrap.on_statement(from, incarnation, directory, members, levels));
+        self.node.publish_levels(&self.hosts);
         let node = self.node.config.node.0;
         self.node.view_has_changed();
         match heard {

@@ -2,13 +2,14 @@
 
 pub(crate) mod bootstrap;
 mod heartbeats;
+pub(crate) mod levels;
 pub(crate) mod membership;
 pub(crate) mod registration;
 pub(crate) mod removal;
 pub(crate) mod start;
 pub(crate) mod view;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -27,12 +28,14 @@ pub(crate) struct Cluster {
     runtime: Rc<dyn Runtime>,
     /// Nodes this one has not heard of whose heartbeats were answered in this interval.
     answered: RefCell<BTreeSet<NodeId>>,
+    /// What was last logged about the cluster level, so that each state is logged once.
+    level_notice: Cell<Option<levels::Notice>>,
 }
 
 impl Cluster {
     pub(crate) fn new(context: ShardContext) -> Rc<Cluster> {
         let ShardContext { node, hosts, runtime } = context;
-        Rc::new(Cluster { node, hosts, runtime, answered: RefCell::default() })
+        Rc::new(Cluster { node, hosts, runtime, answered: RefCell::default(), level_notice: Cell::new(None) })
     }
 
     /// Whether a node belongs to the cluster, by what this one has heard. All others are still to register.

@@ -55,6 +55,36 @@ impl Registration {
         }
     }
 
+    /// Records every later rise of this node's level in the metadata. All nodes do so, so that the rise completes even
+    /// if the node that began it fails.
+    pub(crate) async fn record_level_forever(self: Rc<Self>) {
+        let mut levels = self.node.subscribe_levels();
+        if self.node.start.registered_at().await.is_none() {
+            return;
+        }
+        // The registration has recorded the level that the node had then; its image may not show that yet.
+        let mut images = self.node.subscribe_image();
+        if images.wait_for(|image| self.node.start.registered_by(image.offset)).await.is_err() {
+            return;
+        }
+        loop {
+            levels.mark_unchanged();
+            let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
+            if !self.record_level(deadline_ms).await {
+                self.runtime.sleep_until(deadline_ms).await;
+            } else if levels.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Raises the level in the metadata to this node's level. False if the controller did not respond.
+    async fn record_level(&self, deadline_ms: u64) -> bool {
+        let level = self.node.level();
+        self.node.image().level >= level
+            || self.controller.call(Action::RaiseLevel { level }, deadline_ms).await.is_ok()
+    }
+
     /// Named listeners of an earlier start: only the metadata at the registration tells whether there were some.
     async fn forget_former_listeners(&self) {
         let config = &self.node.config;
@@ -93,6 +123,10 @@ impl Registration {
             directory,
             votes,
         });
+        // A new cluster reaches its level before its first broker, and so before its first partition.
+        if !self.record_level(deadline_ms).await {
+            return false;
+        }
         // The cluster keeps the first id it was given; only a cluster without one needs to hear it.
         let anonymous = self.node.image().cluster_id.is_none();
         if anonymous && self.controller.call(identify, deadline_ms).await.is_err() {

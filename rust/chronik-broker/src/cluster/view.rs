@@ -10,6 +10,7 @@ use chronik_mutants::{Mutant, planted};
 use chronik_replica::LeaderChange;
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 
+use crate::internal_rpc::level_report::LevelReport;
 use crate::limits;
 
 /// Who leads a partition, as its leader announced it.
@@ -33,6 +34,9 @@ struct Peer {
     alive: bool,
     /// Version of the peer's own announcements that has been received completely.
     version: u64,
+    /// The levels in its last heartbeat, and how many heartbeats have arrived.
+    levels: Option<LevelReport>,
+    reports: u64,
 }
 
 /// What a heartbeat told us to do.
@@ -86,6 +90,23 @@ impl ClusterView {
         entry.heard_at_ms = now_ms;
         entry.alive = true;
         HeartbeatOutcome { came_up, stale: entry.version != version }
+    }
+
+    /// A heartbeat of `peer` carried its levels.
+    pub(crate) fn on_level_report(&mut self, peer: NodeId, levels: LevelReport) {
+        let entry = self.peers.entry(peer).or_default();
+        entry.levels = Some(levels);
+        entry.reports += 1;
+    }
+
+    /// The levels that `peer` reported last; `None` if it has sent no heartbeat since this node started.
+    pub(crate) fn level_report(&self, peer: NodeId) -> Option<LevelReport> {
+        self.peers.get(&peer)?.levels
+    }
+
+    /// How many reports have arrived from `peer`.
+    pub(crate) fn level_reports(&self, peer: NodeId) -> u64 {
+        self.peers.get(&peer).map_or(0, |peer| peer.reports)
     }
 
     /// The peer has said something, whatever it was: a busy one may have no time for its heartbeats.

@@ -47,7 +47,7 @@ impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
     pub(crate) fn machine_of(&self, key: PartitionKey) -> Box<dyn Machine> {
         let partition = Rc::new(CoordinatorPartition::default());
         self.0.borrow_mut().insert(key, Rc::clone(&partition));
-        Box::new(PartitionMachine { key, partition })
+        Box::new(PartitionMachine { partition })
     }
 
     pub(super) fn get(&self, key: PartitionKey) -> Option<Rc<CoordinatorPartition<S>>> {
@@ -82,7 +82,6 @@ impl<S: CoordinatorState> CoordinatorPartition<S> {
 
 /// What the replica of a coordinator partition drives.
 struct PartitionMachine<S> {
-    key: PartitionKey,
     partition: Rc<CoordinatorPartition<S>>,
 }
 
@@ -94,7 +93,6 @@ impl<S: CoordinatorState> PartitionMachine<S> {
         let transaction = attributes
             .is_transactional()
             .then_some(OpenTransaction { producer: header.producer_id, epoch: header.producer_epoch });
-        let mut unread = 0;
         let mut state = self.partition.state.borrow_mut();
         for record in view.records().map_err(|error| error.to_string())? {
             let record = record.map_err(|error| error.to_string())?;
@@ -108,18 +106,19 @@ impl<S: CoordinatorState> PartitionMachine<S> {
                 continue;
             }
             let of = CoordinatorRecord { key, value: record.value };
-            unread += u64::from(state.apply(&of, record.offset, record.timestamp, transaction).is_err());
+            state
+                .apply(&of, record.offset, record.timestamp, transaction)
+                .map_err(|error| error.to_string())?;
         }
-        if unread == 0 { Ok(()) } else { Err(format!("{unread} records do not decode")) }
+        Ok(())
     }
 }
 
 impl<S: CoordinatorState> Machine for PartitionMachine<S> {
-    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) {
-        if let Err(error) = self.apply_batch(batch) {
-            tracing::error!(topic = %self.key.topic, partition = self.key.partition.0, offset = base_offset.0, error,
-                "cannot decode a coordinator batch; all replicas skip the unreadable records");
-        }
+    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), MachineError> {
+        self.apply_batch(batch).map_err(|error| {
+            MachineError(format!("cannot decode the coordinator batch at offset {base_offset}: {error}"))
+        })
     }
 
     fn snapshot(&self) -> Bytes {
@@ -127,7 +126,8 @@ impl<S: CoordinatorState> Machine for PartitionMachine<S> {
     }
 
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), MachineError> {
-        let restored = S::restore(snapshot).map_err(|error| MachineError(error.to_string()))?;
+        let restored = S::restore(snapshot)
+            .map_err(|error| MachineError(format!("cannot decode the coordinator snapshot: {error}")))?;
         self.partition.state.replace(restored);
         Ok(())
     }

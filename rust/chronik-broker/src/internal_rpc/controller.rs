@@ -77,10 +77,15 @@ impl ControllerClient {
         deadline_ms: u64,
     ) -> Result<CommandReply, ControllerError> {
         count(&self.node.counters.controller_calls);
+        // The image can be ahead of the stored level, for example while the disk is full.
+        let level = self.node.level().max(self.node.image().level);
+        action.check_level(level).map_err(ControllerError::Refused)?;
         let started_ms = self.runtime.now_ms();
         let id = self.node.next_command_id();
         let bytes =
             Command { id, action }.encode().map_err(|error| ControllerError::TooLarge(error.to_string()))?;
+        // Every replica would stop at a command that does not decode, such as one with an oversized string.
+        Command::decode(&bytes).map_err(|error| ControllerError::TooLarge(error.to_string()))?;
         let mut view_changes = self.node.subscribe_view();
         for attempt in 0.. {
             let now_ms = self.runtime.now_ms();

@@ -13,12 +13,13 @@ use crate::parts::BrokerParts;
 pub(crate) fn receive(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessage) {
     let BrokerParts { node, runtime, cluster, controller, peers, removal, .. } = &**broker;
     match message {
-        NodeMessage::Heartbeat { incarnation, leadership_version } => {
+        NodeMessage::Heartbeat { incarnation, leadership_version, levels } => {
+            cluster.on_level_report(from, levels);
             cluster.on_heartbeat(from, incarnation, leadership_version);
         }
         NodeMessage::VoterStatusRequest { incarnation } => cluster.on_voter_status_request(from, incarnation),
-        NodeMessage::VoterStatusReply { incarnation, directory, members } => {
-            cluster.on_voter_status_reply(from, incarnation, directory, &members);
+        NodeMessage::VoterStatusReply { incarnation, directory, members, levels } => {
+            cluster.on_voter_status_reply(from, incarnation, directory, &members, levels);
         }
         NodeMessage::LeadershipRequest => cluster.send_leaderships(from),
         NodeMessage::Leadership { from_version, to_version, changes } => {

@@ -10,8 +10,10 @@ use chronik_log::Members;
 use chronik_log::limits::IDENTITY_MEMBERS_MAX;
 use chronik_replica::{LeaderChange, ReplicaMessage};
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
+use super::level_report::LevelReport;
 use crate::limits;
 
 /// Anything one node sends to another.
@@ -33,6 +35,8 @@ pub enum NodeMessage {
         incarnation: u64,
         /// Version of the sender's own leaderships, so that a receiver notices what it missed.
         leadership_version: u64,
+        /// The sender's levels; `None` from release 0.1.
+        levels: Option<LevelReport>,
     },
     /// The sender wants every leadership of the receiver, having missed some.
     LeadershipRequest,
@@ -109,6 +113,8 @@ pub enum NodeMessage {
         directory: DirectoryId,
         /// The disks the cluster was bootstrapped with; empty from a disk that is new or not among them.
         members: Members,
+        /// The sender's levels; `None` from release 0.1.
+        levels: Option<LevelReport>,
     },
     /// The response to a forwarded request, without its length prefix; none when it must be closed instead.
     ForwardReply {
@@ -174,6 +180,14 @@ const MEMBER_BYTES: usize = 4 + 16;
 const LEADER_CHANGE_BYTES_MIN: usize = KEY_BYTES + 4 + 4 + 2;
 
 impl PeerMessage {
+    /// The lowest cluster level at which this message may be sent.
+    pub fn level(&self) -> Level {
+        match self {
+            PeerMessage::Replica(_, message) => message.level(),
+            PeerMessage::Node(message) => message.level(),
+        }
+    }
+
     /// The message as pieces to be written one after the other; payloads are not copied.
     pub fn encode(&self) -> Vec<Bytes> {
         let mut head = BytesMut::with_capacity(64);
@@ -228,13 +242,33 @@ impl PeerMessage {
 }
 
 impl NodeMessage {
+    /// The lowest cluster level at which this message may be sent.
+    pub fn level(&self) -> Level {
+        match self {
+            NodeMessage::Heartbeat { .. }
+            | NodeMessage::LeadershipRequest
+            | NodeMessage::Leadership { .. }
+            | NodeMessage::ControllerCall { .. }
+            | NodeMessage::ControllerReply { .. }
+            | NodeMessage::AwaitTopics { .. }
+            | NodeMessage::AwaitTopicsReply { .. }
+            | NodeMessage::QuorumQuestion { .. }
+            | NodeMessage::QuorumAnswer { .. }
+            | NodeMessage::ForwardRequest { .. }
+            | NodeMessage::VoterStatusRequest { .. }
+            | NodeMessage::VoterStatusReply { .. }
+            | NodeMessage::ForwardReply { .. } => Level::V1,
+        }
+    }
+
     fn encode(&self, mut out: BytesMut) -> Vec<Bytes> {
         let mut payload = None;
         match self {
-            NodeMessage::Heartbeat { incarnation, leadership_version } => {
+            NodeMessage::Heartbeat { incarnation, leadership_version, levels } => {
                 out.put_u8(KIND_HEARTBEAT);
                 out.put_u64(*incarnation);
                 out.put_u64(*leadership_version);
+                levels.iter().for_each(|levels| levels.put(&mut out));
             }
             NodeMessage::LeadershipRequest => out.put_u8(KIND_LEADERSHIP_REQUEST),
             NodeMessage::Leadership { from_version, to_version, changes } => {
@@ -296,7 +330,7 @@ impl NodeMessage {
                 out.put_u8(KIND_VOTER_STATUS_REQUEST);
                 out.put_u64(*incarnation);
             }
-            NodeMessage::VoterStatusReply { incarnation, directory, members } => {
+            NodeMessage::VoterStatusReply { incarnation, directory, members, levels } => {
                 out.put_u8(KIND_VOTER_STATUS_REPLY);
                 out.put_u64(*incarnation);
                 out.put_u128(directory.0);
@@ -305,6 +339,7 @@ impl NodeMessage {
                     out.put_i32(node.0);
                     out.put_u128(directory.0);
                 }
+                levels.iter().for_each(|levels| levels.put(&mut out));
             }
         }
         std::iter::once(out.freeze()).chain(payload).collect()
@@ -317,6 +352,7 @@ impl NodeMessage {
             KIND_HEARTBEAT => NodeMessage::Heartbeat {
                 incarnation: reader.read_u64()?,
                 leadership_version: reader.read_u64()?,
+                levels: LevelReport::read_tail(reader)?,
             },
             KIND_LEADERSHIP_REQUEST => NodeMessage::LeadershipRequest,
             KIND_LEADERSHIP => NodeMessage::Leadership {
@@ -362,6 +398,7 @@ impl NodeMessage {
                 incarnation: reader.read_u64()?,
                 directory: DirectoryId(reader.read_u128()?),
                 members: read_members(reader)?,
+                levels: LevelReport::read_tail(reader)?,
             },
             unknown => return Err(PeerDecodeError::UnknownKind(unknown)),
         })
@@ -492,9 +529,13 @@ mod tests {
 
     fn any_message() -> impl Strategy<Value = NodeMessage> {
         prop_oneof![
-            (any::<u64>(), any::<u64>()).prop_map(|(incarnation, leadership_version)| {
-                NodeMessage::Heartbeat { incarnation, leadership_version }
-            }),
+            (any::<u64>(), any::<u64>(), any::<Option<u128>>()).prop_map(
+                |(incarnation, leadership_version, origin)| {
+                    let levels =
+                        origin.map(|id| LevelReport { origin: DirectoryId(id), ..LevelReport::RELEASE_0_1 });
+                    NodeMessage::Heartbeat { incarnation, leadership_version, levels }
+                }
+            ),
             Just(NodeMessage::LeadershipRequest),
             (any::<u64>(), any::<u64>(), prop::collection::vec(any_change(), 0..5)).prop_map(
                 |(from_version, to_version, changes)| NodeMessage::Leadership {

@@ -3,6 +3,7 @@
 pub(crate) mod calls;
 pub(crate) mod controller;
 pub(crate) mod incoming;
+pub(crate) mod level_report;
 pub(crate) mod message;
 pub(crate) mod metadata_waits;
 pub(crate) mod peer_requests;

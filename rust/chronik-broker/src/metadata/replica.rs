@@ -31,7 +31,10 @@ pub(crate) fn open(node: &Arc<NodeState>, host: &mut Host) -> Result<(), Replica
         dir: directory_of(PartitionKey::META, 0),
         log: Arc::new(LogConfig::default()),
         settings: TopicSettings { min_insync_replicas: 1, retention_ms: None, ..TopicSettings::default() },
-        machine: Some(Box::new(MetadataMachine(Arc::clone(&node.metadata)))),
+        machine: Some(Box::new(MetadataMachine {
+            state: Arc::clone(&node.metadata),
+            max_level: node.config.max_level,
+        })),
     })?;
     let log_is_empty = |replica: &Replica| replica.log().last_index() == Index::ZERO;
     if !host.replica(PartitionKey::META).is_none_or(log_is_empty) {

@@ -2,13 +2,16 @@
 //!
 //! One per node; the replica drives it, every shard of the node reads the image it publishes.
 
+use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use chronik_log::Index;
 use chronik_metadata::{Command, CommandId, CommandReply, Controller, MetaImage};
+use chronik_mutants::{Mutant, planted};
 use chronik_replica::{Machine, MachineError};
 use chronik_wire::batch::BatchView;
+use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 use tokio::sync::watch;
 
@@ -56,46 +59,74 @@ impl MetadataState {
 
 /// What the replica of the metadata partition drives.
 #[derive(Debug)]
-pub(crate) struct MetadataMachine(pub(crate) Arc<MetadataState>);
+pub(crate) struct MetadataMachine {
+    pub(crate) state: Arc<MetadataState>,
+    /// The highest cluster level that this node supports.
+    pub(crate) max_level: Level,
+}
+
+impl MetadataMachine {
+    /// The commands of a batch with their offsets, provided that this node can apply all of them.
+    fn decode(&self, batch: &Bytes) -> Result<Vec<(Command, Offset)>, Box<dyn Error>> {
+        let view = BatchView::parse(batch.clone())?;
+        let mut commands = Vec::new();
+        for record in view.records()? {
+            let record = record?;
+            let command = Command::decode(&record.value.unwrap_or_default())?;
+            self.check_level(command.action.level())?;
+            commands.push((command, record.offset));
+        }
+        Ok(commands)
+    }
+
+    fn check_level(&self, needed: Level) -> Result<(), String> {
+        let max = self.max_level;
+        if needed > max {
+            return Err(format!(
+                "it needs cluster level {needed}, but this node supports levels up to {max}"
+            ));
+        }
+        Ok(())
+    }
+}
 
 impl Machine for MetadataMachine {
-    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) {
-        let Ok(view) = BatchView::parse(batch.clone()) else {
-            tracing::error!(offset = base_offset.0, "cannot parse a metadata batch; all replicas skip it");
-            return;
-        };
-        let mut controller = self.0.controller();
-        let Ok(records) = view.records() else { return };
-        for record in records.flatten() {
-            let command = record.value.unwrap_or_default();
-            if let Err(error) = controller.apply_bytes(&command, record.offset) {
-                tracing::error!(
-                    offset = record.offset.0,
-                    %error,
-                    "cannot decode a metadata command; all replicas skip it"
-                );
+    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), MachineError> {
+        let commands = match self.decode(batch) {
+            Ok(commands) => commands,
+            Err(_) if planted(Mutant::UnknownCommandSkipped) => return Ok(()),
+            Err(error) => {
+                let problem = format!("cannot decode the metadata command at offset {base_offset}: {error}");
+                return Err(MachineError(problem));
             }
+        };
+        let mut controller = self.state.controller();
+        for (command, offset) in commands {
+            controller.apply(&command, offset);
         }
         let image = controller.image();
         drop(controller);
-        let before = self.0.image.send_replace(Arc::clone(&image));
+        let before = self.state.image.send_replace(Arc::clone(&image));
         assert!(
             before.offset <= image.offset,
             "metadata went from {} back to {}",
             before.offset,
             image.offset
         );
+        Ok(())
     }
 
     fn snapshot(&self) -> Bytes {
-        self.0.controller().snapshot()
+        self.state.controller().snapshot()
     }
 
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), MachineError> {
-        let restored = Controller::restore(snapshot).map_err(|error| MachineError(error.to_string()))?;
+        let failed = |error: String| MachineError(format!("cannot decode the metadata snapshot: {error}"));
+        let restored = Controller::restore(snapshot).map_err(|error| failed(error.to_string()))?;
         let image = restored.image();
-        *self.0.controller() = restored;
-        self.0.image.send_replace(image);
+        self.check_level(image.level).map_err(failed)?;
+        *self.state.controller() = restored;
+        self.state.image.send_replace(image);
         Ok(())
     }
 }

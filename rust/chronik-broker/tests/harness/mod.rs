@@ -28,6 +28,7 @@ use chronik_log::MemDisk;
 use chronik_replica::{GateMode, Host, HostConfig, ReplicaCounters};
 use chronik_wire::api::Request;
 use chronik_wire::header::{decode_response, request_frame};
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
 const TICK_MS: u64 = 10;
@@ -58,6 +59,8 @@ pub struct Options {
     pub followers_refuse: bool,
     /// Requests to be intercepted, at all nodes.
     pub interceptions: Arc<Interceptions>,
+    /// Nodes that stand in for release 0.1.
+    pub old_nodes: BTreeSet<NodeId>,
 }
 
 /// The cluster: nodes 1 to n, racks `rack-1` to `rack-n`.
@@ -310,6 +313,34 @@ impl TestCluster {
         self.nodes.insert(node, started);
     }
 
+    /// Restarts a node, running or not, with this release or as a stand-in for release 0.1.
+    pub fn restart_with(&mut self, node: NodeId, max_level: Level) {
+        if self.nodes.contains_key(&node) {
+            self.kill(node);
+        }
+        self.options.old_nodes.retain(|old| *old != node);
+        self.options.old_nodes.extend((max_level == Level::V1).then_some(node));
+        self.restart(node);
+    }
+
+    /// Starts `count` nodes of this release in a cluster at level 1.
+    pub fn start_at_level_1(count: i32, options: &Options) -> TestCluster {
+        let old_nodes = (1..=count).map(NodeId).collect();
+        let mut cluster = TestCluster::start(count, &Options { old_nodes, ..options.clone() });
+        for node in (1..=count).map(NodeId) {
+            cluster.restart_with(node, Level::LATEST);
+            cluster.wait_for("the upgraded node", |cluster| cluster.node(node).broker.node().has_caught_up());
+        }
+        cluster
+    }
+
+    /// Asks node `at` to raise the cluster level to the latest one.
+    pub fn raise_level(&mut self, at: NodeId) -> Result<(), chronik_broker::RaiseError> {
+        let broker = self.node(at).broker.clone();
+        let deadline_ms = self.now_ms() + 5_000;
+        self.run(async move { broker.raise_level(Level::LATEST, false, deadline_ms).await })
+    }
+
     /// A node that the cluster was bootstrapped without joins it.
     pub fn add_node(&mut self, node: NodeId) {
         self.down.insert(node, MemDisk::new());
@@ -477,6 +508,7 @@ fn start_node(
         fetch_from_followers: !options.followers_refuse,
         interceptions: Arc::clone(&options.interceptions),
         timeline: Some(Arc::default()),
+        max_level: if options.old_nodes.contains(&id) { Level::V1 } else { Level::LATEST },
         ..broker_config(id, all, incarnation, gate_cap_ms)
     };
     let node = NodeState::new(config, Arc::clone(&counters), Arc::new(|| ()));

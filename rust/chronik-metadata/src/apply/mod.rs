@@ -6,6 +6,7 @@ pub(crate) mod acls;
 pub(crate) mod brokers;
 pub(crate) mod configs;
 pub(crate) mod delegation_tokens;
+pub(crate) mod levels;
 pub(crate) mod partitions;
 pub(crate) mod quotas;
 pub(crate) mod reassignments;
@@ -20,7 +21,13 @@ use chronik_wire::error_code::ErrorCode;
 
 /// Carries out one action.
 pub(crate) fn run(state: &mut State, action: &Action) -> ReplyBody {
+    if !matches!(action, Action::RaiseLevel { .. })
+        && let Err(error) = action.check_level(state.image.level)
+    {
+        return ReplyBody::Rejected(error);
+    }
     let outcome = match action {
+        Action::RaiseLevel { level } => Ok(levels::raise(state, *level)),
         Action::SetClusterId { cluster_id } => brokers::set_cluster_id(state, cluster_id),
         Action::RegisterBroker(registration) => brokers::register(state, registration),
         Action::NameListeners(listeners) => brokers::name_listeners(state, listeners),

@@ -5,6 +5,7 @@ use chronik_metadata::{
     Action, BrokerRegistration, Command, CommandId, CommandReply, Controller, CreateTopics, Endpoint,
     ItemError, NewTopic, ReplyBody, TopicDefaults,
 };
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, TopicId};
 
 /// A controller and the next offset of its log.
@@ -16,7 +17,15 @@ pub(crate) struct Rig {
 impl Rig {
     /// With brokers 1 to `brokers`, each in a rack of its own.
     pub(crate) fn new(brokers: i32) -> Rig {
+        Rig::at_level(Level::LATEST, brokers)
+    }
+
+    /// The same at the given cluster level.
+    pub(crate) fn at_level(level: Level, brokers: i32) -> Rig {
         let mut rig = Rig { controller: Controller::new(), next: 0 };
+        if level > Level::V1 {
+            rig.run(Action::RaiseLevel { level });
+        }
         for id in 1..=brokers {
             assert_eq!(rig.run(Action::RegisterBroker(broker(id))).body, ReplyBody::Done);
         }

@@ -150,7 +150,7 @@ mod tests {
     fn messages_get_lost_at_a_shard_that_takes_none_and_tasks_do_not() {
         let port = ShardPort::new();
         let message = || {
-            let heartbeat = NodeMessage::Heartbeat { incarnation: 1, leadership_version: 1 };
+            let heartbeat = NodeMessage::Heartbeat { incarnation: 1, leadership_version: 1, levels: None };
             Event::Deliver(NodeId(1), NodeId(2), PeerMessage::Node(heartbeat))
         };
         for _ in 0..limits::SHARD_EVENTS_MAX {

@@ -14,6 +14,7 @@ use bytes::{Bytes, BytesMut};
 use chronik_log::compaction::PrefixPlace;
 use chronik_log::{Index, Term};
 use chronik_wire::codec::DecodeError;
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
@@ -97,6 +98,19 @@ pub enum Promise {
 }
 
 impl ReplicaMessage {
+    /// The lowest cluster level at which this message may be sent.
+    pub fn level(&self) -> Level {
+        match self {
+            ReplicaMessage::Raft(_)
+            | ReplicaMessage::Learner(_)
+            | ReplicaMessage::ReadBarrier { .. }
+            | ReplicaMessage::ReadBarrierReply { .. }
+            | ReplicaMessage::PrefixRequest { .. }
+            | ReplicaMessage::PrefixPiece { .. }
+            | ReplicaMessage::Sleep { .. } => Level::V1,
+        }
+    }
+
     /// Whether it is a heartbeat.
     pub fn is_heartbeat(&self) -> bool {
         matches!(self, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgHeartbeat)

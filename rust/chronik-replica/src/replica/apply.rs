@@ -13,6 +13,7 @@ use super::open::restore_error;
 use super::room::is_disk_full;
 use super::{Replica, compact, members, segments, snapshots, stop, upkeep};
 use crate::batch::{self, ProducerEffect};
+use crate::config::MachineError;
 use crate::entry::{self, Control};
 use crate::members::{MemberChange, Members};
 use crate::producers::{Aborted, Marker};
@@ -48,7 +49,8 @@ fn apply(replica: &mut Replica, raft_entry: &Entry, shared: &mut Shared) -> Resu
     match stored.kind {
         EntryKind::Noop => {}
         EntryKind::Batch => {
-            apply_batch(replica, &stored.data, stored.base_offset, index);
+            apply_batch(replica, &stored.data, stored.base_offset, index)
+                .map_err(|error| error.to_string())?;
             assert_eq!(stored.base_offset, replica.high_watermark, "offsets follow each other without a gap");
             replica.high_watermark = stored.next_offset();
         }
@@ -64,7 +66,12 @@ fn apply(replica: &mut Replica, raft_entry: &Entry, shared: &mut Shared) -> Resu
     Ok(())
 }
 
-fn apply_batch(replica: &mut Replica, data: &Bytes, base_offset: Offset, index: Index) {
+fn apply_batch(
+    replica: &mut Replica,
+    data: &Bytes,
+    base_offset: Offset,
+    index: Index,
+) -> Result<(), MachineError> {
     if let Some(fields) = batch::fields(data) {
         match fields.effect {
             ProducerEffect::Nothing => {}
@@ -77,9 +84,7 @@ fn apply_batch(replica: &mut Replica, data: &Bytes, base_offset: Offset, index: 
             }
         }
     }
-    if let Some(machine) = &mut replica.state.machine {
-        machine.apply(data, base_offset, index);
-    }
+    replica.state.machine.as_mut().map_or(Ok(()), |machine| machine.apply(data, base_offset, index))
 }
 
 /// The transaction is decided here: readers of committed records may go on behind its first record.

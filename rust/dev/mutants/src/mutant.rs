@@ -148,6 +148,10 @@ mutants! {
     /// A sequence number is judged by applied batches alone, those in flight are not looked at. Caught by: duplicate,
     /// wrong-code.
     SequenceOneLevel = "sequence-one-level",
+    /// A replica of the metadata skips a command that it cannot decode.
+    UnknownCommandSkipped = "unknown-command-skipped",
+    /// A node writes the formats of a new level before every node has stored that it requires the level.
+    LevelActiveBeforeAllRequireIt = "level-active-before-all-require-it",
     /// A produce overtakes the one before it on its connection while that waits for its topic to be known. Caught by: a
     /// batch in order that is refused.
     ProducesOvertake = "produces-overtake",
@@ -231,6 +235,8 @@ impl Mutant {
             Mutant::TermsNotTruncated
                 | Mutant::PayloadsUnverified
                 | Mutant::ProducesOvertake
+                | Mutant::UnknownCommandSkipped
+                | Mutant::LevelActiveBeforeAllRequireIt
                 | Mutant::OpenTransactionsVisible
                 | Mutant::AbortedListLost
                 | Mutant::MarkerRepeated

@@ -19,6 +19,7 @@ use chronik_replica::{
     Faults, GateMode, Host, HostConfig, LogTask, LogTaskKind, ReplicaCounters, ReplicaError, SyncMode,
     TurnOutput,
 };
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use crate::engine::Owner;
@@ -250,6 +251,7 @@ impl Node {
                 peer: None,
                 contacts: start.contacts,
                 asks_admission: false,
+                max_level: Level::LATEST,
                 rack: Some(format!("rack-{id}")),
                 cluster_id_proposal: "simulated-cluster-id-0".to_owned(),
                 broker_config: broker_config(plan),

@@ -188,7 +188,7 @@ mod tests {
     }
 
     fn heartbeat() -> PeerMessage {
-        PeerMessage::Node(NodeMessage::Heartbeat { incarnation: 1, leadership_version: 2 })
+        PeerMessage::Node(NodeMessage::Heartbeat { incarnation: 1, leadership_version: 2, levels: None })
     }
 
     #[test]

@@ -41,8 +41,7 @@ fn apply(controller: &mut Controller, bytes: &Bytes, at: Offset) -> bool {
     let Ok(command) = Command::decode(bytes) else {
         let before = controller.image();
         assert!(controller.apply_bytes(bytes, at).is_err());
-        assert_eq!(controller.image().topics().count(), before.topics().count());
-        assert_eq!(controller.image().offset, at);
+        assert_eq!(controller.image(), before);
         return false;
     };
     assert_eq!(command.encode().as_ref(), Ok(bytes), "a command has one encoding");

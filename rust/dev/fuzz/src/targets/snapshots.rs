@@ -133,7 +133,9 @@ struct Seated {
 }
 
 impl Machine for Seated {
-    fn apply(&mut self, _batch: &Bytes, _base_offset: Offset, _index: Index) {}
+    fn apply(&mut self, _batch: &Bytes, _base_offset: Offset, _index: Index) -> Result<(), MachineError> {
+        Ok(())
+    }
 
     fn snapshot(&self) -> Bytes {
         Controller::new().snapshot()

@@ -1,0 +1,264 @@
+//! Raising the cluster level.
+//!
+//! Release 0.1 skips a metadata command that it cannot decode, and a node can be rolled back at any time after it has
+//! announced a higher level. An announcement is therefore not enough to write a new format, and a rise has three steps:
+//!
+//! 1. The node that receives the request checks that every node is running and supports the level. It then stores the
+//!    level as *required*. Its heartbeats carry that to the other nodes, which store it too. An older binary can
+//!    neither open such a disk nor connect to its node.
+//! 2. A node that sees the level required on every node stores it as *active*, and begins to write the new formats.
+//!    Heartbeats spread this as well.
+//! 3. Every node whose active level is above the level of the metadata proposes `RaiseLevel` (see `registration`).
+//!
+//! Steps 2 and 3 follow from durable state alone, so a rise that has begun completes after any crash.
+
+use std::collections::BTreeMap;
+
+use chronik_log::{LogError, StoredLevels};
+use chronik_mutants::{Mutant, planted};
+use chronik_wire::level::{Level, LevelSupport};
+use chronik_wire::types::{DirectoryId, NodeId};
+
+use super::Cluster;
+use crate::hosts::Hosts;
+use crate::internal_rpc::level_report::LevelReport;
+use crate::limits;
+use crate::node_state::NodeState;
+
+/// The levels of one node, as another node knows them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NodeLevel {
+    /// The node.
+    pub node: NodeId,
+    /// Its last report; `None` if it is not reachable.
+    pub report: Option<LevelReport>,
+}
+
+/// Why the cluster level was not raised.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RaiseError {
+    /// The requested level is below the current one.
+    #[error(
+        "The cluster is at level {current} and cannot be downgraded to level {requested}, because its nodes may \
+         have written data that the lower level cannot represent."
+    )]
+    Downgrade {
+        /// The requested level.
+        requested: Level,
+        /// The level that this node requires.
+        current: Level,
+    },
+    /// Some nodes do not support the level, or cannot confirm that they do.
+    #[error(
+        "Not every node supports level {level}: {}. Upgrade, start or remove these nodes first.",
+        .obstacles.join("; ")
+    )]
+    Unsupported {
+        /// The requested level.
+        level: Level,
+        /// One description for each such node.
+        obstacles: Vec<String>,
+    },
+    /// This node does not know the current members yet.
+    #[error("Node {0} has not caught up with the cluster metadata. Retry when it is ready.")]
+    NotReady(NodeId),
+    /// This node could not store the level.
+    #[error("Cannot store the cluster level: {0}.")]
+    Storage(String),
+    /// The rise has begun and is not complete.
+    #[error(
+        "The rise to level {0} has begun, but did not complete in time. It completes when every node is running \
+         a release that supports the level; check them with `chronik-server level`."
+    )]
+    TimedOut(Level),
+}
+
+/// A state of the cluster level that is worth one log line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Notice {
+    CanBeRaised,
+    CannotStore,
+}
+
+impl NodeState {
+    /// What this node tells its peers; `None` if it stands in for release 0.1.
+    pub(crate) fn level_report(&self) -> Option<LevelReport> {
+        let max = self.config.max_level;
+        (max > Level::V1).then(|| {
+            self.bootstrap(|bootstrap| LevelReport {
+                support: LevelSupport { max, ..LevelSupport::CURRENT },
+                stored: bootstrap.levels(),
+                origin: bootstrap.origin().unwrap_or(DirectoryId(0)),
+            })
+        })
+    }
+
+    /// The levels of all nodes of the cluster, this one included, in order of their ids.
+    pub fn node_levels(&self) -> Vec<NodeLevel> {
+        let own = self.level_report().unwrap_or(LevelReport::RELEASE_0_1);
+        let mut nodes = vec![NodeLevel { node: self.config.node, report: Some(own) }];
+        for node in self.other_nodes(&self.image()) {
+            let report = self.view(|view| view.level_report(node).filter(|_| view.is_alive(node)));
+            nodes.push(NodeLevel { node, report });
+        }
+        nodes.sort_unstable_by_key(|level| level.node);
+        nodes
+    }
+
+    /// The highest level that all nodes support; `None` while a node is not reachable.
+    pub fn supported_level(&self) -> Option<Level> {
+        self.node_levels().iter().map(|node| node.report.map(|report| report.support.max)).min().flatten()
+    }
+
+    /// Makes the levels that the disk stores known to all shards. Returns whether they have changed.
+    pub(super) fn publish_levels(&self, hosts: &Hosts) -> bool {
+        let stored = self.bootstrap(|bootstrap| bootstrap.levels());
+        let changed = self.levels.send_if_modified(|known| {
+            let before = *known;
+            *known = before.merged(stored);
+            *known != before
+        });
+        if changed {
+            // Two shards may publish concurrently, so their tasks can arrive in either order.
+            hosts.each(move |host| host.set_level(host.level().max(stored.active)));
+        }
+        changed
+    }
+}
+
+impl Cluster {
+    /// A heartbeat carried the levels of its sender.
+    pub(crate) fn on_level_report(&self, from: NodeId, report: Option<LevelReport>) {
+        let report = report.unwrap_or(LevelReport::RELEASE_0_1);
+        self.node.view(|view| view.on_level_report(from, report));
+        let Some(own) = self.node.level_report() else { return };
+        // A rise cannot be undone, so a misconfigured node of another cluster must not cause one.
+        if own.origin != DirectoryId(0) && report.origin == own.origin {
+            self.store_or_log(report.stored);
+            self.activate_required_level();
+        }
+    }
+
+    /// Runs every heartbeat interval: continues a rise, or logs that one is possible.
+    pub(super) fn advance_level(&self) {
+        self.store_or_log(StoredLevels::at(self.node.image().level));
+        self.activate_required_level();
+        let level = self.node.levels.borrow().required;
+        if level == self.node.config.max_level || !self.node.has_caught_up() {
+            return;
+        }
+        if let Some(supported) = self.node.supported_level().filter(|supported| *supported > level)
+            && self.level_notice.replace(Some(Notice::CanBeRaised)).is_none()
+        {
+            tracing::info!(
+                node = self.node.config.node.0,
+                "all nodes support level {supported}, but the cluster is at level {level}; when you no longer \
+                 need to roll back, run `chronik-server level --raise`"
+            );
+        }
+    }
+
+    /// Step 2. An unreachable node counts by its last report, because the required level of a disk never falls.
+    fn activate_required_level(&self) {
+        let StoredLevels { required, active } = *self.node.levels.borrow();
+        if required == active || !self.node.has_caught_up() {
+            return;
+        }
+        let has_stored = |node| {
+            let report = self.node.view(|view| view.level_report(node));
+            report.is_some_and(|report| report.stored.required >= required)
+        };
+        if self.others().all(has_stored) || planted(Mutant::LevelActiveBeforeAllRequireIt) {
+            self.store_or_log(StoredLevels::at(required));
+        }
+    }
+
+    /// The next heartbeat retries after a failure.
+    fn store_or_log(&self, levels: StoredLevels) {
+        if let Err(error) = self.store(levels)
+            && self.level_notice.replace(Some(Notice::CannotStore)) != Some(Notice::CannotStore)
+        {
+            tracing::error!(node = self.node.config.node.0, %error, "cannot store the cluster level; retrying");
+        }
+    }
+
+    fn store(&self, levels: StoredLevels) -> Result<(), LogError> {
+        self.node.bootstrap(|bootstrap| bootstrap.raise_levels(levels))?;
+        if self.node.publish_levels(&self.hosts) {
+            let node = self.node.config.node.0;
+            let StoredLevels { required, active } = *self.node.levels.borrow();
+            if required == active {
+                tracing::info!(node, "this node now runs at cluster level {active}");
+            } else {
+                tracing::info!(
+                    node,
+                    "raising the cluster level to {required}; waiting for all nodes to store it"
+                );
+            }
+            self.send_heartbeats();
+        }
+        Ok(())
+    }
+
+    /// Step 1, and the wait for the other steps. With `validate_only` it only checks.
+    pub(crate) async fn raise_level(
+        &self,
+        level: Level,
+        validate_only: bool,
+        deadline_ms: u64,
+    ) -> Result<(), RaiseError> {
+        if !self.node.has_caught_up() {
+            return Err(RaiseError::NotReady(self.node.config.node));
+        }
+        let current = self.node.levels.borrow().required;
+        if level < current {
+            return Err(RaiseError::Downgrade { requested: level, current });
+        }
+        if level > self.node.image().level {
+            self.check_support(level, deadline_ms).await?;
+        }
+        if validate_only {
+            return Ok(());
+        }
+        let required = StoredLevels { required: level, active: Level::V1 };
+        self.store(required).map_err(|error| RaiseError::Storage(error.to_string()))?;
+        self.activate_required_level();
+        let is_active = |node: &NodeLevel| node.report.is_none_or(|report| report.stored.active >= level);
+        let is_complete =
+            || self.node.image().level >= level && self.node.node_levels().iter().all(is_active);
+        if self.poll_until(deadline_ms, is_complete).await {
+            Ok(())
+        } else {
+            Err(RaiseError::TimedOut(level))
+        }
+    }
+
+    /// Requires a new heartbeat from every node: one that stopped a moment ago may be in the middle of a rollback.
+    async fn check_support(&self, level: Level, deadline_ms: u64) -> Result<(), RaiseError> {
+        let reports = |node| self.node.view(|view| view.level_reports(node));
+        let before: BTreeMap<NodeId, u64> = self.others().map(|node| (node, reports(node))).collect();
+        let has_reported = |node| before.get(&node).is_none_or(|before| reports(node) > *before);
+        let until_ms = deadline_ms.min(self.runtime.now_ms() + self.node.config.peer_timeout_ms);
+        self.poll_until(until_ms, || self.others().all(has_reported)).await;
+        let obstacle = |NodeLevel { node, report }| match report.filter(|_| has_reported(node)) {
+            None => Some(format!("node {node} is not reachable")),
+            Some(LevelReport { support, .. }) => {
+                (!support.includes(level)).then(|| format!("node {node} runs {support}"))
+            }
+        };
+        let obstacles: Vec<String> = self.node.node_levels().into_iter().filter_map(obstacle).collect();
+        if obstacles.is_empty() { Ok(()) } else { Err(RaiseError::Unsupported { level, obstacles }) }
+    }
+
+    /// Polls, because a rise is too rare to justify a notification for every heartbeat. False at the deadline.
+    async fn poll_until(&self, deadline_ms: u64, condition: impl Fn() -> bool) -> bool {
+        while !condition() {
+            let now_ms = self.runtime.now_ms();
+            if now_ms >= deadline_ms {
+                return false;
+            }
+            self.runtime.sleep_until(deadline_ms.min(now_ms + limits::LEVEL_POLL_MS)).await;
+        }
+        true
+    }
+}

@@ -1,0 +1,50 @@
+//! What a node tells its peers about cluster levels.
+//!
+//! The report is the tail of heartbeats and of bootstrap replies. Release 0.1 ignores that tail and sends none, so the
+//! report can be exchanged at every level.
+
+use bytes::{BufMut, BytesMut};
+use chronik_log::StoredLevels;
+use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::level::{Level, LevelSupport};
+use chronik_wire::types::DirectoryId;
+
+/// The levels that a node supports and has stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LevelReport {
+    /// What its binary supports.
+    pub support: LevelSupport,
+    /// What is durable on its disk.
+    pub stored: StoredLevels,
+    /// Identifies its cluster: the first disk that the cluster was bootstrapped with. Zero before the bootstrap.
+    pub origin: DirectoryId,
+}
+
+impl LevelReport {
+    /// What is true of a node that sends no report.
+    pub const RELEASE_0_1: LevelReport = LevelReport {
+        support: LevelSupport::RELEASE_0_1,
+        stored: StoredLevels::at(Level::V1),
+        origin: DirectoryId(0),
+    };
+
+    pub(super) fn put(&self, out: &mut BytesMut) {
+        self.support.put(out);
+        out.put_u16(self.stored.required.0);
+        out.put_u16(self.stored.active.0);
+        out.put_u128(self.origin.0);
+    }
+
+    /// Reads the report at the end of a message, if there is one.
+    pub(super) fn read_tail(reader: &mut Reader) -> Result<Option<LevelReport>, DecodeError> {
+        if reader.remaining() == 0 {
+            return Ok(None);
+        }
+        reader.at("level report");
+        Ok(Some(LevelReport {
+            support: LevelSupport::read(reader)?,
+            stored: StoredLevels { required: Level(reader.read_u16()?), active: Level(reader.read_u16()?) },
+            origin: DirectoryId(reader.read_u128()?),
+        }))
+    }
+}

@@ -1,0 +1,148 @@
+//! The cluster level: where it starts, when it rises, and what happens to records that a node cannot decode.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use std::collections::BTreeSet;
+
+use chronik_broker::{ControllerError, RaiseError};
+use chronik_log::{StoredLevels, read_levels};
+use chronik_metadata::Action;
+use chronik_replica::Acks;
+use chronik_wire::batch::BatchBuilder;
+use chronik_wire::level::Level;
+use chronik_wire::types::{NodeId, PartitionKey};
+
+use crate::harness::{Options, TestCluster};
+
+const ONE: NodeId = NodeId(1);
+const TWO: NodeId = NodeId(2);
+const THREE: NodeId = NodeId(3);
+
+fn stored(cluster: &TestCluster, node: NodeId) -> StoredLevels {
+    read_levels(&cluster.node(node).disk).unwrap().unwrap()
+}
+
+/// Whether the disk, the host and the metadata of every running node are at `level`.
+fn is_at(cluster: &TestCluster, level: Level) -> bool {
+    cluster.nodes.values().all(|node| {
+        stored(cluster, node.id) == StoredLevels::at(level)
+            && node.host.borrow().level() == level
+            && node.broker.node().image().level == level
+    })
+}
+
+fn with_old_nodes(nodes: &[NodeId]) -> Options {
+    Options { old_nodes: BTreeSet::from_iter(nodes.iter().copied()), ..Options::default() }
+}
+
+#[test]
+fn a_new_cluster_starts_at_the_highest_level_that_all_its_nodes_support() {
+    for count in [1, 3] {
+        assert!(is_at(&TestCluster::start(count, &Options::default()), Level::LATEST));
+    }
+    for old in [ONE, THREE] {
+        assert!(is_at(&TestCluster::start(3, &with_old_nodes(&[old])), Level::V1));
+    }
+}
+
+#[test]
+fn a_node_has_its_level_before_it_replays_the_metadata_and_a_new_disk_learns_it() {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    cluster.restart_with(TWO, Level::LATEST);
+    assert_eq!(cluster.node(TWO).host.borrow().level(), Level::LATEST);
+    cluster.kill(THREE);
+    cluster.wipe(THREE);
+    cluster.restart(THREE);
+    cluster.add_node(NodeId(4));
+    cluster.wait_for("all nodes to be at the level", |cluster| is_at(cluster, Level::LATEST));
+}
+
+#[test]
+fn the_level_rises_only_on_request_and_only_if_every_node_supports_it_now() {
+    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
+    cluster.pass_ms(2_000);
+    assert!(is_at(&cluster, Level::V1));
+    // The last heartbeat of node 3 announced level 2, and the node still counts as alive.
+    cluster.kill(THREE);
+    let error = cluster.raise_level(ONE).unwrap_err().to_string();
+    assert!(error.contains("level 2: node 3 is not reachable. "), "{error}");
+    cluster.restart_with(THREE, Level::V1);
+    let error = cluster.raise_level(ONE).unwrap_err().to_string();
+    assert!(error.contains("node 3 runs release 0.1.0, which supports only level 1"), "{error}");
+    assert!(is_at(&cluster, Level::V1));
+    cluster.restart_with(THREE, Level::LATEST);
+    cluster.raise_level(TWO).unwrap();
+    cluster.wait_for("all nodes to be at level 2", |cluster| is_at(cluster, Level::V2));
+    assert_eq!(cluster.raise_level(THREE), Ok(()), "a repeated request changes nothing");
+}
+
+#[test]
+fn a_command_above_the_level_is_not_proposed() {
+    let mut cluster = TestCluster::start_at_level_1(1, &Options::default());
+    let broker = cluster.node(ONE).broker.clone();
+    let offset = broker.node().image().offset;
+    let result = cluster.run(broker.controller_call(Action::RaiseLevel { level: Level::V2 }, u64::MAX));
+    assert!(matches!(result, Err(ControllerError::Refused(_))), "{result:?}");
+    assert_eq!(broker.node().image().offset, offset);
+}
+
+#[test]
+fn a_command_that_would_not_decode_is_not_proposed() {
+    let mut cluster = TestCluster::start(1, &Options::default());
+    let broker = cluster.node(ONE).broker.clone();
+    let cluster_id = "x".repeat(chronik_metadata::limits::STRING_BYTES_MAX + 1);
+    let result = cluster.run(broker.controller_call(Action::SetClusterId { cluster_id }, u64::MAX));
+    assert!(matches!(result, Err(ControllerError::TooLarge(_))), "{result:?}");
+}
+
+#[test]
+fn a_rollback_during_the_rise_delays_it_and_the_next_upgrade_completes_it() {
+    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
+    // Node 3 announces its support, but never learns that the rise has begun.
+    cluster.pass_ms(500);
+    cluster.cut(ONE, THREE);
+    cluster.cut(TWO, THREE);
+    assert_eq!(cluster.raise_level(ONE), Err(RaiseError::TimedOut(Level::V2)));
+    cluster.restart_with(THREE, Level::V1);
+    cluster.recover();
+    cluster.restart_with(ONE, Level::LATEST);
+    cluster.pass_ms(2_000);
+    for node in [ONE, TWO] {
+        assert_eq!(stored(&cluster, node), StoredLevels { required: Level::V2, active: Level::V1 });
+        assert_eq!(cluster.node(node).broker.node().image().level, Level::V1);
+    }
+    cluster.restart_with(THREE, Level::LATEST);
+    cluster.wait_for("the rise to complete", |cluster| is_at(cluster, Level::V2));
+}
+
+#[test]
+fn a_node_stops_at_a_command_that_it_cannot_decode_and_again_after_a_restart() {
+    let mut cluster = TestCluster::start(1, &Options::default());
+    let offset = cluster.node(ONE).broker.node().image().offset;
+    let batch = BatchBuilder::new().record(0, None, Some(b"from a later release")).build_mut().unwrap();
+    let appended = cluster.node(ONE).host.borrow_mut().append(PartitionKey::META, batch, Acks::All, 5_000);
+    let _ = cluster.run(appended);
+    for _ in 0..2 {
+        cluster.pass_ms(1_000);
+        let node = cluster.node(ONE);
+        assert_eq!(node.gates.replicas_stopped.get(), 1);
+        assert_eq!(node.broker.node().image().offset, offset);
+        assert!(node.host.borrow_mut().take_damaged().is_empty(), "it is not corruption");
+        cluster.restart_with(ONE, Level::LATEST);
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn the_scenarios_above_kill_their_bugs() {
+    use crate::harness::killed;
+    use chronik_mutants::Mutant;
+
+    killed(
+        Mutant::LevelActiveBeforeAllRequireIt,
+        a_rollback_during_the_rise_delays_it_and_the_next_upgrade_completes_it,
+    );
+    killed(
+        Mutant::UnknownCommandSkipped,
+        a_node_stops_at_a_command_that_it_cannot_decode_and_again_after_a_restart,
+    );
+}

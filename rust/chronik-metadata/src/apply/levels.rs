@@ -1,0 +1,34 @@
+//! The cluster level: raising it, and rejecting actions that need a higher one.
+
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
+
+use crate::command::Action;
+use crate::controller::State;
+use crate::reply::{ItemError, ReplyBody};
+
+/// Raises the level. It never falls, so several nodes may propose the same rise.
+pub(crate) fn raise(state: &mut State, level: Level) -> ReplyBody {
+    state.image.level = state.image.level.max(level);
+    ReplyBody::Done
+}
+
+impl Action {
+    /// Checks that a cluster at level `current` may use this action.
+    ///
+    /// # Errors
+    /// UNSUPPORTED_VERSION, with the remedy.
+    pub fn check_level(&self, current: Level) -> Result<(), ItemError> {
+        let needed = self.level();
+        if needed <= current {
+            return Ok(());
+        }
+        Err(ItemError::new(
+            ErrorCode::UNSUPPORTED_VERSION,
+            format!(
+                "This operation needs cluster level {needed}, but the cluster is at level {current}. Upgrade \
+                 all nodes, then run `chronik-server level --raise`."
+            ),
+        ))
+    }
+}
