@@ -308,7 +308,7 @@ fn the_level_only_rises_and_selects_the_snapshot_version() {
     let mut rig = Rig::at_level(Level::V1, 1);
     assert_eq!((rig.controller.image().level, rig.controller.snapshot()[0]), (Level::V1, 6));
     for level in [Level::V2, Level::V1] {
-        assert_eq!(rig.run(Action::RaiseLevel { level }).body, ReplyBody::Done);
+        assert_eq!(rig.run(Action::RaiseLevel { level }).body, chronik_metadata::ReplyBody::Done);
         assert_eq!((rig.controller.image().level, rig.controller.snapshot()[0]), (Level::V2, 10));
     }
     assert_eq!(Controller::restore(&rig.controller.snapshot()).as_ref(), Ok(&rig.controller));
