@@ -1,17 +1,24 @@
 //! The named bounds of this crate: what an entry, a segment, a read and a log of un-synced operations may reach.
 
+use chronik_wire::limits::{MAX_FRAME_BYTES, MAX_STORED_STATE_BYTES};
+
 /// Largest payload of one entry. Above the largest request frame (100 MiB), so that a length beyond it on
 /// disk can only be damage.
 pub const ENTRY_DATA_BYTES_MAX: usize = 128 << 20;
+const _: () = assert!(MAX_FRAME_BYTES <= ENTRY_DATA_BYTES_MAX);
 
 /// Largest segment whatever the configuration says: positions inside a segment are 32 bits wide.
 pub const SEGMENT_BYTES_MAX: u64 = 2 << 30;
+const _: () = assert!(SEGMENT_BYTES_MAX + 2 * ENTRY_DATA_BYTES_MAX as u64 <= u32::MAX as u64);
 
 /// Smallest configured segment size that is taken as is. Tests roll with tiny segments.
 pub const SEGMENT_BYTES_MIN: u64 = 128;
 
-/// Largest snapshot that is read back or accepted.
-pub const SNAPSHOT_BYTES_MAX: u64 = 1 << 30;
+/// Largest snapshot that is stored and read back, in bytes of its file: the largest state, and a header.
+pub const SNAPSHOT_BYTES_MAX: u64 = MAX_STORED_STATE_BYTES as u64 + (1 << 10);
+
+/// Largest snapshot that a leader sends, in bytes: the stored one and the manifest of the compacted prefix.
+pub const SENT_SNAPSHOT_BYTES_MAX: u64 = SNAPSHOT_BYTES_MAX + MANIFEST_BYTES_MAX;
 
 /// What a lookup reads at once: a bit more than one stretch of the sparse index.
 pub(crate) const LOOKUP_WINDOW_BYTES: usize = 8 << 10;

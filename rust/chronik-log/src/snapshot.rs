@@ -61,6 +61,16 @@ impl Snapshot {
         out.freeze()
     }
 
+    /// Whether a log can store this snapshot and read it back.
+    pub fn is_storable(&self) -> bool {
+        (HEADER_BYTES + self.conf_state.len() + self.machine.len()) as u64 <= SNAPSHOT_BYTES_MAX
+    }
+
+    /// The CRC in the header of an encoded snapshot, unverified; `None` if the bytes are too short to have one.
+    pub fn stated_crc(encoded: &[u8]) -> Option<u32> {
+        encoded.get(MAGIC.len()..)?.first_chunk().copied().map(u32::from_be_bytes)
+    }
+
     /// Reads a blob, sharing its bytes.
     ///
     /// # Errors

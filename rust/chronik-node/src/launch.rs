@@ -147,6 +147,8 @@ impl NodeSetup {
                 sync: self.sync,
                 disk_reserve_bytes: chronik_replica::limits::DISK_RESERVE_BYTES,
                 tail_bytes_max: self.memory.tails / shards.len(),
+                snapshot_chunk_bytes: chronik_replica::limits::SNAPSHOT_CHUNK_BYTES_MAX,
+                snapshot_message_bytes_max: chronik_replica::limits::SNAPSHOT_MESSAGE_BYTES_MAX,
                 faults: Faults { gate: self.gate },
             },
             request_bytes_max: self.memory.requests / shards.len(),

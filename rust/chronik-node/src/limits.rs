@@ -77,8 +77,14 @@ pub const IDLE_FOREVER: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 // ---- peers -------------------------------------------------------------------------------------------------------
 
-/// Bytes of one peer frame. Holds the largest append of one Raft message and its snapshot chunks.
-pub const PEER_FRAME_BYTES_MAX: usize = 160 << 20;
+/// Bytes of one peer frame: the largest message between replicas.
+pub const PEER_FRAME_BYTES_MAX: usize = chronik_replica::limits::MESSAGE_BYTES_MAX;
+const _: () = {
+    assert!(chronik_broker::limits::NODE_MESSAGE_BYTES_MAX < PEER_FRAME_BYTES_MAX);
+    // Requests and responses that one node forwards to another.
+    assert!(chronik_wire::limits::MAX_FRAME_BYTES < PEER_FRAME_BYTES_MAX);
+    assert!(chronik_broker::limits::FETCH_RESPONSE_BYTES_MAX < PEER_FRAME_BYTES_MAX);
+};
 /// Bytes of the first frame in either direction, before the other side is known.
 pub const PEER_HELLO_BYTES_MAX: usize = 1 << 10;
 /// Bytes queued towards one peer. What does not fit is dropped: Raft repeats what matters.

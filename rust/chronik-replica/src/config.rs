@@ -84,6 +84,11 @@ pub struct HostConfig {
     pub disk_reserve_bytes: u64,
     /// Bytes of recent entries that the logs of this shard keep in memory together.
     pub tail_bytes_max: usize,
+    /// Size of the chunks in which a larger snapshot is transferred, in bytes; at most
+    /// [`limits::SNAPSHOT_CHUNK_BYTES_MAX`].
+    pub snapshot_chunk_bytes: usize,
+    /// Largest snapshot that is sent at level 1, which has no chunks, in bytes.
+    pub snapshot_message_bytes_max: usize,
     /// Planted faults.
     pub faults: Faults,
 }
@@ -103,6 +108,8 @@ impl HostConfig {
             sync: SyncMode::Inline,
             disk_reserve_bytes: limits::DISK_RESERVE_BYTES,
             tail_bytes_max: limits::TAIL_BYTES_MAX,
+            snapshot_chunk_bytes: limits::SNAPSHOT_CHUNK_BYTES_MAX,
+            snapshot_message_bytes_max: limits::SNAPSHOT_MESSAGE_BYTES_MAX,
             faults: Faults::default(),
         }
     }

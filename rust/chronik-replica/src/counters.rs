@@ -102,6 +102,12 @@ counters! {
     snapshots_sent,
     /// Raft snapshots installed.
     snapshots_installed,
+    /// Chunks of Raft snapshots sent.
+    snapshot_chunks_sent,
+    /// Times a follower requested chunks of a snapshot again, because they did not arrive.
+    snapshot_chunk_retries,
+    /// Snapshots that were not stored or not sent because of their size.
+    snapshots_too_large,
     /// Compactions that took their place in a log here.
     compactions,
     /// Pieces of a compacted log sent to members that begin with it.

@@ -32,6 +32,7 @@ mod producers;
 mod replica;
 mod shared;
 mod snapshot;
+mod snapshot_transfer;
 mod storage;
 mod waiter;
 
@@ -58,4 +59,5 @@ pub use replica::{
     ProducerState, ReadView, Replica, Role, TimestampedOffset,
 };
 pub use snapshot::machine_state;
+pub use snapshot_transfer::SnapshotId;
 pub use waiter::Waiter;

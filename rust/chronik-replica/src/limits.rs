@@ -1,5 +1,8 @@
 //! Every bound of this crate, in one place. A queue, map, frame or wait that is not named here does not grow.
 
+use chronik_log::limits::{ENTRY_DATA_BYTES_MAX, PREFIX_PIECE_BYTES_MAX};
+use chronik_wire::limits::{MAX_STATE_BYTES, MAX_STORED_STATE_BYTES};
+
 /// Largest raft append message in bytes, one entry apart that is larger by itself.
 pub const APPEND_MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
 /// Append messages a leader may have in flight to one follower, and a shard to all followers that it feeds from the
@@ -74,8 +77,21 @@ pub const AWAITED_PRODUCERS_MAX: usize = 1_024;
 /// How long a refused batch is expected to come again, in milliseconds. Clients wait at most a second before they
 /// repeat.
 pub const AWAITED_MS: u64 = 10_000;
-/// Largest leader state in a snapshot: bounds what a decoder allocates.
-pub const SNAPSHOT_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// Largest state of a machine in a snapshot that is decoded, in bytes.
+pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
+/// Largest snapshot that is sent as one message, in bytes. Only level 1, which has no chunks, needs so much.
+pub const SNAPSHOT_MESSAGE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - MESSAGE_HEAD_BYTES_MAX;
+/// Size of a snapshot chunk unless configured otherwise, and the largest one, in bytes.
+pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 256 * 1024;
+/// Chunks of one snapshot that a follower has requested and not yet put in order.
+pub const SNAPSHOT_CHUNKS_IN_FLIGHT_MAX: usize = 8;
+/// Election timeouts without a chunk after which a follower discards an incomplete snapshot.
+pub const SNAPSHOT_RETRIES_MAX: u32 = 16;
+/// Bytes of snapshots that one shard holds for sending in chunks, and as many for receiving. One snapshot always
+/// passes, whatever its size; the others wait for the leader's next attempt.
+pub const SNAPSHOT_TRANSFER_BYTES_MAX: usize = 2 * MAX_STATE_BYTES;
+/// Shortest time between two log lines of a host about limits that were reached, in milliseconds.
+pub const LIMIT_NOTICE_MS: u64 = 10_000;
 
 /// How far the commit index written down may stay behind between two ticks, in entries.
 pub const COMMIT_WRITE_LAG: u64 = 1_024;
@@ -94,8 +110,17 @@ pub const CATCH_UP_TURN_MS: u64 = 1_000;
 pub const CATCH_UP_SILENCE_MS: u64 = 500;
 /// Entries in one raft message on the wire.
 pub const MESSAGE_ENTRIES_MAX: usize = 64 * 1024;
-/// Bytes of one replica message on the wire.
-pub const MESSAGE_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// Bytes of one replica message on the wire, with the key of its partition. Peer frames have the same limit.
+pub const MESSAGE_BYTES_MAX: usize = 160 * 1024 * 1024;
+/// Bytes of a replica message that are not payload; the heads of an append's entries count as payload.
+const MESSAGE_HEAD_BYTES_MAX: usize = 16 * 1024;
+const _: () = {
+    let payload_max = MESSAGE_BYTES_MAX - MESSAGE_HEAD_BYTES_MAX;
+    assert!(ENTRY_DATA_BYTES_MAX + APPEND_MESSAGE_BYTES_MAX as usize <= payload_max);
+    assert!(PREFIX_PIECE_BYTES_MAX <= payload_max && SNAPSHOT_CHUNK_BYTES_MAX <= payload_max);
+    // State within its limit reaches a follower at level 1 too.
+    assert!(MAX_STATE_BYTES < SNAPSHOT_MESSAGE_BYTES_MAX);
+};
 /// Bytes of a raft message's own context: a read context or a campaign mark.
 pub const MESSAGE_CONTEXT_BYTES_MAX: usize = 64;
 

@@ -19,6 +19,7 @@ use crate::dirty::DirtyReplicas;
 use crate::ids::RoundIds;
 use crate::limits;
 use crate::message::ReplicaMessage;
+use crate::snapshot_transfer::TransferBudget;
 
 /// What the disk said of its room. Asked for every append it would answer more often than it writes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,6 +67,12 @@ pub(crate) struct Shared {
     pub(crate) unread_segments: BTreeSet<PartitionKey>,
     /// Replicas that have stopped because their data is damaged, until the I/O layer is told.
     pub(crate) damaged: Vec<PartitionKey>,
+    /// Memory for snapshots that are being sent in chunks.
+    pub(crate) snapshots_out: TransferBudget,
+    /// Memory for snapshots that are being received in chunks.
+    pub(crate) snapshots_in: TransferBudget,
+    /// No log line about a limit before this time.
+    next_limit_notice_ms: Cell<u64>,
     room: Cell<KnownRoom>,
     /// No log line about a write that waits before this time.
     stall_untold_until_ms: u64,
@@ -105,6 +112,9 @@ impl Shared {
             closed_segments: BTreeSet::new(),
             unread_segments: BTreeSet::new(),
             damaged: Vec::new(),
+            snapshots_out: TransferBudget::default(),
+            snapshots_in: TransferBudget::default(),
+            next_limit_notice_ms: Cell::new(0),
             room: Cell::default(),
             stall_untold_until_ms: 0,
             messages: Vec::new(),
@@ -248,6 +258,15 @@ impl Shared {
             self.stall_untold_until_ms = self.now_ms + limits::STALL_NOTICE_MS;
         }
         is_time
+    }
+
+    /// Whether to log that a limit was reached. Clients and Raft retry, so the same limit is reached many times.
+    pub(crate) fn should_log_limit(&self) -> bool {
+        let is_due = self.now_ms >= self.next_limit_notice_ms.get();
+        if is_due {
+            self.next_limit_notice_ms.set(self.now_ms + limits::LIMIT_NOTICE_MS);
+        }
+        is_due
     }
 
     fn want_turn(&mut self) {

@@ -14,6 +14,7 @@ mod members;
 mod pressure;
 mod retention;
 mod sleep;
+mod snapshot_chunks;
 mod storage;
 mod transaction_chaos;
 mod transactions;

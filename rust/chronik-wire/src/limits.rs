@@ -3,6 +3,14 @@
 /// Largest request frame an authenticated connection may send, in bytes.
 pub const MAX_FRAME_BYTES: usize = 100 * 1024 * 1024;
 
+/// Largest replicated state of one partition that is stored and read back, in bytes. The limits of every crate that
+/// writes, sends or decodes such state are derived from it.
+pub const MAX_STORED_STATE_BYTES: usize = 1 << 30;
+
+/// Size of one partition's replicated state above which new groups, offsets and the like are rejected, in bytes. The
+/// distance to [`MAX_STORED_STATE_BYTES`] is for growth that cannot be rejected, and for state that release 0.1 wrote.
+pub const MAX_STATE_BYTES: usize = MAX_STORED_STATE_BYTES / 8;
+
 /// Largest request frame before authentication, in bytes.
 pub const MAX_FRAME_BYTES_BEFORE_AUTHENTICATION: usize = 64 * 1024;
 

@@ -4,7 +4,7 @@ use super::PartitionLog;
 use super::dir::LogDir;
 use crate::Index;
 use crate::error::LogError;
-use crate::limits::{SNAPSHOT_BYTES_MAX, SNAPSHOTS_WAITING_MAX};
+use crate::limits::SNAPSHOTS_WAITING_MAX;
 use crate::snapshot::{self, Snapshot, SnapshotMark, Writer};
 
 /// Which snapshots are on the disk, and which wait for a job to store them.
@@ -107,8 +107,7 @@ fn check(log: &PartitionLog, snapshot: &Snapshot) -> Result<(), LogError> {
         "snapshot at {index} of {} says term {term} and offset {next_offset}, the log {known_term} and {known_offset}",
         log.dir()
     );
-    let bytes = snapshot.machine.len() + snapshot.conf_state.len();
-    assert!((bytes as u64) < SNAPSHOT_BYTES_MAX, "snapshot at {index} of {} is too large", log.dir());
+    assert!(snapshot.is_storable(), "snapshot at {index} of {} is too large", log.dir());
     Ok(())
 }
 

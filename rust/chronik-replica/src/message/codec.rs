@@ -6,7 +6,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_log::compaction::PrefixPlace;
-use chronik_log::limits::PREFIX_PIECE_BYTES_MAX;
+use chronik_log::limits::{PREFIX_PIECE_BYTES_MAX, SENT_SNAPSHOT_BYTES_MAX};
 use chronik_log::{Index, Term};
 use chronik_wire::codec::{DecodeError, DecodeErrorKind, Reader, put_unsigned_varlong, put_varlong};
 use chronik_wire::types::{NodeId, Offset};
@@ -15,6 +15,7 @@ use raft::eraftpb::{ConfState, Entry, EntryType, Message, MessageType, Snapshot}
 use super::{BarrierOutcome, ReplicaMessage};
 use crate::entry;
 use crate::limits;
+use crate::snapshot_transfer::SnapshotId;
 
 const RAFT: u8 = 1;
 const READ_BARRIER: u8 = 2;
@@ -23,6 +24,9 @@ const SLEEP: u8 = 4;
 const LEARNER: u8 = 5;
 const PREFIX_REQUEST: u8 = 6;
 const PREFIX_PIECE: u8 = 7;
+const SNAPSHOT_OFFER: u8 = 11;
+const SNAPSHOT_REQUEST: u8 = 12;
+const SNAPSHOT_CHUNK: u8 = 13;
 
 const OK: u8 = 0;
 const NOT_LEADER: u8 = 1;
@@ -71,6 +75,20 @@ pub(super) fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes>
             put_unsigned_varlong(&mut head, *request_id);
             encode_outcome(outcome, &mut head);
         }
+        ReplicaMessage::SnapshotOffer { message, id } => {
+            encode_raft(SNAPSHOT_OFFER, message, &mut head, &mut pieces);
+            assert_eq!(pieces.len(), 1, "an offer has no payload");
+            encode_snapshot_id(id, &mut head);
+        }
+        ReplicaMessage::SnapshotRequest { id, position, length } => {
+            head.put_u8(SNAPSHOT_REQUEST);
+            encode_chunk_head(id, *position, *length, &mut head);
+        }
+        ReplicaMessage::SnapshotChunk { id, position, bytes } => {
+            head.put_u8(SNAPSHOT_CHUNK);
+            encode_chunk_head(id, *position, bytes.len(), &mut head);
+            pieces.push(bytes.clone());
+        }
         ReplicaMessage::PrefixRequest { place } => {
             head.put_u8(PREFIX_REQUEST);
             encode_place(place, &mut head);
@@ -91,6 +109,46 @@ pub(super) fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes>
     }
     pieces[0] = head.freeze();
     pieces
+}
+
+fn encode_snapshot_id(id: &SnapshotId, head: &mut BytesMut) {
+    put_unsigned_varlong(head, id.index.0);
+    put_unsigned_varlong(head, id.length as u64);
+    head.put_u32(id.crc);
+}
+
+fn decode_snapshot_id(reader: &mut Reader) -> Result<SnapshotId, DecodeError> {
+    reader.at("snapshot id");
+    Ok(SnapshotId {
+        index: Index(reader.read_unsigned_varlong()?),
+        length: reader.read_bounded(SENT_SNAPSHOT_BYTES_MAX as usize)?,
+        crc: reader.read_u32()?,
+    })
+}
+
+fn encode_chunk_head(id: &SnapshotId, position: usize, length: usize, head: &mut BytesMut) {
+    encode_snapshot_id(id, head);
+    put_unsigned_varlong(head, position as u64);
+    put_unsigned_varlong(head, length as u64);
+}
+
+fn decode_chunk_head(reader: &mut Reader) -> Result<(SnapshotId, usize, usize), DecodeError> {
+    let id = decode_snapshot_id(reader)?;
+    reader.at("snapshot chunk");
+    Ok((id, reader.read_bounded(id.length)?, reader.read_bounded(limits::SNAPSHOT_CHUNK_BYTES_MAX)?))
+}
+
+fn decode_offer(reader: &mut Reader) -> Result<ReplicaMessage, DecodeError> {
+    let (message, id) = (decode_raft(reader)?, decode_snapshot_id(reader)?);
+    let snapshot = message.get_snapshot();
+    let is_offer = message.get_msg_type() == MessageType::MsgSnapshot
+        && message.entries.is_empty()
+        && snapshot.data.is_empty()
+        && snapshot.get_metadata().index == id.index.0;
+    if !is_offer {
+        return Err(DecodeError::inconsistent("a snapshot offer does not match its raft message"));
+    }
+    Ok(ReplicaMessage::SnapshotOffer { message, id })
 }
 
 fn encode_place(place: &PrefixPlace, head: &mut BytesMut) {
@@ -202,6 +260,15 @@ pub(super) fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
             request_id: reader.read_unsigned_varlong()?,
             outcome: decode_outcome(&mut reader)?,
         },
+        SNAPSHOT_OFFER => decode_offer(&mut reader)?,
+        SNAPSHOT_REQUEST => {
+            let (id, position, length) = decode_chunk_head(&mut reader)?;
+            ReplicaMessage::SnapshotRequest { id, position, length }
+        }
+        SNAPSHOT_CHUNK => {
+            let (id, position, length) = decode_chunk_head(&mut reader)?;
+            ReplicaMessage::SnapshotChunk { id, position, bytes: reader.take(length)? }
+        }
         PREFIX_REQUEST => ReplicaMessage::PrefixRequest { place: decode_place(&mut reader)? },
         PREFIX_PIECE => {
             let place = decode_place(&mut reader)?;
@@ -308,7 +375,7 @@ fn decode_snapshot_head(reader: &mut Reader) -> Result<(Snapshot, usize), Decode
         }
     }
     snapshot.mut_metadata().set_conf_state(state);
-    let len = reader.read_bounded(limits::SNAPSHOT_BYTES_MAX)?;
+    let len = reader.read_bounded(limits::MESSAGE_BYTES_MAX)?;
     Ok((snapshot, len))
 }
 
@@ -363,7 +430,12 @@ mod tests {
         install.mut_snapshot().mut_metadata().index = 77;
         install.mut_snapshot().mut_metadata().mut_conf_state().set_voters(vec![1, 2, 3]);
         install.mut_snapshot().mut_metadata().mut_conf_state().set_learners(vec![1 << 32 | 4]);
-        round_trip(ReplicaMessage::Raft(install));
+        round_trip(ReplicaMessage::Raft(install.clone()));
+        let id = SnapshotId { index: Index(77), length: 1 << 30, crc: u32::MAX };
+        install.mut_snapshot().data.clear();
+        round_trip(ReplicaMessage::SnapshotOffer { message: install, id });
+        round_trip(ReplicaMessage::SnapshotRequest { id, position: 1 << 20, length: 300 });
+        round_trip(ReplicaMessage::SnapshotChunk { id, position: 5, bytes: Bytes::from_static(b"chunk") });
         round_trip(ReplicaMessage::ReadBarrier { request_id: u64::MAX, wait_ms: 5_000 });
         let ok = BarrierOutcome::Ok { index: Index(5), term: Term(6) };
         let somebody = BarrierOutcome::NotLeader { hint: Some(NodeId(0)) };

@@ -18,6 +18,8 @@ use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
+use crate::snapshot_transfer::SnapshotId;
+
 /// A leader's answer to a read barrier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BarrierOutcome {
@@ -71,6 +73,31 @@ pub enum ReplicaMessage {
         /// The bytes; none if the prefix is another by now.
         bytes: Bytes,
     },
+    /// Announces a snapshot that the receiver is to fetch in chunks.
+    SnapshotOffer {
+        /// Raft's snapshot message, without its data.
+        message: Message,
+        /// The data that it stands for.
+        id: SnapshotId,
+    },
+    /// Requests one chunk of an offered snapshot.
+    SnapshotRequest {
+        /// The snapshot.
+        id: SnapshotId,
+        /// The first byte of the chunk.
+        position: usize,
+        /// Its length in bytes.
+        length: usize,
+    },
+    /// One chunk of an offered snapshot.
+    SnapshotChunk {
+        /// The snapshot.
+        id: SnapshotId,
+        /// The first byte of the chunk.
+        position: usize,
+        /// Its content.
+        bytes: Bytes,
+    },
     /// "All is quiet up to this entry: stop ticking until something happens."
     Sleep {
         /// The leader's term.
@@ -108,6 +135,10 @@ impl ReplicaMessage {
             | ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::PrefixPiece { .. }
             | ReplicaMessage::Sleep { .. } => Level::V1,
+            // It only responds to an offer, whose sender can read it. The follower may need that very snapshot to
+            // learn the level.
+            ReplicaMessage::SnapshotRequest { .. } => Level::V1,
+            ReplicaMessage::SnapshotOffer { .. } | ReplicaMessage::SnapshotChunk { .. } => Level::V2,
         }
     }
 
@@ -142,9 +173,12 @@ impl ReplicaMessage {
                 !matches!(message.get_msg_type(), MessageType::MsgAppend | MessageType::MsgSnapshot)
             }
             ReplicaMessage::Learner(_)
+            | ReplicaMessage::SnapshotRequest { .. }
             | ReplicaMessage::ReadBarrier { .. }
             | ReplicaMessage::ReadBarrierReply { .. } => true,
             ReplicaMessage::PrefixRequest { .. }
+            | ReplicaMessage::SnapshotOffer { .. }
+            | ReplicaMessage::SnapshotChunk { .. }
             | ReplicaMessage::PrefixPiece { .. }
             | ReplicaMessage::Sleep { .. } => false,
         }
@@ -189,7 +223,9 @@ impl ReplicaMessage {
                 let entries: usize = message.get_entries().iter().map(|entry| entry.data.len() + 16).sum();
                 HEAD + entries + message.get_snapshot().data.len()
             }
-            ReplicaMessage::PrefixPiece { bytes, .. } => HEAD + bytes.len(),
+            ReplicaMessage::PrefixPiece { bytes, .. } | ReplicaMessage::SnapshotChunk { bytes, .. } => {
+                HEAD + bytes.len()
+            }
             _ => HEAD,
         }
     }

@@ -72,7 +72,9 @@ impl AbortedTransactions {
     pub(crate) fn decode(reader: &mut Reader) -> Result<AbortedTransactions, DecodeError> {
         const ABORTED_BYTES_MIN: usize = 4;
         reader.at("aborted transactions");
-        let count = reader.read_count(limits::ABORTED_TRANSACTIONS_MAX, ABORTED_BYTES_MIN)?;
+        // The leader enforces the limit on its own list. A replica that compacts later than the leader has a longer
+        // one, so only the length of the input bounds the count.
+        let count = reader.read_count(usize::MAX, ABORTED_BYTES_MIN)?;
         let mut list = VecDeque::with_capacity(count);
         let mut last = 0i64;
         for _ in 0..count {

@@ -149,6 +149,19 @@ pub(super) fn save_boundary(replica: &mut Replica, shared: &mut Shared) -> Resul
         return Ok(());
     }
     let snapshot = snapshot(replica);
+    if !snapshot.is_storable() {
+        // The replica continues, so that deletions can still shrink the state. The log keeps its segments meanwhile.
+        shared.counters.snapshots_too_large.increment();
+        if shared.should_log_limit() {
+            tracing::error!(
+                key = ?replica.key(),
+                bytes = snapshot.machine.len(),
+                limit = chronik_log::limits::SNAPSHOT_BYTES_MAX,
+                "partition state is too large for a snapshot, so its log keeps growing; delete unused groups or settings"
+            );
+        }
+        return Ok(());
+    }
     match replica.member.log_mut().save_snapshot(&snapshot) {
         Err(error) if !is_disk_full(&error) => return Err(error),
         _ => snapshots::see_to_job(&mut replica.member, shared)?,

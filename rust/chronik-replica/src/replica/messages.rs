@@ -36,7 +36,25 @@ pub(crate) fn on_message(replica: &mut Replica, from: NodeId, message: ReplicaMe
         ReplicaMessage::ReadBarrierReply { request_id, outcome } => {
             barriers.on_reply(from, (request_id, outcome), member, shared);
         }
+        ReplicaMessage::SnapshotOffer { message, id } => {
+            member.stir(shared);
+            if is_for(member, from, &message, shared)
+                && let Some(append) = replica.incoming_snapshot.on_offer(from, (message, id), member, shared)
+            {
+                on_raft_message(replica, from, append, shared);
+            }
+        }
+        ReplicaMessage::SnapshotRequest { id, position, length } => {
+            member.send_snapshot_chunk(from, (id, position, length), shared);
+        }
+        ReplicaMessage::SnapshotChunk { id, position, bytes } => {
+            let complete = replica.incoming_snapshot.on_chunk((id, position, bytes), member, shared);
+            if let Some((leader, snapshot)) = complete {
+                on_raft_message(replica, leader, snapshot, shared);
+            }
+        }
         ReplicaMessage::PrefixRequest { place } => {
+            member.extend_snapshot_offer(from, shared);
             if let Err(reason) = compact::serve_piece(from, place, member, shared) {
                 stop(replica, reason, shared);
             }

@@ -17,6 +17,7 @@ mod appends;
 mod apply;
 mod barrier;
 pub(crate) mod compact;
+mod incoming_snapshot;
 pub(crate) mod lead;
 mod learners;
 pub(crate) mod members;
@@ -80,6 +81,7 @@ pub struct Replica {
     reassignment: members::Reassignment,
     controls: upkeep::Controls,
     prefix: compact::PrefixTransfer,
+    incoming_snapshot: incoming_snapshot::IncomingSnapshot,
     rest: segments::Rest,
     parked: ParkedWaiters,
 }

@@ -9,6 +9,7 @@ use super::Replica;
 use super::appends::Appends;
 use super::barrier::ReadBarriers;
 use super::compact::{self, PrefixTransfer};
+use super::incoming_snapshot::IncomingSnapshot;
 use super::lead::Followers;
 use super::members::Reassignment;
 use super::persist::Readies;
@@ -85,6 +86,7 @@ pub(crate) fn open(
         reassignment: Reassignment::default(),
         controls: Controls::default(),
         prefix: PrefixTransfer::default(),
+        incoming_snapshot: IncomingSnapshot::default(),
         rest: Rest::begin(&mut member, shared),
         parked: ParkedWaiters::default(),
         member,

@@ -27,6 +27,7 @@ pub(crate) fn stop(replica: &mut Replica, reason: String, shared: &mut Shared) {
     replica.followers.end_leadership();
     replica.readies.clear();
     replica.prefix.clear();
+    replica.incoming_snapshot.clear();
     shared.forget_work(replica.key());
 }
 

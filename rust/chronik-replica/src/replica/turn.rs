@@ -51,6 +51,7 @@ impl Replica {
             }
         }
         self.prefix.tick(&self.member, shared);
+        self.incoming_snapshot.tick(&self.member, shared);
         self.barriers.tick(&self.member, shared);
         self.appends.tick(&self.member, shared);
         sleep::tick(self, shared);

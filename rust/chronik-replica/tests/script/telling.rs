@@ -40,6 +40,9 @@ impl Names {
                 };
                 format!("answer to {}: {outcome}", self.barrier(flight.to, *request_id))
             }
+            ReplicaMessage::SnapshotOffer { id, .. } => format!("offers the snapshot at {}", id.index),
+            ReplicaMessage::SnapshotRequest { position, .. } => format!("requests the chunk at {position}"),
+            ReplicaMessage::SnapshotChunk { position, .. } => format!("the chunk at {position}"),
             ReplicaMessage::PrefixRequest { place } => {
                 format!("wants file {} of the log compacted up to {}", place.file, place.up_to)
             }

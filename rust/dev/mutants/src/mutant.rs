@@ -208,6 +208,11 @@ mutants! {
     /// transaction, which they skip.
     CompactedAbortsTold = "compacted-aborts-told",
 
+    // Limits.
+    /// Chunks of a snapshot are joined in the order of their arrival. Caught by: a follower that never catches up
+    /// over a link that duplicates messages.
+    SnapshotChunksUnordered = "snapshot-chunks-unordered",
+
     // Rights.
     /// A request that is refused is answered so and carried out all the same. Caught by: a refused record in the log.
     RefusedRequestServed = "refused-request-served",
@@ -253,6 +258,7 @@ impl Mutant {
                 | Mutant::TombstoneDroppedEarly
                 | Mutant::NewestValueDropped
                 | Mutant::OldFilesGoFirst
+                | Mutant::SnapshotChunksUnordered
                 | Mutant::IndexFileBelieved
                 | Mutant::SegmentsGoFirst
                 | Mutant::CompactedAbortsTold

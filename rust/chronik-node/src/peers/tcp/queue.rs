@@ -50,7 +50,16 @@ impl Queue {
         let bytes = size_bytes(&message);
         let full = self.others.len() >= limits::PEER_QUEUE_MESSAGES_MAX
             || (self.other_bytes + bytes > limits::PEER_QUEUE_BYTES_MAX && !self.others.is_empty());
-        if full || bytes > limits::PEER_FRAME_BYTES_MAX {
+        if bytes > limits::PEER_FRAME_BYTES_MAX {
+            tracing::error!(
+                ?partition,
+                bytes,
+                limit = limits::PEER_FRAME_BYTES_MAX,
+                "dropping a message that exceeds the peer frame limit; send smaller requests"
+            );
+            return false;
+        }
+        if full {
             return false;
         }
         self.other_bytes += bytes;

@@ -5,6 +5,7 @@
 
 mod election;
 mod flow_control;
+mod outgoing_snapshots;
 mod replication;
 
 use chronik_log::{ColdBytes, Index, PartitionLog, Term};
@@ -33,7 +34,7 @@ pub(crate) struct RaftMember {
     applied_term: Term,
     member_status: election::MemberStatus,
     elections: election::Elections,
-    snapshots_sent: replication::SnapshotsSent,
+    snapshots_sent: Vec<outgoing_snapshots::OutgoingSnapshot>,
     /// What the disk lets it write.
     pub(super) room: DiskRoom,
     /// Whether it gets ticks.
@@ -65,7 +66,7 @@ impl RaftMember {
             applied_term: spec.applied_term,
             member_status: election::MemberStatus::new(spec.successor, spec.voter_status),
             elections: election::Elections::default(),
-            snapshots_sent: replication::SnapshotsSent::default(),
+            snapshots_sent: Vec::new(),
             room: DiskRoom::new(spec.key, spec.has_machine),
             sleep: SleepState::default(),
         };
@@ -93,6 +94,7 @@ impl RaftMember {
     /// From now on raft is not touched, and the log takes nothing.
     pub(super) fn stop(&mut self, reason: String) {
         self.stopped = Some(reason);
+        self.forget_snapshots();
         self.log_mut().poison();
     }
 

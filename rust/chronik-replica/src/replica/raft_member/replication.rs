@@ -6,17 +6,13 @@
 use chronik_log::Index;
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
-use raft::{Progress, ProgressState, SnapshotStatus};
-use smallvec::SmallVec;
+use raft::{Progress, ProgressState};
 
 use super::{RaftMember, flow_control};
 use crate::ids::node_of;
 use crate::limits;
 use crate::message::{ReplicaMessage, in_portions, is_sendable};
 use crate::shared::Shared;
-
-/// Snapshots sent and not known to have arrived, with the time.
-pub(super) type SnapshotsSent = SmallVec<[(NodeId, u64); 1]>;
 
 impl RaftMember {
     /// What is known to be held by a member of this leader's group.
@@ -51,9 +47,8 @@ impl RaftMember {
                 continue;
             }
             if message.get_msg_type() == MessageType::MsgSnapshot {
-                shared.counters.snapshots_sent.increment();
-                self.snapshots_sent.retain(|(node, _)| *node != to);
-                self.snapshots_sent.push((to, shared.now_ms));
+                self.send_snapshot(to, message, shared);
+                continue;
             }
             for message in in_portions(message) {
                 if let Some(message) = self.as_sent(message, shared) {
@@ -81,33 +76,6 @@ impl RaftMember {
         message.index = before;
         message.log_term = term;
         true
-    }
-
-    /// Whether a member may be fetching what a snapshot begins with.
-    pub(in crate::replica) fn is_sending_snapshots(&self) -> bool {
-        !self.snapshots_sent.is_empty()
-    }
-
-    /// Leadership begins or ends: what was sent is nobody's.
-    pub(in crate::replica) fn forget_snapshots(&mut self) {
-        self.snapshots_sent.clear();
-    }
-
-    /// Raft sends nothing to a member it believes to be installing a snapshot. A snapshot that is not acknowledged
-    /// in time is reported lost, or the member would be stuck for ever.
-    pub(in crate::replica) fn report_lost_snapshots(&mut self, shared: &Shared) {
-        let patience_ms = 4 * shared.config.election_ticks as u64 * shared.config.tick_ms;
-        let mut open = std::mem::take(&mut self.snapshots_sent);
-        open.retain(|(node, sent_ms)| {
-            let id = self.id_of(*node);
-            let pending = self.progress(id).is_some_and(|progress| progress.state == ProgressState::Snapshot);
-            let lost = pending && shared.now_ms.saturating_sub(*sent_ms) >= patience_ms;
-            if lost {
-                self.raw.report_snapshot(id, SnapshotStatus::Failure);
-            }
-            pending && !lost
-        });
-        self.snapshots_sent = open;
     }
 
     /// Whom leadership is being handed to, as raft names it.

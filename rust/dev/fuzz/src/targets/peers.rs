@@ -51,6 +51,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         NodeMessage::ForwardReply { call: 1, frame: None },
     ];
     let place = PrefixPlace { up_to: Offset(300), tombstones_below: Offset(7), file: 1, position: 1 << 20 };
+    let snapshot = chronik_replica::SnapshotId { index: Index(9), length: 300, crc: 7 };
     let replicas = [
         ReplicaMessage::ReadBarrier { request_id: 300, wait_ms: 5_000 },
         ReplicaMessage::ReadBarrierReply {
@@ -62,6 +63,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
             outcome: BarrierOutcome::NotLeader { hint: Some(NodeId(2)) },
         },
         ReplicaMessage::Sleep { term: Term(4), index: Index(9) },
+        ReplicaMessage::SnapshotRequest { id: snapshot, position: 64, length: 64 },
+        ReplicaMessage::SnapshotChunk { id: snapshot, position: 64, bytes: bytes.clone() },
         ReplicaMessage::PrefixRequest { place },
         ReplicaMessage::PrefixPiece { place, bytes: bytes.clone() },
     ];

@@ -1,0 +1,127 @@
+//! Receiving a snapshot in chunks (level 2).
+//!
+//! In place of a snapshot that is larger than one chunk, the leader sends a `SnapshotOffer`: Raft's message without its
+//! data. The follower requests a window of chunks, and another chunk for each one that it can put in order, so it sets
+//! the pace. After an election timeout without a chunk it requests the missing ones again. An offer of the same
+//! content, from any leader, continues the transfer; an offer of other content replaces it.
+//!
+//! The complete message then takes the path of one that arrived whole, which verifies its CRC. To Raft the transfer is
+//! a delayed message. Nothing is written before that, so a crash only loses the progress.
+
+use bytes::Bytes;
+use chronik_wire::types::NodeId;
+use raft::eraftpb::{Message, MessageType};
+
+use super::raft_member::RaftMember;
+use crate::limits;
+use crate::message::ReplicaMessage;
+use crate::shared::Shared;
+use crate::snapshot_transfer::{Reassembly, Reservation, SnapshotId};
+
+/// The snapshot that is being received, if any.
+#[derive(Debug, Default)]
+pub(super) struct IncomingSnapshot(Option<Box<Transfer>>);
+
+#[derive(Debug)]
+struct Transfer {
+    from: NodeId,
+    offer: Message,
+    id: SnapshotId,
+    chunks: Reassembly,
+    /// When the last chunk arrived or the missing ones were last requested.
+    active_ms: u64,
+    /// Timeouts since the last chunk or offer.
+    retries: u32,
+    _memory: Reservation,
+}
+
+impl Transfer {
+    fn request(&mut self, member: &RaftMember, shared: &mut Shared) {
+        self.active_ms = shared.now_ms;
+        for range in self.chunks.take_requests() {
+            let request =
+                ReplicaMessage::SnapshotRequest { id: self.id, position: range.start, length: range.len() };
+            shared.send(self.from, member.key(), request);
+        }
+    }
+}
+
+impl IncomingSnapshot {
+    pub(super) fn clear(&mut self) {
+        self.0 = None;
+    }
+
+    /// Starts or continues a transfer. If this replica does not need the snapshot, returns a message for Raft whose
+    /// response tells the leader so.
+    pub(super) fn on_offer(
+        &mut self,
+        from: NodeId,
+        (offer, id): (Message, SnapshotId),
+        member: &RaftMember,
+        shared: &mut Shared,
+    ) -> Option<Message> {
+        if id.index <= member.committed() {
+            return Some(empty_append_after(&offer));
+        }
+        let is_newer = |current: &Transfer| (current.offer.term, current.id.index) > (offer.term, id.index);
+        if offer.term < member.term().0 || self.0.as_deref().is_some_and(is_newer) {
+            return None;
+        }
+        let same_content = self.0.take().filter(|current| current.id == id);
+        let (mut chunks, _memory) = match same_content {
+            Some(current) => (current.chunks, current._memory),
+            None => {
+                let memory = shared.snapshots_in.reserve(id.length)?;
+                (Reassembly::new(id.length, shared.config.snapshot_chunk_bytes), memory)
+            }
+        };
+        chunks.forget_requests();
+        let transfer = Transfer { from, offer, id, chunks, active_ms: shared.now_ms, retries: 0, _memory };
+        self.0.insert(Box::new(transfer)).request(member, shared);
+        None
+    }
+
+    /// Adds a chunk. After the last one, returns the complete message and the node that offered it.
+    pub(super) fn on_chunk(
+        &mut self,
+        (id, position, bytes): (SnapshotId, usize, Bytes),
+        member: &RaftMember,
+        shared: &mut Shared,
+    ) -> Option<(NodeId, Message)> {
+        let transfer = self.0.as_mut().filter(|transfer| transfer.id == id)?;
+        transfer.chunks.add(position, bytes);
+        if !transfer.chunks.is_complete() {
+            // A duplicate restarts the timeout too: on a slow link, more requests would only lengthen the queue.
+            transfer.retries = 0;
+            transfer.request(member, shared);
+            return None;
+        }
+        let Transfer { from, mut offer, chunks, .. } = *self.0.take()?;
+        offer.mut_snapshot().data = chunks.into_bytes();
+        Some((from, offer))
+    }
+
+    /// Requests lost chunks again, and discards a transfer that is obsolete or has stalled.
+    pub(super) fn tick(&mut self, member: &RaftMember, shared: &mut Shared) {
+        let Some(transfer) = &mut self.0 else { return };
+        if transfer.id.index <= member.committed() || transfer.retries >= limits::SNAPSHOT_RETRIES_MAX {
+            return self.clear();
+        }
+        if shared.now_ms.saturating_sub(transfer.active_ms) >= shared.config.election_timeout_ms() {
+            shared.counters.snapshot_chunk_retries.increment();
+            transfer.retries += 1;
+            transfer.chunks.forget_requests();
+            transfer.request(member, shared);
+        }
+    }
+}
+
+/// An append without entries at the position of the offered snapshot, which the same leader could have sent.
+fn empty_append_after(offer: &Message) -> Message {
+    let metadata = offer.get_snapshot().get_metadata();
+    let mut append = Message::default();
+    append.set_msg_type(MessageType::MsgAppend);
+    (append.from, append.to, append.term) = (offer.from, offer.to, offer.term);
+    (append.index, append.log_term) = (metadata.index, metadata.term);
+    append
+}

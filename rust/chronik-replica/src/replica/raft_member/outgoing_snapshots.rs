@@ -1,0 +1,119 @@
+//! Snapshots that this leader has sent or offered, until their followers acknowledge them.
+//!
+//! `replica/incoming_snapshot` describes the transfer in chunks.
+
+use bytes::Bytes;
+use chronik_log::Index;
+use chronik_wire::level::Level;
+use chronik_wire::types::NodeId;
+use raft::eraftpb::Message;
+use raft::{ProgressState, SnapshotStatus};
+
+use super::RaftMember;
+use crate::message::ReplicaMessage;
+use crate::shared::Shared;
+use crate::snapshot_transfer::{Reservation, SnapshotId};
+
+/// A snapshot that is not known to have arrived.
+pub(super) struct OutgoingSnapshot {
+    to: NodeId,
+    /// When it was sent, or when the follower last requested a part of it.
+    active_ms: u64,
+    /// The content, if it is sent in chunks.
+    offered: Option<(SnapshotId, Bytes, Reservation)>,
+}
+
+impl RaftMember {
+    /// Sends Raft's snapshot message, whole or as an offer. One that is not sent times out like a lost one, and Raft
+    /// tries again.
+    pub(super) fn send_snapshot(&mut self, to: NodeId, mut message: Message, shared: &mut Shared) {
+        self.snapshots_sent.retain(|sent| sent.to != to);
+        let mut sent = OutgoingSnapshot { to, active_ms: shared.now_ms, offered: None };
+        let bytes = message.get_snapshot().data.len();
+        let outgoing = if shared.level >= Level::V2 && bytes > shared.config.snapshot_chunk_bytes {
+            shared.snapshots_out.reserve(bytes).map(|memory| {
+                let data = std::mem::take(&mut message.mut_snapshot().data);
+                let id = SnapshotId::of(Index(message.get_snapshot().get_metadata().index), &data);
+                sent.offered = Some((id, data, memory));
+                ReplicaMessage::SnapshotOffer { message, id }
+            })
+        } else if bytes > shared.config.snapshot_message_bytes_max {
+            self.report_unsendable(to, bytes, shared);
+            None
+        } else {
+            self.as_sent(message, shared)
+        };
+        self.snapshots_sent.push(sent);
+        if let Some(outgoing) = outgoing {
+            shared.counters.snapshots_sent.increment();
+            shared.send(to, self.key, outgoing);
+        }
+    }
+
+    fn report_unsendable(&self, to: NodeId, bytes: usize, shared: &Shared) {
+        shared.counters.snapshots_too_large.increment();
+        if shared.should_log_limit() {
+            tracing::error!(
+                key = ?self.key,
+                node = %self.node,
+                follower = %to,
+                bytes,
+                limit = shared.config.snapshot_message_bytes_max,
+                "snapshot is too large to send at cluster level 1, so the follower cannot catch up; upgrade all \
+                 nodes and raise the cluster level"
+            );
+        }
+    }
+
+    /// Sends a chunk. A request for a snapshot that is no longer on offer is ignored; a new offer will follow.
+    pub(in crate::replica) fn send_snapshot_chunk(
+        &mut self,
+        to: NodeId,
+        (id, position, length): (SnapshotId, usize, usize),
+        shared: &mut Shared,
+    ) {
+        let Some(sent) = self.snapshots_sent.iter_mut().find(|sent| sent.to == to) else { return };
+        let Some((offered, data, _)) = &sent.offered else { return };
+        let end = position.saturating_add(length);
+        if *offered == id && end <= data.len() {
+            sent.active_ms = shared.now_ms;
+            shared.counters.snapshot_chunks_sent.increment();
+            let bytes = data.slice(position..end);
+            shared.send(to, self.key, ReplicaMessage::SnapshotChunk { id, position, bytes });
+        }
+    }
+
+    /// The follower is fetching the compacted files that its snapshot needs. A timeout now would make it fetch all
+    /// chunks again.
+    pub(in crate::replica) fn extend_snapshot_offer(&mut self, to: NodeId, shared: &Shared) {
+        let offers = self.snapshots_sent.iter_mut().filter(|sent| sent.to == to && sent.offered.is_some());
+        offers.for_each(|sent| sent.active_ms = shared.now_ms);
+    }
+
+    /// Whether a member may be fetching what a snapshot begins with.
+    pub(in crate::replica) fn is_sending_snapshots(&self) -> bool {
+        !self.snapshots_sent.is_empty()
+    }
+
+    /// Leadership begins or ends, so no earlier transfer continues.
+    pub(in crate::replica) fn forget_snapshots(&mut self) {
+        self.snapshots_sent.clear();
+    }
+
+    /// Raft sends nothing to a member that it believes to be installing a snapshot. A transfer that makes no progress
+    /// is therefore reported as failed, or the member would never catch up.
+    pub(in crate::replica) fn report_lost_snapshots(&mut self, shared: &Shared) {
+        let timeout_ms = 4 * shared.config.election_timeout_ms();
+        let mut open = std::mem::take(&mut self.snapshots_sent);
+        open.retain(|sent| {
+            let id = self.id_of(sent.to);
+            let pending = self.progress(id).is_some_and(|progress| progress.state == ProgressState::Snapshot);
+            let lost = pending && shared.now_ms.saturating_sub(sent.active_ms) >= timeout_ms;
+            if lost {
+                self.raw.report_snapshot(id, SnapshotStatus::Failure);
+            }
+            pending && !lost
+        });
+        self.snapshots_sent = open;
+    }
+}

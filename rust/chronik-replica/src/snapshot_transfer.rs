@@ -1,0 +1,165 @@
+//! The parts of a chunked snapshot transfer that know nothing of Raft: identity, reassembly and memory budget.
+//!
+//! The protocol is described in `replica/incoming_snapshot`.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
+
+use bytes::{Bytes, BytesMut};
+use chronik_log::{Index, Snapshot};
+use chronik_mutants::{Mutant, planted};
+
+use crate::limits;
+
+/// Identifies an encoded snapshot by its content, so that a transfer can continue under another leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SnapshotId {
+    /// The last entry that the snapshot covers.
+    pub index: Index,
+    /// Its length in bytes.
+    pub length: usize,
+    /// The CRC in its header.
+    pub crc: u32,
+}
+
+impl SnapshotId {
+    pub(crate) fn of(index: Index, encoded: &[u8]) -> SnapshotId {
+        SnapshotId { index, length: encoded.len(), crc: Snapshot::stated_crc(encoded).unwrap_or_default() }
+    }
+}
+
+/// Puts the chunks of one snapshot in order, and decides which ones to request.
+#[derive(Debug)]
+pub(crate) struct Reassembly {
+    length: usize,
+    chunk_bytes: usize,
+    /// The beginning of the snapshot, without gaps.
+    received: BytesMut,
+    /// Chunks that arrived before an earlier one, by position.
+    early: BTreeMap<usize, Bytes>,
+    /// Every chunk below this position has been requested.
+    requested: usize,
+}
+
+impl Reassembly {
+    pub(crate) fn new(length: usize, chunk_bytes: usize) -> Reassembly {
+        Reassembly {
+            length,
+            chunk_bytes: chunk_bytes.clamp(1, limits::SNAPSHOT_CHUNK_BYTES_MAX),
+            received: BytesMut::with_capacity(length),
+            early: BTreeMap::new(),
+            requested: 0,
+        }
+    }
+
+    /// The chunks to request now: those in the window that are neither requested nor received.
+    pub(crate) fn take_requests(&mut self) -> Vec<Range<usize>> {
+        let from = self.requested.max(self.received.len());
+        self.requested = self.window_end();
+        let positions = (from..self.requested).step_by(self.chunk_bytes);
+        positions.filter(|at| !self.early.contains_key(at)).map(|at| self.chunk_at(at)).collect()
+    }
+
+    /// Treats all open requests as lost.
+    pub(crate) fn forget_requests(&mut self) {
+        self.requested = 0;
+    }
+
+    /// Adds a chunk. Duplicates, and chunks that cannot have been requested, are ignored.
+    pub(crate) fn add(&mut self, position: usize, chunk: Bytes) {
+        if planted(Mutant::SnapshotChunksUnordered) {
+            return self.received.extend_from_slice(&chunk);
+        }
+        let is_expected = (self.received.len()..self.window_end()).contains(&position)
+            && position.is_multiple_of(self.chunk_bytes)
+            && chunk.len() == self.chunk_at(position).len();
+        if is_expected {
+            self.early.insert(position, chunk);
+        }
+        while let Some(next) = self.early.remove(&self.received.len()) {
+            self.received.extend_from_slice(&next);
+        }
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.received.len() >= self.length
+    }
+
+    pub(crate) fn into_bytes(self) -> Bytes {
+        self.received.freeze()
+    }
+
+    fn window_end(&self) -> usize {
+        self.length.min(self.received.len() + limits::SNAPSHOT_CHUNKS_IN_FLIGHT_MAX * self.chunk_bytes)
+    }
+
+    fn chunk_at(&self, position: usize) -> Range<usize> {
+        position..self.length.min(position + self.chunk_bytes)
+    }
+}
+
+/// Bounds the bytes of snapshots that the replicas of one shard hold for transfers in one direction.
+#[derive(Debug, Default)]
+pub(crate) struct TransferBudget(Rc<Cell<usize>>);
+
+impl TransferBudget {
+    /// `None` if other transfers leave too little.
+    pub(crate) fn reserve(&self, bytes: usize) -> Option<Reservation> {
+        let used = self.0.get();
+        (used == 0 || used + bytes <= limits::SNAPSHOT_TRANSFER_BYTES_MAX).then(|| {
+            self.0.set(used + bytes);
+            Reservation { used: Rc::clone(&self.0), bytes }
+        })
+    }
+}
+
+/// A share of a [`TransferBudget`], returned on drop.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    used: Rc<Cell<usize>>,
+    bytes: usize,
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.used.set(self.used.get() - self.bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_missing_chunks_within_the_window_are_requested() {
+        let whole: Bytes = (0..95).collect();
+        let mut reassembly = Reassembly::new(whole.len(), 10);
+        assert_eq!(reassembly.take_requests().len(), limits::SNAPSHOT_CHUNKS_IN_FLIGHT_MAX);
+        // Two early chunks, a duplicate, one beyond the window, a misaligned one and a short one.
+        for range in [20..30, 10..20, 10..20, 80..90, 35..45, 0..9] {
+            reassembly.add(range.start, whole.slice(range));
+        }
+        assert!(reassembly.take_requests().is_empty());
+        reassembly.forget_requests();
+        assert_eq!(reassembly.take_requests(), [0..10, 30..40, 40..50, 50..60, 60..70, 70..80]);
+        reassembly.add(0, whole.slice(0..10));
+        assert_eq!(reassembly.take_requests(), [80..90, 90..95]);
+        for at in (0..95).step_by(10).rev() {
+            reassembly.add(at, whole.slice(at..95.min(at + 10)));
+        }
+        assert!(reassembly.is_complete());
+        assert_eq!(reassembly.into_bytes(), whole);
+    }
+
+    #[test]
+    fn the_budget_admits_one_snapshot_of_any_size() {
+        let budget = TransferBudget::default();
+        let large = budget.reserve(limits::SNAPSHOT_TRANSFER_BYTES_MAX + 1).unwrap();
+        assert!(budget.reserve(1).is_none());
+        drop(large);
+        let _first = budget.reserve(limits::SNAPSHOT_TRANSFER_BYTES_MAX - 1).unwrap();
+        assert!(budget.reserve(2).is_none() && budget.reserve(1).is_some());
+    }
+}
