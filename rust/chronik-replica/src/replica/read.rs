@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use chronik_log::{BatchAt, Index, LogError, Term};
 use chronik_mutants::{Mutant, planted};
-use chronik_wire::batch::assert_readable;
+use chronik_wire::batch::{assert_readable, empty_marker_as_data};
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 
 use super::{AbortedTransaction, ProducerState, Replica, epoch_of};
@@ -144,7 +144,13 @@ impl Replica {
             return Err(self.out_of_range(from));
         }
         match self.log().read(from, up_to, max_bytes, at_least_one) {
-            Ok(result) => {
+            Ok(mut result) => {
+                // The stored bytes stay as every release compacts them, so that replicas remain identical.
+                for batch in result.batches.iter_mut().filter(|_| !planted(Mutant::EmptyMarkerServed)) {
+                    if let Some(data) = empty_marker_as_data(batch) {
+                        *batch = data;
+                    }
+                }
                 assert_readable(&result.batches, from, up_to);
                 Ok(result.batches)
             }

@@ -35,6 +35,6 @@ pub use error::BatchError;
 pub use header::{Attributes, BatchHeader, HEADER_BYTES, MAGIC, OVERHEAD_BYTES, assert_readable};
 pub use produced::{BatchLimits, validate_produced};
 pub use records::{Headers, Record, RecordHeader, RecordIter};
-pub use rewrite::{RecordParts, Retained, emptied, recompress, retain, visit_records};
+pub use rewrite::{RecordParts, Retained, emptied, empty_marker_as_data, recompress, retain, visit_records};
 pub use stamp::{into_unique, stamp, stamp_append_time, stamp_create_time};
 pub use view::{BatchView, SplitBatches, split_batches};

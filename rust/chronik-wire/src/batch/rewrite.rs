@@ -91,6 +91,23 @@ pub fn emptied(batch: &BatchView) -> Result<Bytes, BatchError> {
     encode(batch, Compression::None, &[], 0, NO_TIMESTAMP)
 }
 
+/// Turns a control batch without a record into an empty data batch that covers the same offsets; `None` for any other
+/// batch. Compaction leaves such a batch of an expired transaction marker, and kafka-python raises an exception if a
+/// control batch has no record.
+pub fn empty_marker_as_data(batch: &Bytes) -> Option<Bytes> {
+    /// The transactional and control bits, in the low byte of the attributes.
+    const MARKER_BITS: u8 = 0x30;
+    /// The position of that byte in a batch.
+    const ATTRIBUTES_LOW_AT: usize = 22;
+    if batch.len() != HEADER_BYTES || !BatchHeader::parse(batch).ok()?.attributes.is_control() {
+        return None;
+    }
+    let mut data = BytesMut::from(&batch[..]);
+    *data.get_mut(ATTRIBUTES_LOW_AT)? &= !MARKER_BITS;
+    // Rewriting the batch renews its checksum.
+    emptied(&BatchView::parse(data.freeze()).ok()?).ok()
+}
+
 /// The batch with its records compressed by `codec`, as a stream. A result of more than `max_bytes` is refused.
 pub fn recompress(batch: &BatchView, codec: Compression, max_bytes: usize) -> Result<Bytes, BatchError> {
     let header = batch.header();

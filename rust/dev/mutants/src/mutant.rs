@@ -212,6 +212,19 @@ mutants! {
     /// Chunks of a snapshot are joined in the order of their arrival. Caught by: a follower that never catches up
     /// over a link that duplicates messages.
     SnapshotChunksUnordered = "snapshot-chunks-unordered",
+    /// A move of the log start displaces a proposed compaction, which then counts as in flight permanently. Caught by:
+    /// a topic with `retention.bytes` that is no longer compacted.
+    CompactionDisplaced = "compaction-displaced",
+    /// A transaction marker that compaction has emptied is served as a control batch. Caught by: a reader that looks
+    /// for its record.
+    EmptyMarkerServed = "empty-marker-served",
+
+    // Liveness.
+    /// A voter outside the ISR hibernates with its group. Caught by: an idle partition that stays
+    /// under-replicated.
+    MissingVoterHibernates = "missing-voter-hibernates",
+    /// A leader whose disk is full keeps its leadership. Caught by: rejected writes while a majority has space.
+    FullDiskKeepsLeadership = "full-disk-keeps-leadership",
 
     // Rights.
     /// A request that is refused is answered so and carried out all the same. Caught by: a refused record in the log.
@@ -255,6 +268,10 @@ impl Mutant {
                 | Mutant::OldGenerationCommits
                 | Mutant::SessionsNeverEnd
                 | Mutant::MarkersBeforeDecision
+                | Mutant::CompactionDisplaced
+                | Mutant::EmptyMarkerServed
+                | Mutant::MissingVoterHibernates
+                | Mutant::FullDiskKeepsLeadership
                 | Mutant::TombstoneDroppedEarly
                 | Mutant::NewestValueDropped
                 | Mutant::OldFilesGoFirst
