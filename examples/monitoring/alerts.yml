@@ -59,7 +59,7 @@ groups:
           description: Add space, shorten retention or move replicas.
 
       - alert: ChronikDiskFull
-        expr: increase(chronik_disk_full_refusals_total[5m]) > 0
+        expr: chronik_disk_full == 1 or increase(chronik_disk_full_refusals_total[5m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "Node {{ $labels.node_id }} is rejecting writes because its disk is full."

@@ -121,6 +121,8 @@ counters! {
     disk_full_refusals,
     /// Times a replica that had met a full disk could write again.
     disk_full_recoveries,
+    /// Leadership transfers that this node started because its disk is full.
+    disk_full_transfers,
     /// Logs opened with a torn tail, which was cut.
     torn_tails_cut,
     /// Closed segments that got an index file.

@@ -44,6 +44,14 @@ pub enum ReplicaError {
         /// The node.
         node: NodeId,
     },
+    /// The target of a transfer has a full disk, and the leader does not.
+    #[error("node {node} cannot lead partition {key:?} because its disk is full; free space on that node")]
+    DiskFull {
+        /// The partition.
+        key: PartitionKey,
+        /// The node.
+        node: NodeId,
+    },
     /// The new log start lies above the high watermark.
     #[error(
         "cannot move the log start offset of partition {key:?} to {to}; the high watermark is \

@@ -17,6 +17,7 @@ mod compaction;
 mod config;
 mod counters;
 mod dirty;
+mod disk_space;
 mod election;
 mod entry;
 mod error;

@@ -140,6 +140,12 @@ pub const SPACE_SET_ASIDE_BYTES: u64 = 16 << 20;
 /// What is given up of it beyond the entries that are to be written, in bytes: blocks, and those of a new file.
 pub const SPACE_RELEASED_BYTES_MIN: u64 = 32 << 10;
 
+/// Election timeouts without a leader for which a member with a full disk does not campaign.
+pub const FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS: usize = 2;
+/// Election timeouts between two attempts of a leader with a full disk to transfer its leadership. A transfer blocks
+/// proposals for up to one timeout.
+pub const FULL_DISK_TRANSFER_INTERVAL_TIMEOUTS: u64 = 4;
+
 /// Shortest time between two log lines of a host about writes that have to wait, in milliseconds.
 pub const STALL_NOTICE_MS: u64 = 10_000;
 

@@ -16,6 +16,7 @@ use crate::catch_up::CatchUp;
 use crate::config::{HostConfig, VoterStatus};
 use crate::counters::ReplicaCounters;
 use crate::dirty::DirtyReplicas;
+use crate::disk_space::DiskSpaceMonitor;
 use crate::ids::RoundIds;
 use crate::limits;
 use crate::message::ReplicaMessage;
@@ -73,6 +74,8 @@ pub(crate) struct Shared {
     pub(crate) snapshots_in: TransferBudget,
     /// No log line about a limit before this time.
     next_limit_notice_ms: Cell<u64>,
+    /// How full the disk is.
+    pub(crate) disk_space: DiskSpaceMonitor,
     room: Cell<KnownRoom>,
     /// No log line about a write that waits before this time.
     stall_untold_until_ms: u64,
@@ -90,6 +93,8 @@ impl Shared {
         wake: Arc<dyn Fn() + Send + Sync>,
     ) -> Shared {
         let ids = RoundIds::of_incarnation(config.incarnation);
+        let mut disk_space = DiskSpaceMonitor::default();
+        disk_space.check(&*disk, config.disk_reserve_bytes, 0);
         Shared {
             config,
             disk,
@@ -115,6 +120,7 @@ impl Shared {
             snapshots_out: TransferBudget::default(),
             snapshots_in: TransferBudget::default(),
             next_limit_notice_ms: Cell::new(0),
+            disk_space,
             room: Cell::default(),
             stall_untold_until_ms: 0,
             messages: Vec::new(),
@@ -205,8 +211,10 @@ impl Shared {
         room || self.adding_members.contains(&key)
     }
 
-    /// Notes the newest leadership of a partition, replacing an older note.
+    /// Notes the newest leadership of a partition, replacing an older note. The I/O layer collects notes after a turn,
+    /// so this requests one.
     pub(crate) fn note_leader(&mut self, change: LeaderChange) {
+        self.mark_dirty(change.key);
         self.leader_changes.insert(change.key, change);
     }
 

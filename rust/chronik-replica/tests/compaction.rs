@@ -336,6 +336,99 @@ fn an_idle_segment_is_closed_by_age_and_compacted() {
     all_read_the_same(&mut world);
 }
 
+fn all_are_caught_up(world: &mut World, now_ms: i64) -> bool {
+    (1..=3).all(|node| world.host(node).replica(KEY).unwrap().is_compaction_caught_up(now_ms))
+}
+
+/// The active segments of all nodes are closed when they are a minute old.
+fn roll_by_age(world: &mut World, segment_bytes: u64) {
+    let log = Arc::new(LogConfig { segment_bytes, segment_ms: Some(60_000), ..LogConfig::default() });
+    for node in 1..=3 {
+        world.host(node).set_log_config(KEY, Arc::clone(&log));
+    }
+}
+
+#[test]
+fn retention_by_size_in_the_same_check_does_not_stop_compaction() {
+    let mut world = world();
+    write(&mut world, 1, 0, 80);
+    roll_by_age(&mut world, 1_500);
+    world.host(1).set_settings(KEY, TopicSettings { retention_bytes: Some(6_000), ..settings() });
+    assert!(!all_are_caught_up(&mut world, HOUR_MS));
+    // Closing the aged segment proposes a log start just before the compaction is proposed.
+    world.host(1).run_compaction(HOUR_MS);
+    world.settle();
+    assert!(world.view(1).log_start > Offset(0));
+    assert_eq!(compacted_to(&world, 1), Offset(80));
+    assert!(all_are_caught_up(&mut world, HOUR_MS));
+    all_read_the_same(&mut world);
+}
+
+#[test]
+fn deleting_records_in_the_same_turn_does_not_stop_compaction() {
+    let mut world = world();
+    for round in 0..2 {
+        write(&mut world, 1, 80 * round, 80);
+        world.host(1).run_compaction(HOUR_MS);
+        world.host(1).move_log_start(KEY, Offset(1 + round as i64)).unwrap();
+        world.settle();
+        assert_eq!(world.view(2).log_start, Offset(1 + round as i64));
+        assert!(compacted_to(&world, 2) > Offset(80 * round as i64 + 60), "round {round}");
+    }
+}
+
+#[test]
+fn one_check_moves_the_log_start_expires_producers_and_compacts() {
+    let mut world = world();
+    world.produce(1, numbered(9, 0, 0, "old")).unwrap();
+    for round in 0..2 {
+        world.host(1).set_settings(KEY, settings());
+        write(&mut world, 1, 80 * round, 80);
+        let bounded = TopicSettings { retention_bytes: Some(9_000), producer_expiry_ms: 1_000, ..settings() };
+        world.host(1).set_settings(KEY, bounded);
+        let log_start = world.view(2).log_start;
+        compact(&mut world, HOUR_MS * (1 + round as i64));
+        assert!(world.view(2).log_start > log_start, "round {round}");
+        assert!(compacted_to(&world, 2) > Offset(80 * round as i64 + 60), "round {round}");
+    }
+    assert!(world.host(2).producers(KEY).unwrap().is_empty());
+}
+
+#[test]
+fn a_follower_that_cannot_store_a_snapshot_does_not_stop_compaction() {
+    let mut world = world_with_a_member_behind();
+    let disk = &world.node(3).disk;
+    disk.set_quota(Some(disk.used_bytes() + 4_096));
+    write(&mut world, 1, 123, 80);
+    world.recover();
+    world.until("a snapshot is in flight", |world| world.counters(1).snapshots_sent.get() > 0);
+    world.ticks(20);
+    compact(&mut world, 2 * HOUR_MS);
+    assert_eq!(world.counters(3).snapshots_installed.get(), 0);
+    assert!(compacted_to(&world, 1) > Offset(180));
+}
+
+#[test]
+fn an_expired_marker_at_the_end_is_served_as_an_empty_data_batch() {
+    let mut world = world();
+    roll_by_age(&mut world, 1 << 20);
+    world.produce(1, in_transaction(9, 0, "key", "value")).unwrap();
+    world.end(1, ending(9, 0, true)).unwrap();
+    compact(&mut world, HOUR_MS);
+    compact(&mut world, HOUR_MS + 2_000);
+    for node in 1..=3 {
+        let log = world.host(node).replica(KEY).unwrap().log();
+        let stored = log.read(Offset(1), Offset(2), usize::MAX, true).unwrap().batches;
+        assert!(is_control(&stored[0]), "the stored form is that of release 0.1");
+        let served = world.host(node).read(KEY, Offset(1), Offset(2), usize::MAX, true).unwrap();
+        let served = BatchView::parse(served[0].clone()).unwrap();
+        served.verify_checksum().unwrap();
+        let header = served.header();
+        assert!(!header.attributes.is_control() && !header.attributes.is_transactional());
+        assert_eq!((header.record_count, header.next_offset()), (0, Offset(2)));
+    }
+}
+
 #[cfg(feature = "mutants")]
 mod mutants {
     use chronik_mutants::Mutant;
@@ -349,6 +442,8 @@ mod mutants {
             tombstones_stay_for_their_time_and_go_although_nothing_is_written,
         );
         killed(Mutant::NewestValueDropped, the_group_decides_and_every_member_compacts_to_the_same_bytes);
+        killed(Mutant::CompactionDisplaced, retention_by_size_in_the_same_check_does_not_stop_compaction);
+        killed(Mutant::EmptyMarkerServed, an_expired_marker_at_the_end_is_served_as_an_empty_data_batch);
         killed(Mutant::CompactedAbortsTold, aborted_records_go_and_committed_ones_stay);
     }
 }

@@ -29,7 +29,7 @@ pub(crate) async fn handle(
     });
     let broker = &context.broker;
     let image = broker.node.image();
-    let Inventory { replicas, volume } = inventory(&broker.hosts).await;
+    let Inventory { replicas, volume, .. } = inventory(&broker.hosts).await;
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for replica in replicas {
         let Some(topic) = image.topic_by_id(replica.key.topic) else { continue };

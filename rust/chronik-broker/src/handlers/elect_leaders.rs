@@ -2,7 +2,7 @@
 //!
 //! Behaviour: any node takes it. A partition that its preferred replica, the first of its list, does not lead is handed
 //! to that replica by its present leader; the answer comes when this node knows the new leader. Where it leads already
-//! the code is ELECTION_NOT_NEEDED; a preferred replica that is down, or may not vote, is
+//! the code is ELECTION_NOT_NEEDED; a preferred replica that is down, may not vote or has a full disk is
 //! PREFERRED_LEADER_NOT_AVAILABLE; out of time is REQUEST_TIMED_OUT. Without a list of partitions all are meant, and
 //! those that need nothing are left out. An unclean election is never held: ELECTION_NOT_NEEDED where there is a
 //! leader, ELIGIBLE_LEADERS_NOT_AVAILABLE where there is none.
@@ -261,7 +261,9 @@ async fn arrival(context: &Context, transfer: Transfer, deadline_ms: u64) -> Err
 
 fn refusal(error: &ReplicaError) -> ErrorCode {
     match error {
-        ReplicaError::NotVoter { .. } => ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
+        ReplicaError::NotVoter { .. } | ReplicaError::DiskFull { .. } => {
+            ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE
+        }
         ReplicaError::Stopped { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
         _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
     }

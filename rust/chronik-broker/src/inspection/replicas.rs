@@ -33,6 +33,8 @@ pub struct Inventory {
     pub replicas: Vec<ReplicaFacts>,
     /// The size of its volume and what is free of it, in bytes; `None` in memory.
     pub volume: Option<(u64, u64)>,
+    /// Whether the node avoids leadership because its disk is full.
+    pub is_disk_full: bool,
 }
 
 /// Asks every shard. One that is gone holds nothing any more: the node is stopping.
@@ -41,8 +43,9 @@ pub(crate) async fn inventory(hosts: &Hosts) -> Inventory {
     for of_shard in hosts.ask_each(facts) {
         replicas.extend(of_shard.await.unwrap_or_default());
     }
-    let volume = hosts.with(PartitionKey::META, |host| host.volume_bytes()).await;
-    Inventory { replicas, volume: volume.ok().flatten() }
+    let disk = hosts.with(PartitionKey::META, |host| (host.volume_bytes(), host.is_disk_full())).await;
+    let (volume, is_disk_full) = disk.unwrap_or_default();
+    Inventory { replicas, volume, is_disk_full }
 }
 
 fn facts(host: &mut Host) -> Vec<ReplicaFacts> {

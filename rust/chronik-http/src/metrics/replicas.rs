@@ -50,6 +50,8 @@ const LOG_BYTES: Metric = ("chronik_log_bytes", "Total size of the topic logs on
 const DISK_BYTES: Metric = ("chronik_disk_size_bytes", "Size of the volume that holds the data directory.");
 const DISK_FREE: Metric =
     ("chronik_disk_free_bytes", "Free space on the volume that holds the data directory.");
+const DISK_FULL: Metric =
+    ("chronik_disk_full", "1 if this node avoids leadership because its disk is full, otherwise 0.");
 const SIZE: Metric = ("kafka_log_log_size", "Size of a replica's log in bytes.");
 const START: Metric = ("kafka_log_log_logstartoffset", "Log start offset of a replica.");
 const END: Metric = ("kafka_log_log_logendoffset", "Log end offset of a replica.");
@@ -103,7 +105,8 @@ fn write_leaders(out: &mut Exposition, visit: &Visit<'_>) {
     }
 }
 
-fn write_inventory(out: &mut Exposition, visit: &Visit<'_>, Inventory { replicas, volume }: &Inventory) {
+fn write_inventory(out: &mut Exposition, visit: &Visit<'_>, inventory: &Inventory) {
+    let Inventory { replicas, volume, .. } = inventory;
     out.add(REPLICAS, replicas.len());
     out.add(STOPPED, replicas.iter().filter(|replica| replica.is_stopped).count());
     out.add(AWAKE, replicas.iter().filter(|replica| !replica.is_asleep).count());
@@ -111,6 +114,7 @@ fn write_inventory(out: &mut Exposition, visit: &Visit<'_>, Inventory { replicas
     if let Some((bytes, free_bytes)) = *volume {
         out.add(DISK_BYTES, bytes);
         out.add(DISK_FREE, free_bytes);
+        out.add(DISK_FULL, u8::from(inventory.is_disk_full));
     }
     let named = replicas
         .iter()

@@ -286,10 +286,11 @@ impl HostedNode {
 
     /// A heartbeat of the node; `late` if the shard itself was held up, which makes silence no evidence.
     pub(crate) fn heartbeat(&self, now_ms: u64, late: bool) {
+        let _scope = self.scope.log_scope();
+        self.host.borrow_mut().check_disk_space(now_ms);
         if self.shard != 0 {
             return;
         }
-        let _scope = self.scope.log_scope();
         if late {
             self.state.view(|view| view.forgive_silence(now_ms));
         }

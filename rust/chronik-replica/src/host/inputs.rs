@@ -7,6 +7,7 @@ use super::log_tasks::{LogTask, LogTaskKind, LogTaskReport};
 use super::peer_news::PeerNews;
 use super::sync::SyncReport;
 use crate::config::VoterStatus;
+use crate::disk_space::DiskSpace;
 use crate::message::ReplicaMessage;
 use crate::replica::{on_message, on_voter_status};
 
@@ -14,8 +15,8 @@ impl Host {
     /// One tick interval passed. After a pause the I/O layer calls this once, not once per missed tick: elections of
     /// the past serve nobody.
     pub fn on_tick(&mut self, now_ms: u64) {
+        self.check_disk_space(now_ms);
         let shared = &mut self.replicas.shared;
-        shared.see_time(now_ms);
         self.early.on_tick(now_ms, &shared.counters);
         // Raft's time must not run faster than turns come round: votes and heartbeats would be too late before they
         // leave, and each election would cause the next. The metadata group has a place in every turn.
@@ -33,6 +34,23 @@ impl Host {
             self.replicas.with(key, |replica, shared| replica.tick(shared));
         }
         self.replicas.shared.dirty.on_ticked();
+    }
+
+    /// Measures the free disk space, so that leadership leaves a full disk. Every tick does this. The I/O layer also
+    /// calls it periodically, because a host whose groups all hibernate gets no ticks.
+    pub fn check_disk_space(&mut self, now_ms: u64) {
+        let shared = &mut self.replicas.shared;
+        shared.see_time(now_ms);
+        shared.disk_space.check(&*shared.disk, shared.config.disk_reserve_bytes, shared.now_ms);
+        let (node, space) = (shared.config.node, shared.disk_space.space());
+        if std::mem::replace(&mut self.published_space, space) != space {
+            self.untold.spread(node, PeerNews::DiskSpaceChanged, &mut self.replicas);
+        }
+    }
+
+    /// Whether this host avoids leadership because its disk is full.
+    pub fn is_disk_full(&self) -> bool {
+        self.replicas.shared.disk_space.space() != DiskSpace::Available
     }
 
     /// A message from another node's replica. Messages for a group that does not exist here yet are kept for a

@@ -28,6 +28,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::config::{HostConfig, ReplicaSpec};
 use crate::counters::ReplicaCounters;
+use crate::disk_space::DiskSpace;
 use crate::error::ReplicaError;
 use crate::message::ReplicaMessage;
 use crate::replica::{LeaderChange, Replica, on_removed, open};
@@ -61,6 +62,8 @@ pub struct Host {
     log_task: log_tasks::LogTaskState,
     tails: tails::Tails,
     untold: peer_news::UntoldNews,
+    /// The disk space of which the replicas were last notified.
+    published_space: DiskSpace,
 }
 
 impl Host {
@@ -80,6 +83,7 @@ impl Host {
             log_task: log_tasks::LogTaskState::default(),
             tails: tails::Tails::default(),
             untold: peer_news::UntoldNews::default(),
+            published_space: DiskSpace::default(),
         }
     }
 

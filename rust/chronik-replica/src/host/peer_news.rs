@@ -9,9 +9,9 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::replicas::Replicas;
 use crate::limits;
-use crate::replica::sleep;
+use crate::replica::{full_disk, sleep};
 
-/// What became of another node.
+/// What became of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PeerNews {
     /// It is up, or up again.
@@ -21,6 +21,8 @@ pub(super) enum PeerNews {
         /// It was killed or stopped, not only silent.
         certain: bool,
     },
+    /// It is this node, and its disk has become full or has space again.
+    DiskSpaceChanged,
 }
 
 /// Sleeping groups that are still to hear of a node.
@@ -58,5 +60,6 @@ fn tell(key: PartitionKey, node: NodeId, news: PeerNews, replicas: &mut Replicas
     replicas.with(key, |replica, shared| match news {
         PeerNews::Up => sleep::on_peer_up(replica, node, shared),
         PeerNews::Down { certain } => sleep::on_peer_down(replica, node, certain, shared),
+        PeerNews::DiskSpaceChanged => full_disk::on_space_changed(replica, shared),
     });
 }

@@ -231,7 +231,7 @@ impl Host {
     /// Hands leadership of a partition to another voter. Appends are refused until it is decided.
     ///
     /// # Errors
-    /// Not hosted, stopped, not led here, or `to` is no voter.
+    /// Not hosted, stopped, not led here, or `to` is no voter or has a full disk.
     pub fn transfer_leader(&mut self, key: PartitionKey, to: NodeId) -> Result<(), ReplicaError> {
         self.commanding(key, |replica, shared| lead::transfer(replica, to, shared))
     }

@@ -99,18 +99,16 @@ fn apply_marker(replica: &mut Replica, marker: &Marker, at: Offset, timestamp_ms
 }
 
 pub(super) fn apply_control(replica: &mut Replica, data: Bytes, shared: &mut Shared) -> Result<(), String> {
-    let Replica { member, state, controls, .. } = replica;
+    let Replica { member, state, .. } = replica;
     match Control::decode(data).map_err(|error| error.to_string())? {
         Control::ProducerClock { now_ms, forget_before_ms } => {
             state.producers.apply_clock(now_ms, forget_before_ms);
         }
         Control::Compact { plan, now_ms } => {
-            controls.on_compaction_applied();
             state.compaction.apply(plan, now_ms);
             compact::want_job(replica, shared);
         }
         Control::LogStart(offset) => {
-            controls.on_log_start_applied();
             state.aborted.forget_below(offset);
             if offset > member.log().log_start() {
                 let log = member.log_mut();

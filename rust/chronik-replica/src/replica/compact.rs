@@ -14,6 +14,7 @@ use raft::eraftpb::{Message, MessageType};
 use super::raft_member::RaftMember;
 use super::room::is_disk_full;
 use super::{Replica, segments, snapshots, stop};
+use crate::disk_space::DiskSpace;
 use crate::limits;
 use crate::message::ReplicaMessage;
 use crate::shared::Shared;
@@ -27,7 +28,10 @@ pub(super) fn want_job(replica: &Replica, shared: &mut Shared) {
 
 /// The job that carries out the plan in force. Not while a member fetches the files that it would replace.
 pub(crate) fn take_job(replica: &mut Replica, shared: &mut Shared) -> Option<CompactionJob> {
-    if replica.member.is_stopped() || replica.member.is_sending_snapshots() {
+    let member = &replica.member;
+    // A member with a full disk may never finish, and must not stop compaction here.
+    let is_fetched = member.snapshot_receivers().any(|node| member.space_of(node) == DiskSpace::Available);
+    if member.is_stopped() || is_fetched {
         return None;
     }
     let plan = replica.state.compaction.decided()?;

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use chronik_mutants::{Mutant, planted};
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 use raft::eraftpb::Message;
 
@@ -34,6 +35,8 @@ pub(super) struct Followers {
     pub(super) learners: Learners,
     /// The in-sync set as last announced; `None` while the term is not confirmed.
     announced: Option<Vec<NodeId>>,
+    /// The earliest time for the next attempt to transfer leadership because of a full disk.
+    pub(super) next_handover_ms: u64,
 }
 
 impl Followers {
@@ -96,11 +99,24 @@ impl Followers {
         if !member.is_confirmed() {
             return;
         }
-        let isr = self.members_in_sync(lag_max_ms, member, shared.now_ms);
-        if self.announced.as_ref() != Some(&isr) {
+        // This runs in every turn, so the comparison does not allocate.
+        let in_sync = || self.in_sync.iter(lag_max_ms, shared.now_ms);
+        let is_current = |isr: &Vec<NodeId>| {
+            isr.len() == 1 + in_sync().count() && in_sync().all(|node| isr.contains(&node))
+        };
+        if !self.announced.as_ref().is_some_and(is_current) {
+            let isr = self.members_in_sync(lag_max_ms, member, shared.now_ms);
             self.announced = Some(isr.clone());
             tell(Some(member.node()), isr, member, shared);
         }
+    }
+
+    /// Whether a member is a voter that has yet to show that it is in sync. It does not hibernate with its group.
+    pub(super) fn is_missing(&self, node: NodeId, lag_max_ms: u64, member: &RaftMember, now_ms: u64) -> bool {
+        member.is_voter(node)
+            && self.learners.holds(node).is_none()
+            && !self.in_sync.contains(node, lag_max_ms, now_ms)
+            && !planted(Mutant::MissingVoterHibernates)
     }
 
     /// A voter of this leader's group answered.
@@ -141,9 +157,9 @@ pub(super) fn tell(leader: Option<NodeId>, isr: Vec<NodeId>, member: &RaftMember
     shared.note_leader(LeaderChange { key, leader, epoch, isr });
 }
 
-/// The one of these voters that is closest to the log end.
+/// Of those of these voters that have the most disk space, the one that is closest to the log end.
 pub(super) fn closest(nodes: impl Iterator<Item = NodeId>, member: &RaftMember) -> Option<NodeId> {
-    nodes.max_by_key(|node| (member.matched(*node), Reverse(*node)))
+    nodes.max_by_key(|node| (member.space_of(*node), member.matched(*node), Reverse(*node)))
 }
 
 /// Hands leadership to another voter. Returns at once; appends are refused until it is decided.
@@ -153,9 +169,15 @@ pub(crate) fn transfer(replica: &mut Replica, to: NodeId, shared: &mut Shared) -
     if !member.is_voter(to) || replica.followers.learners.holds(to).is_some() {
         return Err(ReplicaError::NotVoter { key: member.key(), node: to });
     }
-    if to != member.node() {
-        member.transfer_leader(to, shared);
+    if to == member.node() {
+        return Ok(());
     }
+    if member.space_of(to) < member.room.space(shared) {
+        // If the member's latest report was lost, the next heartbeat fetches it for the caller's retry.
+        member.wake_up(shared);
+        return Err(ReplicaError::DiskFull { key: member.key(), node: to });
+    }
+    member.transfer_leader(to, shared);
     Ok(())
 }
 
@@ -164,10 +186,11 @@ pub(crate) fn step_down(replica: &mut Replica, shared: &mut Shared) -> Result<()
     must_lead(replica)?;
     let member = &replica.member;
     let live = member.other_voters().filter(|node| replica.followers.may_lead(*node, shared));
-    match closest(live, member) {
-        Some(heir) => transfer(replica, heir, shared),
-        None => Ok(()),
+    // Even a successor with a full disk is better than none: it serves reads.
+    if let Some(heir) = closest(live, member) {
+        replica.member.transfer_leader(heir, shared);
     }
+    Ok(())
 }
 
 /// # Errors

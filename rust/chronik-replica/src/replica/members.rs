@@ -76,6 +76,8 @@ impl Reassignment {
         if !self.progress.arrival_told && self.is_settled(member, followers) {
             self.progress.arrival_told = true;
             shared.arrivals.insert(member.key());
+            // The I/O layer collects arrivals after a turn.
+            member.mark_dirty(shared);
         }
         if self.is_moving() {
             self.progress.may_hand_over = true;
@@ -86,6 +88,16 @@ impl Reassignment {
     /// Whether this leader has something to do about the members of its group.
     pub(super) fn is_moving(&self) -> bool {
         self.progress.is_changing || (!self.target.is_empty() && !self.progress.is_settled)
+    }
+
+    /// Whether a later tick has to report that the group has reached its target, so that it must not hibernate yet.
+    pub(super) fn is_arrival_unreported(&self) -> bool {
+        !self.target.is_empty() && !self.progress.arrival_told
+    }
+
+    /// Whether the member with this Raft id remains a voter.
+    pub(super) fn keeps_voter(&self, id: u64) -> bool {
+        self.target.is_empty() || self.target.iter().any(|one| one.votes && raft_id(one.id) == id)
     }
 
     fn next_step(&self, member: &RaftMember, followers: &Followers) -> Step {

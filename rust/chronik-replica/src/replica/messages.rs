@@ -10,7 +10,7 @@ use raft::eraftpb::{Message, MessageType};
 use super::barrier::refuse_while_stopped;
 use super::learners::notice_lost_entries;
 use super::raft_member::{Admission, RaftMember};
-use super::{Replica, compact, sleep, stop};
+use super::{Replica, compact, full_disk, sleep, stop};
 use crate::config::SyncMode;
 use crate::ids::node_of;
 use crate::members::Members;
@@ -20,6 +20,9 @@ use crate::snapshot;
 
 /// Takes one message of another member in.
 pub(crate) fn on_message(replica: &mut Replica, from: NodeId, message: ReplicaMessage, shared: &mut Shared) {
+    if matches!(message, ReplicaMessage::Raft(_) | ReplicaMessage::Learner(_)) {
+        sleep::wake_for_missing_voter(replica, from, shared);
+    }
     let Replica { member, barriers, prefix, .. } = replica;
     if member.is_stopped() {
         return refuse_while_stopped(from, &message, member, shared);
@@ -92,9 +95,13 @@ fn on_raft_message(replica: &mut Replica, from: NodeId, mut message: Message, sh
         notice_lost_entries(from, &message, member, shared);
     }
     let answers = is_answer(message.get_msg_type());
+    if answers {
+        member.on_space_report(from, &message);
+    }
     member.step(message, shared);
     if answers {
         followers.on_answer(from, member, shared);
+        full_disk::wake_to_hand_over(replica, shared);
     }
     if let Some(acknowledged) = lost {
         on_lost_entries(replica, from, acknowledged, shared);
@@ -146,7 +153,7 @@ fn accepts(member: &mut RaftMember, message: &Message, shared: &Shared) -> bool 
                     && snapshot::is_valid(stored.machine)
             })
         }
-        _ => true,
+        _ => !member.lacks_space_for_transfer(message, shared),
     }
 }
 

@@ -4,9 +4,10 @@
 //! [`raft_member`] is raft, its log, and who may vote; [`persist`] holds promises back until what they rest on is
 //! synced; [`appends`] carries batches from request to answer; [`barrier`] is the read gate at work; [`lead`] and
 //! [`learners`] are the other members as their leader sees them; [`members`] is how members come and go; [`upkeep`] is
-//! what a leader proposes because time passed; [`compact`] fetches compacted files; [`segments`] sees to closed
-//! segments, and [`snapshots`] to those that go; [`room`] says who may still write when the disk fills; [`sleep`] is
-//! hibernation.
+//! what a leader proposes because time passed, and [`controls`] tracks those entries until they are applied;
+//! [`compact`] fetches compacted files; [`segments`] sees to closed
+//! segments, and [`snapshots`] to those that go; [`room`] says who may still write when the disk fills, and [`full_disk`]
+//! who leads then; [`sleep`] is hibernation.
 //!
 //! What concerns all of them has an order, which stands in one place each: [`turn`] for a turn and a tick, [`role`] for
 //! a change of role, leader or term, [`messages`] for a message, [`apply`] for committed entries, [`open`] and [`stop`]
@@ -17,6 +18,8 @@ mod appends;
 mod apply;
 mod barrier;
 pub(crate) mod compact;
+mod controls;
+pub(crate) mod full_disk;
 mod incoming_snapshot;
 pub(crate) mod lead;
 mod learners;
@@ -79,7 +82,7 @@ pub struct Replica {
     barriers: barrier::ReadBarriers,
     followers: lead::Followers,
     reassignment: members::Reassignment,
-    controls: upkeep::Controls,
+    controls: controls::Controls,
     prefix: compact::PrefixTransfer,
     incoming_snapshot: incoming_snapshot::IncomingSnapshot,
     rest: segments::Rest,

@@ -7,9 +7,10 @@ use chronik_log::{Index, Term};
 use chronik_mutants::{Mutant, planted};
 use chronik_wire::types::{NodeId, Offset};
 
+use super::Replica;
+use super::controls::Controls;
 use super::lead::tell;
 use super::raft_member::RaftMember;
-use super::{Replica, upkeep};
 use crate::producers::AbortedTransactions;
 use crate::shared::Shared;
 
@@ -82,9 +83,10 @@ fn end_leadership(replica: &mut Replica, hint: Option<NodeId>, shared: &mut Shar
 
 /// What a leader had under way is nobody's.
 fn forget_leadership(replica: &mut Replica) {
-    replica.controls = upkeep::Controls::default();
+    replica.controls = Controls::default();
     replica.reassignment.on_leader_change();
     replica.member.forget_snapshots();
+    replica.member.forget_space_reports();
 }
 
 /// The node's voter status changed. A group that has never had a leader waits for its designated one.

@@ -4,6 +4,7 @@ use chronik_log::{LogError, Shortage};
 use chronik_wire::types::PartitionKey;
 use raft::eraftpb::Entry;
 
+use crate::disk_space::DiskSpace;
 use crate::entry;
 use crate::limits;
 use crate::shared::Shared;
@@ -17,11 +18,34 @@ pub(super) struct DiskRoom {
     is_metadata: bool,
     /// The disk was full when this replica last wanted to write.
     met_full_disk: bool,
+    /// What this replica last reported to a leader.
+    reported: DiskSpace,
 }
 
 impl DiskRoom {
     pub(super) fn new(key: PartitionKey, has_machine: bool) -> DiskRoom {
-        DiskRoom { has_machine, is_metadata: key == PartitionKey::META, met_full_disk: false }
+        DiskRoom {
+            has_machine,
+            is_metadata: key == PartitionKey::META,
+            met_full_disk: false,
+            reported: DiskSpace::Available,
+        }
+    }
+
+    /// The disk space as far as it matters to this group: an ordinary partition cannot use the reserve anyway.
+    pub(super) fn space(&self, shared: &Shared) -> DiskSpace {
+        let space = shared.disk_space.space();
+        if self.has_machine { space } else { space.max(DiskSpace::Full) }
+    }
+
+    /// The same, for a response to the leader.
+    pub(super) fn report_space(&mut self, shared: &Shared) -> DiskSpace {
+        self.reported = self.space(shared);
+        self.reported
+    }
+
+    pub(super) fn is_space_reported(&self, shared: &Shared) -> bool {
+        self.reported == self.space(shared)
     }
 
     /// Whether a leader may append `bytes` of records.

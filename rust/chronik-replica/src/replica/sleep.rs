@@ -7,7 +7,7 @@
 use chronik_log::{Index, Term};
 use chronik_wire::types::NodeId;
 
-use super::Replica;
+use super::{Replica, full_disk};
 use crate::config::VoterStatus;
 use crate::message::ReplicaMessage;
 use crate::shared::Shared;
@@ -95,13 +95,26 @@ pub(super) fn fall_asleep_if_due(replica: &mut Replica, shared: &mut Shared) {
     if !due || !replica.member.leads() || !is_quiet(replica, shared) {
         return;
     }
-    let member = &replica.member;
+    let Replica { member, followers, settings, .. } = replica;
+    let (lag_max_ms, now_ms) = (settings.replica_lag_max_ms, shared.now_ms);
+    followers.in_sync.freeze(lag_max_ms, now_ms);
     let message = ReplicaMessage::Sleep { term: member.term(), index: member.applied() };
-    for node in member.others() {
+    // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.
+    for node in member.others().filter(|node| !followers.is_missing(*node, lag_max_ms, member, now_ms)) {
         shared.send(node, member.key(), message.clone());
     }
-    replica.followers.in_sync.freeze(replica.settings.replica_lag_max_ms, shared.now_ms);
     fall_asleep(replica, shared);
+}
+
+/// Wakes a hibernating leader for a response from a voter that it had given up on, so that the voter rejoins the ISR.
+pub(super) fn wake_for_missing_voter(replica: &mut Replica, from: NodeId, shared: &mut Shared) {
+    let Replica { member, followers, settings, .. } = replica;
+    if member.sleep.asleep
+        && member.leads()
+        && followers.is_missing(from, settings.replica_lag_max_ms, member, shared.now_ms)
+    {
+        member.wake_up(shared);
+    }
 }
 
 /// Whether nothing is pending here and every live member holds everything.
@@ -109,8 +122,11 @@ fn is_quiet(replica: &Replica, shared: &Shared) -> bool {
     let Replica { member, followers, .. } = replica;
     let last = member.last_index();
     let (lag_max_ms, silence_ms) = (replica.settings.replica_lag_max_ms, shared.silence_ms());
-    let has_open_work =
-        !replica.controls.is_empty() || replica.reassignment.is_moving() || member.is_sending_snapshots();
+    let has_open_work = !replica.controls.is_empty()
+        || replica.reassignment.is_moving()
+        || replica.reassignment.is_arrival_unreported()
+        || member.is_sending_snapshots()
+        || full_disk::successor(replica, shared).is_some();
     is_settled(replica, last)
         && member.is_confirmed()
         && member.transferee().is_none()
@@ -163,6 +179,7 @@ pub(super) fn on_word(replica: &mut Replica, from: NodeId, term: Term, index: In
     // Long polls do not keep a group awake: whatever would answer them arrives as a message.
     if agrees && (is_settled(replica, index) || is_patient_learner(replica, index, shared)) {
         fall_asleep(replica, shared);
+        replica.member.report_changed_space(shared);
     }
 }
 

@@ -11,7 +11,7 @@ use raft::Ready;
 use super::appends::Placing;
 use super::persist::{self, write_commit};
 use super::room::is_disk_full;
-use super::{Replica, apply, members, role, sleep, stop};
+use super::{Replica, apply, full_disk, members, role, sleep, stop};
 use crate::error::AppendError;
 use crate::ids::node_of;
 use crate::limits;
@@ -27,6 +27,8 @@ impl Replica {
         if readable && !self.member.is_stopped() && !self.readies.is_stalled() {
             self.settle_appends();
             sleep::fall_asleep_if_due(self, shared);
+            // A hibernating group gets no tick that could announce a change later.
+            self.followers.announce(self.settings.replica_lag_max_ms, &self.member, shared);
         }
     }
 
@@ -63,6 +65,7 @@ impl Replica {
             followers.announce(settings.replica_lag_max_ms, member, shared);
             member.report_lost_snapshots(shared);
             reassignment.tick(member, followers, shared);
+            full_disk::hand_over_if_full(self, shared);
         }
     }
 
@@ -111,7 +114,7 @@ impl Replica {
         !self.readies.is_stalled() && !self.member.is_stopped()
     }
 
-    /// Proposes what waits, within the bounds of a ready: batches, one control entry, one change of members.
+    /// Proposes what waits, within the bounds of a ready: batches, control entries, one change of members.
     fn propose(&mut self, shared: &mut Shared) {
         let change = self.reassignment.step(&mut self.member, &self.followers, shared);
         if let Some(change) = change.filter(|_| planted(Mutant::MembersBeforeCommit)) {
@@ -128,6 +131,7 @@ impl Replica {
         }
         if !appends.is_queue_empty() && !member.room.has_room_to_append(appends.queued_bytes(), shared) {
             member.room.note_full(shared);
+            shared.disk_space.on_rejected(appends.queued_bytes());
             appends.fail_queued(&AppendError::Storage, &state.producers, shared);
         }
         let in_sync = 1 + followers.in_sync.iter(settings.replica_lag_max_ms, shared.now_ms).count();
@@ -135,7 +139,7 @@ impl Replica {
         let mut placed = appends.place_queued(&placing);
         let mut entries = std::mem::take(&mut placed.entries);
         // Even on a full disk: the reserve is for entries like this one, and a move of the log start frees space.
-        entries.extend(controls.take_entry());
+        controls.take_into(&mut entries, member.last_index());
         entries.extend(change.map(members::entry_of));
         if !entries.is_empty() {
             member.propose(entries);

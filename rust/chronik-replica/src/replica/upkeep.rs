@@ -3,70 +3,12 @@
 use chronik_log::compaction::CompactionRules;
 use chronik_mutants::{Mutant, planted};
 use chronik_wire::types::Offset;
-use raft::eraftpb::Entry;
 
 use super::lead::must_lead;
 use super::{Replica, apply, compact, segments, snapshots, stop};
-use crate::entry::{self, Control};
+use crate::entry::Control;
 use crate::error::ReplicaError;
 use crate::shared::Shared;
-
-/// Control entries on their way through the log.
-#[derive(Debug, Default)]
-pub(super) struct Controls {
-    /// One that waits to be proposed.
-    waiting: Option<Control>,
-    /// A log start move was proposed and not applied.
-    moving_log_start: bool,
-    /// A compaction was proposed and not applied.
-    deciding_compaction: bool,
-}
-
-impl Controls {
-    /// The entry to propose.
-    pub(super) fn take_entry(&mut self) -> Option<Entry> {
-        let mut out = Entry { data: self.waiting.take()?.encode(), ..Entry::default() };
-        entry::mark_control(&mut out);
-        Some(out)
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_none()
-    }
-
-    /// Lets a control entry wait. One waits at a time: of two moves of the log start the farther one, and a move
-    /// before a clock, which is proposed again when it is next looked at.
-    fn want(&mut self, control: Control) {
-        if matches!(self.waiting, Some(Control::Compact { .. }))
-            && !matches!(control, Control::Compact { .. })
-        {
-            // The compaction is replaced and will never be applied, so the next check must be free to propose it again.
-            self.deciding_compaction = false;
-        }
-        self.waiting = Some(match (self.waiting.take(), control) {
-            (Some(Control::LogStart(first)), Control::LogStart(second)) => {
-                Control::LogStart(first.max(second))
-            }
-            (Some(first @ Control::LogStart(_)), Control::ProducerClock { .. } | Control::Compact { .. }) => {
-                first
-            }
-            (_, control) => control,
-        });
-    }
-
-    pub(super) fn on_log_start_applied(&mut self) {
-        self.moving_log_start = false;
-    }
-
-    pub(super) fn on_compaction_applied(&mut self) {
-        self.deciding_compaction = false;
-    }
-
-    /// Whether a compaction, or anything else that goes before it, waits to be applied.
-    fn is_deciding(&self) -> bool {
-        self.waiting.is_some() || self.moving_log_start || self.deciding_compaction
-    }
-}
 
 /// Proposes a new log start. Readable once the entry is applied.
 pub(crate) fn move_log_start(
@@ -92,8 +34,7 @@ pub(crate) fn run_retention(replica: &mut Replica, now_wall_ms: i64, shared: &mu
 }
 
 fn drop_expired(replica: &mut Replica, now_wall_ms: i64, shared: &mut Shared) {
-    let controls = &replica.controls;
-    if !replica.member.is_confirmed() || !controls.is_empty() || controls.moving_log_start {
+    if !replica.member.is_confirmed() {
         return;
     }
     let settings = &replica.settings;
@@ -104,13 +45,11 @@ fn drop_expired(replica: &mut Replica, now_wall_ms: i64, shared: &mut Shared) {
         replica.high_watermark,
     );
     let expiry_ms = i64::try_from(settings.producer_expiry_ms).unwrap_or(i64::MAX);
-    if propose_log_start(replica, candidate, shared) {
-        return;
-    }
+    propose_log_start(replica, candidate, shared);
     let interval_ms = (expiry_ms / 24).max(1);
     let producers = &replica.state.producers;
     let clock_is_due = now_wall_ms.saturating_sub(producers.clock_ms()) >= interval_ms;
-    if producers.len() > 0 && clock_is_due {
+    if producers.len() > 0 && clock_is_due && !replica.controls.is_producer_clock_pending(replica.applied()) {
         let forget_before_ms = now_wall_ms.saturating_sub(expiry_ms);
         propose(replica, Control::ProducerClock { now_ms: now_wall_ms, forget_before_ms }, shared);
     }
@@ -120,18 +59,19 @@ fn drop_expired(replica: &mut Replica, now_wall_ms: i64, shared: &mut Shared) {
 /// regular check.
 pub(super) fn keep_to_size(replica: &mut Replica, shared: &mut Shared) {
     let limit_bytes = replica.settings.retention_bytes;
-    if limit_bytes.is_none() || !replica.member.is_confirmed() || replica.controls.moving_log_start {
+    if limit_bytes.is_none() || !replica.member.is_confirmed() {
         return;
     }
     let candidate = replica.log().retention_candidate(0, None, limit_bytes, replica.high_watermark);
     propose_log_start(replica, candidate, shared);
 }
 
-fn propose_log_start(replica: &mut Replica, candidate: Option<Offset>, shared: &mut Shared) -> bool {
-    let Some(to) = candidate.filter(|to| *to > replica.log().log_start()) else { return false };
-    replica.controls.moving_log_start = true;
-    propose(replica, Control::LogStart(to), shared);
-    true
+fn propose_log_start(replica: &mut Replica, candidate: Option<Offset>, shared: &mut Shared) {
+    if let Some(to) = candidate.filter(|to| *to > replica.log().log_start())
+        && !replica.controls.is_log_start_pending(replica.applied())
+    {
+        propose(replica, Control::LogStart(to), shared);
+    }
 }
 
 /// Proposes to compact, if this replica leads and it is time; makes sure that what was decided is carried out.
@@ -140,12 +80,30 @@ pub(crate) fn run_compaction(replica: &mut Replica, now_wall_ms: i64, shared: &m
     segments::look_at_rest(replica, shared);
     snapshots::want_job(replica, shared);
     let Some(rules) = replica.settings.compaction.filter(|_| replica.member.is_confirmed()) else { return };
-    if replica.controls.is_deciding() || !replica.state.compaction.is_carried_out(replica.log()) {
+    if replica.is_compacting() {
         return;
     }
     close_idle_segment(replica, now_wall_ms, shared);
     let limit = replica.last_stable_offset().min(held_by_all(replica, shared));
     propose_compaction(replica, now_wall_ms, &rules, limit, shared);
+}
+
+impl Replica {
+    /// Whether a compaction is proposed here, or decided and not carried out here yet.
+    fn is_compacting(&self) -> bool {
+        self.controls.is_compaction_pending(self.applied())
+            || !self.state.compaction.is_carried_out(self.log())
+    }
+
+    /// Whether this replica has carried out every compaction that it has applied and, if it leads, no further one is
+    /// due for its closed segments at this wall-clock time.
+    pub fn is_compaction_caught_up(&self, now_wall_ms: i64) -> bool {
+        let rules = self.settings.compaction.filter(|_| self.leads());
+        let next_plan = |rules| {
+            self.state.compaction.next_plan(self.log(), now_wall_ms, &rules, self.last_stable_offset())
+        };
+        !self.is_compacting() && rules.and_then(next_plan).is_none()
+    }
 }
 
 /// The extent of a cleanup that a test waits for.
@@ -172,9 +130,8 @@ pub(crate) fn clean_up(
     if replica.log().log_start() < end {
         drop_expired(replica, now_wall_ms, shared);
     }
-    let is_idle = |replica: &Replica| {
-        !replica.controls.is_deciding() && replica.state.compaction.is_carried_out(replica.log())
-    };
+    let is_idle =
+        |replica: &Replica| !replica.controls.is_any_pending(replica.applied()) && !replica.is_compacting();
     let Some(mut rules) = replica.settings.compaction.filter(|_| replica.member.is_confirmed()) else {
         return is_idle(replica);
     };
@@ -207,7 +164,6 @@ fn propose_compaction(
 ) {
     let plan = replica.state.compaction.next_plan(replica.log(), now_wall_ms, rules, limit);
     if let Some(plan) = plan.filter(|_| !replica.member.is_stopped()) {
-        replica.controls.deciding_compaction = true;
         propose(replica, Control::Compact { plan, now_ms: now_wall_ms }, shared);
     }
 }
@@ -245,6 +201,6 @@ fn propose(replica: &mut Replica, control: Control, shared: &mut Shared) {
         return;
     }
     replica.member.wake_up(shared);
-    replica.controls.want(control);
+    replica.controls.request(control);
     replica.member.mark_dirty(shared);
 }

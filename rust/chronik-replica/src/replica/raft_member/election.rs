@@ -12,6 +12,7 @@ use raft::{GetEntriesContext, INVALID_ID};
 
 use super::RaftMember;
 use crate::config::VoterStatus;
+use crate::disk_space::DiskSpace;
 use crate::election::{TimeoutInput, timeout_ticks};
 use crate::entry;
 use crate::limits;
@@ -40,6 +41,8 @@ pub(super) struct Elections {
     /// In ticks, with the term and the attempt it was computed from.
     timeout: (usize, Term, u64),
     urgent: Option<UrgentCampaign>,
+    /// Ticks since a leader was last known.
+    leaderless_ticks: usize,
 }
 
 /// An election ahead of its timeout: the leader is certainly gone, so waiting proves nothing.
@@ -99,11 +102,12 @@ impl RaftMember {
     pub(in crate::replica) fn end_hurry(&mut self) {
         self.elections.attempts = 0;
         self.elections.urgent = None;
+        self.elections.leaderless_ticks = 0;
     }
 
     /// Starts an election now, if this member may and does not lead.
     pub(in crate::replica) fn campaign(&mut self, shared: &mut Shared) {
-        if self.leads() || !self.may_campaign(shared) {
+        if self.leads() || !self.may_campaign(shared) || self.defers_to_others(shared) {
             return;
         }
         self.elections.attempts += 1;
@@ -119,7 +123,10 @@ impl RaftMember {
         if self.is_sole_voter() && !self.leads() {
             return self.campaign(shared);
         }
-        if !self.leads() && !self.may_tick_to_campaign(shared) {
+        if self.leader().is_none() {
+            self.elections.leaderless_ticks = self.elections.leaderless_ticks.saturating_add(1);
+        }
+        if !self.leads() && (!self.may_tick_to_campaign(shared) || self.defers_to_others(shared)) {
             return self.tick_without_vote(shared);
         }
         let led = self.leads();
@@ -143,6 +150,16 @@ impl RaftMember {
         urgent.tries_left -= 1;
         self.elections.urgent = (urgent.tries_left > 0).then_some(urgent);
         self.campaign(shared);
+    }
+
+    /// Whether this member lets the others campaign first because its disk is full. The delay is bounded, because this
+    /// may be the only member that can win. Raft's own priorities can block an election permanently in that case.
+    fn defers_to_others(&self, shared: &Shared) -> bool {
+        let delay_ticks =
+            limits::FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS * self.raw.raft.randomized_election_timeout();
+        self.room.space(shared) != DiskSpace::Available
+            && !self.is_sole_voter()
+            && self.elections.leaderless_ticks < delay_ticks
     }
 
     /// A tick of a member that never campaigns: all it does is to stop believing in a leader it does not hear.

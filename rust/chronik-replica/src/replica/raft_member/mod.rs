@@ -1,12 +1,14 @@
 //! This node's member of the group: raft, the log it writes to, and how far the log is applied.
 //!
 //! Nobody else touches `RawNode`. [`election`] says whose votes and messages count and when this member campaigns,
-//! [`replication`] what a leader sends and believes of its followers, [`flow_control`] how much of it at a time.
+//! [`replication`] what a leader sends and believes of its followers, [`flow_control`] how much of it at a time, and
+//! [`space_reports`] how members tell each other about a full disk.
 
 mod election;
 mod flow_control;
 mod outgoing_snapshots;
 mod replication;
+mod space_reports;
 
 use chronik_log::{ColdBytes, Index, PartitionLog, Term};
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -35,6 +37,7 @@ pub(crate) struct RaftMember {
     member_status: election::MemberStatus,
     elections: election::Elections,
     snapshots_sent: Vec<outgoing_snapshots::OutgoingSnapshot>,
+    space_reports: space_reports::SpaceReports,
     /// What the disk lets it write.
     pub(super) room: DiskRoom,
     /// Whether it gets ticks.
@@ -67,6 +70,7 @@ impl RaftMember {
             member_status: election::MemberStatus::new(spec.successor, spec.voter_status),
             elections: election::Elections::default(),
             snapshots_sent: Vec::new(),
+            space_reports: space_reports::SpaceReports::default(),
             room: DiskRoom::new(spec.key, spec.has_machine),
             sleep: SleepState::default(),
         };

@@ -95,6 +95,11 @@ impl RaftMember {
         !self.snapshots_sent.is_empty()
     }
 
+    /// The members to which a snapshot is in flight.
+    pub(in crate::replica) fn snapshot_receivers(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.snapshots_sent.iter().map(|sent| sent.to)
+    }
+
     /// Leadership begins or ends, so no earlier transfer continues.
     pub(in crate::replica) fn forget_snapshots(&mut self) {
         self.snapshots_sent.clear();

@@ -50,6 +50,7 @@ impl RaftMember {
                 self.send_snapshot(to, message, shared);
                 continue;
             }
+            self.attach_space(to, &mut message, shared);
             for message in in_portions(message) {
                 if let Some(message) = self.as_sent(message, shared) {
                     shared.send(to, self.key, message);
@@ -207,6 +208,7 @@ impl RaftMember {
         // Raft answers 0 for what it does not know, which the leader takes for an empty log.
         (rejection.reject_hint, rejection.log_term) = (last, log.term(last).unwrap_or(0));
         rejection.commit = log.committed;
+        rejection.priority = self.room.space(shared).to_priority();
         shared.send(to, self.key, ReplicaMessage::Raft(rejection));
     }
 }

@@ -1,0 +1,113 @@
+//! How full a node's disk is, in the steps that decide which member should lead a group.
+//!
+//! Members report it to their leader in the `priority` field of their Raft responses. Release 0.1 transmits that field,
+//! ignores it in responses and always sends 0, so the report needs no new cluster level.
+
+use chronik_log::Disk;
+
+use crate::limits;
+
+/// What a disk still accepts; more space compares greater.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DiskSpace {
+    /// Even metadata and coordinator partitions are about to be rejected.
+    Exhausted,
+    /// Produce requests are rejected. Metadata and coordinator partitions use the reserve.
+    Full,
+    /// All writes are accepted.
+    #[default]
+    Available,
+}
+
+impl DiskSpace {
+    pub(crate) fn to_priority(self) -> i64 {
+        match self {
+            DiskSpace::Available => 0,
+            DiskSpace::Full => -1,
+            DiskSpace::Exhausted => -2,
+        }
+    }
+
+    pub(crate) fn from_priority(priority: i64) -> DiskSpace {
+        match priority {
+            0.. => DiskSpace::Available,
+            -1 => DiskSpace::Full,
+            _ => DiskSpace::Exhausted,
+        }
+    }
+}
+
+/// The latest measurement of a host's disk.
+#[derive(Debug, Default)]
+pub(crate) struct DiskSpaceMonitor {
+    space: DiskSpace,
+    /// The size of the last append that was rejected since the disk became full.
+    rejected_bytes: u64,
+    next_check_ms: u64,
+}
+
+impl DiskSpaceMonitor {
+    pub(crate) fn space(&self) -> DiskSpace {
+        self.space
+    }
+
+    /// Measures the disk, unless that was done recently.
+    pub(crate) fn check(&mut self, disk: &dyn Disk, reserve_bytes: u64, now_ms: u64) {
+        if now_ms < self.next_check_ms {
+            return;
+        }
+        self.next_check_ms = now_ms + limits::DISK_ROOM_KNOWN_MS;
+        // If the disk cannot be queried, the next write reports the real error.
+        self.update(disk.available_bytes().ok().flatten().unwrap_or(u64::MAX), reserve_bytes);
+    }
+
+    /// An append was rejected. The disk counts as full until it has space for one of that size.
+    pub(crate) fn on_rejected(&mut self, bytes: usize) {
+        self.rejected_bytes = bytes as u64;
+        self.space = self.space.min(DiskSpace::Full);
+    }
+
+    fn update(&mut self, free_bytes: u64, reserve_bytes: u64) {
+        // Leaving a step takes a quarter more than entering it, so that leadership does not follow every small change.
+        let is_below = |step: DiskSpace, bytes: u64| {
+            free_bytes < if self.space <= step { bytes.saturating_add(bytes / 4) } else { bytes }
+        };
+        // Twice the limit of the cluster's own partitions: they move before one of their appends fails.
+        self.space = if is_below(DiskSpace::Exhausted, 2 * (reserve_bytes / limits::DISK_RESERVE_PARTS)) {
+            DiskSpace::Exhausted
+        } else if is_below(DiskSpace::Full, reserve_bytes)
+            || free_bytes < reserve_bytes.saturating_add(self.rejected_bytes)
+        {
+            DiskSpace::Full
+        } else {
+            self.rejected_bytes = 0;
+            DiskSpace::Available
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::DiskSpace::{Available, Exhausted, Full};
+    use super::*;
+
+    fn steps<const N: usize>(monitor: &mut DiskSpaceMonitor, free_bytes: [u64; N]) -> [DiskSpace; N] {
+        free_bytes.map(|free_bytes| {
+            monitor.update(free_bytes, 64);
+            monitor.space()
+        })
+    }
+
+    #[test]
+    fn a_step_is_left_only_with_a_margin() {
+        let steps = steps(&mut DiskSpaceMonitor::default(), [64, 63, 8, 7, 9, 10, 79, 80, 64]);
+        assert_eq!(steps, [Available, Full, Full, Exhausted, Exhausted, Full, Full, Available, Available]);
+    }
+
+    #[test]
+    fn the_disk_is_full_until_a_rejected_append_would_fit() {
+        let mut monitor = DiskSpaceMonitor::default();
+        monitor.on_rejected(40);
+        assert_eq!(steps(&mut monitor, [103, 104, 70]), [Full, Available, Available]);
+    }
+}

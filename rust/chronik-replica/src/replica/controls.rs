@@ -1,0 +1,89 @@
+//! Control entries that a leader has requested and not applied yet.
+//!
+//! Each kind has its own slot, so a request never displaces one of another kind. Whether an entry is in flight is
+//! derived from its index and the applied index: there is no flag that could outlive its operation.
+
+use chronik_log::Index;
+use chronik_mutants::{Mutant, planted};
+use raft::eraftpb::Entry;
+
+use crate::entry::{self, Control};
+
+/// One kind of control entry.
+#[derive(Debug, Default)]
+struct Slot {
+    /// Waits to be proposed.
+    waiting: Option<Control>,
+    /// The index of the last one that was proposed.
+    proposed_at: Index,
+}
+
+impl Slot {
+    fn is_pending(&self, applied: Index) -> bool {
+        self.waiting.is_some() || applied < self.proposed_at
+    }
+}
+
+/// The control entries of one leadership.
+#[derive(Debug, Default)]
+pub(super) struct Controls {
+    log_start: Slot,
+    producer_clock: Slot,
+    compaction: Slot,
+}
+
+impl Controls {
+    /// Queues an entry. It replaces a waiting one of the same kind, except that the log start never moves back.
+    pub(super) fn request(&mut self, control: Control) {
+        let slot = match control {
+            Control::LogStart(_) => &mut self.log_start,
+            Control::ProducerClock { .. } => &mut self.producer_clock,
+            Control::Compact { .. } => &mut self.compaction,
+        };
+        slot.waiting = Some(match (slot.waiting.take(), control) {
+            (Some(Control::LogStart(first)), Control::LogStart(second)) => {
+                Control::LogStart(first.max(second))
+            }
+            (_, control) => control,
+        });
+        if planted(Mutant::CompactionDisplaced)
+            && self.log_start.waiting.is_some()
+            && self.compaction.waiting.take().is_some()
+        {
+            self.compaction.proposed_at = Index(u64::MAX);
+        }
+    }
+
+    /// Moves the waiting entries to the end of `entries`, which the caller proposes after `last_index`.
+    pub(super) fn take_into(&mut self, entries: &mut Vec<Entry>, last_index: Index) {
+        for slot in [&mut self.log_start, &mut self.producer_clock, &mut self.compaction] {
+            let Some(control) = slot.waiting.take() else { continue };
+            let mut entry = Entry { data: control.encode(), ..Entry::default() };
+            entry::mark_control(&mut entry);
+            entries.push(entry);
+            slot.proposed_at = Index(last_index.0 + entries.len() as u64);
+        }
+    }
+
+    /// Whether no entry waits to be proposed.
+    pub(super) fn is_empty(&self) -> bool {
+        [&self.log_start, &self.producer_clock, &self.compaction].iter().all(|slot| slot.waiting.is_none())
+    }
+
+    pub(super) fn is_log_start_pending(&self, applied: Index) -> bool {
+        self.log_start.is_pending(applied)
+    }
+
+    pub(super) fn is_producer_clock_pending(&self, applied: Index) -> bool {
+        self.producer_clock.is_pending(applied)
+    }
+
+    pub(super) fn is_compaction_pending(&self, applied: Index) -> bool {
+        self.compaction.is_pending(applied)
+    }
+
+    /// Whether an entry of any kind is not applied yet.
+    pub(super) fn is_any_pending(&self, applied: Index) -> bool {
+        [&self.log_start, &self.producer_clock, &self.compaction].iter().any(|slot| slot.is_pending(applied))
+    }
+}

@@ -1,0 +1,75 @@
+//! Disk space in Raft messages: followers report theirs in every response, and the leader keeps the latest reports.
+//!
+//! A report can be outdated, so `TimeoutNow` carries the space that the leader assumed when it chose its successor. A
+//! successor that has less ignores the message, and the leader cancels the transfer when the next report arrives.
+
+use chronik_wire::types::NodeId;
+use raft::eraftpb::{Message, MessageType};
+use smallvec::SmallVec;
+
+use super::RaftMember;
+use crate::disk_space::DiskSpace;
+use crate::ids::node_of;
+use crate::shared::Shared;
+
+/// The members whose latest report was not [`DiskSpace::Available`].
+pub(super) type SpaceReports = SmallVec<[(NodeId, DiskSpace); 1]>;
+
+impl RaftMember {
+    /// What another member last reported.
+    pub(in crate::replica) fn space_of(&self, node: NodeId) -> DiskSpace {
+        let report = self.space_reports.iter().find(|(other, _)| *other == node);
+        report.map_or(DiskSpace::Available, |(_, space)| *space)
+    }
+
+    /// Reports are valid for one leadership.
+    pub(in crate::replica) fn forget_space_reports(&mut self) {
+        self.space_reports.clear();
+    }
+
+    /// Adds the disk space to an outgoing message.
+    pub(super) fn attach_space(&mut self, to: NodeId, message: &mut Message, shared: &Shared) {
+        message.priority = match message.get_msg_type() {
+            MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => {
+                self.room.report_space(shared).to_priority()
+            }
+            MessageType::MsgTimeoutNow => self.space_of(to).to_priority(),
+            _ => return,
+        };
+    }
+
+    /// Records the report in a follower's response.
+    pub(in crate::replica) fn on_space_report(&mut self, from: NodeId, response: &Message) {
+        let (space, before) = (DiskSpace::from_priority(response.priority), self.space_of(from));
+        if space == before || !self.leads() || response.term != self.term().0 {
+            return;
+        }
+        self.space_reports.retain(|(node, _)| *node != from);
+        if space != DiskSpace::Available {
+            self.space_reports.push((from, space));
+        }
+        if space < before && self.transferee().and_then(node_of) == Some(from) {
+            self.raw.raft.abort_leader_transfer();
+        }
+    }
+
+    /// Whether this is a `TimeoutNow` from a leader that assumed more disk space here than there is.
+    pub(in crate::replica) fn lacks_space_for_transfer(&self, message: &Message, shared: &Shared) -> bool {
+        message.get_msg_type() == MessageType::MsgTimeoutNow
+            && self.room.space(shared) < DiskSpace::from_priority(message.priority)
+    }
+
+    /// Reports a change of the disk space from a hibernating follower, which has no heartbeat to respond to. The
+    /// response has no context, so it confirms no read.
+    pub(in crate::replica) fn report_changed_space(&mut self, shared: &mut Shared) {
+        if !self.sleep.is_asleep() || self.other_leader().is_none() || self.room.is_space_reported(shared) {
+            return;
+        }
+        let raft = &self.raw.raft;
+        let mut response = Message::default();
+        response.set_msg_type(MessageType::MsgHeartbeatResponse);
+        (response.from, response.to) = (raft.id, raft.leader_id);
+        (response.term, response.commit) = (raft.term, raft.raft_log.committed);
+        self.send_all(vec![response], shared);
+    }
+}

@@ -1,0 +1,109 @@
+//! What a leader publishes reaches the I/O layer although its group hibernates and gets no further tick.
+#![allow(clippy::unwrap_used, reason = "test code")]
+
+use crate::harness::*;
+use chronik_log::UnsyncedPolicy;
+use chronik_replica::*;
+use chronik_wire::types::NodeId;
+use raft::eraftpb::MessageType;
+
+fn is_asleep(world: &World, node: i32) -> bool {
+    !world.nodes[&NodeId(node)].host.as_ref().unwrap().needs_ticks()
+}
+
+fn all_hibernate(world: &mut World) {
+    world.until("the group hibernates", |world| (1..=3).all(|node| is_asleep(world, node)));
+}
+
+/// The size of the ISR that node 1 announced last, if it announced one since the previous call.
+fn announced_isr(world: &mut World) -> Option<usize> {
+    world.host(1).take_leader_changes().pop().map(|change| change.isr.len())
+}
+
+/// Node 3 has restarted. The leader has gone back to hibernation, and all responses of node 3 are held.
+fn world_with_a_slow_returner() -> World {
+    let mut world = World::elected();
+    world.produce(1, batch(&["a"])).unwrap();
+    all_hibernate(&mut world);
+    world.crash(3, UnsyncedPolicy::Drop);
+    world.tell_down(3, true);
+    world.until("the leader hibernates", |world| is_asleep(world, 1));
+    assert_eq!(announced_isr(&mut world), Some(2));
+    world.hold = Some(Box::new(|flight| flight.from == NodeId(3)));
+    world.restart(3);
+    world.tell_up(3);
+    world.until("the leader hibernates again", |world| is_asleep(world, 1));
+    assert!(!world.held.is_empty());
+    world
+}
+
+#[test]
+fn a_voter_whose_responses_are_late_is_announced_as_in_sync() {
+    let mut world = world_with_a_slow_returner();
+    world.release();
+    assert_eq!(announced_isr(&mut world), Some(3), "without a tick");
+    all_hibernate(&mut world);
+    assert_eq!(world.sum(|counters| &counters.elections_won), 1);
+}
+
+#[test]
+fn a_voter_whose_responses_are_lost_is_announced_as_in_sync() {
+    let mut world = world_with_a_slow_returner();
+    world.held.clear();
+    world.release();
+    all_hibernate(&mut world);
+    assert_eq!(announced_isr(&mut world), Some(3));
+    assert_eq!(world.sum(|counters| &counters.elections_won), 1);
+}
+
+#[test]
+fn an_isr_that_changes_between_turns_requests_a_turn() {
+    let mut world = World::elected();
+    world.isolate(3);
+    world.produce(1, batch(&["a"])).unwrap();
+    world.ticks(10);
+    assert_eq!(announced_isr(&mut world), Some(3));
+    world.host(1).set_settings(KEY, TopicSettings { replica_lag_max_ms: 50, ..TopicSettings::default() });
+    assert!(world.host(1).is_dirty(), "the I/O layer collects changes only after a turn");
+    assert_eq!(announced_isr(&mut world), Some(2));
+}
+
+#[test]
+fn a_group_does_not_hibernate_before_it_has_reported_a_finished_move() {
+    let mut world = World::elected();
+    all_hibernate(&mut world);
+    let known = world.view(1).applied.0;
+    // Responses that show the removal as committed are slow, so that the leader sees only older ones.
+    world.hold = Some(Box::new(
+        move |flight| matches!(&flight.message, ReplicaMessage::Raft(message) if flight.to == NodeId(1) && message.commit > known),
+    ));
+    world.want(&[(1, 0), (2, 0)]);
+    assert_eq!(world.voters(1), [1, 2]);
+    let is_heartbeat_response = |flight: &Flight| {
+        matches!(&flight.message, ReplicaMessage::Raft(message)
+            if message.get_msg_type() == MessageType::MsgHeartbeatResponse && flight.from == NodeId(2))
+    };
+    for _ in 0..10 {
+        world.tick();
+        if let Some(mut outdated) = world.held.iter().find(|flight| is_heartbeat_response(flight)).cloned()
+            && let ReplicaMessage::Raft(message) = &mut outdated.message
+        {
+            message.commit = known;
+            world.deliver(outdated);
+        }
+    }
+    assert!(world.host(1).take_arrivals().is_empty());
+    world.held.retain(is_heartbeat_response);
+    world.release();
+    world.ticks(10);
+    assert_eq!(world.host(1).take_arrivals(), [KEY]);
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn the_scenarios_above_kill_their_bugs() {
+    killed(
+        chronik_mutants::Mutant::MissingVoterHibernates,
+        a_voter_whose_responses_are_lost_is_announced_as_in_sync,
+    );
+}
