@@ -73,6 +73,9 @@ pub const COORDINATOR_START_MS: u64 = 2_000;
 pub const COORDINATOR_REQUESTS_QUEUED_MAX: usize = 10_000;
 /// Requests of one coordinator that wait for others or for the log.
 pub const COORDINATOR_REQUESTS_WAITING_MAX: usize = 100_000;
+/// Unfinished appends and read gate passes of one coordinator at which it postpones further deadlines. Thousands of
+/// transactions may time out together, and would overflow the append queue of the partition.
+pub const COORDINATOR_PENDING_BEFORE_EXPIRY_MAX: usize = 1_000;
 /// Pause before a coordinator that could not prove its leadership tries again.
 pub const COORDINATOR_RETRY_MS: u64 = 50;
 /// Time for share coordinators to do what a group's coordinator asks of them within one request.

@@ -429,6 +429,59 @@ fn a_coordinator_lists_its_transactions_and_nobody_elses() {
     }
 }
 
+#[test]
+fn thousands_of_transactions_that_time_out_together_are_aborted_in_portions() {
+    const COUNT: usize = 2_100;
+    const TIMEOUT_MS: u64 = 200;
+    let config = [("transaction.state.log.num.partitions".to_owned(), "1".to_owned())].into();
+    let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
+    cluster.create_topic("t", 1, &[]);
+    cluster.init();
+    let node = cluster.coordinator(TRANSACTION, ID);
+    let init = |number| InitProducerIdRequest {
+        transactional_id: Some(format!("id-{number}")),
+        transaction_timeout_ms: TIMEOUT_MS as i32,
+        producer_id: -1,
+        producer_epoch: -1,
+    };
+    let inits = (0..COUNT).map(|number| cluster.ask(node, false, 4, &init(number))).collect();
+    let producers = cluster.run_all(inits).into_iter().map(|response| response.unwrap().unwrap());
+    let adds = producers.enumerate().map(|(number, producer)| {
+        let request = AddPartitionsToTxnRequest {
+            v3_and_below_transactional_id: format!("id-{number}"),
+            v3_and_below_producer_id: producer.producer_id,
+            v3_and_below_producer_epoch: producer.producer_epoch,
+            v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: "t".to_owned(), partitions: vec![0] }],
+            ..AddPartitionsToTxnRequest::default()
+        };
+        cluster.ask(node, false, 3, &request)
+    });
+    let adds = adds.collect();
+    cluster.run_all(adds);
+    let in_state = |state: &str| ListTransactionsRequest {
+        state_filters: vec![state.to_owned()],
+        ..ListTransactionsRequest::default()
+    };
+    assert_eq!(cluster.call(node, 1, &in_state("Ongoing")).transaction_states.len(), COUNT);
+
+    // Nothing is committed while the deadlines pass, so the coordinator must stop after one portion.
+    cluster.pass_ms(TIMEOUT_MS - 60);
+    let batches = |cluster: &TestCluster| cluster.node(node).counted()["coordinator_batches"];
+    let before = batches(&cluster);
+    let followers: Vec<NodeId> = cluster.nodes.keys().copied().filter(|other| *other != node).collect();
+    followers.iter().for_each(|follower| cluster.hold(node, *follower));
+    cluster.pass_ms(70);
+    let appended = batches(&cluster) - before;
+    assert!((1..2_000).contains(&appended), "{appended} batches");
+
+    // A request waits for all deadlines that passed before it.
+    let ongoing = cluster.ask(node, false, 1, &in_state("Ongoing"));
+    followers.iter().for_each(|follower| cluster.release(node, *follower));
+    assert_eq!(cluster.run(ongoing).unwrap().unwrap().transaction_states.len(), 0);
+    cluster.wait_for("all aborts to complete", |cluster| batches(cluster) - before == 2 * COUNT as u64);
+    assert_eq!(cluster.call(node, 1, &in_state("CompleteAbort")).transaction_states.len(), COUNT);
+}
+
 /// With its bug planted the scenario fails.
 #[cfg(feature = "mutants")]
 #[test]

@@ -149,6 +149,8 @@ struct CoordinatorRunner<K: Kind> {
     waiting: BTreeMap<RequestId, oneshot::Sender<K::Reply>>,
     last_request_id: u64,
     pending: VecDeque<Pending<K::Reply>>,
+    /// A request that waits until the deadlines that passed before it are handled.
+    deferred: Option<Asked<K>>,
 }
 
 impl<K: Kind> CoordinatorRunner<K> {
@@ -192,6 +194,7 @@ impl<K: Kind> CoordinatorRunner<K> {
             waiting: BTreeMap::new(),
             last_request_id: 0,
             pending: VecDeque::new(),
+            deferred: None,
         })
     }
 
@@ -203,6 +206,7 @@ impl<K: Kind> CoordinatorRunner<K> {
         K::active(&self.shard.node).close(self.key);
         // Nobody is told anything that may not be so: whoever waits asks the next coordinator.
         self.waiting.clear();
+        self.deferred = None;
         self.inbox.close();
         // What was appended may still be committed. The next one must not begin with a state that lacks it.
         for pending in self.pending {
@@ -218,6 +222,7 @@ impl<K: Kind> CoordinatorRunner<K> {
         let deadline_ms = self.machine.next_deadline_ms();
         // Deadlines that have passed come before requests, in portions between which appends can complete.
         let is_due = deadline_ms.is_some_and(|deadline_ms| deadline_ms <= shard.runtime.clock_ms());
+        let may_expire = self.pending.len() < limits::COORDINATOR_PENDING_BEFORE_EXPIRY_MAX;
         tokio::select! {
             biased;
             marker = self.markers.recv() => match marker {
@@ -236,30 +241,27 @@ impl<K: Kind> CoordinatorRunner<K> {
                 }
                 Err(_) => Next::Close,
             },
-            asked = self.inbox.recv(), if !is_due => match asked {
+            asked = next_request(&mut self.deferred, &mut self.inbox), if !is_due => match asked {
                 Some(asked) => self.take(asked),
                 None => Next::Close,
             },
-            () = clock_reaches(&*shard.runtime, deadline_ms) => {
+            () = clock_reaches(&*shard.runtime, deadline_ms), if may_expire => {
                 let output = self.machine.on_time(shard.inputs());
                 self.carry_out(output)
             }
         }
     }
 
-    /// Handles the deadlines that passed while this coordinator was waiting for the request. Without this, a heartbeat
-    /// could renew a session that has already expired, and EndTxn could commit a transaction that has timed out.
-    fn expire_due(&mut self, inputs: Inputs) -> Next {
-        while self.machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= inputs.now_ms) {
-            let output = self.machine.on_time(inputs);
-            if self.carry_out(output) == Next::Close {
-                return Next::Close;
-            }
+    fn take(&mut self, asked: Asked<K>) -> Next {
+        // The clock is read once, because a test may advance it at any moment.
+        let inputs = self.shard.inputs();
+        // A deadline may have passed while this coordinator waited for the request. Without this check, a heartbeat
+        // could renew a session that has already expired, and EndTxn could commit a transaction that has timed out.
+        if self.machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= inputs.now_ms) {
+            self.deferred = Some(asked);
+            return Next::Serve;
         }
-        Next::Serve
-    }
-
-    fn take(&mut self, Asked { request, verified, reply }: Asked<K>) -> Next {
+        let Asked { request, verified, reply } = asked;
         if let Some(Verified { producer, epoch, guard }) = verified
             && !self.host().is_transaction_verified(self.key, producer, epoch, guard)
         {
@@ -274,11 +276,6 @@ impl<K: Kind> CoordinatorRunner<K> {
         if self.waiting.len() >= limits::COORDINATOR_REQUESTS_WAITING_MAX {
             // Dropped: the client is told to look for its coordinator again, which takes a while.
             return Next::Serve;
-        }
-        // The clock is read once, because a test may advance it at any moment.
-        let inputs = self.shard.inputs();
-        if self.expire_due(inputs) == Next::Close {
-            return Next::Close;
         }
         self.last_request_id += 1;
         let request_id = RequestId(self.last_request_id);
@@ -381,6 +378,14 @@ impl<K: Kind> CoordinatorRunner<K> {
                 Next::Close
             }
         }
+    }
+}
+
+/// The deferred request if there is one, otherwise the next one from the inbox.
+async fn next_request<T>(deferred: &mut Option<T>, inbox: &mut mpsc::Receiver<T>) -> Option<T> {
+    match deferred.take() {
+        Some(request) => Some(request),
+        None => inbox.recv().await,
     }
 }
 
