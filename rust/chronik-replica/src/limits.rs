@@ -126,6 +126,8 @@ pub const MESSAGE_CONTEXT_BYTES_MAX: usize = 64;
 
 /// Sleeping groups of one shard that hear with each tick that a node went down or came back.
 pub const SLEEPERS_TOLD_PER_TICK_MAX: usize = 64;
+/// Periodic checks at which a stopped replica wakes the other members of its group again.
+pub const STOP_NOTICES_MAX: u8 = 3;
 /// Times a group campaigns ahead of its election timeout after a peer certainly went down.
 pub const CAMPAIGN_TRIES_MAX: u8 = 4;
 

@@ -200,7 +200,9 @@ fn a_full_follower_leaves_the_isr_and_delays_no_acknowledgement() {
 struct Stateless;
 
 impl Machine for Stateless {
-    fn apply(&mut self, _: &Bytes, _: Offset, _: Index) {}
+    fn apply(&mut self, _: &Bytes, _: Offset, _: Index) -> Result<(), MachineError> {
+        Ok(())
+    }
 
     fn snapshot(&self) -> Bytes {
         Bytes::new()

@@ -1,10 +1,12 @@
-//! What a leader publishes reaches the I/O layer although its group hibernates and gets no further tick.
+//! No change waits for a tick that a hibernating group never gets, and a failed step is repeated.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
+use std::sync::Arc;
+
 use crate::harness::*;
-use chronik_log::UnsyncedPolicy;
+use chronik_log::{DiskFault, FaultPlan, FileScope, LogConfig, UnsyncedPolicy};
 use chronik_replica::*;
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
 fn is_asleep(world: &World, node: i32) -> bool {
@@ -97,6 +99,65 @@ fn a_group_does_not_hibernate_before_it_has_reported_a_finished_move() {
     world.release();
     world.ticks(10);
     assert_eq!(world.host(1).take_arrivals(), [KEY]);
+}
+
+/// A background compaction fails at `node` while the group hibernates.
+fn world_with_a_stop_in_hibernation(node: i32, is_notice_lost: bool) -> World {
+    let mut world = World::new(3);
+    world.log = Arc::new(LogConfig { segment_bytes: 500, ..LogConfig::default() });
+    let compaction = Some(CompactionRules::default());
+    let settings = TopicSettings { compaction, replica_lag_max_ms: 300, ..TopicSettings::default() };
+    world.create_all(KEY, settings);
+    for _ in 0..20 {
+        world.produce(1, batch(&["a"])).unwrap();
+    }
+    world.node(node).hold_compactions = true;
+    world.host(1).run_compaction(2_000);
+    all_hibernate(&mut world);
+    let scope = FileScope::everywhere();
+    world.node(node).disk.inject(FaultPlan { fault: DiskFault::Write, scope, skip: 0, times: 1 });
+    world.node(node).hold_compactions = false;
+    if is_notice_lost {
+        world.isolate(node);
+    }
+    world.settle();
+    assert!(world.view(node).stopped);
+    if is_notice_lost {
+        world.recover();
+        world.host(node).run_compaction(2_000);
+    }
+    world
+}
+
+#[test]
+fn a_leader_that_stops_in_hibernation_is_replaced() {
+    for is_notice_lost in [false, true] {
+        let mut world = world_with_a_stop_in_hibernation(1, is_notice_lost);
+        world.until("another node leads", |world| world.confirmed_leader(KEY).is_some());
+    }
+}
+
+#[test]
+fn a_follower_that_stops_in_hibernation_leaves_the_isr() {
+    for is_notice_lost in [false, true] {
+        let mut world = world_with_a_stop_in_hibernation(3, is_notice_lost);
+        world.settle();
+        world.until("the leader hibernates again", |world| is_asleep(world, 1));
+        assert_eq!(announced_isr(&mut world), Some(2));
+    }
+}
+
+#[test]
+fn a_log_start_that_a_full_disk_did_not_take_is_written_later() {
+    let mut world = World::elected();
+    world.produce(1, batch(&["a", "b"])).unwrap();
+    let (fault, scope) = (DiskFault::FullOnOverwrite, FileScope::everywhere());
+    world.node(3).disk.inject(FaultPlan { fault, scope, skip: 0, times: 1 });
+    world.host(1).move_log_start(KEY, Offset(1)).unwrap();
+    world.settle();
+    assert_eq!((world.view(3).applied, world.view(3).log_start), (world.view(1).applied, Offset(0)));
+    world.host(3).run_compaction(2_000);
+    assert_eq!(world.view(3).log_start, Offset(1));
 }
 
 #[cfg(feature = "mutants")]

@@ -66,6 +66,29 @@ fn the_preferred_replica_leads_again_whichever_node_is_asked() {
 }
 
 #[test]
+fn a_node_with_a_full_disk_gives_up_every_leadership_and_is_elected_again_only_with_space() {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    cluster.create_topic("t", 3, &[]);
+    let full = cluster.leader(PartitionKey::META).expect("a controller");
+    let partition =
+        (0..3).find(|index| preferred(&cluster, cluster.key("t", *index)) == full).expect("one each");
+    let keys = [PartitionKey::META, cluster.key("t", partition)];
+    cluster.pass_ms(1_000);
+    let disk = cluster.node(full).disk.clone();
+    disk.set_quota(Some(disk.used_bytes() + (40 << 20)));
+    cluster.wait_for("other leaders", |cluster| {
+        keys.iter().all(|key| cluster.leader(*key).is_some_and(|leader| leader != full))
+    });
+    cluster.create_topic("new", 3, &[]);
+    let mut elected = || elect(&mut cluster, NodeId(2), PREFERRED, Some(&[("t", partition)]))[0].2;
+    assert_eq!(elected(), ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE);
+    cluster.pass_ms(1_000);
+    disk.set_quota(None);
+    cluster.pass_ms(200);
+    assert_eq!(elect(&mut cluster, NodeId(2), PREFERRED, Some(&[("t", partition)]))[0].2, ErrorCode::NONE);
+}
+
+#[test]
 fn without_a_list_only_partitions_that_needed_it_are_told_of() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("quiet", 3, &[]);

@@ -99,7 +99,7 @@ fn apply_marker(replica: &mut Replica, marker: &Marker, at: Offset, timestamp_ms
 }
 
 pub(super) fn apply_control(replica: &mut Replica, data: Bytes, shared: &mut Shared) -> Result<(), String> {
-    let Replica { member, state, .. } = replica;
+    let state = &mut replica.state;
     match Control::decode(data).map_err(|error| error.to_string())? {
         Control::ProducerClock { now_ms, forget_before_ms } => {
             state.producers.apply_clock(now_ms, forget_before_ms);
@@ -110,19 +110,27 @@ pub(super) fn apply_control(replica: &mut Replica, data: Bytes, shared: &mut Sha
         }
         Control::LogStart(offset) => {
             state.aborted.forget_below(offset);
-            if offset > member.log().log_start() {
-                let log = member.log_mut();
-                match log.set_log_start(offset).and_then(|()| log.drop_segments_below_log_start()) {
-                    Ok(_) => {}
-                    // The space is not freed yet; the next move of the log start tries again.
-                    Err(error) if is_disk_full(&error) => member.room.note_full(shared),
-                    Err(error) => return Err(error.to_string()),
-                }
-                snapshots::see_to_job(member, shared).map_err(|error| error.to_string())?;
-            }
+            replica.unwritten_log_start = replica.unwritten_log_start.max(Some(offset));
+            write_log_start(replica, shared).map_err(|error| error.to_string())?;
         }
     }
     Ok(())
+}
+
+/// Gives the log the start that was applied. If the disk is full, the next periodic check tries again.
+pub(super) fn write_log_start(replica: &mut Replica, shared: &mut Shared) -> Result<(), LogError> {
+    let Some(offset) = replica.unwritten_log_start.take() else { return Ok(()) };
+    let member = &mut replica.member;
+    let log = member.log_mut();
+    match log.set_log_start(offset).and_then(|()| log.drop_segments_below_log_start()) {
+        Ok(_) => {}
+        Err(error) if is_disk_full(&error) => {
+            member.room.note_full(shared);
+            replica.unwritten_log_start = Some(offset);
+        }
+        Err(error) => return Err(error),
+    }
+    snapshots::see_to_job(member, shared)
 }
 
 /// The state as of the applied index.

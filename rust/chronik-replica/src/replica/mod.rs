@@ -87,6 +87,10 @@ pub struct Replica {
     incoming_snapshot: incoming_snapshot::IncomingSnapshot,
     rest: segments::Rest,
     parked: ParkedWaiters,
+    /// A log start that is applied, but that the full disk did not take.
+    unwritten_log_start: Option<Offset>,
+    /// How often this replica, once stopped, still wakes its group.
+    stop_notices_left: u8,
 }
 
 impl Replica {

@@ -89,6 +89,8 @@ pub(crate) fn open(
         incoming_snapshot: IncomingSnapshot::default(),
         rest: Rest::begin(&mut member, shared),
         parked: ParkedWaiters::default(),
+        unwritten_log_start: None,
+        stop_notices_left: 0,
         member,
     };
     shared.counters.replicas_opened.increment();

@@ -6,6 +6,7 @@ use super::Replica;
 use super::lead::tell;
 use crate::error::AppendError;
 use crate::gate::GateErrorKind;
+use crate::limits;
 use crate::shared::Shared;
 
 /// Stops for good. Raft is not touched any more, so this node answers nobody and leadership moves.
@@ -19,6 +20,10 @@ pub(crate) fn stop(replica: &mut Replica, reason: String, shared: &mut Shared) {
     // Read before the mark: afterwards nothing asks raft.
     let leader = member.other_leader();
     member.stop(reason);
+    replica.stop_notices_left = limits::STOP_NOTICES_MAX;
+    if member.sleep.is_asleep() {
+        member.wake_others(shared);
+    }
     end(replica, GateErrorKind::Stopped, &AppendError::Storage, leader, shared);
     if std::mem::take(&mut replica.seen.leads) {
         shared.counters.leaderships_lost.increment();
@@ -29,6 +34,15 @@ pub(crate) fn stop(replica: &mut Replica, reason: String, shared: &mut Shared) {
     replica.prefix.clear();
     replica.incoming_snapshot.clear();
     shared.forget_work(replica.key());
+}
+
+/// A periodic check: a stopped replica wakes its group a few more times, in case the first message was lost or the
+/// others were hibernating without it.
+pub(super) fn repeat_notice(replica: &mut Replica, shared: &mut Shared) {
+    if let Some(left) = replica.stop_notices_left.checked_sub(1) {
+        replica.stop_notices_left = left;
+        replica.member.wake_others(shared);
+    }
 }
 
 /// The replica leaves this node.

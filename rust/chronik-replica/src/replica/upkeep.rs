@@ -76,6 +76,12 @@ fn propose_log_start(replica: &mut Replica, candidate: Option<Offset>, shared: &
 
 /// Proposes to compact, if this replica leads and it is time; makes sure that what was decided is carried out.
 pub(crate) fn run_compaction(replica: &mut Replica, now_wall_ms: i64, shared: &mut Shared) {
+    if replica.member.is_stopped() {
+        return stop::repeat_notice(replica, shared);
+    }
+    if let Err(error) = apply::write_log_start(replica, shared) {
+        return stop(replica, format!("cannot move the log start offset: {error}"), shared);
+    }
     compact::want_job(replica, shared);
     segments::look_at_rest(replica, shared);
     snapshots::want_job(replica, shared);

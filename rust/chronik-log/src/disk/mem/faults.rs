@@ -30,10 +30,12 @@ pub enum DiskFault {
     SyncDir,
     /// A read that does not wait for the disk finds nothing in memory. Others are not concerned.
     ColdRead,
+    /// A write in place fails for lack of space, as it does on a full copy-on-write file system.
+    FullOnOverwrite,
 }
 
 impl DiskFault {
-    const ALL: [DiskFault; 7] = [
+    const ALL: [DiskFault; 8] = [
         DiskFault::Open,
         DiskFault::Read,
         DiskFault::MisdirectedRead,
@@ -41,6 +43,7 @@ impl DiskFault {
         DiskFault::Sync,
         DiskFault::SyncDir,
         DiskFault::ColdRead,
+        DiskFault::FullOnOverwrite,
     ];
 }
 

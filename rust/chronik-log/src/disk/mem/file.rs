@@ -88,6 +88,9 @@ impl DiskFile for MemFile {
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
         let mut content = self.writable()?;
         self.check(DiskFault::Write, "write")?;
+        if self.shared.device.faults.plays(DiskFault::FullOnOverwrite, &self.path) {
+            return Err(DiskError::Full { file: self.path.to_string(), shortage: Shortage::Space });
+        }
         // Files written in place are tiny and hold votes: their room counts as reserved, so that elections go
         // on when the disk is full.
         let growth = (position + bytes.len() as u64).saturating_sub(content.length());

@@ -172,6 +172,20 @@ impl RaftMember {
         }
     }
 
+    /// Wakes the other members, which would not notice in hibernation that this one has stopped. The message is a
+    /// rejected pre-vote: it promises nothing, and every release wakes for it.
+    pub(in crate::replica) fn wake_others(&self, shared: &mut Shared) {
+        for node in self.others().filter(|_| self.term() > Term(0)) {
+            let mut message = Message::default();
+            message.set_msg_type(MessageType::MsgRequestPreVoteResponse);
+            (message.from, message.to) = (self.id(), self.id_of(node));
+            (message.term, message.reject) = (self.term().0, true);
+            if let Some(message) = self.as_sent(message, shared) {
+                shared.send(node, self.key, message);
+            }
+        }
+    }
+
     /// Believes in no leader until the next election.
     pub(in crate::replica) fn follow_nobody(&mut self, shared: &Shared) {
         let term = self.raw.raft.term;
