@@ -29,6 +29,7 @@ pub mod limits;
 mod logging;
 mod members;
 mod message;
+mod new_members;
 mod producers;
 mod replica;
 mod shared;

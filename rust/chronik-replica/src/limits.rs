@@ -100,8 +100,14 @@ pub const COMMIT_WRITE_LAG: u64 = 1_024;
 pub const VOTERS_MAX: usize = 192;
 /// Entries that a new member may still miss when it gets its vote.
 pub const PROMOTION_LAG_MAX: u64 = 256;
-/// Groups led on one shard whose new members catch up at the same time; the others wait.
+/// Groups led on one shard whose new members on the same node catch up at the same time; the others wait.
 pub const GROUPS_ADDING_MEMBERS_MAX: usize = 8;
+/// The same over all nodes that are not known to be down.
+pub const NEW_MEMBERS_MAX: usize = 4 * GROUPS_ADDING_MEMBERS_MAX;
+/// How long a membership change waits for a member that has not responded before that is logged, in milliseconds.
+pub const MOVE_WAIT_UNLOGGED_MS: u64 = 10_000;
+/// Time between two log lines of one shard about changes that wait for the same node, in milliseconds.
+pub const MOVE_WAIT_LOG_INTERVAL_MS: u64 = 60_000;
 /// Followers of groups led on one shard that are sent entries from the disk at the same time; the others wait.
 pub const CATCH_UP_FOLLOWERS_MAX: usize = 8;
 /// How long such a follower may go on while others wait, in milliseconds.

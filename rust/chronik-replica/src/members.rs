@@ -58,7 +58,7 @@ pub(crate) enum MemberChange {
 pub(crate) enum Step {
     /// The group has reached its target.
     Settled,
-    /// A member has to catch up first.
+    /// No change can be made yet, for example because a member has to catch up.
     Wait,
     /// Propose this.
     Propose(MemberChange),
@@ -174,27 +174,39 @@ impl Members {
         Membership { voters: named(&self.voters), joining: named(&self.joining) }
     }
 
-    /// The leader `own`'s next step towards `target`. `has_caught_up` says whether a member holds the log but for what
-    /// is on its way.
+    /// Whether the group consists of exactly the target members, and all that should vote do.
+    pub(crate) fn matches(&self, target: &[TargetMember]) -> bool {
+        let is_in_place = |member: &TargetMember| {
+            let id = raft_id(member.id);
+            if member.votes { self.is_voter(id) } else { self.contains(id) }
+        };
+        target.iter().all(is_in_place) && self.ids().count() == target.len()
+    }
+
+    /// The leader `own`'s next step towards `target`. A change for which `is_ready` is false has to wait, and does not
+    /// hold up the changes of other members.
     pub(crate) fn next_step(
         &self,
         target: &[TargetMember],
         own: u64,
-        has_caught_up: impl Fn(u64) -> bool,
+        mut is_ready: impl FnMut(MemberChange) -> bool,
     ) -> Step {
         let mut waits = false;
         for member in target {
             let id = raft_id(member.id);
             let other =
                 self.ids().find(|known| *known != id && crate::ids::node_of(*known) == Some(member.id.node));
-            match other {
+            let change = match other {
                 // The leader itself has been given a new place: somebody else has to see to it.
                 Some(other) if other == own => return Step::HandOver,
                 // Its node was a member on a disk that is lost, or in an earlier stay: that one goes first.
-                Some(other) => return remove(other),
-                None if !self.contains(id) => return Step::Propose(MemberChange::Add(member.id)),
-                None if !member.votes || self.is_voter(id) => {}
-                None if has_caught_up(id) => return Step::Propose(MemberChange::Promote(member.id)),
+                Some(other) => member_of(other).map(MemberChange::Remove),
+                None if !self.contains(id) => Some(MemberChange::Add(member.id)),
+                None if !member.votes || self.is_voter(id) => continue,
+                None => Some(MemberChange::Promote(member.id)),
+            };
+            match change.filter(|change| is_ready(*change)) {
+                Some(change) => return Step::Propose(change),
                 None => waits = true,
             }
         }
@@ -202,16 +214,21 @@ impl Members {
             return Step::Wait;
         }
         let is_target = |id: &u64| target.iter().any(|member| raft_id(member.id) == *id);
-        match self.ids().find(|id| *id != own && !is_target(id)) {
-            Some(leaving) => remove(leaving),
+        let leaving = || self.ids().filter(|id| *id != own && !is_target(id)).filter_map(member_of);
+        match leaving().map(MemberChange::Remove).find(|change| is_ready(*change)) {
+            Some(change) => Step::Propose(change),
+            None if leaving().next().is_some() => Step::Wait,
             None if is_target(&own) => Step::Settled,
             None => Step::HandOver,
         }
     }
-}
 
-fn remove(id: u64) -> Step {
-    member_of(id).map_or(Step::Wait, |member| Step::Propose(MemberChange::Remove(member)))
+    /// Whether a majority of the voters after `change` is live.
+    pub(crate) fn has_majority_after(&self, change: MemberChange, is_live: impl Fn(u64) -> bool) -> bool {
+        let mut after = self.clone();
+        after.apply(change);
+        2 * after.voters.iter().filter(|id| is_live(**id)).count() > after.voters.len()
+    }
 }
 
 fn read_ids(reader: &mut Reader) -> Result<Vec<u64>, DecodeError> {
@@ -341,6 +358,15 @@ mod tests {
         let all: Vec<TargetMember> =
             self::target(&[(1, 0), (2, 0), (3, 0)]).into_iter().chain(follower).collect();
         assert_eq!(members.next_step(&all, 2, |_| true), Step::Settled);
+    }
+
+    #[test]
+    fn a_dead_voter_is_removed_before_a_live_one_that_the_majority_needs() {
+        let members = initial(&[1, 2, 3]);
+        let is_safe = |change| members.has_majority_after(change, |id| id != raft_id(member(3, 0)));
+        let step = |nodes: &[(i32, u32)]| members.next_step(&target(nodes), raft_id(member(1, 0)), is_safe);
+        assert_eq!(step(&[(1, 0)]), Step::Propose(MemberChange::Remove(member(3, 0))));
+        assert_eq!(step(&[(1, 0), (3, 0)]), Step::Wait);
     }
 
     #[test]

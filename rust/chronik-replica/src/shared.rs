@@ -20,6 +20,7 @@ use crate::disk_space::DiskSpaceMonitor;
 use crate::ids::RoundIds;
 use crate::limits;
 use crate::message::ReplicaMessage;
+use crate::new_members::NewMembers;
 use crate::snapshot_transfer::TransferBudget;
 
 /// What the disk said of its room. Asked for every append it would answer more often than it writes.
@@ -53,7 +54,7 @@ pub(crate) struct Shared {
     /// Groups led here that have reached their target a short while ago.
     pub(crate) arrivals: BTreeSet<PartitionKey>,
     /// Groups led here with a new member that catches up.
-    pub(crate) adding_members: BTreeSet<PartitionKey>,
+    pub(crate) adding_members: NewMembers,
     /// Followers that are sent entries from the disk.
     pub(crate) catch_up: CatchUp,
     /// Replicas whose logs hold bytes that were not handed to a sync yet.
@@ -109,7 +110,7 @@ impl Shared {
             awake: AwakeReplicas::default(),
             ticked_ms: VecDeque::new(),
             arrivals: BTreeSet::new(),
-            adding_members: BTreeSet::new(),
+            adding_members: NewMembers::default(),
             catch_up: CatchUp::default(),
             unsynced: BTreeSet::new(),
             snapshotting: BTreeSet::new(),
@@ -201,16 +202,6 @@ impl Shared {
         messages
     }
 
-    /// Whether a group may take in a new member now. Each may hold many megabytes of appends in memory, so only so many
-    /// do at a time; the metadata group always may.
-    pub(crate) fn may_add_member(&mut self, key: PartitionKey) -> bool {
-        let room = self.adding_members.len() < limits::GROUPS_ADDING_MEMBERS_MAX || key == PartitionKey::META;
-        if room {
-            self.adding_members.insert(key);
-        }
-        room || self.adding_members.contains(&key)
-    }
-
     /// Notes the newest leadership of a partition, replacing an older note. The I/O layer collects notes after a turn,
     /// so this requests one.
     pub(crate) fn note_leader(&mut self, change: LeaderChange) {
@@ -227,7 +218,7 @@ impl Shared {
     pub(crate) fn forget_work(&mut self, key: PartitionKey) {
         self.want_no_ticks(key);
         self.unsynced.remove(&key);
-        self.adding_members.remove(&key);
+        self.adding_members.release(key);
         self.catch_up.forget(key);
         self.snapshotting.remove(&key);
         self.uncompacted.remove(&key);

@@ -420,6 +420,52 @@ fn only_so_many_groups_catch_up_at_a_time() {
     }
 }
 
+/// The leader is not told that node 3 is down, and its group hibernates when the target changes.
+#[test]
+fn a_live_voter_stays_while_the_majority_needs_it() {
+    let mut world = three_of(3);
+    produce_some(&mut world, 3);
+    world.ticks(200);
+    world.crash(3, UnsyncedPolicy::Drop);
+    world.want(&[(1, 0), (3, 0)]);
+    world.ticks(100);
+    assert_eq!(world.voters(1), [1, 2, 3]);
+    produce_some(&mut world, 1);
+    world.restart(3);
+    arrives(&mut world);
+    produce_some(&mut world, 1);
+    nobody_stopped(&world);
+}
+
+#[test]
+fn moves_to_a_dead_node_block_no_other_move() {
+    let mut world = World::new(3);
+    world.initial_members = 1;
+    world.isolate(3);
+    let voter =
+        |node, generation| TargetMember { id: MemberId { node: NodeId(node), generation }, votes: true };
+    let last = limits::NEW_MEMBERS_MAX as i32 + 1;
+    for number in 0..=last {
+        world.open(NodeId(1), key(number), TopicSettings::default());
+        world.settle();
+        world.host(1).set_target(key(number), vec![voter(1, 0), voter(3, 1)]);
+    }
+    world.ticks(20);
+    let spec = ReplicaSpec {
+        generation: 2,
+        voter_status: Some(VoterStatus::Voter),
+        ..world.spec(key(last), TopicSettings::default())
+    };
+    world.host(2).create_replica(spec).unwrap();
+    // This group waits for a slot on node 3 as well.
+    world.host(1).set_target(key(last), vec![voter(1, 0), voter(3, 1), voter(2, 2)]);
+    world.ticks(100);
+    assert_eq!(
+        world.host(1).replica(key(last)).unwrap().membership().voters,
+        [voter(1, 0).id, voter(2, 2).id]
+    );
+}
+
 #[cfg(feature = "mutants")]
 mod planted {
     use super::*;
@@ -466,6 +512,7 @@ mod planted {
     #[test]
     fn the_scenarios_above_kill_their_bugs() {
         killed(Mutant::RemovedKeepsVote, a_removed_member_is_no_help);
+        killed(Mutant::RemovalIgnoresMajority, a_live_voter_stays_while_the_majority_needs_it);
         killed(Mutant::JoiningCounts, a_new_member_is_no_quorum);
         killed(Mutant::MembersBeforeCommit, nothing_changes_before_it_is_committed);
         killed(Mutant::MembersForgotten, a_crash_at_any_step_delays_the_change_and_loses_nothing);

@@ -5,6 +5,9 @@
 //! time, after it has applied everything of the past: so an entry behind a step proves to whoever holds it that the
 //! step before is committed. For the same reason no replica campaigns that knows of a committed step it has not
 //! applied.
+//!
+//! A leader promotes or removes a voter only if a majority of the resulting voters is live. Otherwise the group would
+//! commit the step and then be unable to commit anything else, including the step back.
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, planted};
@@ -44,6 +47,9 @@ struct Progress {
     may_hand_over: bool,
     /// The group was found to have reached its target, and nothing has changed since.
     is_settled: bool,
+    /// When this leader began to look for the next step. Only later responses prove that a voter is live, because a
+    /// new or waking leader treats all followers as just heard from.
+    since_ms: Option<u64>,
 }
 
 impl Reassignment {
@@ -53,10 +59,9 @@ impl Reassignment {
     }
 
     /// Whether the group consists of exactly its target members, as applied at this confirmed leader.
-    pub(super) fn is_settled(&self, member: &RaftMember, followers: &Followers) -> bool {
-        let settled = member.is_confirmed()
-            && !self.target.is_empty()
-            && self.next_step(member, followers) == Step::Settled;
+    pub(super) fn is_settled(&self, member: &RaftMember) -> bool {
+        let members = member.members();
+        let settled = member.is_confirmed() && members.contains(member.id()) && members.matches(&self.target);
         settled && self.is_change_known(member)
     }
 
@@ -72,8 +77,8 @@ impl Reassignment {
     }
 
     /// A leader's tick: tells once that the group has reached its target.
-    pub(super) fn tick(&mut self, member: &RaftMember, followers: &Followers, shared: &mut Shared) {
-        if !self.progress.arrival_told && self.is_settled(member, followers) {
+    pub(super) fn tick(&mut self, member: &RaftMember, shared: &mut Shared) {
+        if !self.progress.arrival_told && self.is_settled(member) {
             self.progress.arrival_told = true;
             shared.arrivals.insert(member.key());
             // The I/O layer collects arrivals after a turn.
@@ -100,9 +105,66 @@ impl Reassignment {
         self.target.is_empty() || self.target.iter().any(|one| one.votes && raft_id(one.id) == id)
     }
 
-    fn next_step(&self, member: &RaftMember, followers: &Followers) -> Step {
-        let caught_up = |id| has_caught_up(id, member, followers);
-        member.members().next_step(&self.target, member.id(), caught_up)
+    fn next_step(
+        &mut self,
+        member: &RaftMember,
+        followers: &Followers,
+        lag_max_ms: u64,
+        shared: &mut Shared,
+    ) -> Step {
+        let (key, members, now_ms) = (member.key(), member.members(), shared.now_ms);
+        let is_catching_up =
+            |node| self.target.iter().any(|one| one.id.node == node && !members.is_voter(raft_id(one.id)));
+        shared.adding_members.retain(key, is_catching_up);
+
+        let waited_ms = now_ms - *self.progress.since_ms.get_or_insert(now_ms);
+        let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(shared.silence_ms()));
+        let Shared { down, adding_members, .. } = shared;
+        let is_in_sync = |id: u64| {
+            let in_sync =
+                |node| !down.contains(&node) && followers.in_sync.contains(node, lag_max_ms, now_ms);
+            id == member.id() || node_of(id).is_some_and(in_sync)
+        };
+        let is_live = |id: u64| {
+            let responds =
+                |node| within_ms.is_some_and(|ms| followers.in_sync.heard_within(node, ms, now_ms));
+            id == member.id() || (is_in_sync(id) && node_of(id).is_some_and(responds))
+        };
+        let is_unchecked = planted(Mutant::RemovalIgnoresMajority);
+        members.next_step(&self.target, member.id(), |change| match change {
+            MemberChange::Add(new) => adding_members.try_take(key, new.node, down),
+            // An additional live voter cannot cost the majority, so a promotion need not wait for new responses.
+            MemberChange::Promote(new) => {
+                let promoted = raft_id(new);
+                !down.contains(&new.node)
+                    && has_caught_up(promoted, member, followers)
+                    && members.has_majority_after(change, |id| id == promoted || is_in_sync(id))
+            }
+            MemberChange::Remove(old) => {
+                is_unchecked || !members.is_voter(raft_id(old)) || members.has_majority_after(change, is_live)
+            }
+        })
+    }
+
+    /// Logs the target members that this group waits for because they are down or do not respond.
+    fn log_wait(&self, member: &RaftMember, shared: &mut Shared) {
+        let since_ms = self.progress.since_ms.unwrap_or(shared.now_ms);
+        let is_overdue = shared.now_ms >= since_ms + limits::MOVE_WAIT_UNLOGGED_MS;
+        let is_silent =
+            |progress: &raft::Progress| progress.state == ProgressState::Probe && !progress.recent_active;
+        for target in self.target.iter().filter(|target| target.id.node != member.node()) {
+            let peer = target.id.node;
+            let is_missing = shared.down.contains(&peer)
+                || (is_overdue && member.progress(raft_id(target.id)).is_some_and(is_silent));
+            if is_missing && shared.adding_members.should_log_wait(peer, shared.now_ms) {
+                tracing::warn!(
+                    key = ?member.key(),
+                    node = %member.node(),
+                    "reassignments are waiting for node {peer}, which is down or not responding; restart or remove \
+                     that node, or cancel them"
+                );
+            }
+        }
     }
 
     /// The leader's next step, if it is free to take one: the change to propose.
@@ -110,26 +172,29 @@ impl Reassignment {
         &mut self,
         member: &mut RaftMember,
         followers: &Followers,
+        lag_max_ms: u64,
         shared: &mut Shared,
     ) -> Option<MemberChange> {
         let free = !self.progress.is_changing && member.transferee().is_none();
         if self.target.is_empty() || self.progress.is_settled || !free || !member.is_confirmed() {
             return None;
         }
-        match self.next_step(member, followers) {
+        match self.next_step(member, followers, lag_max_ms, shared) {
             Step::Settled => {
                 self.progress.is_settled = true;
-                shared.adding_members.remove(&member.key());
+                shared.adding_members.release(member.key());
                 None
             }
-            Step::Wait => None,
+            Step::Wait => {
+                self.log_wait(member, shared);
+                None
+            }
             // Who has a change of members yet to apply refuses to campaign.
             Step::HandOver if !self.progress.may_hand_over => None,
             Step::HandOver => {
                 self.hand_over_to_target(member, followers, shared);
                 None
             }
-            Step::Propose(MemberChange::Add(_)) if !shared.may_add_member(member.key()) => None,
             Step::Propose(change) => {
                 self.progress.is_changing = true;
                 Some(change)
@@ -176,6 +241,7 @@ pub(crate) fn set_target(replica: &mut Replica, target: Vec<TargetMember>, share
     }
     reassignment.target = target;
     (reassignment.progress.is_settled, reassignment.progress.arrival_told) = (false, false);
+    reassignment.progress.since_ms = None;
     if member.leads() {
         member.wake_up(shared);
         member.mark_dirty(shared);

@@ -171,7 +171,7 @@ impl Replica {
 
     /// Whether the group consists of exactly its target members, as applied at this confirmed leader.
     pub fn has_reached_target(&self) -> bool {
-        self.reassignment.is_settled(&self.member, &self.followers)
+        self.reassignment.is_settled(&self.member)
     }
 
     /// Aborted transactions remembered here, for inspection.

@@ -76,7 +76,7 @@ fn end_leadership(replica: &mut Replica, hint: Option<NodeId>, shared: &mut Shar
     replica.followers.end_leadership();
     forget_leadership(replica);
     let member = &replica.member;
-    shared.adding_members.remove(&member.key());
+    shared.adding_members.release(member.key());
     shared.catch_up.forget(member.key());
     tell(hint.filter(|leader| *leader != member.node()), Vec::new(), member, shared);
 }

@@ -64,7 +64,7 @@ impl Replica {
         if member.leads() {
             followers.announce(settings.replica_lag_max_ms, member, shared);
             member.report_lost_snapshots(shared);
-            reassignment.tick(member, followers, shared);
+            reassignment.tick(member, shared);
             full_disk::hand_over_if_full(self, shared);
         }
     }
@@ -116,7 +116,8 @@ impl Replica {
 
     /// Proposes what waits, within the bounds of a ready: batches, control entries, one change of members.
     fn propose(&mut self, shared: &mut Shared) {
-        let change = self.reassignment.step(&mut self.member, &self.followers, shared);
+        let lag_max_ms = self.settings.replica_lag_max_ms;
+        let change = self.reassignment.step(&mut self.member, &self.followers, lag_max_ms, shared);
         if let Some(change) = change.filter(|_| planted(Mutant::MembersBeforeCommit)) {
             let _ = members::carry_out(self, change, shared);
         }

@@ -133,6 +133,9 @@ mutants! {
     JoiningCounts = "joining-counts",
     /// Which changes of members are committed is forgotten in a crash. Caught by: two leaders, lost-write.
     MembersForgotten = "members-forgotten",
+    /// A leader removes a voter although the remaining ones have no live majority. Caught by: a group that stops
+    /// accepting writes.
+    RemovalIgnoresMajority = "removal-ignores-majority",
     /// A leader changes the members of its group when it proposes to. Caught by: lost-write, two leaders.
     MembersBeforeCommit = "members-before-commit",
 
@@ -262,6 +265,7 @@ impl Mutant {
                 | Mutant::OpenTransactionsNotSaved
                 | Mutant::RemovedKeepsVote
                 | Mutant::JoiningCounts
+                | Mutant::RemovalIgnoresMajority
                 | Mutant::MembersBeforeCommit
                 | Mutant::MembersForgotten
                 | Mutant::CoordinatorUngated
