@@ -40,7 +40,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} partitions are under-replicated."
-          description: Look for a node that is down, unreachable or slow.
+          description: Look for a node that is down, unreachable or slow, or that was removed and not replaced.
 
       - alert: ChronikReplicasStopped
         expr: kafka_server_replicamanager_offlinereplicacount{job=~"chronik.*"} > 0

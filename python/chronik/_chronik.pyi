@@ -271,11 +271,14 @@ class Cluster:
     def add_node(self, rack: str | None, port: int | None) -> int:
         """Adds a node and returns its ID."""
 
-    def remove_node(self, node: int) -> None:
-        """Moves a node's replicas elsewhere and removes it permanently."""
+    def remove_node(self, node: int) -> list[str]:
+        """Moves a node's replicas elsewhere and removes it permanently. Returns warnings."""
 
-    def readmit(self, node: int) -> None:
-        """Makes a wiped and restarted node a voter again."""
+    def cancel_removal(self, node: int) -> None:
+        """Cancels a removal that has not finished."""
+
+    def readmit(self, node: int) -> str | None:
+        """Makes a wiped and restarted node a voter again. Returns a warning if partitions were lost."""
 
     def kill(self, node: int) -> None:
         """Stops a node like `kill -9`; writes in the OS page cache survive."""

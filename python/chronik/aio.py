@@ -273,6 +273,10 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         """As :meth:`chronik.Cluster.remove_node`."""
         await on_thread(self._blocking.remove_node, _plain(node))
 
+    async def cancel_removal(self, node: AsyncNode | int) -> None:
+        """As :meth:`chronik.Cluster.cancel_removal`."""
+        await on_thread(self._blocking.cancel_removal, _plain(node))
+
     async def leader(self, topic: str, partition: int = 0) -> AsyncNode:
         """As :meth:`chronik.Cluster.leader`."""
         return AsyncNode(await on_thread(self._blocking.leader, topic, partition))

@@ -393,22 +393,43 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
     def remove_node(self, node: Node | int) -> None:
         """Moves all replicas off a node and then removes it permanently. Clients keep working in the meantime.
 
-        If no other node can take a replica, the partition's replication factor drops by one.
+        If no other node can take a replica, the partition is under-replicated until :meth:`add_node` refills it. That,
+        and a loss of rack spread, is reported as a :class:`ChronikWarning`. Ctrl-C does not stop the removal.
 
         Args:
             node: The node or its ID.
 
         Raises:
-            ClusterTimeoutError: The replicas could not be moved, for example because a partition has no majority.
-            KafkaError: The controller rejected the removal.
+            ClusterTimeoutError: The replicas could not be moved, for example because a node failed in the meantime.
+            KafkaError: The removal would leave a partition or the metadata without a live majority, or was cancelled.
 
         Example:
             cluster.remove_node(3)
         """
         id = self._node_id("node", node)
         with self._disturb(f"removal of node {id}", id) as engine, self._changing_nodes():
-            engine.remove_node(id)
+            consequences = engine.remove_node(id)
             self._learn_nodes(engine)
+        for text in consequences:
+            warnings.warn(text, ChronikWarning, stacklevel=2)
+
+    def cancel_removal(self, node: Node | int) -> None:
+        """Cancels a :meth:`remove_node` that timed out, was interrupted or is waiting in another thread.
+
+        The node stays in the cluster, and its replicas move back to it in the background.
+
+        Args:
+            node: The node or its ID.
+
+        Raises:
+            KafkaError: The node is not being removed.
+
+        Example:
+            cluster.cancel_removal(3)
+        """
+        id = self._node_id("node", node)
+        with self._disturb(f"cancelled removal of node {id}", id) as engine:
+            engine.cancel_removal(id)
 
     # Snapshots and cluster-wide faults.
 

@@ -106,4 +106,4 @@ class InternalError(ChronikError, RuntimeError):
 
 
 class ChronikWarning(UserWarning):
-    """An option was accepted but may not do what is intended, such as a Kafka setting that has no effect."""
+    """An option or call was accepted but may not do what is intended, such as a Kafka setting that has no effect."""

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import warnings
 from typing import TYPE_CHECKING, NamedTuple, get_args
 
 from ._cluster import options
 from ._cluster.option_types import Unsynced
 from ._cluster.unknown_names import SuggestsAttributes
+from .errors import ChronikWarning
 
 if TYPE_CHECKING:
     from .cluster import Cluster
@@ -154,7 +156,9 @@ class Node(SuggestsAttributes):
     def readmit(self) -> None:
         """Makes a wiped and restarted node a voter again, as a new member of each of its Raft groups.
 
-        Returns when the node has caught up, so that the cluster tolerates the next failure.
+        Returns when the node has caught up, so that the cluster tolerates the next failure. A partition with fewer
+        than three replicas has no majority without the lost disk. It stays offline until its topic is deleted, and a
+        :class:`ChronikWarning` names it.
 
         Raises:
             ClusterStateError: The node is not running.
@@ -165,7 +169,9 @@ class Node(SuggestsAttributes):
             assert node.has_vote
         """
         with self._cluster._disturb(f"readmission of node {self._id}", self._id) as engine:
-            engine.readmit(self._id)
+            lost_partitions = engine.readmit(self._id)
+        if lost_partitions:
+            warnings.warn(lost_partitions, ChronikWarning, stacklevel=2)
 
     def restart(self) -> None:
         """Starts a stopped node with the same addresses and the data on its disk.

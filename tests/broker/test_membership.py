@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
 import chronik
 from chronik.testing import Connection
+from tests.support.cli import data
 from tests.support.idempotent import IdempotentSends
 from tests.support.readers import read_with_kafka_python
+from tests.support.web import Web
 
 TOPIC = "t"
 
@@ -44,3 +50,62 @@ def test_a_wiped_node_that_is_admitted_again_stands_in_for_another():
         with Connection(cluster.leader(TOPIC).bootstrap_servers, timeout=20) as connection:
             assert connection.produce(TOPIC, [b"held by two of three"]).error_code == 0
         assert read_with_kafka_python(wiped.pinned_bootstrap_servers, TOPIC, 1) == [b"held by two of three"]
+
+
+def test_a_removal_that_would_cost_the_majority_is_rejected():
+    with chronik.Cluster(3) as cluster:
+        cluster.create_topic(TOPIC)
+        cluster.node(3).kill()
+        with pytest.raises(chronik.KafkaError, match="partition t-0 without a live majority, because node 3 is down"):
+            cluster.remove_node(2)
+        with pytest.raises(chronik.KafkaError, match="not being removed"):
+            cluster.cancel_removal(2)
+        cluster.produce(TOPIC, b"still writable")
+
+
+def test_partitions_are_under_replicated_until_a_removed_node_is_replaced():
+    with chronik.Cluster(3, http=True, config={"offsets.topic.num.partitions": 1}) as cluster:
+        cluster.create_topic(TOPIC)
+        with Connection(cluster.bootstrap_servers, timeout=30) as connection:
+            assert connection.ask("FindCoordinator", 1, key="group")["error_code"] == 0
+
+        def under_replicated() -> tuple[int, int]:
+            rows = data(cluster, "topics list --internal")
+            in_web_ui = Web(cluster.http_url).api("cluster")["under_replicated_partitions"]
+            return sum(row["under_replicated"] for row in rows), in_web_ui
+
+        cluster.node(3).kill()
+        with pytest.warns(chronik.ChronikWarning, match="no other node can take the replicas of 2 partitions"):
+            cluster.remove_node(3)
+        cluster.wait_for(lambda: under_replicated() == (2, 2), 30)
+        cluster.add_node()
+        cluster.wait_for(lambda: under_replicated() == (0, 0), 30)
+        cluster.node(2).kill()
+        cluster.produce(TOPIC, b"held by nodes 1 and 4")
+
+
+def test_a_removal_that_waits_for_a_dead_node_is_logged_and_can_be_cancelled():
+    with chronik.Cluster(3) as cluster, ThreadPoolExecutor(1) as pool:
+        cluster.create_topic(TOPIC)
+        cluster.add_node().kill()
+        removal = pool.submit(cluster.remove_node, 3)
+        cluster.wait_for(lambda: "reassignments are waiting for node 4" in str(cluster.logs()), 30)
+        cluster.cancel_removal(3)
+        with pytest.raises(chronik.KafkaError, match="was cancelled"):
+            removal.result()
+        cluster.wait_for(
+            lambda: sorted(data(cluster, "topics describe t")["partitions"][0]["replicas"]) == [1, 2, 3], 30
+        )
+
+
+def test_readmission_reports_partitions_that_were_lost_with_the_disk():
+    with chronik.Cluster(3) as cluster:
+        cluster.create_topic("single", replication_factor=1)
+        wiped = cluster.leader("single")
+        wiped.wipe()
+        wiped.restart()
+        with pytest.warns(chronik.ChronikWarning, match="partition single-0 cannot recover"):
+            wiped.readmit()
+        assert wiped.has_vote
+        cluster.delete_topic("single")
+        cluster.create_topic("single", partitions=3, replication_factor=1)

@@ -125,13 +125,28 @@ impl Broker {
         self.parts.topics.create(topics, validate_only, deadline_ms).await
     }
 
-    /// Removes a node and returns when nobody counts on it any more: it can be switched off. Where no other node is
-    /// left for a replica the partition has one replica less.
+    /// Starts to move the replicas off a node, and returns warnings about the consequences.
     ///
     /// # Errors
-    /// [`RemovalError`]; the node may be on its way out all the same.
-    pub async fn remove_node(self: Rc<Self>, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
-        self.parts.removal.remove(node, deadline_ms).await
+    /// [`RemovalError`], for example if a partition or the metadata would be left without a live majority.
+    pub async fn start_removal(&self, node: NodeId, deadline_ms: u64) -> Result<Vec<String>, RemovalError> {
+        self.parts.removal.start(node, deadline_ms).await
+    }
+
+    /// Waits for a removal that has started and unregisters the node, which can then be switched off.
+    ///
+    /// # Errors
+    /// [`RemovalError::Unfinished`] reports the progress at the deadline; call again to continue.
+    pub async fn finish_removal(&self, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
+        self.parts.removal.finish(node, deadline_ms).await
+    }
+
+    /// Cancels a removal. The node's replicas move back to it in the background.
+    ///
+    /// # Errors
+    /// [`RemovalError`], for example if the node is not being removed.
+    pub async fn cancel_removal(&self, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
+        self.parts.removal.cancel(node, deadline_ms).await
     }
 
     /// Raises the cluster level to `level`, and returns when the metadata records it and every live node has stored it.

@@ -11,6 +11,7 @@ use chronik_wire::messages::alter_partition_reassignments::{
 use chronik_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsTopics,
 };
+use chronik_wire::messages::unregister_broker::UnregisterBrokerRequest;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 const FOUR: NodeId = NodeId(4);
@@ -263,4 +264,67 @@ fn a_node_that_was_down_when_its_replica_moved_away_cleans_up() {
     assert_eq!(cluster.send("t", "5"), 5);
     cluster.pass_ms(500);
     assert_eq!(values(&cluster.fetch(three, "t", 0, 1_000)).len(), 6);
+}
+
+/// Starts to remove a node through node 1.
+fn start_removal(cluster: &mut TestCluster, node: i32) -> Result<Vec<String>, String> {
+    let (broker, deadline_ms) = (cluster.node(NodeId(1)).broker.clone(), cluster.now_ms() + 5_000);
+    cluster.run(broker.start_removal(NodeId(node), deadline_ms)).map_err(|error| error.to_string())
+}
+
+fn finish_removal(cluster: &mut TestCluster, node: i32) -> Result<(), String> {
+    let (broker, deadline_ms) = (cluster.node(NodeId(1)).broker.clone(), cluster.now_ms() + 5_000);
+    cluster.run(broker.finish_removal(NodeId(node), deadline_ms)).map_err(|error| error.to_string())
+}
+
+fn cancel_removal(cluster: &mut TestCluster, node: i32) -> Result<(), String> {
+    let (broker, deadline_ms) = (cluster.node(NodeId(1)).broker.clone(), cluster.now_ms() + 5_000);
+    cluster.run(broker.cancel_removal(NodeId(node), deadline_ms)).map_err(|error| error.to_string())
+}
+
+#[test]
+fn a_node_that_the_majority_needs_is_not_removed_at_either_level() {
+    for start in [TestCluster::start, TestCluster::start_at_level_1] {
+        let mut cluster = start(3, &Options::default());
+        cluster.kill(NodeId(3));
+        cluster.pass_ms(2_000);
+        let response = cluster.call(NodeId(1), 0, &UnregisterBrokerRequest { broker_id: 2 });
+        assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
+        assert!(response.error_message.is_some_and(|message| message.contains("the metadata quorum")));
+        cluster.create_topic("t", 1, &[]);
+        let error = start_removal(&mut cluster, 2).expect_err("node 3 is down");
+        assert!(error.contains("partition t-0") && error.contains("node 3 is down"), "{error}");
+        // As if node 3 had failed after the check: the Raft leaders hold the steps back.
+        cluster.control(NodeId(1), Action::DrainBroker(DrainBroker { id: NodeId(2), live: vec![] }));
+        let error = finish_removal(&mut cluster, 2).expect_err("node 3 is down");
+        assert!(error.contains("waiting for partition t-0 to move; node 3 is down"), "{error}");
+        assert_eq!(cluster.send("t", "0"), 0);
+        cluster.restart(NodeId(3));
+        assert_eq!(finish_removal(&mut cluster, 2), Ok(()));
+    }
+}
+
+#[test]
+fn a_removal_is_cancelled_after_the_node_has_left_every_group() {
+    let mut cluster = four();
+    assert_eq!(start_removal(&mut cluster, 3), Ok(vec![]));
+    cluster.wait_for("node 3 to leave the quorum", |cluster| quorum(cluster) == [1, 2, 4]);
+    assert_eq!(cancel_removal(&mut cluster, 3), Ok(()));
+    assert_eq!(finish_removal(&mut cluster, 3), Err("the removal of node 3 was cancelled".to_owned()));
+    cluster.wait_for("node 3 to return", |cluster| quorum(cluster) == [1, 2, 3, 4]);
+    arrives(&mut cluster);
+    assert!(
+        assignment(&cluster).replicas.contains(&NodeId(3)) && !assignment(&cluster).replicas.contains(&FOUR)
+    );
+    assert_eq!(values(&cluster.fetch(NodeId(3), "t", 0, 1_000)).len(), 5);
+}
+
+#[test]
+fn a_removal_at_level_1_warns_of_the_old_rules_and_cannot_be_cancelled() {
+    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
+    cluster.create_topic("t", 1, &[]);
+    assert!(start_removal(&mut cluster, 3).is_ok_and(|warnings| warnings[0].contains("drops permanently")));
+    assert!(cancel_removal(&mut cluster, 3).is_err_and(|error| error.contains("needs cluster level 2")));
+    assert_eq!(finish_removal(&mut cluster, 3), Ok(()));
+    assert_eq!(assignment(&cluster).replication_factor(), 2);
 }

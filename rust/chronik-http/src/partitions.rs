@@ -19,10 +19,9 @@ pub(crate) struct Partition<'a> {
 }
 
 impl Partition<'_> {
-    /// As in Kafka a replica that is being added is not missed.
+    /// As in Kafka a replica that is being added is not missed, unless it fills a vacancy.
     pub(crate) fn is_under_replicated(&self) -> bool {
-        self.leader.is_some()
-            && self.in_sync.len() + self.assignment.adding.len() < self.assignment.replicas.len()
+        self.leader.is_some() && self.in_sync.len() < self.assignment.replication_factor()
     }
 }
 

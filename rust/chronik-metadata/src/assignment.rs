@@ -10,9 +10,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::types::{DirectoryId, NodeId};
 
-use crate::codec::coded_struct;
+use crate::codec::{Coded, coded_struct};
 use crate::command::BrokerRegistration;
 
 /// One member of a Raft group.
@@ -26,6 +27,17 @@ pub struct Member {
     pub directory: DirectoryId,
 }
 coded_struct!(Member { node: NodeId, generation: u32, directory: DirectoryId });
+
+/// A replica that the removal of its broker took from a partition. The record lets a cancellation return the replica,
+/// and without a successor it is a vacancy, which keeps the partition's replication factor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Displaced {
+    /// The broker that is being removed, or was.
+    pub(crate) from: NodeId,
+    /// The target replica that takes its place.
+    pub(crate) successor: Option<NodeId>,
+}
+coded_struct!(Displaced { from: NodeId, successor: Option<NodeId> });
 
 /// Where one partition lives.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,16 +59,37 @@ pub struct Assignment {
     pub adding: Vec<NodeId>,
     /// Replicas that a reassignment removes.
     pub removing: Vec<NodeId>,
+    /// Replicas that removals of brokers took. Always empty at level 1.
+    pub(crate) displaced: Vec<Displaced>,
 }
-coded_struct!(Assignment {
-    replicas: Vec<NodeId>,
-    designated: NodeId,
-    initial_members: Vec<NodeId>,
-    members: Vec<Member>,
-    last_generation: u32,
-    adding: Vec<NodeId>,
-    removing: Vec<NodeId>,
-});
+
+/// The form of level 1. A snapshot stores the displaced replicas separately.
+impl Coded for Assignment {
+    const BYTES_MIN: usize = 5 * Vec::<NodeId>::BYTES_MIN + NodeId::BYTES_MIN + u32::BYTES_MIN;
+
+    fn put(&self, out: &mut Vec<u8>) {
+        self.replicas.put(out);
+        self.designated.put(out);
+        self.initial_members.put(out);
+        self.members.put(out);
+        self.last_generation.put(out);
+        self.adding.put(out);
+        self.removing.put(out);
+    }
+
+    fn get(from: &mut Reader) -> Result<Self, DecodeError> {
+        Ok(Assignment {
+            replicas: Coded::get(from)?,
+            designated: Coded::get(from)?,
+            initial_members: Coded::get(from)?,
+            members: Coded::get(from)?,
+            last_generation: Coded::get(from)?,
+            adding: Coded::get(from)?,
+            removing: Coded::get(from)?,
+            displaced: Vec::new(),
+        })
+    }
+}
 
 impl Assignment {
     /// The assignment of a new partition, led by the first of `replicas`, each on the disk its broker is registered
@@ -75,6 +108,7 @@ impl Assignment {
             last_generation: 0,
             adding: Vec::new(),
             removing: Vec::new(),
+            displaced: Vec::new(),
         }
     }
 
@@ -96,6 +130,78 @@ impl Assignment {
     /// The replicas before the reassignment under way, or as they are.
     pub fn original(&self) -> Vec<NodeId> {
         self.replicas.iter().copied().filter(|node| !self.adding.contains(node)).collect()
+    }
+
+    /// The nodes of [`Assignment::target_members`].
+    pub(crate) fn target_nodes(&self) -> Vec<NodeId> {
+        self.target_members().map(|member| member.node).collect()
+    }
+
+    /// The removed brokers whose replicas no other broker could take.
+    pub fn vacancies(&self) -> impl Iterator<Item = NodeId> {
+        self.displaced.iter().filter(|replica| replica.successor.is_none()).map(|replica| replica.from)
+    }
+
+    /// The number of replicas that the partition should have, vacancies included. As in Kafka, an explicit
+    /// reassignment changes it when it completes.
+    pub fn replication_factor(&self) -> usize {
+        if self.displaced.is_empty() {
+            self.replicas.len().saturating_sub(self.adding.len())
+        } else {
+            self.target_members().count() + self.vacancies().count()
+        }
+    }
+
+    /// Records that the replica on `from` moves to `successor`, or leaves a vacancy.
+    pub(crate) fn displace(&mut self, from: NodeId, successor: Option<NodeId>) {
+        // If `from` succeeded an earlier broker, the new record replaces the old one: a replica has at most one.
+        self.displaced.retain(|replica| replica.successor != Some(from));
+        self.displaced.push(Displaced { from, successor });
+    }
+
+    /// Adds a replica on `node` if the partition has a vacancy and no replica there.
+    pub(crate) fn fill_vacancy(&mut self, node: NodeId, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) {
+        if self.target_members().any(|member| member.node == node) {
+            return;
+        }
+        let vacancies = self.displaced.iter_mut().filter(|replica| replica.successor.is_none());
+        // A returning broker takes its own vacancy, so that it is never listed as both replica and vacancy.
+        let Some(vacancy) = vacancies.min_by_key(|replica| replica.from != node) else { return };
+        vacancy.successor = Some(node);
+        let mut target = self.target_nodes();
+        target.push(node);
+        self.retarget(&target, brokers);
+    }
+
+    /// Returns the replica that the removal of `node` took. False if it took none.
+    pub(crate) fn give_back(
+        &mut self,
+        node: NodeId,
+        brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
+    ) -> bool {
+        let mut target = self.target_nodes();
+        if target.contains(&node) {
+            return false;
+        }
+        let Some(replica) = self.displaced.iter_mut().find(|replica| replica.from == node) else {
+            return false;
+        };
+        match target.iter_mut().find(|known| Some(**known) == replica.successor) {
+            Some(successor) => *successor = node,
+            None => target.push(node),
+        }
+        replica.successor = Some(node);
+        self.retarget(&target, brokers);
+        self.forget_displaced(|from| from != node);
+        true
+    }
+
+    /// Drops the records of displaced replicas that have a successor, once the partition has stopped moving and the
+    /// removal can no longer be cancelled.
+    pub(crate) fn forget_displaced(&mut self, is_draining: impl Fn(NodeId) -> bool) {
+        if !self.is_moving() {
+            self.displaced.retain(|replica| replica.successor.is_none() || is_draining(replica.from));
+        }
     }
 
     /// Begins to move to `target`, which replaces the target of a reassignment under way. Replicas that were there
@@ -128,6 +234,9 @@ impl Assignment {
     pub(crate) fn cancel(&mut self, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) {
         let original = self.original();
         self.retarget(&original, brokers);
+        for replica in &mut self.displaced {
+            replica.successor.take_if(|successor| !original.contains(successor));
+        }
     }
 
     /// The Raft group has arrived: the leaving replicas are gone.

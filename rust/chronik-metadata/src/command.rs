@@ -109,6 +109,11 @@ pub enum Action {
     },
     /// Begins to move all replicas away from a broker.
     DrainBroker(DrainBroker),
+    /// Undoes [`Action::DrainBroker`] for a broker that is still registered.
+    CancelRemoval {
+        /// The broker.
+        id: NodeId,
+    },
     /// Admits the disk that a broker is registered with now in place of its former one: its replicas get their votes
     /// back as new members.
     ReadmitBroker {
@@ -180,6 +185,7 @@ impl Action {
             | Action::AlterScramCredentials(_)
             | Action::CreateDelegationToken(_)
             | Action::ExpireDelegationToken { .. } => Level::V1,
+            Action::CancelRemoval { .. } => Level::V2,
             Action::RaiseLevel { level } => Level::V2.max(*level),
         }
     }
@@ -232,6 +238,10 @@ impl Coded for Action {
             Action::DrainBroker(drain) => {
                 out.push(9);
                 drain.put(out);
+            }
+            Action::CancelRemoval { id } => {
+                out.push(24);
+                id.put(out);
             }
             Action::ReadmitBroker { id } => {
                 out.push(10);
@@ -306,6 +316,7 @@ impl Coded for Action {
             19 => Action::CreateDelegationToken(Coded::get(from)?),
             20 => Action::ExpireDelegationToken { id: Coded::get(from)?, at_ms: Coded::get(from)? },
             21 => Action::RaiseLevel { level: Coded::get(from)? },
+            24 => Action::CancelRemoval { id: Coded::get(from)? },
             value => return Err(DecodeError::unknown("action", value)),
         })
     }

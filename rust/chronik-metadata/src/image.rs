@@ -268,6 +268,14 @@ impl MetaImage {
         Arc::make_mut(&mut self.draining).insert(node);
     }
 
+    /// A broker's removal is cancelled: it is the member of the metadata group that it was before.
+    pub(crate) fn clear_draining(&mut self, node: NodeId) {
+        if let Some(known) = Arc::make_mut(&mut self.quorum).get_mut(&node) {
+            known.leaves = false;
+        }
+        Arc::make_mut(&mut self.draining).remove(&node);
+    }
+
     /// A broker is gone. The disk it had in the end is the one it does not come back on.
     pub(crate) fn remember_left(&mut self, broker: &Broker) {
         Arc::make_mut(&mut self.draining).remove(&broker.id);

@@ -24,6 +24,7 @@ mod image;
 pub mod limits;
 mod placement;
 mod quorum;
+pub mod removal;
 mod reply;
 mod resolve;
 mod snapshot;

@@ -65,3 +65,6 @@ pub const DELEGATION_TOKEN_PRINCIPAL_BYTES_MAX: usize = 4_096;
 pub const CLUSTER_ID_BYTES: usize = 22;
 /// Producer ids handed out at a time.
 pub const PRODUCER_ID_BLOCK: i32 = 1_000;
+
+/// Partitions that one error or warning lists by name; the others are only counted.
+pub const PARTITIONS_NAMED_MAX: usize = 5;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_wire::codec::DecodeError;
 use chronik_wire::level::Level;
-use chronik_wire::types::{NodeId, Offset};
+use chronik_wire::types::{NodeId, Offset, TopicId};
 
 use crate::apply::quotas::Quotas;
-use crate::assignment::Assignment;
+use crate::assignment::{Assignment, Displaced};
 use crate::codec::{self, Coded, coded_struct};
 use crate::command::{
     Acl, BrokerRegistration, CommandId, DelegationToken, Endpoint, ScramCredential, ScramMechanism,
@@ -71,12 +71,22 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
 /// The state that exists only from cluster level 2 on.
 struct Level2Fields {
     level: Level,
+    /// The displaced replicas of each partition that has any, by topic and partition index.
+    displaced: BTreeMap<TopicId, BTreeMap<u32, Vec<Displaced>>>,
 }
-coded_struct!(Level2Fields { level: Level });
+coded_struct!(Level2Fields { level: Level, displaced: BTreeMap<TopicId, BTreeMap<u32, Vec<Displaced>>> });
 
 impl Level2Fields {
     fn from_image(image: &MetaImage) -> Self {
-        Level2Fields { level: image.level }
+        let mut displaced = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for topic in image.topics() {
+            for (index, assignment) in
+                (0..).zip(&topic.partitions).filter(|(_, one)| !one.displaced.is_empty())
+            {
+                displaced.entry(topic.id).or_default().insert(index, assignment.displaced.clone());
+            }
+        }
+        Level2Fields { level: image.level, displaced }
     }
 
     fn restore(self, image: &mut MetaImage) -> Result<(), DecodeError> {
@@ -84,6 +94,16 @@ impl Level2Fields {
             return Err(DecodeError::inconsistent("a snapshot of level 2 has a lower cluster level"));
         }
         image.level = self.level;
+        let invalid = || DecodeError::inconsistent("displaced replicas are empty or belong to no partition");
+        for (id, partitions) in self.displaced {
+            let mut topic =
+                Topic::clone(image.topic_by_id(id).filter(|_| !partitions.is_empty()).ok_or_else(invalid)?);
+            for (index, displaced) in partitions {
+                let assignment = topic.partitions.get_mut(index as usize).filter(|_| !displaced.is_empty());
+                assignment.ok_or_else(invalid)?.displaced = displaced;
+            }
+            image.put_topic(topic);
+        }
         Ok(())
     }
 }

@@ -27,6 +27,9 @@ pub enum NodeError {
     /// The node is still a member of its cluster.
     #[error("node {node} was not removed: {problem}")]
     Removal { node: NodeId, problem: String },
+    /// The removal of a node was not cancelled.
+    #[error("cannot cancel the removal of node {node}: {problem}")]
+    Cancellation { node: NodeId, problem: String },
     /// A thread of the node has ended.
     #[error("the node has stopped; start it again")]
     Stopped,

@@ -202,6 +202,10 @@ pub const CLIENT_IDS_SHOWN_MAX: usize = 10;
 
 /// How long the replicas of a node that leaves the cluster may take to move away.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a node waits for a removal to finish before it reports the progress.
+pub const REMOVAL_PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+/// How often `remove` repeats a progress line that has not changed.
+pub const REMOVAL_REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Time between two looks at the space left on a node's volume.
 pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(2);

@@ -456,13 +456,18 @@ impl Cluster {
         self.call(py, move |cluster| cluster.add_node(&newcomer)).map(|node| node.0)
     }
 
-    /// A node leaves for good, its replicas first.
-    fn remove_node(&self, py: Python<'_>, node: i32) -> PyResult<()> {
+    /// A node leaves for good, its replicas first. Returns warnings.
+    fn remove_node(&self, py: Python<'_>, node: i32) -> PyResult<Vec<String>> {
         self.call(py, move |cluster| cluster.remove_node(NodeId(node)))
     }
 
-    /// The disk a node runs on takes the place of the one it lost.
-    fn readmit(&self, py: Python<'_>, node: i32) -> PyResult<()> {
+    /// Cancels a removal that has not finished.
+    fn cancel_removal(&self, py: Python<'_>, node: i32) -> PyResult<()> {
+        self.call(py, move |cluster| cluster.cancel_removal(NodeId(node)))
+    }
+
+    /// The disk a node runs on takes the place of the one it lost. Returns a warning about lost partitions.
+    fn readmit(&self, py: Python<'_>, node: i32) -> PyResult<Option<String>> {
         self.call(py, move |cluster| cluster.readmit(NodeId(node)))
     }
 

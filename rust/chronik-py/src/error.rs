@@ -103,7 +103,10 @@ fn node_class(error: &NodeError) -> &'static str {
         NodeError::Bind { .. } => "AddressError",
         NodeError::DataDirectory { .. } | NodeError::System { .. } => "SystemRefusedError",
         NodeError::StillRunning { .. } => "ClusterTimeoutError",
-        NodeError::Start { .. } | NodeError::Removal { .. } | NodeError::Stopped => "ClusterStateError",
+        NodeError::Start { .. }
+        | NodeError::Removal { .. }
+        | NodeError::Cancellation { .. }
+        | NodeError::Stopped => "ClusterStateError",
     }
 }
 

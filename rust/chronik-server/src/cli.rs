@@ -28,7 +28,13 @@ enum Command {
     /// Check whether the node with these settings is ready. Exits with 0 if it is, and with 1 otherwise.
     Health,
     /// Permanently remove a node from its cluster. Its replicas move to the other nodes and its process exits.
-    Remove,
+    /// Rejected if a partition would lose its live majority. Ctrl-C stops only this command: run it again to
+    /// finish the removal.
+    Remove {
+        /// Cancel a removal that has not finished, and move the node's replicas back
+        #[arg(long)]
+        cancel: bool,
+    },
     /// Print the partitions, segments, batches and records in a data directory. Read-only, and safe while the
     /// node is running. Exits with 1 if it finds corrupt data.
     Dump(Request),
@@ -115,6 +121,8 @@ pub(crate) enum Action {
     Health,
     /// Take the node out of its cluster.
     Remove,
+    /// Cancel the node's removal.
+    CancelRemoval,
     /// Show what a data directory holds.
     Dump(Request),
 }
@@ -141,7 +149,8 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         }
         None | Some(Command::Start | Command::Standalone) => Action::Start,
         Some(Command::Health) => Action::Health,
-        Some(Command::Remove) => Action::Remove,
+        Some(Command::Remove { cancel: false }) => Action::Remove,
+        Some(Command::Remove { cancel: true }) => Action::CancelRemoval,
         Some(Command::Dump(request)) => Action::Dump(request),
     };
     Ok(Invocation { action, ..Invocation::from(parsed.options) })
@@ -197,6 +206,7 @@ mod tests {
         let remove = parsed("chronik-server remove --node-id 4 --join host:5001").unwrap();
         assert_eq!((plain.action, remove.action), (Action::Start, Action::Remove));
         assert_eq!(remove.flags["--join"], "host:5001");
+        assert_eq!(parsed("chronik-server remove --cancel").unwrap().action, Action::CancelRemoval);
         assert_eq!(parsed("chronik-server health").unwrap().action, Action::Health);
         let dump = parsed("chronik-server dump data/1 --topic orders --from 7").unwrap().action;
         let Action::Dump(request) = dump else { panic!("{dump:?}") };

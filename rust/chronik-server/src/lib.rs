@@ -98,8 +98,11 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     for note in &findings.notes {
         tracing::info!("{note}");
     }
-    let remove = invocation.action == Action::Remove;
-    let ended = if remove { serve::remove(&settings) } else { serve::run(&settings) };
+    let ended = match invocation.action {
+        Action::Remove => serve::remove(&settings),
+        Action::CancelRemoval => serve::cancel_removal(&settings),
+        _ => serve::run(&settings),
+    };
     match ended {
         Ok(()) => EXIT_OK,
         Err(error) => {

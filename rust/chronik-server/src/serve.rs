@@ -201,13 +201,33 @@ fn listeners(settings: &Settings) -> Vec<(&'static str, HostPort)> {
 /// Takes the node out of its cluster, by way of any other of its nodes. The node itself need not run.
 pub(crate) fn remove(settings: &Settings) -> Result<(), ServeError> {
     let options = options(settings);
-    let peers = options.peers.values();
-    let addresses: Vec<HostPort> = options.join.iter().chain(peers).cloned().collect();
-    tracing::info!("removing node {}; its replicas move to the other nodes", options.node);
-    chronik_node::remove_node(options.node, &addresses, &options.cluster_name, &options.config)
-        .map_err(ServeError::Remove)?;
+    chronik_node::remove_node(
+        options.node,
+        &peer_addresses(&options),
+        &options.cluster_name,
+        &options.config,
+    )
+    .map_err(ServeError::Remove)?;
     tracing::info!("node {} has been removed from the cluster; its files were not deleted", options.node);
     Ok(())
+}
+
+/// Cancels the node's removal, by way of any other node of its cluster.
+pub(crate) fn cancel_removal(settings: &Settings) -> Result<(), ServeError> {
+    let options = options(settings);
+    chronik_node::cancel_removal(
+        options.node,
+        &peer_addresses(&options),
+        &options.cluster_name,
+        &options.config,
+    )
+    .map_err(ServeError::Remove)?;
+    tracing::info!("the removal of node {} is cancelled; its replicas are moving back", options.node);
+    Ok(())
+}
+
+fn peer_addresses(options: &NodeOptions) -> Vec<HostPort> {
+    options.join.iter().chain(options.peers.values()).cloned().collect()
 }
 
 /// Says when the node is part of a cluster with a controller, and now and then that it is not yet. Gives up, with the

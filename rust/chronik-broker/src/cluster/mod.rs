@@ -3,6 +3,7 @@
 pub(crate) mod bootstrap;
 mod heartbeats;
 pub(crate) mod levels;
+pub(crate) mod lost_disk;
 pub(crate) mod membership;
 pub(crate) mod registration;
 pub(crate) mod removal;

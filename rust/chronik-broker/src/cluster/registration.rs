@@ -7,8 +7,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_metadata::{Action, BrokerListeners, BrokerRegistration, ItemError, MetaImage};
+use chronik_wire::types::Offset;
 
 use super::Cluster;
+use super::lost_disk::lost_disk_warning;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::limits;
 use crate::node_state::NodeState;
@@ -85,6 +87,18 @@ impl Registration {
             || self.controller.call(Action::RaiseLevel { level }, deadline_ms).await.is_ok()
     }
 
+    /// After the readmission of a new disk, logs the partitions that were lost with the old one.
+    async fn report_lost_partitions(self: Rc<Self>, readmitted_at: Offset) {
+        let node = self.node.config.node;
+        let mut images = self.node.metadata.subscribe();
+        let is_readmitted = |image: &Arc<MetaImage>| image.offset >= readmitted_at;
+        let Ok(image) = images.wait_for(is_readmitted).await.map(|image| Arc::clone(&image)) else { return };
+        // Readmission gives each lost replica a new generation; partitions created since then begin at 0.
+        if let Some(warning) = lost_disk_warning(&image, node, |member| member.generation != 0) {
+            tracing::error!(node = node.0, "{warning}");
+        }
+    }
+
     /// Named listeners of an earlier start: only the metadata at the registration tells whether there were some.
     async fn forget_former_listeners(&self) {
         let config = &self.node.config;
@@ -109,7 +123,7 @@ impl Registration {
         }
     }
 
-    async fn register(&self, deadline_ms: u64) -> bool {
+    async fn register(self: &Rc<Self>, deadline_ms: u64) -> bool {
         let config = &self.node.config;
         let Some((directory, votes)) = self.cluster.voter_status(deadline_ms).await else { return false };
         let identify = Action::SetClusterId { cluster_id: config.cluster_id_proposal.clone() };
@@ -151,9 +165,16 @@ impl Registration {
                     reply.body.rejection().into_iter().for_each(refused);
                 }
                 if config.asks_admission {
+                    let admitted =
+                        self.node.image().quorum_member(config.node).map(|member| member.directory);
+                    let is_new_disk =
+                        admitted.map_or(!self.node.start.had_metadata(), |known| known != directory);
                     let admit = Action::ReadmitBroker { id: config.node };
                     let Ok(reply) = self.controller.call(admit, deadline_ms).await else { return false };
                     reply.body.rejection().into_iter().for_each(refused);
+                    if is_new_disk {
+                        self.runtime.spawn(Box::pin(Rc::clone(self).report_lost_partitions(reply.at)));
+                    }
                 }
                 self.node.start.set_registered(reply.at);
             }

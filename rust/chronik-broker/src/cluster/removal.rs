@@ -1,13 +1,16 @@
-//! Taking a node out of the cluster for good: its replicas move away, it loses its vote, and it is forgotten.
+//! Removes a node from the cluster permanently: its replicas move away, it loses its vote, and it is unregistered.
 //!
-//! Any other node does it for whoever asks. Every step is decided by the controller and carried out by the Raft groups;
-//! here it is asked for and waited for, so whoever was interrupted begins again without harm. The node itself learns of
-//! it from its peers, which know it no more; a node that is dead is removed in the same way.
+//! Any other node can drive a removal. All state is in the metadata, so a removal that is interrupted can be continued
+//! or cancelled through another node. The replicas move by themselves once it has started, but the node is unregistered
+//! only by a caller that waits for the end. The removed node learns of it from its peers, which no longer accept it.
 
+use std::collections::BTreeSet;
+use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_metadata::{Action, DrainBroker};
+use chronik_metadata::removal::{PartitionList, RemovalCheck, nodes_are};
+use chronik_metadata::{Action, DrainBroker, MetaImage};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
@@ -20,29 +23,58 @@ use crate::node_state::NodeState;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 
-/// Why a node was not removed. What was done so far stays; asking again goes on from there.
+/// Why a node was not removed, or its removal not cancelled.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RemovalError {
     /// The node that was asked is the one to remove.
     #[error("node {0} cannot remove itself; ask another one")]
     Own(NodeId),
-    /// The controller refused, or was not reached.
+    /// The request was rejected, or the controller was not reached.
     #[error(transparent)]
     Controller(#[from] ControllerError),
-    /// The replicas of the node did not all move away.
-    #[error("node {node} still holds {replicas} replicas; does a majority of their partitions run?")]
-    NotEmpty {
-        /// The node.
-        node: NodeId,
-        /// How many replicas it has left.
-        replicas: usize,
-    },
-    /// The metadata group still counts on the node.
-    #[error("node {node} still has its vote among the controllers; does a majority of the nodes run?")]
-    StillVotes {
-        /// The node.
-        node: NodeId,
-    },
+    /// The removal is still in progress at the deadline.
+    #[error("the removal has not finished: {0}")]
+    Unfinished(RemovalProgress),
+    /// Another caller cancelled the removal.
+    #[error("the removal of node {0} was cancelled")]
+    Cancelled(NodeId),
+}
+
+/// What is left of a removal, and what it waits for.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RemovalProgress {
+    /// Partitions that still have a replica on the node.
+    remaining: PartitionList,
+    /// Those of them that have no leader.
+    leaderless: PartitionList,
+    /// Those of them that were assigned to the node after the removal began, which level 1 allows.
+    reassigned: PartitionList,
+    /// Nodes that are down and that the remaining steps need.
+    down: BTreeSet<NodeId>,
+}
+
+impl fmt::Display for RemovalProgress {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.remaining.is_empty() {
+            formatter.write_str("all replicas have moved; waiting for the metadata quorum to change")?;
+        } else {
+            write!(formatter, "waiting for {} to move", self.remaining)?;
+        }
+        if !self.down.is_empty() {
+            write!(formatter, "; {} down", nodes_are(&self.down))?;
+        }
+        if !self.leaderless.is_empty() {
+            write!(formatter, "; there is no leader for {}", self.leaderless)?;
+        }
+        if !self.reassigned.is_empty() {
+            write!(
+                formatter,
+                "; start the removal again to move {}, assigned to the node since",
+                self.reassigned
+            )?;
+        }
+        Ok(())
+    }
 }
 
 /// Removes other nodes from the cluster.
@@ -59,39 +91,121 @@ impl Removal {
         Removal { node, hosts, runtime, controller }
     }
 
-    /// Removes a node and returns when nobody counts on it any more: it can be switched off. Where no other node is
-    /// left for a replica the partition has one replica less.
-    ///
-    /// # Errors
-    /// [`RemovalError`]; the node may be on its way out all the same.
-    pub(crate) async fn remove(&self, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
+    /// Starts to remove a node if that is safe, and returns warnings about the consequences.
+    pub(crate) async fn start(&self, node: NodeId, deadline_ms: u64) -> Result<Vec<String>, RemovalError> {
         if node == self.node.config.node {
             return Err(RemovalError::Own(node));
         }
-        let live = self.node.view(|view| view.live());
-        let drained =
-            self.send_command(Action::DrainBroker(DrainBroker { id: node, live }), deadline_ms).await?;
-        let empty = |image: &chronik_metadata::MetaImage| {
-            image.offset >= drained && image.partitions_of(node).next().is_none()
-        };
-        if !self.controller.await_image(deadline_ms, empty).await {
-            let replicas = self.node.image().partitions_of(node).count();
-            return Err(RemovalError::NotEmpty { node, replicas });
+        let (live, warnings) = self.check(node, deadline_ms).await?;
+        let at = self.send_command(Action::DrainBroker(DrainBroker { id: node, live }), deadline_ms).await?;
+        for warning in &warnings {
+            tracing::warn!(node = self.node.config.node.0, "{warning}");
         }
-        if !self.await_quorum(self.node.image().offset, deadline_ms).await? {
-            return Err(RemovalError::StillVotes { node });
+        self.controller.await_image(deadline_ms, |image| image.offset >= at).await;
+        Ok(warnings)
+    }
+
+    /// Waits until no Raft group counts on a node whose removal has started, and then unregisters it.
+    pub(crate) async fn finish(&self, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
+        if node == self.node.config.node {
+            return Err(RemovalError::Own(node));
+        }
+        // The removal may have been started through another node.
+        self.catch_up(deadline_ms).await?;
+        let is_over =
+            |image: &MetaImage| !image.is_draining(node) || image.partitions_of(node).next().is_none();
+        let is_unused = self.controller.await_image(deadline_ms, is_over).await
+            && self.await_quorum(node, self.node.image().offset, deadline_ms).await?;
+        let image = self.node.image();
+        if !image.brokers.contains_key(&node) {
+            return Ok(());
+        }
+        if !image.is_draining(node) {
+            return Err(RemovalError::Cancelled(node));
+        }
+        if !is_unused {
+            return Err(RemovalError::Unfinished(self.progress(&image, node)));
         }
         match self.send_command(Action::UnregisterBroker { id: node }, deadline_ms).await {
             Ok(at) => {
                 self.controller.await_image(deadline_ms, |image| image.offset >= at).await;
                 Ok(())
             }
-            // Somebody else has removed it meanwhile.
+            // Another caller has finished the removal in the meantime.
             Err(ControllerError::Refused(error)) if error.code == ErrorCode::BROKER_ID_NOT_REGISTERED => {
                 Ok(())
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Cancels a removal. The node's replicas move back to it in the background.
+    pub(crate) async fn cancel(&self, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
+        let at = self.send_command(Action::CancelRemoval { id: node }, deadline_ms).await?;
+        self.controller.await_image(deadline_ms, |image| image.offset >= at).await;
+        Ok(())
+    }
+
+    /// Checks that every Raft group keeps a live majority without `node`. Returns the live nodes that the result is
+    /// based on, and the warnings.
+    pub(crate) async fn check(
+        &self,
+        node: NodeId,
+        deadline_ms: u64,
+    ) -> Result<(Vec<NodeId>, Vec<String>), ControllerError> {
+        self.catch_up(deadline_ms).await?;
+        // A node that has just started counts as down until its first heartbeat arrives.
+        let retry_until_ms = deadline_ms.min(self.runtime.now_ms() + self.node.config.peer_timeout_ms);
+        loop {
+            let (image, live) = (self.node.image(), self.node.view(|view| view.live()));
+            let may_improve = image.brokers.keys().any(|broker| !live.contains(broker));
+            let check =
+                RemovalCheck { image: &image, live: &live, initial_members: &self.node.config.voters };
+            match check.check(node) {
+                Ok(warnings) => return Ok((live, warnings)),
+                Err(_) if may_improve && self.runtime.now_ms() < retry_until_ms => {
+                    self.pause(retry_until_ms).await
+                }
+                Err(error) => return Err(ControllerError::Refused(error)),
+            }
+        }
+    }
+
+    fn progress(&self, image: &MetaImage, node: NodeId) -> RemovalProgress {
+        let live = self.node.view(|view| view.live());
+        let mut progress = RemovalProgress::default();
+        for (key, topic, assignment) in image.partitions_of(node) {
+            progress.remaining.push(&topic.name, key);
+            progress.down.extend(assignment.target_members().map(|member| member.node));
+            if self.node.view(|view| view.leader(key)).is_none() {
+                progress.leaderless.push(&topic.name, key);
+            }
+            if !assignment.removing.contains(&node) {
+                progress.reassigned.push(&topic.name, key);
+            }
+        }
+        if progress.remaining.is_empty() {
+            progress.down.extend(image.brokers.keys());
+        }
+        progress.down.retain(|other| *other != node && !live.contains(other));
+        progress
+    }
+
+    /// Waits until the image holds every command that was acknowledged before the call.
+    async fn catch_up(&self, deadline_ms: u64) -> Result<(), ControllerError> {
+        let started_ms = self.runtime.now_ms();
+        while self.controller.barrier(deadline_ms).await.is_err() {
+            if self.runtime.now_ms() >= deadline_ms {
+                return Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms });
+            }
+            self.pause(deadline_ms).await;
+        }
+        Ok(())
+    }
+
+    async fn pause(&self, deadline_ms: u64) {
+        let pause_ms = self.runtime.now_ms() + limits::QUORUM_QUESTION_PAUSE_MS;
+        self.runtime.sleep_until(pause_ms.min(deadline_ms)).await;
     }
 
     /// Has the controller do something; where in the metadata it is done.
@@ -104,9 +218,14 @@ impl Removal {
     }
 
     /// Waits until the metadata group consists of the members that the metadata at `applied` wants, and a majority of
-    /// them knows. False when that takes too long.
-    async fn await_quorum(&self, applied: Offset, deadline_ms: u64) -> Result<bool, ControllerError> {
-        while self.runtime.now_ms() < deadline_ms {
+    /// them knows. False when that takes too long, or the removal of `node` has ended.
+    async fn await_quorum(
+        &self,
+        node: NodeId,
+        applied: Offset,
+        deadline_ms: u64,
+    ) -> Result<bool, ControllerError> {
+        while self.runtime.now_ms() < deadline_ms && self.node.image().is_draining(node) {
             let settled = match self.controller.leader().await {
                 Some(leader) if leader == self.node.config.node => self.is_quorum_settled(applied),
                 Some(leader) => {
@@ -119,8 +238,7 @@ impl Removal {
             if settled {
                 return Ok(true);
             }
-            let pause_ms = self.runtime.now_ms() + limits::QUORUM_QUESTION_PAUSE_MS;
-            self.runtime.sleep_until(pause_ms.min(deadline_ms)).await;
+            self.pause(deadline_ms).await;
         }
         Ok(false)
     }

@@ -1,7 +1,8 @@
 //! UnregisterBroker (key 64), version 0.
 //!
-//! Behaviour: any node takes it; the controller forgets a broker that is gone for good. One that holds replicas is
-//! refused with 42, one that nobody knows is BROKER_ID_NOT_REGISTERED. A broker that still runs is forgotten all the
+//! Behaviour: any node takes it; the controller forgets a broker that is gone for good. One that holds replicas, or
+//! without which the metadata quorum has no live majority, is rejected with INVALID_REQUEST;
+//! one that nobody knows is BROKER_ID_NOT_REGISTERED. A broker that still runs is forgotten all the
 //! same. Unlike in Kafka it comes back on an empty disk only. Tests: tests/administration/quorum.rs.
 
 use chronik_metadata::{Action, ReplyBody};
@@ -17,8 +18,11 @@ pub(crate) async fn handle(
     context: Context,
     request: UnregisterBrokerRequest,
 ) -> Answer<UnregisterBrokerResponse> {
-    let action = Action::UnregisterBroker { id: NodeId(request.broker_id) };
-    let reply = context.broker.controller.call(action, context.admin_deadline_ms()).await;
+    let (id, deadline_ms) = (NodeId(request.broker_id), context.admin_deadline_ms());
+    let reply = match context.broker.removal.check(id, deadline_ms).await {
+        Ok(_) => context.broker.controller.call(Action::UnregisterBroker { id }, deadline_ms).await,
+        Err(error) => Err(error),
+    };
     let outcome = reply.and_then(|reply| match reply.body {
         ReplyBody::Done => Ok(()),
         other => Err(ControllerError::from_reply(&other)),

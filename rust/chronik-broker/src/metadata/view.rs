@@ -143,18 +143,24 @@ impl MetadataView {
                 };
             }
             let leader = view.leader(key).map(|(leader, _)| leader);
+            // As in Kafka, a removed broker stays listed as an offline replica until it is replaced, so that every tool
+            // counts the partition as under-replicated.
+            let vacancies = || {
+                assignment.vacancies().filter(|node| !assignment.replicas.contains(node)).map(|node| node.0)
+            };
             ListedPartition {
                 error_code: if leader.is_some() { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
                 index,
                 leader_id: leader.map_or(NOBODY, |leader| leader.0),
                 leader_epoch,
-                replicas: ids(&assignment.replicas),
+                replicas: assignment.replicas.iter().map(|node| node.0).chain(vacancies()).collect(),
                 in_sync: known.map_or_else(Vec::new, |known| ids(&known.isr)),
                 offline: assignment
                     .replicas
                     .iter()
                     .filter(|node| !view.is_alive(**node))
                     .map(|node| node.0)
+                    .chain(vacancies())
                     .collect(),
             }
         })

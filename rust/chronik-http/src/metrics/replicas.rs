@@ -34,7 +34,7 @@ const OFFLINE: Metric = (
 const LEADERS: Metric = ("kafka_server_replicamanager_leadercount", "Partitions that this node leads.");
 const UNDER_REPLICATED: Metric = (
     "kafka_server_replicamanager_underreplicatedpartitions",
-    "Partitions that this node leads and that have a replica outside the ISR.",
+    "Partitions that this node leads and whose ISR is smaller than their replication factor.",
 );
 const REASSIGNING: Metric = (
     "kafka_server_replicamanager_reassigningpartitions",

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use chronik_wire::types::NodeId;
 
+use super::reassignments::{fill_vacancies, forget_displaced};
 use crate::command::{BrokerListeners, BrokerRegistration, Endpoint};
 use crate::controller::State;
 use crate::limits;
@@ -53,6 +54,7 @@ pub(crate) fn register(state: &mut State, registration: &BrokerRegistration) -> 
     }
     Arc::make_mut(&mut state.image.brokers).insert(registration.id, Arc::new(registration.clone()));
     state.image.join_quorum(registration);
+    fill_vacancies(&mut state.image, registration.id);
     Ok(ReplyBody::Done)
 }
 
@@ -124,6 +126,7 @@ pub(crate) fn unregister(state: &mut State, id: NodeId) -> Result<ReplyBody, Ite
     state.image.set_broker_overrides(Some(id), Default::default());
     state.image.set_listeners(id, Default::default());
     state.image.remember_left(&broker);
+    forget_displaced(&mut state.image);
     Ok(ReplyBody::Done)
 }
 

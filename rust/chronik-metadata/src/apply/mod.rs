@@ -62,6 +62,7 @@ pub(crate) fn run(state: &mut State, action: &Action) -> ReplyBody {
         Action::CreateDelegationToken(create) => delegation_tokens::create(state, create),
         Action::ExpireDelegationToken { id, at_ms } => delegation_tokens::expire(state, id, *at_ms),
         Action::DrainBroker(drain) => reassignments::drain(state, drain),
+        Action::CancelRemoval { id } => reassignments::cancel_removal(state, *id),
         Action::ReadmitBroker { id } => reassignments::readmit(state, *id),
         Action::ReplaceReplicas { broker, replicas } => reassignments::replace(state, *broker, replicas),
         Action::AllocateProducerIds { broker } => brokers::allocate_producer_ids(state, *broker),

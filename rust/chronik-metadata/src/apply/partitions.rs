@@ -44,12 +44,18 @@ fn create_one(state: &mut State, wish: &MorePartitions, live: &[NodeId]) -> Resu
     partition_count(wish.count, 1)?;
     let added = wanted - present;
     // What a reassignment adds for a while is no part of the factor.
-    let replicas = topic.partitions.first().map_or(1, |first| first.original().len());
-    let partitions = match &wish.assignments {
+    let factor = topic.partitions.first().map_or(1, Assignment::replication_factor);
+    // While removed brokers are not replaced, new partitions begin with the same vacancies as the first one.
+    let vacancies: Vec<NodeId> = topic.partitions.iter().take(1).flat_map(Assignment::vacancies).collect();
+    let replicas = factor - vacancies.len();
+    let mut partitions = match &wish.assignments {
         Some(by_hand) => check_manual(state, added, replicas, by_hand)?,
         None => place(state, live, added, replicas)?,
     };
     check_partition_limit(state, added)?;
+    for assignment in &mut partitions {
+        vacancies.iter().for_each(|node| assignment.displace(*node, None));
+    }
     state.cursor = state.cursor.wrapping_add(added as u64);
     let partitions = topic.partitions.iter().cloned().chain(partitions).collect();
     let id = topic.id;

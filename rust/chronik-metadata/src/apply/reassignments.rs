@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::brokers::not_registered;
@@ -41,10 +42,13 @@ fn alter_one(state: &mut State, wish: &AlterReassignment, same_factor: bool) -> 
                 ),
             ));
         }
-        None => assignment.cancel(&state.image.brokers),
+        None => {
+            check_not_draining(&state.image, &assignment.original())?;
+            assignment.cancel(&state.image.brokers);
+        }
         Some(target) => {
             check_target(&state.image, target)?;
-            let factor = assignment.original().len();
+            let factor = assignment.replication_factor();
             if same_factor && target.len() != factor {
                 return Err(ItemError::new(
                     ErrorCode::INVALID_REPLICATION_FACTOR,
@@ -55,6 +59,8 @@ fn alter_one(state: &mut State, wish: &AlterReassignment, same_factor: bool) -> 
                 ));
             }
             assignment.retarget(target, &state.image.brokers);
+            // An explicit target also sets the replication factor.
+            assignment.displaced.clear();
         }
     }
     put(&mut state.image, &topic, [(PartitionKey::new(topic.id, wish.partition), assignment)]);
@@ -72,6 +78,21 @@ fn check_target(image: &MetaImage, target: &[NodeId]) -> Result<(), ItemError> {
     Ok(())
 }
 
+/// Rejects replicas on a broker that is being removed, because the removal could then never finish. Level 1 accepts
+/// them.
+pub(crate) fn check_not_draining(image: &MetaImage, replicas: &[NodeId]) -> Result<(), ItemError> {
+    match replicas.iter().find(|node| image.level >= Level::V2 && image.is_draining(**node)) {
+        Some(node) => Err(ItemError::new(
+            ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+            format!(
+                "The partition would have a replica on broker {node}, which is being removed from the cluster. \
+                 Choose other brokers, or cancel the removal first."
+            ),
+        )),
+        None => Ok(()),
+    }
+}
+
 /// Notes which Raft groups consist of their target members now. What is out of date is ignored: its leader reports again.
 pub(crate) fn complete(state: &mut State, arrived: &[ArrivedPartition]) -> ReplyBody {
     for partition in arrived {
@@ -85,6 +106,7 @@ pub(crate) fn complete(state: &mut State, arrived: &[ArrivedPartition]) -> Reply
         if assignment.is_moving() && target == reached {
             let mut assignment = assignment.clone();
             assignment.complete();
+            assignment.forget_displaced(|node| state.image.is_draining(node));
             put(&mut state.image, &topic, [(PartitionKey::new(topic.id, partition.partition), assignment)]);
         }
     }
@@ -92,7 +114,7 @@ pub(crate) fn complete(state: &mut State, arrived: &[ArrivedPartition]) -> Reply
 }
 
 /// Begins to move everything away from a broker, which gets nothing new from now on. Where no other broker is left the
-/// partition shrinks.
+/// partition keeps a vacancy; at level 1 its replication factor drops instead.
 pub(crate) fn drain(state: &mut State, drain: &DrainBroker) -> Result<ReplyBody, ItemError> {
     let id = drain.id;
     if !state.image.brokers.contains_key(&id) {
@@ -110,7 +132,8 @@ pub(crate) fn drain(state: &mut State, drain: &DrainBroker) -> Result<ReplyBody,
         for (key, assignment) in topic.keyed_partitions() {
             let mut target: Vec<NodeId> = assignment.target_members().map(|member| member.node).collect();
             let Some(position) = target.iter().position(|node| *node == id) else { continue };
-            match replacement(&state.image, &target, &drain.live, &load) {
+            let successor = replacement(&state.image, &target, &drain.live, &load);
+            match successor {
                 Some(heir) => {
                     target[position] = heir;
                     *load.entry(heir).or_default() += 1;
@@ -122,12 +145,86 @@ pub(crate) fn drain(state: &mut State, drain: &DrainBroker) -> Result<ReplyBody,
             if !target.is_empty() {
                 let mut assignment = assignment.clone();
                 assignment.retarget(&target, &state.image.brokers);
+                if state.image.level >= Level::V2 {
+                    assignment.displace(id, successor);
+                }
                 moved.push((key, assignment));
             }
         }
         put(&mut state.image, &topic, moved);
     }
     Ok(ReplyBody::Done)
+}
+
+/// Cancels the removal of a broker. It returns to the metadata group and gets its replicas back, including those that
+/// have already moved.
+pub(crate) fn cancel_removal(state: &mut State, id: NodeId) -> Result<ReplyBody, ItemError> {
+    if !state.image.brokers.contains_key(&id) {
+        return Err(not_registered(id));
+    }
+    if !state.image.is_draining(id) {
+        let message = format!("Broker {id} is not being removed, so there is nothing to cancel.");
+        return Err(ItemError::new(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS, message));
+    }
+    state.image.clear_draining(id);
+    let before = state.image.clone();
+    let is_unrecorded = |assignment: &Assignment| {
+        // A removal that began at level 1 recorded nothing, so only its unfinished moves can be undone.
+        let original = assignment.original();
+        assignment.removing.contains(&id)
+            && original.contains(&id)
+            && !original.iter().any(|node| before.is_draining(*node))
+    };
+    update_where(
+        &mut state.image,
+        |assignment| !assignment.displaced.is_empty() || assignment.removing.contains(&id),
+        |assignment| {
+            if !assignment.give_back(id, &before.brokers) && is_unrecorded(assignment) {
+                assignment.cancel(&before.brokers);
+            }
+        },
+    );
+    fill_vacancies(&mut state.image, id);
+    Ok(ReplyBody::Done)
+}
+
+/// Gives a broker a replica of every partition that has a vacancy, if its disk is admitted and it is not leaving.
+pub(crate) fn fill_vacancies(image: &mut MetaImage, id: NodeId) {
+    if image.has_vote(id) {
+        let brokers = image.brokers.clone();
+        update_where(
+            image,
+            |assignment| assignment.vacancies().next().is_some(),
+            |assignment| assignment.fill_vacancy(id, &brokers),
+        );
+    }
+}
+
+/// Drops the records that were kept only to cancel a removal that has now finished.
+pub(crate) fn forget_displaced(image: &mut MetaImage) {
+    let draining = image.draining().clone();
+    update_where(
+        image,
+        |assignment| !assignment.displaced.is_empty(),
+        |assignment| assignment.forget_displaced(|node| draining.contains(&node)),
+    );
+}
+
+/// Applies `update` to every assignment that `selects` accepts. Topics that do not change stay shared with earlier
+/// images.
+fn update_where(
+    image: &mut MetaImage,
+    selects: impl Fn(&Assignment) -> bool,
+    update: impl Fn(&mut Assignment),
+) {
+    let selected = image.topics().filter(|topic| topic.partitions.iter().any(&selects));
+    for topic in selected.cloned().collect::<Vec<_>>() {
+        let mut next = Topic::clone(&topic);
+        next.partitions.iter_mut().filter(|assignment| selects(assignment)).for_each(&update);
+        if next != *topic {
+            image.put_topic(next);
+        }
+    }
 }
 
 /// Replicas per broker.
@@ -172,6 +269,7 @@ pub(crate) fn readmit(state: &mut State, id: NodeId) -> Result<ReplyBody, ItemEr
         }
         put(&mut state.image, &topic, changed);
     }
+    fill_vacancies(&mut state.image, id);
     Ok(ReplyBody::Done)
 }
 

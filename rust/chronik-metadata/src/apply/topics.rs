@@ -255,6 +255,7 @@ pub(crate) fn check_replicas(
     width: usize,
 ) -> Result<Assignment, ItemError> {
     check_replica_list(&state.image, replicas)?;
+    super::reassignments::check_not_draining(&state.image, replicas)?;
     if replicas.len() != width {
         let message = format!(
             "The manual partition assignment includes a partition with {} replica(s), but this is not consistent \

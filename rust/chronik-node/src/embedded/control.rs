@@ -103,21 +103,27 @@ impl Cluster {
     }
 
     /// Takes a node out of the cluster for good: its replicas move to the others, which lead them from then on, and it
-    /// stops. Where no other node is left for a replica the partition has one replica less. The files of the node stay.
-    pub fn remove_node(&self, node: NodeId) -> Result<(), ClusterError> {
+    /// stops. The files of the node stay. Returns warnings, for example about replicas that no other node can take.
+    pub fn remove_node(&self, node: NodeId) -> Result<Vec<String>, ClusterError> {
         self.nodes.get(node)?;
-        membership::leave(&self.shards, node)?;
+        let warnings = membership::leave(&self.shards, node)?;
         match self.kill(node) {
             Ok(()) | Err(ClusterError::NotRunning { .. }) => {}
             Err(error) => return Err(error),
         }
         self.nodes.remove(node);
-        Ok(())
+        Ok(warnings)
+    }
+
+    /// Cancels a removal that has not finished. The node's replicas move back to it in the background.
+    pub fn cancel_removal(&self, node: NodeId) -> Result<(), ClusterError> {
+        self.nodes.get(node)?;
+        membership::cancel_removal(&self.shards, node)
     }
 
     /// Admits the disk that a node runs on in place of the one it lost: it gets its votes back, as a new member of
-    /// every group, once it has caught up. Returns then.
-    pub fn readmit(&self, node: NodeId) -> Result<(), ClusterError> {
+    /// every group, once it has caught up. Returns then, with a warning if partitions were lost with the old disk.
+    pub fn readmit(&self, node: NodeId) -> Result<Option<String>, ClusterError> {
         if !matches!(*self.nodes.get(node)?.presence(), Presence::Running { .. }) {
             return Err(ClusterError::NotRunning { node });
         }

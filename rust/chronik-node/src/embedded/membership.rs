@@ -4,8 +4,9 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
-use chronik_broker::{Broker, ControllerError, RemovalError};
+use chronik_broker::{Broker, ControllerError, RemovalError, lost_disk_warning, survives_lost_disk};
 use chronik_metadata::Action;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -43,21 +44,47 @@ pub(super) fn join(
     Ok(())
 }
 
-/// Moves the replicas of a node to the others and takes it out of the cluster; it runs on, and nobody hears it.
-pub(super) fn leave(shards: &Shards, node: NodeId) -> Result<(), ClusterError> {
-    let removed = shards.ask_for(limits::DRAIN_TIMEOUT, "the removal of a node", move |shard: Rc<Shard>| {
+/// Moves the replicas of a node to the others and takes it out of the cluster; it runs on, and nobody hears it. Returns
+/// warnings about the consequences.
+pub(super) fn leave(shards: &Shards, node: NodeId) -> Result<Vec<String>, ClusterError> {
+    let removed = at_another_node(shards, node, limits::DRAIN_TIMEOUT, async move |broker, now_ms| {
+        let warnings = broker.start_removal(node, now_ms + limits::ADMIN_TIMEOUT.as_millis() as u64).await?;
+        broker.finish_removal(node, now_ms + limits::DRAIN_TIMEOUT.as_millis() as u64).await?;
+        Ok(warnings)
+    })?;
+    match removed {
+        // An attempt whose answer was lost has removed it.
+        Err(error) if is_unknown(&error) && has_left(shards, node)? => Ok(Vec::new()),
+        removed => removed.map_err(|error| not_removed(node, error)),
+    }
+}
+
+/// Cancels the removal of a node.
+pub(super) fn cancel_removal(shards: &Shards, node: NodeId) -> Result<(), ClusterError> {
+    let cancelled = at_another_node(shards, node, limits::ADMIN_TIMEOUT, async move |broker, now_ms| {
+        broker.cancel_removal(node, now_ms + limits::ADMIN_TIMEOUT.as_millis() as u64).await
+    })?;
+    cancelled.map_err(|error| not_removed(node, error))
+}
+
+/// Runs `work`, which takes at most `limit`, with the broker of a running node other than `node` and the current time.
+fn at_another_node<T: Send + 'static>(
+    shards: &Shards,
+    node: NodeId,
+    limit: Duration,
+    work: impl AsyncFnOnce(Rc<Broker>, u64) -> T + Send + 'static,
+) -> Result<T, ClusterError> {
+    let done = shards.ask_for(limit, "the removal of a node", move |shard: Rc<Shard>| {
         Box::pin(async move {
             let other = |hosted: &Rc<HostedNode>| hosted.node != node && !hosted.scope.is_frozen();
-            let broker = Rc::clone(&shard.hosted_nodes().into_iter().find(other)?.broker);
-            let deadline_ms = shard.clock().now_ms() + limits::DRAIN_TIMEOUT.as_millis() as u64;
-            Some(broker.remove_node(node, deadline_ms).await)
+            // A node that is leaving or was not readmitted may no longer receive the metadata.
+            let is_outsider = |hosted: &Rc<HostedNode>| !hosted.state.image().has_vote(hosted.node);
+            let broker =
+                Rc::clone(&shard.hosted_nodes().into_iter().filter(other).min_by_key(is_outsider)?.broker);
+            Some(work(broker, shard.clock().now_ms()).await)
         })
-    });
-    // An attempt whose answer was lost has removed it.
-    match removed?.ok_or(ClusterError::NobodyToAsk)? {
-        Err(error) if !(is_unknown(&error) && has_left(shards, node)?) => Err(not_removed(node, error)),
-        _ => Ok(()),
-    }
+    })?;
+    done.ok_or(ClusterError::NobodyToAsk)
 }
 
 /// Whether a running node knows that this one has left the cluster.
@@ -68,8 +95,16 @@ fn has_left(shards: &Shards, node: NodeId) -> Result<bool, ClusterError> {
     })
 }
 
-/// Admits the disk that a node runs on in place of the one it lost, and waits until it has caught up.
-pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<(), ClusterError> {
+/// Admits the disk that a node runs on in place of the one it lost, and waits until it has caught up. Returns a
+/// warning if partitions were lost with the old disk.
+pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<Option<String>, ClusterError> {
+    let warning = shards.ask(0, "the metadata", move |shard| {
+        let images = shard.hosted_nodes().into_iter().map(|hosted| hosted.state.image());
+        launch::ready(images.max_by_key(|image| image.offset).and_then(|image| {
+            let directory = image.brokers.get(&node)?.directory;
+            lost_disk_warning(&image, node, |member| member.directory != directory)
+        }))
+    })?;
     control(shards, node, Action::ReadmitBroker { id: node })?;
     shards.await_broker("the node to catch up", limits::DRAIN_TIMEOUT, move |broker| {
         broker.node().image().has_vote(node) && is_controller_settled(broker)
@@ -81,7 +116,7 @@ pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<(), ClusterError>
         })
     })?;
     if moved.into_iter().all(|moved| moved) {
-        return Ok(());
+        return Ok(warning);
     }
     let hint = "check that each of its partitions has a running majority";
     Err(timed_out("the node to catch up", limits::CONTROL_TIMEOUT, hint))
@@ -127,16 +162,14 @@ fn not_removed(node: NodeId, error: RemovalError) -> ClusterError {
         }
         RemovalError::Controller(error) => not_changed(node, error.to_string(), ErrorCode::REQUEST_TIMED_OUT),
         RemovalError::Own(_) => ClusterError::NobodyToAsk,
-        RemovalError::NotEmpty { .. } => timed_out(
-            "the replicas to move to other nodes",
+        RemovalError::Unfinished(progress) => timed_out(
+            &format!("the removal of node {node} ({progress})"),
             limits::DRAIN_TIMEOUT,
-            "check that each of their partitions has a running majority",
+            "call remove_node again to continue, or cancel_removal",
         ),
-        RemovalError::StillVotes { .. } => timed_out(
-            "the node to stop being a voter",
-            limits::DRAIN_TIMEOUT,
-            "check that a majority of the nodes is running",
-        ),
+        RemovalError::Cancelled(_) => {
+            not_changed(node, error.to_string(), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS)
+        }
     }
 }
 
@@ -146,7 +179,8 @@ fn is_controller_settled(broker: &Broker) -> bool {
     host.replica(PartitionKey::META).is_some_and(|replica| replica.has_reached_target())
 }
 
-/// Whether every partition of this shard that a node has a replica of consists of who is wanted.
+/// Whether every partition of this shard that a node has a replica of consists of who is wanted. Partitions
+/// that cannot replace a lost replica never will, and are left out.
 fn are_members_settled(shard: &Shard, node: NodeId) -> bool {
     let hosted_nodes = shard.hosted_nodes();
     let Some(image) = hosted_nodes.iter().map(|hosted| hosted.state.image()).max_by_key(|image| image.offset)
@@ -159,7 +193,9 @@ fn are_members_settled(shard: &Shard, node: NodeId) -> bool {
             hosted_nodes.first().map_or(1, |hosted| hosted.state.config.shards),
         ) == shard.index()
     };
-    let mut keys = image.partitions_of(node).map(|(key, ..)| key).filter(here);
+    let recoverable =
+        image.partitions_of(node).filter(|(.., assignment)| survives_lost_disk(assignment, node));
+    let mut keys = recoverable.map(|(key, ..)| key).filter(here);
     keys.all(|key| {
         let settled = |replica: &chronik_replica::Replica| replica.has_reached_target();
         hosted_nodes.iter().any(|hosted| hosted.host.borrow().replica(key).is_some_and(settled))

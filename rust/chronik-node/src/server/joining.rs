@@ -65,54 +65,6 @@ pub(super) fn find_company(
     Ok(Company { initial_members: initial_members.into_keys().collect(), contacts })
 }
 
-/// Removes `node` from the cluster whose peer listeners are at `addresses`. Returns when nobody counts on it any more;
-/// its process, if it runs, is told to end.
-///
-/// # Errors
-/// The cluster refuses, or none of its nodes answers.
-pub fn remove_node(
-    node: NodeId,
-    addresses: &[HostPort],
-    cluster_name: &str,
-    config: &BTreeMap<String, String>,
-) -> Result<(), NodeError> {
-    let security = PeerSecurity::read(config).map_err(NodeError::InvalidOption)?;
-    let problem = |problem: String| NodeError::Removal { node, problem };
-    let runtime = runtime()?;
-    let asker = |question_for: NodeId| hello(question_for, cluster_name, String::new());
-    let mut queue: Vec<String> = addresses.iter().map(HostPort::to_string).collect();
-    let mut asked = BTreeSet::new();
-    let mut last = "no address was given".to_owned();
-    while let Some(address) = (!queue.is_empty()).then(|| queue.remove(0)) {
-        if !asked.insert(address.clone()) || asked.len() > limits::JOIN_ADDRESSES_MAX {
-            continue;
-        }
-        let answer = runtime.block_on(questions::ask(&address, asker(ANYBODY), &security, &Question::Join));
-        match answer {
-            // The node that leaves knows the others.
-            Ok((there, Answer::Members { nodes, .. })) if there == node => {
-                last = format!("only node {node} itself is reachable, at {address}");
-                queue.extend(nodes.into_values());
-            }
-            Ok((_, Answer::Members { .. })) => {
-                let question = Question::Remove(node);
-                match runtime.block_on(questions::ask(&address, asker(ANYBODY), &security, &question)) {
-                    Ok((_, Answer::Removed)) => return Ok(()),
-                    Ok((_, Answer::No(reason))) => return Err(problem(reason)),
-                    Ok((_, Answer::Members { .. })) => {
-                        last = format!("{address} sent an unexpected response")
-                    }
-                    Err(error) => last = format!("{address}: {error}"),
-                }
-            }
-            Ok((_, Answer::No(reason))) => last = format!("{address}: {reason}"),
-            Ok((_, Answer::Removed)) => last = format!("{address} sent an unexpected response"),
-            Err(error) => last = format!("{address}: {error}"),
-        }
-    }
-    Err(problem(last))
-}
-
 /// Asks every address in turn until somebody says who belongs to the cluster.
 fn look_for_cluster(
     options: &NodeOptions,
@@ -134,7 +86,7 @@ fn look_for_cluster(
                     return Ok((initial_members, nodes));
                 }
                 Ok((_, Answer::No(reason))) => last = format!("{address}: {reason}"),
-                Ok((_, Answer::Removed)) => last = format!("{address} sent an unexpected response"),
+                Ok(_) => last = format!("{address} sent an unexpected response"),
                 Err(error) => last = format!("{address}: {error}"),
             }
         }
@@ -150,7 +102,7 @@ fn look_for_cluster(
 }
 
 /// What somebody says of itself who is not a peer yet. Its incarnation is that of no node.
-fn hello(from: NodeId, cluster_name: &str, address: String) -> Hello {
+pub(super) fn hello(from: NodeId, cluster_name: &str, address: String) -> Hello {
     Hello {
         cluster_key: key_of(cluster_name),
         cluster_id: 0,
@@ -162,7 +114,7 @@ fn hello(from: NodeId, cluster_name: &str, address: String) -> Hello {
     }
 }
 
-fn runtime() -> Result<tokio::runtime::Runtime, NodeError> {
+pub(super) fn runtime() -> Result<tokio::runtime::Runtime, NodeError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|source| NodeError::System { what: "a timer", source })
 }

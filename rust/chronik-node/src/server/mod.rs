@@ -3,6 +3,7 @@
 mod http;
 mod joining;
 mod options;
+mod removal;
 mod space;
 
 use std::collections::BTreeMap;
@@ -19,8 +20,8 @@ use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-pub use self::joining::remove_node;
 pub use self::options::NodeOptions;
+pub use self::removal::{cancel_removal, remove_node};
 use self::space::Space;
 use crate::client_security::ClientSecurity;
 use crate::error::NodeError;

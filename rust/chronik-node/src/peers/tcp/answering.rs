@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
+use chronik_broker::{ControllerError, RemovalError};
 use chronik_wire::types::NodeId;
 
 use super::addresses::Source;
@@ -78,7 +80,9 @@ pub(super) async fn answer(
             Ok(()) => accept(peers),
             Err(error) => Answer::No(error.to_string()),
         },
-        Question::Remove(node) => remove(peers, node, shard).await,
+        question => handle_removal(peers, question, shard)
+            .await
+            .unwrap_or_else(|| Answer::No("this node is stopping".to_owned())),
     };
     Ok(answer.send(stream).await?)
 }
@@ -96,17 +100,38 @@ fn accept(peers: &Peers) -> Answer {
     Answer::Members { initial_members, nodes }
 }
 
-async fn remove(peers: &Peers, node: NodeId, shard: &Weak<Shard>) -> Answer {
-    let Some(shard) = shard.upgrade() else { return Answer::No("this node is stopping".to_owned()) };
-    let Some(hosted) = shard.hosted(peers.plan.node) else {
-        return Answer::No("this node is stopping".to_owned());
+/// Handles a request about a removal. `None` if this node is stopping.
+async fn handle_removal(peers: &Peers, question: Question, shard: &Weak<Shard>) -> Option<Answer> {
+    let (broker, now_ms) = {
+        let shard = shard.upgrade()?;
+        (Rc::clone(&shard.hosted(peers.plan.node)?.broker), shard.clock().now_ms())
     };
-    let broker = Rc::clone(&hosted.broker);
-    drop(hosted);
-    let deadline_ms = shard.clock().now_ms() + limits::DRAIN_TIMEOUT.as_millis() as u64;
-    drop(shard);
-    match broker.remove_node(node, deadline_ms).await {
-        Ok(()) => Answer::Removed,
-        Err(error) => Answer::No(error.to_string()),
-    }
+    let after = |limit: Duration| now_ms + limit.as_millis() as u64;
+    let outcome = match question {
+        Question::Join => return None,
+        Question::Remove(node) => match broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await {
+            Ok(_) => {
+                broker.finish_removal(node, after(limits::DRAIN_TIMEOUT)).await.map(|()| Answer::Removed)
+            }
+            Err(error) => Err(error),
+        },
+        Question::StartRemoval(node) => {
+            broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await.map(Answer::Accepted)
+        }
+        Question::FinishRemoval(node) => {
+            match broker.finish_removal(node, after(limits::REMOVAL_PROGRESS_INTERVAL)).await {
+                Ok(()) => Ok(Answer::Removed),
+                Err(RemovalError::Unfinished(progress)) => Ok(Answer::Pending(progress.to_string())),
+                Err(RemovalError::Controller(ControllerError::TimedOut { .. })) => Ok(Answer::Pending(
+                    "waiting for the controller; a majority of the nodes may be down".to_owned(),
+                )),
+                Err(error) => Err(error),
+            }
+        }
+        Question::CancelRemoval(node) => broker
+            .cancel_removal(node, after(limits::ADMIN_TIMEOUT))
+            .await
+            .map(|()| Answer::Accepted(Vec::new())),
+    };
+    Some(outcome.unwrap_or_else(|error| Answer::No(error.to_string())))
 }

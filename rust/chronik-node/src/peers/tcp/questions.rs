@@ -24,8 +24,14 @@ use crate::limits;
 pub(crate) enum Question {
     /// "Which disks was the cluster bootstrapped with, and where are its nodes?"
     Join,
-    /// "Take this node out of the cluster."
+    /// Removes a node in one request, as the command of release 0.1 does.
     Remove(NodeId),
+    /// Starts to remove a node.
+    StartRemoval(NodeId),
+    /// Finishes a removal, or reports its progress after a short wait.
+    FinishRemoval(NodeId),
+    /// Cancels a removal.
+    CancelRemoval(NodeId),
 }
 
 /// What is answered.
@@ -38,17 +44,26 @@ pub(crate) enum Answer {
         /// `host:port` of the peer listener of every node, that of who answers left out.
         nodes: BTreeMap<NodeId, String>,
     },
-    /// To `Remove`: nobody counts on the node any more.
+    /// To `Remove` and `FinishRemoval`: the node is no longer a member.
     Removed,
+    /// To `StartRemoval` and `CancelRemoval`, with warnings for the operator.
+    Accepted(Vec<String>),
+    /// To `FinishRemoval`: what is left, and what the removal waits for.
+    Pending(String),
     /// The answer is no, now at least, for this reason.
     No(String),
 }
 
 const KIND_JOIN: u8 = 0;
 const KIND_REMOVE: u8 = 1;
+const KIND_START_REMOVAL: u8 = 2;
+const KIND_FINISH_REMOVAL: u8 = 3;
+const KIND_CANCEL_REMOVAL: u8 = 4;
 const KIND_MEMBERS: u8 = 0;
 const KIND_REMOVED: u8 = 1;
 const KIND_NO: u8 = 2;
+const KIND_ACCEPTED: u8 = 3;
+const KIND_PENDING: u8 = 4;
 
 impl Question {
     /// How long the answer may take.
@@ -56,18 +71,25 @@ impl Question {
         match self {
             Question::Join => limits::PEER_QUESTION_TIMEOUT,
             Question::Remove(_) => limits::DRAIN_TIMEOUT + limits::PEER_QUESTION_TIMEOUT,
+            Question::StartRemoval(_) | Question::FinishRemoval(_) | Question::CancelRemoval(_) => {
+                limits::ADMIN_TIMEOUT + limits::PEER_QUESTION_TIMEOUT
+            }
         }
     }
 
     /// Asks it.
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let mut bytes = BytesMut::new();
-        match self {
-            Question::Join => bytes.put_u8(KIND_JOIN),
-            Question::Remove(node) => {
-                bytes.put_u8(KIND_REMOVE);
-                bytes.put_i32(node.0);
-            }
+        let (kind, node) = match *self {
+            Question::Join => (KIND_JOIN, None),
+            Question::Remove(node) => (KIND_REMOVE, Some(node)),
+            Question::StartRemoval(node) => (KIND_START_REMOVAL, Some(node)),
+            Question::FinishRemoval(node) => (KIND_FINISH_REMOVAL, Some(node)),
+            Question::CancelRemoval(node) => (KIND_CANCEL_REMOVAL, Some(node)),
+        };
+        bytes.put_u8(kind);
+        if let Some(node) = node {
+            bytes.put_i32(node.0);
         }
         send_frame(stream, &bytes).await
     }
@@ -78,6 +100,9 @@ impl Question {
         match reader.read_u8()? {
             KIND_JOIN => Ok(Question::Join),
             KIND_REMOVE => Ok(Question::Remove(NodeId(reader.read_i32()?))),
+            KIND_START_REMOVAL => Ok(Question::StartRemoval(NodeId(reader.read_i32()?))),
+            KIND_FINISH_REMOVAL => Ok(Question::FinishRemoval(NodeId(reader.read_i32()?))),
+            KIND_CANCEL_REMOVAL => Ok(Question::CancelRemoval(NodeId(reader.read_i32()?))),
             _ => Err(HelloError::NotAPeer),
         }
     }
@@ -102,6 +127,15 @@ impl Answer {
                 }
             }
             Answer::Removed => bytes.put_u8(KIND_REMOVED),
+            Answer::Accepted(warnings) => {
+                bytes.put_u8(KIND_ACCEPTED);
+                bytes.put_u32(warnings.len() as u32);
+                warnings.iter().for_each(|warning| put_text(&mut bytes, warning));
+            }
+            Answer::Pending(progress) => {
+                bytes.put_u8(KIND_PENDING);
+                put_text(&mut bytes, progress);
+            }
             Answer::No(reason) => {
                 bytes.put_u8(KIND_NO);
                 put_text(&mut bytes, reason);
@@ -181,6 +215,14 @@ fn decode(bytes: Bytes) -> Result<Answer, HelloError> {
             Ok(Answer::Members { initial_members, nodes })
         }
         KIND_REMOVED => Ok(Answer::Removed),
+        KIND_ACCEPTED => {
+            let mut warnings = Vec::new();
+            for _ in 0..reader.read_u32()? {
+                warnings.push(read_text(&mut reader)?);
+            }
+            Ok(Answer::Accepted(warnings))
+        }
+        KIND_PENDING => Ok(Answer::Pending(read_text(&mut reader)?)),
         KIND_NO => Ok(Answer::No(read_text(&mut reader)?)),
         _ => Err(HelloError::NotAPeer),
     }
@@ -206,6 +248,8 @@ mod tests {
             (initial_members, nodes)
                 .prop_map(|(initial_members, nodes)| Answer::Members { initial_members, nodes }),
             Just(Answer::Removed),
+            prop::collection::vec(".{0,60}", 0..3).prop_map(Answer::Accepted),
+            ".{0,60}".prop_map(Answer::Pending),
             ".{0,60}".prop_map(Answer::No),
         ]
     }
@@ -216,7 +260,8 @@ mod tests {
             let mut bytes = Vec::new();
             run(answer.send(&mut bytes)).unwrap();
             prop_assert_eq!(run(Answer::receive(&mut &bytes[..])).unwrap(), answer);
-            for question in [Question::Join, Question::Remove(NodeId(node))] {
+            let about = [Question::Remove, Question::StartRemoval, Question::FinishRemoval, Question::CancelRemoval];
+            for question in about.map(|about| about(NodeId(node))).into_iter().chain([Question::Join]) {
                 let mut bytes = Vec::new();
                 run(question.send(&mut bytes)).unwrap();
                 prop_assert_eq!(run(Question::receive(&mut &bytes[..])).unwrap(), question);

@@ -1,0 +1,190 @@
+//! Predicts what the removal of a broker would do, before the command is proposed.
+//!
+//! The prediction applies the real command to a copy of the image. It is not part of applying, because it depends on
+//! which nodes the caller sees alive, and so it also works at level 1. A node can still fail after the check; the leader
+//! of each Raft group therefore checks every membership change again.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
+use chronik_wire::types::{NodeId, PartitionKey};
+
+use crate::apply::reassignments;
+use crate::assignment::{Assignment, Member};
+use crate::command::DrainBroker;
+use crate::controller::State;
+use crate::image::MetaImage;
+use crate::reply::ItemError;
+use crate::{limits, quorum};
+
+/// A set of partitions for a message. It displays as the count and the first few names.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PartitionList {
+    names: Vec<String>,
+    count: usize,
+}
+
+impl PartitionList {
+    /// Adds a partition of `topic`.
+    pub fn push(&mut self, topic: &str, key: PartitionKey) {
+        self.count += 1;
+        if self.names.len() < limits::PARTITIONS_NAMED_MAX {
+            self.names.push(format!("{topic}-{}", key.partition));
+        }
+    }
+
+    /// Whether the list has no partition.
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+}
+
+impl fmt::Display for PartitionList {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (count, names) = (self.count, self.names.join(", "));
+        match count - self.names.len() {
+            0 if count == 1 => write!(formatter, "partition {names}"),
+            0 => write!(formatter, "{count} partitions ({names})"),
+            more => write!(formatter, "{count} partitions ({names} and {more} more)"),
+        }
+    }
+}
+
+/// "node 3 is" or "nodes 3, 5 are", to begin a clause.
+pub fn nodes_are(nodes: &BTreeSet<NodeId>) -> String {
+    let ids = nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+    if nodes.len() == 1 { format!("node {ids} is") } else { format!("nodes {ids} are") }
+}
+
+/// The cluster as the node that handles a removal sees it.
+#[derive(Debug, Clone, Copy)]
+pub struct RemovalCheck<'a> {
+    /// The current metadata.
+    pub image: &'a MetaImage,
+    /// The nodes that are alive.
+    pub live: &'a [NodeId],
+    /// The nodes that the cluster was bootstrapped with.
+    pub initial_members: &'a [NodeId],
+}
+
+impl RemovalCheck<'_> {
+    /// Checks that `node` can be removed, and returns warnings about the consequences.
+    ///
+    /// # Errors
+    /// The controller would reject the removal, or a partition or the metadata quorum would have no live majority. A
+    /// removal that is already in progress is not rejected again.
+    pub fn check(&self, node: NodeId) -> Result<Vec<String>, ItemError> {
+        let mut state = State { image: self.image.clone(), cursor: 0 };
+        reassignments::drain(&mut state, &DrainBroker { id: node, live: self.live.to_vec() })?;
+        if !self.image.is_draining(node) {
+            self.check_majorities(node, &state.image)?;
+        }
+        Ok(self.warnings(node, &state.image))
+    }
+
+    fn check_majorities(&self, node: NodeId, after: &MetaImage) -> Result<(), ItemError> {
+        let mut unavailable = BTreeSet::new();
+        let mut has_majority = |voters: &[Member]| {
+            let missing = || voters.iter().filter(|member| !self.can_vote(member));
+            let has_majority = 2 * missing().count() < voters.len();
+            if !has_majority {
+                unavailable.extend(missing().map(|member| member.node));
+            }
+            has_majority
+        };
+        let (mut offline, mut endangered) = (PartitionList::default(), PartitionList::default());
+        for (key, topic, assignment) in self.image.partitions_of(node) {
+            let target = |assignment: &Assignment| assignment.target_members().copied().collect::<Vec<_>>();
+            let mut original = assignment.members.clone();
+            original.retain(|member| !assignment.adding.contains(&member.node));
+            // During a reassignment the voters are first the original replicas and then the target.
+            if !has_majority(&original) && !has_majority(&target(assignment)) {
+                offline.push(&topic.name, key);
+            } else if after.assignment(key).is_some_and(|after| !has_majority(&target(after))) {
+                endangered.push(&topic.name, key);
+            }
+        }
+        let quorum = quorum::target(after.quorum(), self.initial_members, |_| false);
+        let voters: Vec<Member> =
+            quorum.iter().filter(|(_, votes)| *votes).map(|(member, _)| *member).collect();
+        let problem = match (endangered.is_empty(), has_majority(&voters)) {
+            (false, false) => {
+                format!("would leave the metadata quorum and {endangered} without a live majority")
+            }
+            (false, true) => format!("would leave {endangered} without a live majority"),
+            (true, false) => "would leave the metadata quorum without a live majority".to_owned(),
+            (true, true) if offline.is_empty() => return Ok(()),
+            (true, true) => format!("cannot finish without a live majority of {offline}"),
+        };
+        let (wiped, down): (BTreeSet<_>, BTreeSet<_>) =
+            unavailable.iter().partition(|node| self.live.contains(node));
+        let causes = [(down, "down"), (wiped, "on a disk that has not been readmitted")];
+        let causes = causes.iter().filter(|(nodes, _)| !nodes.is_empty());
+        let causes: Vec<String> =
+            causes.map(|(nodes, state)| format!("{} {state}", nodes_are(nodes))).collect();
+        let remedy = if offline.is_empty() {
+            "Restart, readmit or remove the unavailable nodes first."
+        } else {
+            "Restart the unavailable nodes with their data, or delete the affected topics if the data is lost."
+        };
+        let message = format!("Removing node {node} {problem}, because {}. {remedy}", causes.join(" and "));
+        Err(ItemError::new(ErrorCode::INVALID_REQUEST, message))
+    }
+
+    /// Whether a member's node is alive and still runs on the member's disk.
+    fn can_vote(&self, member: &Member) -> bool {
+        let broker = self.image.brokers.get(&member.node);
+        self.live.contains(&member.node) && broker.is_none_or(|broker| broker.directory == member.directory)
+    }
+
+    fn warnings(&self, node: NodeId, after: &MetaImage) -> Vec<String> {
+        let racks = |nodes: &[NodeId]| {
+            let racks = nodes.iter().filter_map(|node| after.brokers.get(node)?.rack.as_deref());
+            racks.collect::<BTreeSet<_>>().len()
+        };
+        let [mut shrinking, mut concentrated, mut waiting] = [(); 3].map(|()| PartitionList::default());
+        let mut down = BTreeSet::new();
+        for (key, topic, before) in self.image.partitions_of(node) {
+            let Some(assignment) = after.assignment(key) else { continue };
+            let (old, new) = (before.target_nodes(), assignment.target_nodes());
+            if new.len() < old.len() || assignment.vacancies().any(|from| from == node) {
+                shrinking.push(&topic.name, key);
+            } else if racks(&new) < racks(&old) {
+                concentrated.push(&topic.name, key);
+            }
+            if let Some(successor) = new.iter().find(|new| !old.contains(new) && !self.live.contains(new)) {
+                waiting.push(&topic.name, key);
+                down.insert(*successor);
+            }
+        }
+        let mut warnings = Vec::new();
+        if !shrinking.is_empty() {
+            let consequence = if after.level >= Level::V2 {
+                "they stay under-replicated until a node joins, which then receives the missing replicas"
+            } else {
+                "at cluster level 1 their replication factor drops permanently, so reassign them after a node has joined"
+            };
+            warnings.push(format!(
+                "no other node can take the replicas of {shrinking} from node {node}; {consequence}"
+            ));
+        }
+        if !concentrated.is_empty() {
+            warnings.push(format!(
+                "without node {node}, the replicas of {concentrated} span fewer racks; add a node in an unused rack \
+                 and reassign them"
+            ));
+        }
+        if !waiting.is_empty() {
+            warnings.push(format!(
+                "the replicas of {waiting} cannot move while {} down; the removal of node {node} waits until then",
+                nodes_are(&down)
+            ));
+        }
+        warnings
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,146 @@
+//! The client behind `chronik-server remove`: starts, follows and cancels a removal through the cluster's peer listeners.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use chronik_wire::types::NodeId;
+
+use super::joining::{hello, runtime};
+use crate::error::NodeError;
+use crate::limits;
+use crate::network::address::HostPort;
+use crate::peers::tcp::questions::{self, Answer, Question};
+use crate::peers::tcp::{ANYBODY, PeerSecurity};
+
+const UNEXPECTED: &str = "the cluster sent an unexpected response";
+
+/// Removes `node` from the cluster whose peer listeners are at `addresses`, and logs warnings and progress. Returns
+/// when the node is no longer a member, however long its replicas take to move; its process is then told to exit.
+///
+/// # Errors
+/// The cluster rejects the removal, the removal is cancelled, or no other node responds.
+pub fn remove_node(
+    node: NodeId,
+    addresses: &[HostPort],
+    cluster_name: &str,
+    config: &BTreeMap<String, String>,
+) -> Result<(), NodeError> {
+    let mut client = RemovalClient::new(node, addresses, cluster_name, config)?;
+    let failed = |problem: String| NodeError::Removal { node, problem };
+    let Answer::Accepted(warnings) = client.request(Question::StartRemoval(node)).map_err(failed)? else {
+        return Err(failed(UNEXPECTED.to_owned()));
+    };
+    tracing::info!(
+        "removing node {node}; Ctrl-C stops only this command while the replicas keep moving: run it again to \
+         finish the removal, or with --cancel to undo it"
+    );
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    let (mut logged, mut logged_at) = (String::new(), Instant::now());
+    loop {
+        match client.request(Question::FinishRemoval(node)).map_err(failed)? {
+            Answer::Removed => return Ok(()),
+            Answer::Pending(progress) => {
+                if progress != logged || logged_at.elapsed() >= limits::REMOVAL_REPEAT_INTERVAL {
+                    tracing::info!("{progress}");
+                    (logged, logged_at) = (progress, Instant::now());
+                }
+            }
+            _ => return Err(failed(UNEXPECTED.to_owned())),
+        }
+    }
+}
+
+/// Cancels the removal of `node`. Its replicas move back to it in the background.
+///
+/// # Errors
+/// The node is not being removed, the cluster is at level 1, or no other node responds.
+pub fn cancel_removal(
+    node: NodeId,
+    addresses: &[HostPort],
+    cluster_name: &str,
+    config: &BTreeMap<String, String>,
+) -> Result<(), NodeError> {
+    let mut client = RemovalClient::new(node, addresses, cluster_name, config)?;
+    match client.request(Question::CancelRemoval(node)) {
+        Ok(Answer::Accepted(_)) => Ok(()),
+        Ok(_) => Err(NodeError::Cancellation { node, problem: UNEXPECTED.to_owned() }),
+        Err(problem) => Err(NodeError::Cancellation { node, problem }),
+    }
+}
+
+/// Sends requests to any node other than the one that is being removed.
+struct RemovalClient<'a> {
+    node: NodeId,
+    /// The given addresses and those learned from the cluster. The one that responded last comes first.
+    addresses: Vec<String>,
+    cluster_name: &'a str,
+    security: PeerSecurity,
+    runtime: tokio::runtime::Runtime,
+}
+
+impl<'a> RemovalClient<'a> {
+    fn new(
+        node: NodeId,
+        addresses: &[HostPort],
+        cluster_name: &'a str,
+        config: &BTreeMap<String, String>,
+    ) -> Result<RemovalClient<'a>, NodeError> {
+        let security = PeerSecurity::read(config).map_err(NodeError::InvalidOption)?;
+        let mut client =
+            RemovalClient { node, addresses: Vec::new(), cluster_name, security, runtime: runtime()? };
+        client.learn(addresses.iter().map(HostPort::to_string));
+        Ok(client)
+    }
+
+    fn learn(&mut self, addresses: impl Iterator<Item = String>) {
+        for address in addresses {
+            if !self.addresses.contains(&address) && self.addresses.len() < limits::JOIN_ADDRESSES_MAX {
+                self.addresses.push(address);
+            }
+        }
+    }
+
+    /// Returns the response of the first node that handles the request. The error is the reason for a rejection, or the
+    /// last failure if no node responds.
+    fn request(&mut self, question: Question) -> Result<Answer, String> {
+        let mut failure = "no address was given".to_owned();
+        let mut position = 0;
+        while let Some(address) = self.addresses.get(position).cloned() {
+            match self.request_at(&address, question) {
+                Ok(Answer::No(reason)) => return Err(reason),
+                Ok(answer) => {
+                    self.addresses.swap(0, position);
+                    return Ok(answer);
+                }
+                Err(problem) => failure = format!("{address}: {problem}"),
+            }
+            position += 1;
+        }
+        Err(failure)
+    }
+
+    fn request_at(&mut self, address: &str, question: Question) -> Result<Answer, String> {
+        let (there, nodes) = match self.send(address, Question::Join)? {
+            (there, Answer::Members { nodes, .. }) => (there, nodes),
+            (_, Answer::No(reason)) => return Err(reason),
+            _ => return Err(UNEXPECTED.to_owned()),
+        };
+        let node = self.node;
+        self.learn(nodes.into_iter().filter(|(id, _)| *id != node).map(|(_, address)| address));
+        if there == node {
+            return Err(format!("only node {node} itself is reachable"));
+        }
+        // Release 0.1 closes the connection when it receives a request that it does not know.
+        let with_hint =
+            |error| format!("{error}; if node {there} runs release 0.1, use that release's command");
+        self.send(address, question).map(|(_, answer)| answer).map_err(with_hint)
+    }
+
+    fn send(&self, address: &str, question: Question) -> Result<(NodeId, Answer), String> {
+        let own = hello(ANYBODY, self.cluster_name, String::new());
+        let response = self.runtime.block_on(questions::ask(address, own, &self.security, &question));
+        response.map_err(|error| error.to_string())
+    }
+}
