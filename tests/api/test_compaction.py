@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+from datetime import timedelta
+
 import pytest
+from confluent_kafka import Producer
+from kafka import KafkaConsumer, TopicPartition
 
 import chronik
 from chronik.testing import fetch_at, wait_for
@@ -92,3 +97,27 @@ def test_errors_name_the_remedy(cluster):
     with pytest.raises(chronik.NotFoundError, match=r"did you mean .orders.\?"):
         cluster.compact("order")
     assert faults(cluster) == []
+
+
+def test_kafka_python_reads_a_topic_that_ends_in_an_expired_transaction_marker(cluster):
+    cluster.create_topic("prices", config=COMPACT)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "writer"})
+    producer.init_transactions(SECONDS)
+    producer.begin_transaction()
+    producer.produce("prices", b"1", b"a")
+    producer.commit_transaction(SECONDS)
+    del producer
+    cluster.compact("prices")
+    cluster.advance(timedelta(days=2))
+    partition = TopicPartition("prices", 0)
+    options = {"isolation_level": "read_committed", "auto_offset_reset": "earliest"}
+    values = []
+    with closing(KafkaConsumer(bootstrap_servers=cluster.bootstrap_servers, **options)) as consumer:
+        consumer.assign([partition])
+
+        def is_past_the_marker():
+            values.extend(record.value for record in consumer.poll(100).get(partition, []))
+            return consumer.position(partition) == 2
+
+        wait_for(is_past_the_marker, SECONDS)
+    assert values == [b"1"]
