@@ -44,6 +44,7 @@ mod request;
 mod runtime;
 mod shard_context;
 mod share_groups;
+mod single_task;
 pub mod stored;
 pub mod testing;
 mod timeline;

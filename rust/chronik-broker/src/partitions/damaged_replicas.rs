@@ -6,7 +6,7 @@
 //! long that it must have a majority: that holds all that was acknowledged. Of fewer than three replicas none is
 //! replaced, since they have no majority without it. The damaged files stay until the node's next start.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -22,6 +22,7 @@ use crate::limits;
 use crate::node_state::NodeState;
 use crate::runtime::{Runtime, until};
 use crate::shard_context::ShardContext;
+use crate::single_task::SingleTask;
 
 /// Fewest replicas of a partition that can do without one.
 const REPLICAS_MIN: usize = 3;
@@ -42,14 +43,14 @@ pub(crate) struct DamagedReplicas {
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
     due: RefCell<BTreeMap<PartitionKey, Damaged>>,
-    at_work: Cell<bool>,
+    task: SingleTask,
 }
 
 impl DamagedReplicas {
     pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<DamagedReplicas> {
         let ShardContext { node, hosts, runtime } = context;
-        let (due, at_work) = (RefCell::default(), Cell::new(false));
-        Rc::new(DamagedReplicas { node, hosts, runtime, controller, due, at_work })
+        let (due, task) = (RefCell::default(), SingleTask::default());
+        Rc::new(DamagedReplicas { node, hosts, runtime, controller, due, task })
     }
 
     /// A replica could not be opened because its data is damaged.
@@ -72,8 +73,8 @@ impl DamagedReplicas {
 
     /// Has damaged replicas replaced, beside everything else.
     pub(crate) fn replace(self: &Rc<Self>) {
-        if !self.due.borrow().is_empty() && !self.at_work.replace(true) {
-            self.runtime.spawn(Box::pin(Rc::clone(self).replace_until_done()));
+        if !self.due.borrow().is_empty() {
+            self.task.spawn_if_idle(&*self.runtime, Rc::clone(self).replace_until_done());
         }
     }
 
@@ -86,7 +87,6 @@ impl DamagedReplicas {
                 |key: &PartitionKey, damaged: &mut Damaged| self.is_member(&image, *key, damaged.generation);
             self.due.borrow_mut().retain(is_member);
             if self.due.borrow().is_empty() {
-                self.at_work.set(false);
                 return;
             }
             let replicas = self.replaceable(&image);

@@ -17,13 +17,7 @@ use crate::limits;
 use crate::node_state::NodeState;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
-
-/// Partitions to report, and whether somebody is at it.
-#[derive(Debug, Default)]
-struct Reports {
-    due: BTreeSet<PartitionKey>,
-    reporting: bool,
-}
+use crate::single_task::SingleTask;
 
 /// What one shard has to report.
 pub(crate) struct ReassignmentReports {
@@ -31,13 +25,16 @@ pub(crate) struct ReassignmentReports {
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
-    reports: RefCell<Reports>,
+    /// Partitions to report.
+    due: RefCell<BTreeSet<PartitionKey>>,
+    task: SingleTask,
 }
 
 impl ReassignmentReports {
     pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<ReassignmentReports> {
         let ShardContext { node, hosts, runtime } = context;
-        Rc::new(ReassignmentReports { node, hosts, runtime, controller, reports: RefCell::default() })
+        let (due, task) = (RefCell::default(), SingleTask::default());
+        Rc::new(ReassignmentReports { node, hosts, runtime, controller, due, task })
     }
 
     /// After a turn: takes in which groups have arrived, and reports them beside everything else.
@@ -49,10 +46,10 @@ impl ReassignmentReports {
         let image = self.node.image();
         let moves =
             |key: &PartitionKey| image.assignment(*key).is_some_and(|assignment| assignment.is_moving());
-        let mut reports = self.reports.borrow_mut();
-        reports.due.extend(arrived.into_iter().filter(moves));
-        if !reports.due.is_empty() && !std::mem::replace(&mut reports.reporting, true) {
-            self.runtime.spawn(Box::pin(Rc::clone(self).report_until_done()));
+        let mut due = self.due.borrow_mut();
+        due.extend(arrived.into_iter().filter(moves));
+        if !due.is_empty() {
+            self.task.spawn_if_idle(&*self.runtime, Rc::clone(self).report_until_done());
         }
     }
 
@@ -60,7 +57,6 @@ impl ReassignmentReports {
         loop {
             let arrived = self.next_report();
             if arrived.is_empty() {
-                self.reports.borrow_mut().reporting = false;
                 return;
             }
             let keys: Vec<PartitionKey> =
@@ -68,7 +64,7 @@ impl ReassignmentReports {
             let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
             let action = Action::CompleteReassignments { arrived };
             if self.controller.call(action, deadline_ms).await.is_err() {
-                self.reports.borrow_mut().due.extend(keys);
+                self.due.borrow_mut().extend(keys);
             }
         }
     }
@@ -79,20 +75,20 @@ impl ReassignmentReports {
     fn next_report(&self) -> Vec<ArrivedPartition> {
         let image = self.node.image();
         let host = self.hosts.own().borrow();
-        let mut reports = self.reports.borrow_mut();
-        reports.due.retain(|key| {
+        let mut due = self.due.borrow_mut();
+        due.retain(|key| {
             let moves = image.assignment(*key).is_some_and(|assignment| assignment.is_moving());
             moves && host.replica(*key).is_some_and(|replica| replica.has_reached_target())
         });
-        let due = reports.due.iter().take(limits::ARRIVALS_PER_REPORT_MAX);
-        let report = due.filter_map(|key| {
+        let next = due.iter().take(limits::ARRIVALS_PER_REPORT_MAX);
+        let report = next.filter_map(|key| {
             let members = host.replica(*key)?.membership().voters;
             let members = members.iter().map(|member| (member.node, member.generation)).collect();
             Some(ArrivedPartition { topic: key.topic, partition: key.partition, members })
         });
         let report: Vec<ArrivedPartition> = report.collect();
         for arrived in &report {
-            reports.due.remove(&PartitionKey::new(arrived.topic, arrived.partition));
+            due.remove(&PartitionKey::new(arrived.topic, arrived.partition));
         }
         report
     }

@@ -97,7 +97,7 @@ impl Reassignment {
 
     /// Whether a later tick has to report that the group has reached its target, so that it must not hibernate yet.
     pub(super) fn is_arrival_unreported(&self) -> bool {
-        !self.target.is_empty() && !self.progress.arrival_told
+        self.progress.is_settled && !self.progress.arrival_told
     }
 
     /// Whether the member with this Raft id remains a voter.
