@@ -100,6 +100,18 @@ tests:
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikDiskFull
+    interval: 1m
+    input_series:
+      - series: chronik_disk_full{job="chronik"}
+        values: 0x29 1x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikDiskFull, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikDiskFull", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikDiskFaults
     interval: 1m
     input_series:
