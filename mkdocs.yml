@@ -54,6 +54,7 @@ nav:
       - kafka-apis.md
       - clients.md
       - benchmarks.md
+      - limits.md
       - data-format.md
   - Contributing:
       - repository/CONTRIBUTING.md

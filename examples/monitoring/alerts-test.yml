@@ -142,6 +142,18 @@ tests:
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikStateAtLimit
+    interval: 1m
+    input_series:
+      - series: chronik_state_limit_rejections_total{job="chronik"}
+        values: 0x29 1+1x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikStateAtLimit, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikStateAtLimit", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikLeadersKeepChanging
     interval: 1m
     input_series:

@@ -80,6 +80,15 @@ groups:
           summary: "Node {{ $labels.node_id }} has a p99 sync latency above 500 ms."
           description: Reduce other load on the disk, or use a faster disk.
 
+      - alert: ChronikStateAtLimit
+        expr: |
+          increase(chronik_state_limit_rejections_total[10m]) > 0
+          or increase(chronik_raft_snapshots_too_large_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node_id }} has coordinator state or metadata at a size limit."
+          description: The node's log names the limit. Delete unused groups, offsets or settings.
+
       - alert: ChronikLeadersKeepChanging
         expr: sum by (job) (rate(chronik_raft_leaderships_lost_total[5m])) > 0
         for: 20m

@@ -266,7 +266,7 @@ class Cluster:
         """Heals all links."""
 
     def power_cut(self) -> None:
-        """All nodes lose their unsynced bytes and start again."""
+        """All nodes crash and start again. Disks in memory lose their unsynced bytes."""
 
     def add_node(self, rack: str | None, port: int | None) -> int:
         """Adds a node and returns its ID."""

@@ -60,8 +60,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         racks: One rack name per node. The default is ``rack-1``, ``rack-2`` and so on.
         ports: One port per node. By default, and for a port of 0, the operating system chooses.
         host: The address that the nodes listen on and advertise.
-        data_dir: A directory for the data. By default the data is kept in memory, where a simulated crash still loses
-            unsynced writes.
+        data_dir: A directory for the data. By default the data is kept in memory. A simulated crash loses unsynced
+            writes only in memory, not in a directory.
         durability: With ``"fsync"``, a record is acknowledged after a majority of its replicas has synced it to disk.
             With ``"os"``, writing it to the OS page cache is enough.
         transport: How the nodes communicate with each other: ``"inproc"`` or ``"tcp"``.
@@ -170,7 +170,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         """Creates a cluster from a snapshot file, without starting it. The file is never modified.
 
         The cluster has the nodes, racks and settings of the saved cluster. Security options and ``kafka_version`` are
-        not saved. The default retention is disabled, so that records do not expire as the file ages.
+        not saved. The default retention is disabled, and nothing ages while the file is stored.
 
         Args:
             path: A file that ``Snapshot.save`` wrote.
@@ -511,6 +511,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
 
     def power_cut(self) -> None:
         """Simulates a power failure: all nodes stop at the same moment, lose their unsynced writes and restart.
+
+        With ``data_dir``, nothing is lost: the files keep all writes, as after :meth:`Node.kill`.
 
         Example:
             producer.send("orders", b"acknowledged").get(timeout=30)

@@ -124,6 +124,8 @@ class Node(SuggestsAttributes):
     def crash(self, unsynced: Unsynced = "drop") -> None:
         """Stops the node as a power failure would.
 
+        In a cluster with ``data_dir``, this is the same as :meth:`kill`: the files keep all writes.
+
         Args:
             unsynced: What happens to writes that were not synced to disk: ``"drop"`` loses them, ``"torn"`` leaves them
                 partly written, and ``"keep"`` keeps them.

@@ -61,6 +61,8 @@ pub struct BrokerConfig {
     pub interceptions: Arc<Interceptions>,
     /// Where the producer ids of this cluster begin.
     pub producer_id_base: Arc<ProducerIdBase>,
+    /// When the cluster was opened from a snapshot file, on the broker clock. No data counts as older than that.
+    pub ages_from_ms: Option<i64>,
     /// Where it notes what happens; one for all nodes of a cluster that somebody may look back at.
     pub timeline: Option<Arc<Timeline>>,
 }

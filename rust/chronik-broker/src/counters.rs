@@ -93,6 +93,8 @@ counters! {
     coordinators_opened,
     /// Batches that coordinators at this node appended to their logs.
     coordinator_batches,
+    /// Requests rejected because the state of a coordinator, or the metadata, would have exceeded its size limit.
+    state_limit_rejections,
     /// Times that markers of a transaction could not be written everywhere and were ordered again.
     marker_retries,
     /// Requests to a coordinator that came to a node that is not theirs, or not yet.

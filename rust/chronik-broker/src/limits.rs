@@ -61,7 +61,12 @@ pub const LEADERSHIP_PER_MESSAGE_MAX: usize = 4_096;
 /// Partitions known to one node, over all topics.
 pub const LEADER_TABLE_MAX: usize = 1_000_000;
 /// Bytes of one node message on the wire, its command included.
-pub const NODE_MESSAGE_BYTES_MAX: usize = 16 << 20;
+pub const NODE_MESSAGE_BYTES_MAX: usize = chronik_metadata::limits::REPLY_BYTES_MAX;
+const _: () = assert!(chronik_metadata::limits::COMMAND_BYTES_MAX <= NODE_MESSAGE_BYTES_MAX);
+/// Largest record batch, whatever `max.message.bytes` says: one entry of the log.
+pub const BATCH_BYTES_MAX: usize = chronik_log::limits::ENTRY_DATA_BYTES_MAX;
+const _: () = assert!(chronik_metadata::limits::BROKERS_MAX <= chronik_log::limits::IDENTITY_MEMBERS_MAX);
+const _: () = assert!(chronik_metadata::limits::BROKERS_MAX <= chronik_replica::limits::VOTERS_MAX);
 /// Groups one request may name.
 pub const REQUEST_GROUPS_MAX: usize = 10_000;
 /// Time to find or create a coordinator before the client is told to ask again.

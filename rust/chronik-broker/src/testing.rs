@@ -124,6 +124,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         peer_timeout_ms: 300,
         shards: 1,
         interceptions: Arc::default(),
+        ages_from_ms: None,
         timeline: Some(Arc::default()),
         producer_id_base: Arc::default(),
     }

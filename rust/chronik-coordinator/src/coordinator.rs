@@ -19,6 +19,8 @@ use bytes::Bytes;
 use chronik_wire::codec::DecodeError;
 use chronik_wire::types::{Offset, PartitionIndex};
 
+use crate::capacity::StateFull;
+
 /// A request that waits for its reply. Never used twice in the life of a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
@@ -186,6 +188,9 @@ pub trait Coordinator {
     fn take_markers(&mut self) -> Vec<MarkerOrder> {
         Vec::new()
     }
+
+    /// Why the last request was rejected, if it was for the size of the state. For the broker's log and metrics.
+    fn take_rejection(&mut self) -> Option<StateFull>;
 
     /// The broker's configuration has changed.
     fn configure(&mut self, config: Self::Config);

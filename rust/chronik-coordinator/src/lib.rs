@@ -5,14 +5,16 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod capacity;
 mod changes;
 pub mod coordinator;
 mod describe;
 pub mod groups;
-mod limits;
+pub mod limits;
 mod pattern;
 pub mod share;
 pub mod transactions;
 
+pub use capacity::StateFull;
 pub use changes::CoordinatorChange;
 pub use describe::describe_record;

@@ -328,6 +328,13 @@ impl<K: Coded + Ord, V: Coded> Coded for BTreeMap<K, V> {
     }
 }
 
+/// The number of bytes that a value is encoded in.
+pub(crate) fn encoded_bytes(value: &impl Coded) -> usize {
+    let mut out = Vec::new();
+    value.put(&mut out);
+    out.len()
+}
+
 /// Reads a whole value with its version byte in front and nothing behind it.
 pub fn decode_versioned<T: Coded>(
     bytes: &Bytes,

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use chronik_wire::codec::{DecodeError, EncodeError, Reader};
+use chronik_wire::codec::{DecodeError, DecodeErrorKind, EncodeError, Reader};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionIndex, TopicId};
 
@@ -60,9 +60,17 @@ impl Command {
     /// The binary form, a version byte first.
     ///
     /// # Errors
-    /// [`EncodeError::TooLong`] above [`limits::COMMAND_BYTES_MAX`].
+    /// [`EncodeError::TooLong`] above [`limits::COMMAND_BYTES_MAX`], or for a string above
+    /// [`limits::STRING_BYTES_MAX`].
     pub fn encode(&self) -> Result<Bytes, EncodeError> {
-        codec::encode_versioned(self, COMMAND_VERSION, limits::COMMAND_BYTES_MAX)
+        let bytes = codec::encode_versioned(self, COMMAND_VERSION, limits::COMMAND_BYTES_MAX)?;
+        // Only the decoder checks the length of each string, and no node could apply a command that it rejects.
+        if let Err(DecodeError { kind: DecodeErrorKind::TooLarge { value, max }, .. }) =
+            Command::decode(&bytes)
+        {
+            return Err(EncodeError::TooLong { length: value as usize, max: max as usize });
+        }
+        Ok(bytes)
     }
 
     /// Reads what [`encode`](Self::encode) wrote.

@@ -11,14 +11,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_wire::codec::DecodeError;
+use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 
 use crate::apply;
+use crate::codec::encoded_bytes;
 use crate::command::{Action, Command, CommandId};
 use crate::image::MetaImage;
 use crate::limits;
-use crate::reply::{CommandReply, ReplyBody};
-use crate::snapshot;
+use crate::reply::{CommandReply, ItemError, ReplyBody};
+use crate::{size, snapshot};
 
 /// What an action changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -56,6 +58,10 @@ impl Controller {
         self.publish();
         let reply = CommandReply { at, body };
         self.replies.push(command.id, reply.clone());
+        // Level 1 must remember exactly the commands that release 0.1 remembers.
+        if self.state.image.level >= Level::V2 {
+            self.replies.limit_bytes();
+        }
         reply
     }
 
@@ -70,8 +76,19 @@ impl Controller {
 
     /// What applying the action would answer now; changes nothing.
     pub fn check(&self, action: &Action) -> CommandReply {
-        let mut state = self.state.clone();
-        CommandReply { at: Offset::UNKNOWN, body: apply::run(&mut state, action) }
+        let body = match self.admit(action, limits::SETTINGS_BYTES_MAX) {
+            Ok(()) => apply::run(&mut self.state.clone(), action),
+            Err(error) => ReplyBody::Rejected(error),
+        };
+        CommandReply { at: Offset::UNKNOWN, body }
+    }
+
+    /// Checks, before an action is appended, that the metadata has room for it.
+    ///
+    /// # Errors
+    /// The action grows the settings beyond `settings_bytes_max`.
+    pub fn admit(&self, action: &Action, settings_bytes_max: usize) -> Result<(), ItemError> {
+        size::admit(&self.state, action, settings_bytes_max)
     }
 
     /// The image as of the last command.
@@ -116,6 +133,7 @@ struct Replies {
     order: VecDeque<CommandId>,
     by_id: BTreeMap<CommandId, CommandReply>,
     items: usize,
+    bytes: usize,
 }
 
 impl Replies {
@@ -125,16 +143,29 @@ impl Replies {
 
     fn push(&mut self, id: CommandId, reply: CommandReply) {
         self.items += reply.body.item_count();
+        self.bytes += encoded_bytes(&reply);
         self.order.push_back(id);
         let replaced = self.by_id.insert(id, reply);
         assert!(replaced.is_none(), "a command in the ring is not applied again");
         while self.order.len() > limits::REPLIES_KEPT
             || (self.items > limits::REPLY_ITEMS_KEPT && self.order.len() > 1)
         {
-            let evicted = self.order.pop_front().and_then(|oldest| self.by_id.remove(&oldest));
-            self.items -= evicted.map_or(0, |reply| reply.body.item_count());
+            self.evict_oldest();
         }
         assert_eq!(self.order.len(), self.by_id.len(), "the ring and its index hold the same replies");
+    }
+
+    fn limit_bytes(&mut self) {
+        while self.bytes > limits::REPLY_BYTES_KEPT && self.order.len() > 1 {
+            self.evict_oldest();
+        }
+    }
+
+    fn evict_oldest(&mut self) {
+        if let Some(evicted) = self.order.pop_front().and_then(|oldest| self.by_id.remove(&oldest)) {
+            self.items -= evicted.body.item_count();
+            self.bytes -= encoded_bytes(&evicted);
+        }
     }
 
     fn to_vec(&self) -> Vec<(CommandId, CommandReply)> {

@@ -27,6 +27,7 @@ mod quorum;
 pub mod removal;
 mod reply;
 mod resolve;
+mod size;
 mod snapshot;
 
 pub use apply::quotas::is_quota;

@@ -1,11 +1,16 @@
 //! Every bound of the controller, by name. Nothing here grows without one of these.
 
+use chronik_wire::limits::{MAX_STATE_BYTES, MAX_STORED_STATE_BYTES};
+
 /// Encoded size of one command, in bytes: fits a record batch of Kafka's default `message.max.bytes`.
 pub const COMMAND_BYTES_MAX: usize = 1_000_000;
 /// Encoded size of one reply, in bytes.
 pub const REPLY_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Size of a snapshot, in bytes.
-pub const SNAPSHOT_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// Size of a snapshot that is read, in bytes.
+pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
+/// Size of all configuration overrides, ACLs, quotas, SCRAM credentials and delegation tokens together, in bytes. The
+/// rest of the state is topics and brokers, whose numbers are limited, and the kept replies.
+pub const SETTINGS_BYTES_MAX: usize = MAX_STATE_BYTES / 2;
 /// Length of any string in a command, in bytes.
 pub const STRING_BYTES_MAX: usize = 32 * 1024;
 /// Topics, resources or operations in one command.
@@ -16,6 +21,8 @@ pub const REPLIES_KEPT: usize = 1_024;
 /// Items (topics, resources) over all kept replies: the memory bound of the ring. The newest reply
 /// stays whatever its size.
 pub const REPLY_ITEMS_KEPT: usize = 16_384;
+/// Encoded size of all kept replies from level 2 on, in bytes. The newest reply stays whatever its size.
+pub const REPLY_BYTES_KEPT: usize = MAX_STATE_BYTES / 8;
 
 /// Registered brokers.
 pub const BROKERS_MAX: usize = 128;

@@ -23,11 +23,32 @@ pub struct ItemError {
     /// Names the thing, the value and what is allowed.
     pub message: String,
 }
-coded_struct!(ItemError { code: ErrorCode, message: String });
 
 impl ItemError {
+    /// A message may quote the longest strings of a command, so it is cut to the length that a decoder accepts.
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        ItemError { code, message: message.into() }
+        let mut message = message.into();
+        let mut end = message.len().min(limits::STRING_BYTES_MAX);
+        while !message.is_char_boundary(end) {
+            end -= 1;
+        }
+        message.truncate(end);
+        ItemError { code, message }
+    }
+}
+
+impl Coded for ItemError {
+    const BYTES_MIN: usize = ErrorCode::BYTES_MIN + String::BYTES_MIN;
+
+    fn put(&self, out: &mut Vec<u8>) {
+        self.code.put(out);
+        self.message.put(out);
+    }
+
+    /// Accepts a message of any length, because release 0.1 stored them uncut.
+    fn get(from: &mut Reader) -> Result<Self, DecodeError> {
+        let (code, length) = (ErrorCode::get(from)?, from.read_u32()?);
+        Ok(ItemError::new(code, from.take_string(length as usize)?))
     }
 }
 

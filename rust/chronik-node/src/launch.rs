@@ -60,6 +60,8 @@ pub(crate) struct NodeSetup {
     pub(crate) log: Arc<NodeLog>,
     pub(crate) interceptions: Arc<Interceptions>,
     pub(crate) producer_id_base: Arc<ProducerIdBase>,
+    /// See [`BrokerConfig::ages_from_ms`].
+    pub(crate) ages_from_ms: Option<i64>,
     pub(crate) timeline: Option<Arc<Timeline>>,
 }
 
@@ -127,6 +129,7 @@ impl NodeSetup {
             shards: shards.len(),
             interceptions: Arc::clone(&self.interceptions),
             producer_id_base: Arc::clone(&self.producer_id_base),
+            ages_from_ms: self.ages_from_ms,
             timeline: self.timeline.clone(),
         };
         let bell = Arc::clone(&shards[0]);

@@ -64,6 +64,19 @@ impl CompactionState {
         rules: &CompactionRules,
         limit: Offset,
     ) -> Option<CompactionPlan> {
+        let allows_age = |age_ms: u64| log.config().allows_age(age_ms, now_ms);
+        if !allows_age(rules.min_lag_ms) {
+            return None;
+        }
+        let rules = &CompactionRules {
+            max_lag_ms: rules.max_lag_ms.filter(|age_ms| allows_age(*age_ms)),
+            delete_retention_ms: if allows_age(rules.delete_retention_ms) {
+                rules.delete_retention_ms
+            } else {
+                u64::MAX
+            },
+            ..*rules
+        };
         let tombstones_below = self.tombstones_below(now_ms, rules);
         let file_bytes = log.config().segment_bytes.clamp(1, limits::COMPACTED_FILE_BYTES_MAX);
         let known = self.decided;

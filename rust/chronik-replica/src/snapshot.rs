@@ -124,6 +124,19 @@ mod tests {
     use crate::producers::{Aborted, Numbers, ProducerBatch};
 
     #[test]
+    fn a_state_above_256_mib_is_decoded() {
+        const STATE_BYTES: usize = 300 << 20;
+        let empty = ReplicatedState::default().encode();
+        let mut head = BytesMut::from(&empty[..empty.len() - 1]);
+        head.put_u8(1);
+        put_unsigned_varlong(&mut head, STATE_BYTES as u64);
+        // Zeroed pages that are never touched take no memory.
+        let mut bytes = vec![0; head.len() + STATE_BYTES];
+        bytes[..head.len()].copy_from_slice(&head);
+        assert_eq!(decode(bytes.into()).unwrap().machine.unwrap().len(), STATE_BYTES);
+    }
+
+    #[test]
     fn a_snapshot_keeps_its_bytes() {
         let mut state = ReplicatedState::default();
         state.producers.apply_clock(1_000, 0);

@@ -59,7 +59,8 @@ impl Kind for Groups {
 
     fn config(node: &NodeState) -> GroupsConfig {
         let config = &node.config;
-        GroupsConfig::from_image(&node.image(), config.node, &config.broker_config)
+        let configured = GroupsConfig::from_image(&node.image(), config.node, &config.broker_config);
+        GroupsConfig { ages_from_ms: config.ages_from_ms, ..configured }
     }
 
     fn refusal(request: &GroupRequest, error_code: ErrorCode) -> GroupReply {
@@ -85,7 +86,8 @@ impl Kind for Transactions {
 
     fn config(node: &NodeState) -> TransactionsConfig {
         let config = &node.config;
-        TransactionsConfig::from_image(&node.image(), config.node, &config.broker_config)
+        let configured = TransactionsConfig::from_image(&node.image(), config.node, &config.broker_config);
+        TransactionsConfig { ages_from_ms: config.ages_from_ms, ..configured }
     }
 
     fn refusal(request: &TransactionRequest, error_code: ErrorCode) -> TransactionReply {

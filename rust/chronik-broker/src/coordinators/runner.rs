@@ -148,6 +148,8 @@ struct CoordinatorRunner<K: Kind> {
     images: watch::Receiver<Arc<MetaImage>>,
     waiting: BTreeMap<RequestId, oneshot::Sender<K::Reply>>,
     last_request_id: u64,
+    /// No log line about the size of the state before this time.
+    next_limit_notice_ms: u64,
     pending: VecDeque<Pending<K::Reply>>,
     /// A request that waits until the deadlines that passed before it are handled.
     deferred: Option<Asked<K>>,
@@ -193,6 +195,7 @@ impl<K: Kind> CoordinatorRunner<K> {
             images,
             waiting: BTreeMap::new(),
             last_request_id: 0,
+            next_limit_notice_ms: 0,
             pending: VecDeque::new(),
             deferred: None,
         })
@@ -281,7 +284,27 @@ impl<K: Kind> CoordinatorRunner<K> {
         let request_id = RequestId(self.last_request_id);
         assert!(self.waiting.insert(request_id, reply).is_none(), "{request_id:?} was given twice");
         let output = self.machine.handle(request_id, request, inputs);
+        self.report_rejection();
         self.carry_out(output)
+    }
+
+    /// Counts and logs a request that was rejected because of the size of the state.
+    fn report_rejection(&mut self) {
+        let Some(full) = self.machine.take_rejection() else { return };
+        count(&self.shard.node.counters.state_limit_rejections);
+        let now_ms = self.shard.runtime.now_ms();
+        if now_ms >= self.next_limit_notice_ms {
+            self.next_limit_notice_ms = now_ms + chronik_replica::limits::LIMIT_NOTICE_MS;
+            tracing::warn!(
+                topic = K::TOPIC.name(),
+                partition = self.key.partition.0,
+                bytes = full.bytes,
+                added = full.added,
+                limit = full.limit,
+                "rejecting a request: the coordinator's state would exceed its size limit; delete unused groups \
+                 and offsets, or shorten their retention"
+            );
+        }
     }
 
     /// Appends what the machine wants, and lets its replies wait for that.

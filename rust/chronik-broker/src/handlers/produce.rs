@@ -247,7 +247,7 @@ fn checked(
     wall_ms: i64,
 ) -> Result<(BytesMut, BatchHeader), Refusal> {
     let records = records.ok_or(ErrorCode::INVALID_RECORD)?;
-    let limits = BatchLimits { max_batch_bytes: settings.max_message_bytes };
+    let limits = BatchLimits { max_batch_bytes: settings.max_message_bytes.min(limits::BATCH_BYTES_MAX) };
     let view = validate_produced(&records, &limits)?;
     let header = *view.header();
     if header.attributes.compression() == Ok(Compression::Zstd) && version < ZSTD_FROM {

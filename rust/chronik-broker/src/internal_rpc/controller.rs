@@ -10,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use chronik_metadata::{Action, Command, CommandId, CommandReply, ItemError, ReplyBody};
 use chronik_replica::{Acks, AppendError, Role};
 use chronik_wire::batch::BatchBuilder;
+use chronik_wire::codec::EncodeError;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -107,6 +108,10 @@ impl ControllerClient {
                 }
                 None => {}
             }
+            // A reply that is too large for a message reaches this node with the metadata log.
+            if let Some(reply) = self.node.metadata.reply(id) {
+                return Ok(reply);
+            }
             // Whoever was asked could not do it. Try again as soon as the view changes, or after a pause.
             let pause_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
             until(&*self.runtime, pause_ms, view_changes.changed()).await;
@@ -152,6 +157,9 @@ impl ControllerClient {
         if let Some(reply) = self.node.metadata.reply(id) {
             return Some(reply);
         }
+        if let Some(rejection) = self.reject_if_full(&command) {
+            return Some(rejection);
+        }
         let batch = command_batch(&command, self.runtime.wall_ms())?;
         let appended = self
             .hosts
@@ -169,6 +177,14 @@ impl ControllerClient {
             }
             Err(_) => None,
         }
+    }
+
+    /// The reply to a command that must not be appended, because the metadata would exceed its size limit.
+    fn reject_if_full(&self, command: &Bytes) -> Option<CommandReply> {
+        let error = self.node.metadata.admit(&Command::decode(command).ok()?.action).err()?;
+        count(&self.node.counters.state_limit_rejections);
+        tracing::warn!(node = self.node.config.node.0, reason = error.message, "rejecting a metadata change");
+        Some(CommandReply { at: self.node.image().offset, body: ReplyBody::Rejected(error) })
     }
 
     /// Sends a command to another node. `None` when that node cannot do it or does not answer for a while.
@@ -219,7 +235,10 @@ impl ControllerClient {
                 None
             }
         };
-        let reply = reply.and_then(|reply| reply.encode().ok());
+        let too_large = |error: &EncodeError| {
+            tracing::warn!(from = from.0, %error, "controller reply is too large to send; the caller reads it from its log");
+        };
+        let reply = reply.and_then(|reply| reply.encode().inspect_err(too_large).ok());
         self.node.send(from, NodeMessage::ControllerReply { call, reply });
     }
 

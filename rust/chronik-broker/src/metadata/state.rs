@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use chronik_log::Index;
-use chronik_metadata::{Command, CommandId, CommandReply, Controller, MetaImage};
+use chronik_metadata::{Action, Command, CommandId, CommandReply, Controller, ItemError, MetaImage};
 use chronik_mutants::{Mutant, planted};
 use chronik_replica::{Machine, MachineError};
 use chronik_wire::batch::BatchView;
@@ -49,6 +49,11 @@ impl MetadataState {
     /// What a command would answer if it were applied now; changes nothing.
     pub fn check(&self, command: &Command) -> CommandReply {
         self.controller().check(&command.action)
+    }
+
+    /// Checks that the metadata has room for what an action adds.
+    pub(crate) fn admit(&self, action: &Action) -> Result<(), ItemError> {
+        self.controller().admit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX)
     }
 
     fn controller(&self) -> MutexGuard<'_, Controller> {

@@ -225,7 +225,7 @@ impl Partitions {
         let config = image.effective_topic_config(topic, own.node, &own.broker_config);
         let lag_max_ms = image.broker_settings(own.node, &own.broker_config).replica_lag_time_max_ms;
         let settings = topic_settings(&config, lag_max_ms);
-        let log = Arc::new(log_config(&config));
+        let log = Arc::new(log_config(&config, own.ages_from_ms));
         let directory = self.node.bootstrap(|bootstrap| bootstrap.directory());
         let mut host = self.hosts.own().borrow_mut();
         for (key, assignment) in self.own_partitions(topic) {

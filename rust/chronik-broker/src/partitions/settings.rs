@@ -29,13 +29,14 @@ fn max_compaction_lag_ms(config: &TopicConfig) -> Option<u64> {
     Some(config.max_compaction_lag_ms).filter(|lag_ms| *lag_ms < i64::MAX as u64)
 }
 
-pub(super) fn log_config(config: &TopicConfig) -> LogConfig {
+pub(super) fn log_config(config: &TopicConfig, ages_from_ms: Option<i64>) -> LogConfig {
     // Only closed segments are compacted: they close as early as the largest lag demands.
     let lag_ms = max_compaction_lag_ms(config).filter(|_| config.cleanup.compact);
     let segment_ms = u64::try_from(config.segment_ms).ok();
     LogConfig {
         segment_bytes: config.segment_bytes as u64,
         segment_ms: segment_ms.into_iter().chain(lag_ms).min(),
+        ages_from_ms,
         index_interval_bytes: u32::try_from(config.index_interval_bytes).unwrap_or(u32::MAX),
         ..LogConfig::default()
     }

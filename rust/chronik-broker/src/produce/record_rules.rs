@@ -48,7 +48,9 @@ pub(crate) fn suited(batch: BatchView, settings: &TopicConfig, wall_ms: i64) -> 
     }
     let codec = header.attributes.compression()?;
     let stored = match settings.compression.filter(|wanted| *wanted != codec) {
-        Some(wanted) => recompress(&batch, wanted, settings.max_message_bytes)?,
+        Some(wanted) => {
+            recompress(&batch, wanted, settings.max_message_bytes.min(crate::limits::BATCH_BYTES_MAX))?
+        }
         None => batch.into_bytes(),
     };
     // A large batch has its frame's buffer to itself by now; a small one shares it and is cheap to copy.

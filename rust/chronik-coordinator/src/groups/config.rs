@@ -18,6 +18,10 @@ pub struct GroupsConfig {
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval_ms: i64,
+    /// Size of the state above which nothing new is accepted, in bytes.
+    pub state_bytes_max: usize,
+    /// Nothing counts as older than this wall-clock time. Set for a cluster that was opened from a snapshot file.
+    pub ages_from_ms: Option<i64>,
     /// What holds for members of the classic protocol.
     pub classic: ClassicConfig,
     /// What holds for members of the newer protocol (KIP-848).
@@ -140,6 +144,8 @@ impl GroupsConfig {
                 .unwrap_or(0),
             offsets_retention_ms: source.number("offsets.retention.minutes").saturating_mul(minute_ms),
             offsets_retention_check_interval_ms: source.number("offsets.retention.check.interval.ms").max(1),
+            state_bytes_max: crate::limits::STATE_BYTES_MAX,
+            ages_from_ms: None,
             classic: ClassicConfig {
                 session_timeout_ms_min: int(&source, "group.min.session.timeout.ms"),
                 session_timeout_ms_max: int(&source, "group.max.session.timeout.ms"),

@@ -10,6 +10,7 @@ use super::expired::ExpiredGroups;
 use super::limits;
 use super::record::GroupRecord;
 use super::request::GroupReply;
+use super::size::StateSize;
 use super::state::GroupsState;
 use super::streams::SoftState;
 use super::timers::{Timer, Timers};
@@ -20,6 +21,7 @@ use crate::coordinator::{CoordinatorBatch, CoordinatorRecord, Inputs, OpenTransa
 pub(crate) struct Context<'a> {
     pub(crate) config: &'a GroupsConfig,
     pub(crate) state: &'a mut GroupsState,
+    pub(crate) size: &'a mut StateSize,
     pub(crate) timers: &'a mut Timers,
     /// The version of the cluster's metadata at which each group of the newer protocol last looked at its topics.
     pub(crate) looked_at: &'a mut BTreeMap<Arc<str>, Offset>,
@@ -39,14 +41,20 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     /// Appends a record, and applies it to our own copy of the hard state.
     pub(crate) fn write(&mut self, record: GroupRecord) {
-        self.outcome.append(record.encode(), None);
+        self.append(&record, None);
         self.state.apply_record(record, None).expect("a record outside of transactions always applies");
     }
 
     /// Appends an offset as part of a transaction, and applies it to our own copy of the hard state.
     pub(crate) fn write_in(&mut self, transaction: OpenTransaction, record: GroupRecord) {
-        self.outcome.append(record.encode(), Some(transaction));
+        self.append(&record, Some(transaction));
         self.state.apply_record(record, Some(transaction)).expect("only offsets come here");
+    }
+
+    fn append(&mut self, record: &GroupRecord, transaction: Option<OpenTransaction>) {
+        let encoded = record.encode();
+        self.size.on_write(record.group(), encoded.bytes());
+        self.outcome.append(encoded, transaction);
     }
 
     /// Answers a request.

@@ -25,7 +25,7 @@ pub const RECORD_BYTES_MAX: usize = 1_000_000;
 /// How long a new classic member may wait for its first rebalance, in milliseconds: its client does not heartbeat yet.
 pub const NEW_MEMBER_JOIN_TIMEOUT_MS: i64 = 5 * 60 * 1000;
 /// Size of a snapshot that is read, in bytes.
-pub const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
+pub const SNAPSHOT_BYTES_MAX: usize = chronik_wire::limits::MAX_STORED_STATE_BYTES;
 /// How long after a change of the cluster's topics the offsets of deleted ones go, in milliseconds: many changes make
 /// one look at the offsets.
 pub const DELETED_TOPICS_DELAY_MS: i64 = 1_000;

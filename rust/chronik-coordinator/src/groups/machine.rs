@@ -15,11 +15,13 @@ use super::config::GroupsConfig;
 use super::context::{Context, Outcome};
 use super::expired::ExpiredGroups;
 use super::request::{Caller, GroupCall, GroupControl, GroupControlError, GroupReply, GroupRequest};
+use super::size::StateSize;
 use super::state::GroupsState;
 use super::streams::SoftState;
 use super::timers::{Timer, Timers};
 use super::topic_filter::PatternFilters;
 use super::{admin, classic_protocol, consumer, control, limits, offsets, share, streams};
+use crate::capacity::StateFull;
 use crate::coordinator::{Coordinator, CoordinatorState, Inputs, OpenTransaction, Output, RequestId};
 
 /// The machine of the leader of one partition of `__consumer_offsets`.
@@ -27,6 +29,9 @@ use crate::coordinator::{Coordinator, CoordinatorState, Inputs, OpenTransaction,
 pub struct Groups {
     config: GroupsConfig,
     state: GroupsState,
+    size: StateSize,
+    /// See [`Coordinator::take_rejection`].
+    rejection: Option<StateFull>,
     classics: Classics,
     timers: Timers,
     looked_at: BTreeMap<Arc<str>, Offset>,
@@ -56,6 +61,7 @@ impl Groups {
         let mut ctx = Context {
             config: &self.config,
             state: &mut self.state,
+            size: &mut self.size,
             timers: &mut self.timers,
             looked_at: &mut self.looked_at,
             pattern_filters: &mut self.pattern_filters,
@@ -79,6 +85,8 @@ impl Coordinator for Groups {
 
     fn lead(state: GroupsState, config: GroupsConfig, inputs: Inputs) -> Groups {
         let mut groups = Groups {
+            size: StateSize::of(&state),
+            rejection: None,
             classics: Classics::of(&state),
             cleanup: Cleanup::new(&config, inputs.now_ms),
             config,
@@ -109,6 +117,16 @@ impl Coordinator for Groups {
         }
         if self.expired_groups.is_from_former_member(&request.call, &self.state) {
             return Output::reply(request_id, request.call.refusal(ErrorCode::UNKNOWN_MEMBER_ID));
+        }
+        if let Err(full) = self.size.admit(&request.call, &self.state, self.config.state_bytes_max) {
+            self.rejection = Some(full);
+            let error = match request.call {
+                GroupCall::OffsetCommit(_) | GroupCall::TxnOffsetCommit(_) => {
+                    ErrorCode::INVALID_COMMIT_OFFSET_SIZE
+                }
+                _ => ErrorCode::GROUP_MAX_SIZE_REACHED,
+            };
+            return Output::reply(request_id, request.call.refusal(error));
         }
         self.step(inputs, |ctx, classics| answer(ctx, classics, request_id, request))
     }
@@ -142,8 +160,13 @@ impl Coordinator for Groups {
         inputs: Inputs,
     ) -> Output<GroupReply> {
         self.now_ms = inputs.now_ms;
+        self.state.groups_of_producer(transaction.producer).for_each(|group| self.size.on_change(group));
         self.state.apply_marker(transaction, committed);
         Output::default()
+    }
+
+    fn take_rejection(&mut self) -> Option<StateFull> {
+        self.rejection.take()
     }
 
     fn configure(&mut self, config: GroupsConfig) {

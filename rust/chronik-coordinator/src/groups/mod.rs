@@ -34,6 +34,7 @@ mod partitions;
 pub(crate) mod record;
 pub mod request;
 mod share;
+mod size;
 mod state;
 mod streams;
 #[cfg(test)]

@@ -10,7 +10,7 @@ pub const SHARE_PARTITIONS_MAX: usize = 100_000;
 /// Length of a group id, in bytes.
 pub const GROUP_BYTES_MAX: usize = 4_096;
 /// Size of a snapshot that is read, in bytes.
-pub const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
+pub const SNAPSHOT_BYTES_MAX: usize = chronik_wire::limits::MAX_STORED_STATE_BYTES;
 /// How long after a change of the cluster's topics the states of deleted ones go, in milliseconds: many changes make
 /// one look at the states.
 pub const DELETED_TOPICS_DELAY_MS: i64 = 1_000;

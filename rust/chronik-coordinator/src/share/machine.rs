@@ -17,7 +17,8 @@ use super::record::{ShareRecord, ShareUpdate};
 use super::request::{
     ShareAnswer, ShareCall, ShareKey, SharePartitionState, ShareReply, ShareRequest, ShareSummary,
 };
-use super::state::{ShareState, ShareStates};
+use super::state::{ShareState, ShareStates, stored_bytes};
+use crate::capacity::{Growth, StateFull};
 use crate::coordinator::{Coordinator, CoordinatorBatch, Inputs, OpenTransaction, Output, RequestId};
 
 /// "Not said" where an epoch or an offset might be.
@@ -30,6 +31,8 @@ pub struct ShareConfig {
     pub topics: Arc<MetaImage>,
     /// `share.coordinator.snapshot.update.records.per.snapshot`.
     pub updates_per_snapshot: u32,
+    /// Size of the state above which nothing new is accepted, in bytes.
+    pub state_bytes_max: usize,
 }
 
 impl ShareConfig {
@@ -42,7 +45,11 @@ impl ShareConfig {
         let name = "share.coordinator.snapshot.update.records.per.snapshot";
         let value = image.broker_config(name, node, statics).and_then(|resolved| resolved.value);
         let updates_per_snapshot = value.and_then(|value| value.trim().parse().ok()).unwrap_or(0);
-        ShareConfig { topics: image.clone(), updates_per_snapshot }
+        ShareConfig {
+            topics: image.clone(),
+            updates_per_snapshot,
+            state_bytes_max: crate::limits::STATE_BYTES_MAX,
+        }
     }
 }
 
@@ -55,6 +62,8 @@ pub struct ShareCoordinator {
     now_ms: i64,
     /// The topics as they were when we last looked for deleted ones, and when to look again.
     topics_before: Option<(Arc<MetaImage>, i64)>,
+    /// See [`Coordinator::take_rejection`].
+    rejection: Option<StateFull>,
 }
 
 type ShareOutput = Output<ShareReply>;
@@ -74,6 +83,15 @@ impl ShareCoordinator {
             output.batches.push(CoordinatorBatch { records: vec![encoded], transaction: None });
         }
         output
+    }
+
+    /// Checks that there is room for a state with so many batches.
+    fn admit(&mut self, key: &ShareKey, batches: usize) -> Result<(), ErrorCode> {
+        let before = self.state.bytes_of(key);
+        let growth = if before == 0 { Growth::New } else { Growth::Existing };
+        let added = stored_bytes(key, batches).saturating_sub(before);
+        self.rejection = growth.check(self.state.bytes(), added, self.config.state_bytes_max).err();
+        if self.rejection.is_some() { Err(ErrorCode::INVALID_REQUEST) } else { Ok(()) }
     }
 
     fn answer(
@@ -114,6 +132,7 @@ impl ShareCoordinator {
                 if joined.len() > limits::RUNS_MAX {
                     return Err(ErrorCode::INVALID_REQUEST);
                 }
+                self.admit(&key, joined.len())?;
                 let nothing_new = start <= state.start && joined == state.batches;
                 let output = if nothing_new {
                     Output::default()
@@ -162,6 +181,7 @@ impl ShareCoordinator {
         if known.as_ref().is_some_and(stays) {
             return Ok(Output::default());
         }
+        self.admit(&key, 0)?;
         let begun = ShareState {
             snapshot_epoch: known.as_ref().map_or(0, |known| known.snapshot_epoch.wrapping_add(1)),
             state_epoch,
@@ -247,7 +267,7 @@ impl Coordinator for ShareCoordinator {
     type Reply = ShareReply;
 
     fn lead(state: ShareStates, config: ShareConfig, inputs: Inputs) -> ShareCoordinator {
-        ShareCoordinator { state, config, now_ms: inputs.now_ms, topics_before: None }
+        ShareCoordinator { state, config, now_ms: inputs.now_ms, topics_before: None, rejection: None }
     }
 
     fn handle(&mut self, request_id: RequestId, request: ShareRequest, inputs: Inputs) -> ShareOutput {
@@ -272,6 +292,10 @@ impl Coordinator for ShareCoordinator {
 
     fn on_marker(&mut self, _: OpenTransaction, _: bool, _: Inputs) -> ShareOutput {
         Output::default()
+    }
+
+    fn take_rejection(&mut self) -> Option<StateFull> {
+        self.rejection.take()
     }
 
     fn configure(&mut self, config: ShareConfig) {

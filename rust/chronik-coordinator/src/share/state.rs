@@ -73,6 +73,13 @@ impl ShareState {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShareStates {
     states: BTreeMap<ShareKey, Arc<ShareState>>,
+    /// The sum of [`stored_bytes`] over them.
+    bytes: usize,
+}
+
+/// About how many bytes a state with so many batches takes in a snapshot.
+pub(crate) fn stored_bytes(key: &ShareKey, batches: usize) -> usize {
+    ShareKey::BYTES_MIN + key.group.len() + ShareState::BYTES_MIN + batches * StateBatch::BYTES_MIN
 }
 
 impl ShareStates {
@@ -94,6 +101,22 @@ impl ShareStates {
         self.states.keys()
     }
 
+    /// About how many bytes a snapshot takes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The share of one state in that.
+    pub(crate) fn bytes_of(&self, key: &ShareKey) -> usize {
+        self.get(key).map_or(0, |state| stored_bytes(key, state.batches.len()))
+    }
+
+    fn put(&mut self, key: ShareKey, state: ShareState) {
+        self.bytes += stored_bytes(&key, state.batches.len());
+        self.bytes -= self.bytes_of(&key);
+        self.states.insert(key, Arc::new(state));
+    }
+
     /// Applies what a record says.
     ///
     /// # Errors
@@ -102,17 +125,22 @@ impl ShareStates {
         match record {
             ShareRecord::Snapshot(key, Some(mut state)) => {
                 state.batches = delivery::join(&[], &state.batches, state.start);
-                self.states.insert(key, Arc::new(state));
+                self.put(key, state);
             }
             ShareRecord::Snapshot(key, None) => {
+                self.bytes -= self.bytes_of(&key);
                 self.states.remove(&key);
             }
-            ShareRecord::Update(key, Some(update)) => match self.states.get_mut(&key) {
-                Some(state) => *state = Arc::new(state.updated(&update)),
-                None => {
-                    return Err(DecodeError::inconsistent("an update of a share state that was never begun"));
+            ShareRecord::Update(key, Some(update)) => {
+                match self.get(&key).map(|state| state.updated(&update)) {
+                    Some(updated) => self.put(key, updated),
+                    None => {
+                        return Err(DecodeError::inconsistent(
+                            "an update of a share state that was never begun",
+                        ));
+                    }
                 }
-            },
+            }
             ShareRecord::Update(_, None) => {}
         }
         Ok(())
@@ -148,7 +176,8 @@ impl CoordinatorState for ShareStates {
         if !states.values().all(|state| state.is_in_order()) {
             return Err(DecodeError::inconsistent("batches are not in ascending order"));
         }
-        Ok(ShareStates { states })
+        let bytes = states.iter().map(|(key, state)| stored_bytes(key, state.batches.len())).sum();
+        Ok(ShareStates { states, bytes })
     }
 }
 

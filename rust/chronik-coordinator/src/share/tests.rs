@@ -20,7 +20,11 @@ struct TestCoordinator {
 }
 
 fn config(updates_per_snapshot: u32) -> ShareConfig {
-    ShareConfig { topics: Arc::new(MetaImage::default()), updates_per_snapshot }
+    ShareConfig {
+        topics: Arc::new(MetaImage::default()),
+        updates_per_snapshot,
+        state_bytes_max: crate::limits::STATE_BYTES_MAX,
+    }
 }
 
 fn inputs(now_ms: i64) -> Inputs {
@@ -212,4 +216,23 @@ fn the_configuration_is_kafkas() {
     assert_eq!(with(BTreeMap::new()).updates_per_snapshot, 500);
     let name = "share.coordinator.snapshot.update.records.per.snapshot";
     assert_eq!(with(BTreeMap::from([(name.to_owned(), "7".to_owned())])).updates_per_snapshot, 7);
+}
+
+#[test]
+fn at_the_size_limit_only_writes_that_grow_the_state_are_rejected() {
+    let mut coordinator = TestCoordinator::new(3);
+    let write = |batches| ShareCall::Write {
+        state_epoch: 1,
+        leader_epoch: LeaderEpoch(0),
+        start: Offset(0),
+        batches,
+    };
+    coordinator.initialize(1, 0).expect("there is room");
+    coordinator.ask(write(vec![done(2, 2), done(4, 4)])).expect("there is room");
+    coordinator.machine.configure(ShareConfig { state_bytes_max: 1, ..config(3) });
+    assert_eq!(coordinator.ask(write(vec![done(6, 6)])), Err(ErrorCode::INVALID_REQUEST));
+    assert!(coordinator.machine.take_rejection().is_some());
+    coordinator.ask(write(vec![done(3, 3)])).expect("it joins two batches");
+    coordinator.ask(ShareCall::Delete).expect("a deletion");
+    assert_eq!(coordinator.initialize(1, 0), Err(ErrorCode::INVALID_REQUEST));
 }

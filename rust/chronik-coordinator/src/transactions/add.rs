@@ -95,10 +95,10 @@ fn add(
         return Ok(Output::default());
     }
     let next = present.with_partitions(partitions, transaction_version, inputs.wall_ms);
-    if !fits(&next.partitions) {
+    let id = id.clone();
+    if !fits(&next.partitions) || !machine.admits(&id, &next.partitions) {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
-    let id = id.clone();
     Ok(machine.put(&id, next, inputs))
 }
 

@@ -17,6 +17,10 @@ pub struct TransactionsConfig {
     pub id_expiration_ms: i64,
     /// How long an EndTxn waits for its markers before it is told to come again, in milliseconds.
     pub end_wait_ms_max: i64,
+    /// Size of the state above which nothing new is accepted, in bytes.
+    pub state_bytes_max: usize,
+    /// Nothing counts as older than this wall-clock time. Set for a cluster that was opened from a snapshot file.
+    pub ages_from_ms: Option<i64>,
 }
 
 impl Default for TransactionsConfig {
@@ -25,6 +29,8 @@ impl Default for TransactionsConfig {
             timeout_ms_max: 15 * 60 * 1_000,
             id_expiration_ms: 7 * 24 * 60 * 60 * 1_000,
             end_wait_ms_max: limits::END_WAIT_MS_MAX,
+            state_bytes_max: crate::limits::STATE_BYTES_MAX,
+            ages_from_ms: None,
         }
     }
 }

@@ -13,7 +13,7 @@ use super::config::TransactionsConfig;
 use super::limits;
 use super::machine::{TransactionOutput, Transactions, is_fresh};
 use super::request::{TransactionReply, fenced, init_refused};
-use super::transaction::{LAST_EPOCH, NO_EPOCH, NO_PRODUCER_ID, Transaction, TransactionStatus};
+use super::transaction::{LAST_EPOCH, NO_EPOCH, NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
 use crate::coordinator::{Inputs, Output, RequestId};
 
 /// The first version that knows [`ErrorCode::PRODUCER_FENCED`].
@@ -100,7 +100,7 @@ fn first_day(
     timeout_ms: i32,
     inputs: Inputs,
 ) -> TransactionOutput {
-    if machine.state().len() >= limits::TRANSACTIONAL_IDS_MAX {
+    if machine.state().len() >= limits::TRANSACTIONAL_IDS_MAX || !machine.admits(&id, &Partitions::new()) {
         return Output::reply(request_id, init_refused(ErrorCode::POLICY_VIOLATION));
     }
     match fresh {

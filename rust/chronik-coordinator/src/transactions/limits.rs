@@ -14,7 +14,7 @@ pub const EXPIRY_BATCH_BYTES_MAX: usize = 512 * 1_024;
 /// Deadlines handled at one call of the clock; the rest follows at the next.
 pub const DEADLINES_PER_CALL_MAX: usize = 1_000;
 /// Size of a snapshot, in bytes.
-pub const SNAPSHOT_BYTES_MAX: usize = 512 * 1_024 * 1_024;
+pub const SNAPSHOT_BYTES_MAX: usize = chronik_wire::limits::MAX_STORED_STATE_BYTES;
 /// How long an EndTxn waits for its markers, in milliseconds: well below the request time-out of clients, which is 30
 /// s.
 pub const END_WAIT_MS_MAX: i64 = 10_000;

@@ -20,9 +20,10 @@ use super::config::TransactionsConfig;
 use super::end::ended;
 use super::markers::Markers;
 use super::request::{TransactionReply, TransactionRequest, end_refused};
-use super::state::TransactionsState;
-use super::transaction::{NO_PRODUCER_ID, Transaction, TransactionStatus};
+use super::state::{TransactionsState, stored_bytes};
+use super::transaction::{NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
 use super::{add, end, init, limits, query, record};
+use crate::capacity::{Growth, StateFull};
 use crate::coordinator::{
     Coordinator, CoordinatorBatch, CoordinatorRecord, Inputs, MarkerOrder, OpenTransaction, Output, RequestId,
 };
@@ -34,6 +35,8 @@ pub struct Transactions {
     config: TransactionsConfig,
     agenda: Agenda,
     markers: Markers,
+    /// See [`Coordinator::take_rejection`].
+    rejection: Option<StateFull>,
 }
 
 pub(super) type TransactionOutput = Output<TransactionReply>;
@@ -46,6 +49,15 @@ impl Transactions {
 
     pub(super) fn config(&self) -> &TransactionsConfig {
         &self.config
+    }
+
+    /// Whether the state has room for a transactional id with these partitions.
+    pub(super) fn admits(&mut self, id: &str, partitions: &Partitions) -> bool {
+        let before = self.state.bytes_of(id);
+        let growth = if before == 0 { Growth::New } else { Growth::Existing };
+        let added = stored_bytes(id, partitions).saturating_sub(before);
+        self.rejection = growth.check(self.state.bytes(), added, self.config.state_bytes_max).err();
+        self.rejection.is_none()
     }
 
     /// Takes a step: applies it, and gives the record that makes it so.
@@ -159,6 +171,7 @@ impl Coordinator for Transactions {
             config,
             agenda: Agenda::default(),
             markers: Markers::default(),
+            rejection: None,
         };
         for (id, transaction) in state.iter() {
             match transaction.status {
@@ -174,7 +187,8 @@ impl Coordinator for Transactions {
                     machine.markers.order(id, transaction, None);
                 }
                 _ => {
-                    let idle_ms = inputs.wall_ms.saturating_sub(transaction.updated_ms);
+                    let since_ms = transaction.updated_ms.max(config.ages_from_ms.unwrap_or(i64::MIN));
+                    let idle_ms = inputs.wall_ms.saturating_sub(since_ms);
                     let left_ms =
                         config.id_expiration_ms.saturating_sub(idle_ms).clamp(0, config.id_expiration_ms);
                     machine.agenda.set(id, Some(inputs.now_ms.saturating_add(left_ms)));
@@ -256,6 +270,10 @@ impl Coordinator for Transactions {
 
     fn take_markers(&mut self) -> Vec<MarkerOrder> {
         self.markers.take_orders()
+    }
+
+    fn take_rejection(&mut self) -> Option<StateFull> {
+        self.rejection.take()
     }
 
     /// Time-outs already granted stand; the expiry of idle transactional ids moves with the new setting.

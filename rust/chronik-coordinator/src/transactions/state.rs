@@ -21,6 +21,8 @@ const SNAPSHOT_VERSION: u8 = 1;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TransactionsState {
     transactions: BTreeMap<Arc<str>, Arc<Transaction>>,
+    /// The sum of [`stored_bytes`] over them.
+    bytes: usize,
 }
 
 impl TransactionsState {
@@ -50,12 +52,31 @@ impl TransactionsState {
     }
 
     pub(crate) fn put(&mut self, transactional_id: Arc<str>, transaction: Transaction) {
+        self.bytes += stored_bytes(&transactional_id, &transaction.partitions);
+        self.bytes -= self.bytes_of(&transactional_id);
         self.transactions.insert(transactional_id, Arc::new(transaction));
     }
 
     pub(crate) fn remove(&mut self, transactional_id: &str) {
+        self.bytes -= self.bytes_of(transactional_id);
         self.transactions.remove(transactional_id);
     }
+
+    /// About how many bytes a snapshot takes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The share of one transactional id in that.
+    pub(crate) fn bytes_of(&self, transactional_id: &str) -> usize {
+        self.get(transactional_id).map_or(0, |known| stored_bytes(transactional_id, &known.partitions))
+    }
+}
+
+/// About how many bytes a transactional id with these partitions takes in a snapshot.
+pub(crate) fn stored_bytes(transactional_id: &str, partitions: &Partitions) -> usize {
+    const FIXED_BYTES: usize = 64;
+    FIXED_BYTES + transactional_id.len() + partitions.iter().map(|(topic, _)| topic.len() + 8).sum::<usize>()
 }
 
 impl CoordinatorState for TransactionsState {
@@ -86,9 +107,10 @@ impl CoordinatorState for TransactionsState {
     }
 
     fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
-        let transactions =
+        let transactions: BTreeMap<Arc<str>, Arc<Transaction>> =
             codec::decode_versioned(snapshot, SNAPSHOT_VERSION, "snapshot", limits::SNAPSHOT_BYTES_MAX)?;
-        Ok(TransactionsState { transactions })
+        let bytes = transactions.iter().map(|(id, known)| stored_bytes(id, &known.partitions)).sum();
+        Ok(TransactionsState { transactions, bytes })
     }
 }
 

@@ -93,3 +93,17 @@ fn long_names_expire_in_several_batches() {
     broker.take(output);
     assert!(broker.follower.is_empty());
 }
+
+#[test]
+fn at_the_size_limit_new_ids_are_rejected_and_known_ones_continue() {
+    let mut broker = TestBroker::new();
+    let producer = broker.init();
+    broker.config.state_bytes_max = 100;
+    broker.machine.configure(broker.config);
+    assert_eq!(code(broker.ask(init("another", None))), ErrorCode::POLICY_VIOLATION);
+    assert!(broker.machine.take_rejection().is_some());
+    let many: Vec<_> = (0..100).map(|id| ("t", id)).collect();
+    assert_eq!(code(broker.ask(add(ID, producer, &many, 3))), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(code(broker.ask(add(ID, producer, &many[..10], 3))), ErrorCode::NONE);
+    assert_eq!(code(broker.end(producer, true, KEEPING)), ErrorCode::NONE);
+}

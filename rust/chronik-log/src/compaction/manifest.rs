@@ -19,6 +19,10 @@ const VERSION: u32 = 1;
 const NO_OFFSET: i64 = -1;
 const FIXED_BYTES: usize = 56;
 const FILE_BYTES: usize = 32;
+const _: () = assert!(
+    FIXED_BYTES + MANIFEST_TERMS_MAX * TermStart::BYTES + COMPACTED_FILES_MAX * FILE_BYTES
+        <= MANIFEST_BYTES_MAX as usize
+);
 const PREFIX: &str = "compacted-";
 const SUFFIX: &str = ".log";
 const INDEX_SUFFIX: &str = ".index";

@@ -8,6 +8,7 @@ use crate::compaction::{
     Aborted, AbortedRecords, CompactionDone, CompactionJob, CompactionPlan, JobInput, Prefix, Source,
 };
 use crate::error::LogError;
+use crate::limits::MANIFEST_TERMS_MAX;
 use crate::segment::Segment;
 
 /// The job that carries out `plan`; see [`PartitionLog::begin_compaction`].
@@ -30,6 +31,9 @@ pub(super) fn begin(
     );
     let files = log.compacted.prefix().into_iter().flat_map(|prefix| sources(prefix, true, |_| true));
     let needed = |segment: &Segment| segment.end_offset > compacted_to && segment.base_offset < plan.up_to;
+    // A manifest holds a bounded number of terms. Without the oldest, only their leader epochs become unknown.
+    let mut terms = log.terms.begun_below(plan.up_to);
+    terms.drain(..terms.len().saturating_sub(MANIFEST_TERMS_MAX));
     Ok(Some(CompactionJob::new(JobInput {
         disk: Arc::clone(log.dir.disk()),
         dir: log.dir().into(),
@@ -39,7 +43,7 @@ pub(super) fn begin(
         compacted_to,
         aborted: Aborted::new(aborted),
         sources: files.chain(sources(&log.segments, false, needed)).collect(),
-        terms: log.terms.begun_below(plan.up_to),
+        terms,
         interval: log.config.index_interval_bytes,
     })))
 }

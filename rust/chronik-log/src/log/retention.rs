@@ -21,6 +21,7 @@ pub(super) fn candidate(
     up_to: Offset,
 ) -> Option<Offset> {
     let log_start = log.log_start();
+    let retention_ms = retention_ms.filter(|age_ms| log.config.allows_age(*age_ms, now_ms));
     let mut size_bytes: u64 = readable(log).map(|segment| segment.size_bytes).sum();
     let mut candidate = log_start;
     for segment in readable(log) {

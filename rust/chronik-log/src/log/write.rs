@@ -170,7 +170,9 @@ impl PartitionLog {
     /// Closes the active segment if it holds batches and the first of them is older than `age_ms`, so that it can be
     /// compacted although nothing more is appended.
     pub fn roll_older_than(&mut self, now_ms: i64, age_ms: u64) {
-        if self.segments.active().is_some_and(|segment| compaction::is_aged(segment, now_ms, age_ms)) {
+        let is_aged =
+            self.segments.active().is_some_and(|segment| compaction::is_aged(segment, now_ms, age_ms));
+        if is_aged && self.config.allows_age(age_ms, now_ms) {
             self.segments.close_active();
         }
     }

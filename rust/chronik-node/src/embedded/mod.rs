@@ -107,10 +107,12 @@ impl Cluster {
         let log = NodeLog::new(&name, None);
         let _scope = LogScope::enter(&log);
         let seed = options.seed.unwrap_or_else(os_random_u64);
+        let clock = Clock::new();
         let common = Common {
             name,
             seed,
-            clock: Clock::new(),
+            ages_from_ms: options.snapshot.as_ref().map(|saved| saved.wall_ms.max(clock.wall_ms())),
+            clock,
             config,
             security: Arc::clone(&access.security),
             interceptions: Arc::default(),

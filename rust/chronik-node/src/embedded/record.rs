@@ -85,6 +85,8 @@ pub(crate) struct Common {
     pub(crate) interceptions: Arc<Interceptions>,
     /// Where producer ids begin: it does not go back with the state of a snapshot.
     pub(crate) producer_id_base: Arc<ProducerIdBase>,
+    /// When the cluster was opened from a snapshot file, on the broker clock.
+    pub(crate) ages_from_ms: Option<i64>,
     pub(crate) timeline: Option<Arc<Timeline>>,
 }
 
@@ -245,6 +247,7 @@ pub(crate) fn prepare_node(
         sync,
         interceptions: Arc::clone(&common.interceptions),
         producer_id_base: Arc::clone(&common.producer_id_base),
+        ages_from_ms: common.ages_from_ms,
         timeline: common.timeline.clone(),
         seed: seed.wrapping_add(place as u64),
         disk: disk.handle(),

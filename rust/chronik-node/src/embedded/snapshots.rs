@@ -17,8 +17,8 @@ use super::record::{Common, NodeRecord, Presence};
 use super::saved_state::{NodeImage, Snapshot, is_portable};
 use super::shards::Shards;
 
-/// A file may have lain for years, and what it holds must not expire for that: retention looks only when a test puts the
-/// clock forward, and drops only what somebody has set a limit for.
+/// In an opened cluster, retention runs only when a test advances the clock, and only with limits that were set
+/// explicitly. `BrokerConfig::ages_from_ms` keeps the age of the file out of those limits.
 const OPENED_DEFAULTS: [(&str, &str); 3] = [
     ("log.retention.check.interval.ms", "31536000000"),
     ("log.retention.hours", "2147483647"),

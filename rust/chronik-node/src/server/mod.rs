@@ -140,6 +140,7 @@ impl NodeServer {
             counters: NodeCounters::default(),
             log: NodeLog::new(&options.cluster_name, Some(options.node)),
             interceptions: Arc::default(),
+            ages_from_ms: None,
             timeline: None,
             producer_id_base: Arc::default(),
         }

@@ -50,7 +50,8 @@ fn drop_expired(replica: &mut Replica, now_wall_ms: i64, shared: &mut Shared) {
     let producers = &replica.state.producers;
     let clock_is_due = now_wall_ms.saturating_sub(producers.clock_ms()) >= interval_ms;
     if producers.len() > 0 && clock_is_due && !replica.controls.is_producer_clock_pending(replica.applied()) {
-        let forget_before_ms = now_wall_ms.saturating_sub(expiry_ms);
+        let may_expire = replica.log().config().allows_age(replica.settings.producer_expiry_ms, now_wall_ms);
+        let forget_before_ms = if may_expire { now_wall_ms.saturating_sub(expiry_ms) } else { 0 };
         propose(replica, Control::ProducerClock { now_ms: now_wall_ms, forget_before_ms }, shared);
     }
 }

@@ -215,6 +215,8 @@ mutants! {
     /// Chunks of a snapshot are joined in the order of their arrival. Caught by: a follower that never catches up
     /// over a link that duplicates messages.
     SnapshotChunksUnordered = "snapshot-chunks-unordered",
+    /// Coordinators accept writes whatever the size of their state. Caught by: a commit beyond the limit.
+    StateUnbounded = "state-unbounded",
     /// A move of the log start displaces a proposed compaction, which then counts as in flight permanently. Caught by:
     /// a topic with `retention.bytes` that is no longer compacted.
     CompactionDisplaced = "compaction-displaced",
@@ -280,6 +282,7 @@ impl Mutant {
                 | Mutant::NewestValueDropped
                 | Mutant::OldFilesGoFirst
                 | Mutant::SnapshotChunksUnordered
+                | Mutant::StateUnbounded
                 | Mutant::IndexFileBelieved
                 | Mutant::SegmentsGoFirst
                 | Mutant::CompactedAbortsTold

@@ -256,6 +256,7 @@ impl Node {
                 cluster_id_proposal: "simulated-cluster-id-0".to_owned(),
                 broker_config: broker_config(plan),
                 fetch_from_followers: true,
+                ages_from_ms: None,
                 gate_cap_ms,
                 peer_timeout_ms: timers.peer_timeout_ms,
                 shards: 1,

@@ -76,7 +76,11 @@ pub(crate) fn commit(
         topic.partitions.iter().map(move |partition| (id, partition.partition_index))
     });
     let checked = check_commit(ctx, classics, &group, &committer, partitions)
-        .and_then(|()| check_room(ctx.state, &group, count));
+        .and_then(|()| check_room(ctx.state, &group, count))
+        .or_else(|error| {
+            let is_full = error == ErrorCode::INVALID_COMMIT_OFFSET_SIZE;
+            if is_full && only_replaces(ctx.state, &request) { Ok(()) } else { Err(error) }
+        });
     if let Err(error) = checked {
         return refused_commit(&request, error);
     }
@@ -198,6 +202,19 @@ fn check_room(state: &GroupsState, group: &Arc<str>, partitions: usize) -> Resul
         None => state.group_count() < limits::GROUPS_MAX && partitions <= limits::OFFSETS_PER_GROUP_MAX,
     };
     if has_room { Ok(()) } else { Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE) }
+}
+
+/// Whether the group has an offset for every partition of the commit, so that their number stays the same.
+fn only_replaces(state: &GroupsState, request: &OffsetCommitRequest) -> bool {
+    state.group(&request.group_id).is_some_and(|group| {
+        request.topics.iter().all(|topic| {
+            let name: Arc<str> = topic.name.as_str().into();
+            topic
+                .partitions
+                .iter()
+                .all(|one| group.offsets.get(&(name.clone(), one.partition_index)).is_some())
+        })
+    })
 }
 
 fn check_transaction(

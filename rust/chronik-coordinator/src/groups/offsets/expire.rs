@@ -76,7 +76,9 @@ pub(crate) fn forget_expired(
         let Some(since_ms) = readers.since_ms(&at.0, offset) else { return false };
         let retained_ms = since_ms.saturating_add(config.offsets_retention_ms);
         let until_ms = offset.expire_timestamp_ms.unwrap_or(retained_ms);
-        until_ms <= wall_ms && !group.offsets.is_unstable(at)
+        let lifetime_ms = until_ms.saturating_sub(since_ms);
+        let is_due = |from_ms: i64| from_ms.saturating_add(lifetime_ms) <= wall_ms;
+        until_ms <= wall_ms && config.ages_from_ms.is_none_or(is_due) && !group.offsets.is_unstable(at)
     };
     let mut records: Vec<GroupRecord> = group
         .offsets

@@ -22,6 +22,7 @@ pub(crate) use consumer::{ConsumerGroup, Member, MemberState, ResolvedPattern};
 pub(crate) use offsets::{CommittedOffset, Offsets, TopicPartition};
 
 pub(crate) use share::{NamedPartitions, ShareGroup, ShareMember, lists, named};
+pub(crate) use snapshot::{RECORD_OVERHEAD_BYTES, offset_bytes};
 pub(crate) use streams::{StreamsGroup, StreamsMember, target_record};
 
 use super::record::GroupRecord;
@@ -101,6 +102,16 @@ impl GroupsState {
     /// How many groups there are.
     pub(crate) fn group_count(&self) -> usize {
         self.groups.len()
+    }
+
+    /// About how many bytes a group takes in a snapshot.
+    pub(crate) fn group_bytes(&self, name: &Arc<str>) -> Option<usize> {
+        self.group(name).map(|group| snapshot::group_bytes(name, group))
+    }
+
+    /// The groups in which a producer has an open transaction.
+    pub(crate) fn groups_of_producer(&self, producer: i64) -> impl Iterator<Item = &Arc<str>> {
+        self.producers.get(&producer).into_iter().flatten()
     }
 
     /// Applies a record that has been read already.

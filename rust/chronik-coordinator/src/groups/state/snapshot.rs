@@ -54,7 +54,26 @@ pub(super) fn write(state: &GroupsState) -> Bytes {
     out.into()
 }
 
-fn write_group(name: &Arc<str>, group: &Group, out: &mut Vec<StoredRecord>) {
+/// The most that a record takes in a snapshot in addition to its key and value; for an offset, in addition to its
+/// three strings.
+pub(crate) const RECORD_OVERHEAD_BYTES: usize = 80;
+
+/// About how many bytes an offset takes in a snapshot.
+pub(crate) fn offset_bytes(group: &str, topic: &str, metadata: &str) -> usize {
+    group.len() + topic.len() + metadata.len() + RECORD_OVERHEAD_BYTES
+}
+
+/// About how many bytes a group takes in a snapshot.
+pub(super) fn group_bytes(name: &Arc<str>, group: &Group) -> usize {
+    let mut records = Vec::new();
+    write_membership(name, group, &mut records);
+    let membership =
+        records.iter().map(|record| record.key.len() + record.value.len() + RECORD_OVERHEAD_BYTES);
+    let offsets = group.offsets.committed().chain(group.offsets.open().map(|(_, at, offset)| (at, offset)));
+    membership.chain(offsets.map(|((topic, _), offset)| offset_bytes(name, topic, &offset.metadata))).sum()
+}
+
+fn write_membership(name: &Arc<str>, group: &Group, out: &mut Vec<StoredRecord>) {
     match &group.membership {
         Membership::None => {}
         Membership::Classic(value) => {
@@ -70,6 +89,10 @@ fn write_group(name: &Arc<str>, group: &Group, out: &mut Vec<StoredRecord>) {
             out.extend(streams.to_records(name).into_iter().map(|record| plain(&record.into())));
         }
     }
+}
+
+fn write_group(name: &Arc<str>, group: &Group, out: &mut Vec<StoredRecord>) {
+    write_membership(name, group, out);
     let forgets = planted(Mutant::GroupSnapshotsForgetOffsets);
     for ((topic, partition), offset) in group.offsets.committed().filter(|_| !forgets) {
         out.push(of_offset(name, topic, *partition, offset, None));

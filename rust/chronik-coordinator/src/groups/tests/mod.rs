@@ -10,6 +10,7 @@ mod migration;
 mod offsets;
 mod property;
 mod share;
+mod size;
 mod static_members;
 mod streams;
 mod streams_settling;

@@ -19,10 +19,12 @@ impl Segments {
     pub(in crate::log) fn make_room(&mut self, headers: &[EntryHeader], config: &LogConfig) -> usize {
         let Some(first) = headers.first() else { return 0 };
         let limit_bytes = config.segment_bytes_bounded();
-        let limit_ms = config.segment_ms;
+        let limit_ms = |header: &EntryHeader| {
+            config.segment_ms.filter(|age_ms| config.allows_age(*age_ms, header.max_timestamp))
+        };
         if self
             .active()
-            .is_some_and(|segment| !segment.takes(first, segment.size_bytes, limit_bytes, limit_ms))
+            .is_some_and(|segment| !segment.takes(first, segment.size_bytes, limit_bytes, limit_ms(first)))
         {
             self.close_active();
         }
@@ -31,7 +33,7 @@ impl Segments {
         let mut size_bytes = segment.size_bytes;
         let mut fitting = 0;
         for header in headers {
-            if !segment.takes(header, size_bytes, limit_bytes, limit_ms) {
+            if !segment.takes(header, size_bytes, limit_bytes, limit_ms(header)) {
                 break;
             }
             size_bytes += header.stored_bytes();

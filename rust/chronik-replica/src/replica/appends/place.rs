@@ -196,6 +196,15 @@ impl Appends {
                 return AppendDecision::Refused(AppendError::Unverified { producer: batch.producer });
             }
             if !self.has_room_for(batch, by.state) {
+                if by.shared.should_log_limit() {
+                    tracing::warn!(
+                        key = ?by.member.key(),
+                        open = self.producers.open_count(&by.state.producers),
+                        aborted = by.state.aborted.len(),
+                        "rejecting a new transaction: the partition is at its limit of open or aborted \
+                         transactions; end open ones, or delete old records"
+                    );
+                }
                 return AppendDecision::Refused(AppendError::Overloaded(by.member.key()));
             }
             self.verifications.end(batch.producer);

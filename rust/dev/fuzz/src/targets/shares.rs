@@ -71,7 +71,11 @@ fn key() -> ShareKey {
 }
 
 fn machine(state: ShareStates) -> ShareCoordinator {
-    let config = ShareConfig { topics: Arc::new(MetaImage::default()), updates_per_snapshot: 3 };
+    let config = ShareConfig {
+        topics: Arc::new(MetaImage::default()),
+        updates_per_snapshot: 3,
+        state_bytes_max: chronik_coordinator::limits::STATE_BYTES_MAX,
+    };
     ShareCoordinator::lead(state, config, inputs())
 }
 

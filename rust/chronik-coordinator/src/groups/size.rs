@@ -1,0 +1,152 @@
+//! The size of the groups' state, and which calls still fit. See [`crate::capacity`].
+//!
+//! Measuring a group costs time in proportion to its size, so a write only raises an upper bound and marks its group.
+//! The marked groups are measured when that bound reaches the limit.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::limits;
+use super::request::GroupCall;
+use super::state::{GroupsState, RECORD_OVERHEAD_BYTES, offset_bytes};
+use crate::capacity::{Growth, StateFull};
+
+/// What the leader knows of the size of its state.
+#[derive(Debug, Default)]
+pub(crate) struct StateSize {
+    /// The size of each group when it was last measured.
+    measured: BTreeMap<Arc<str>, usize>,
+    measured_bytes: usize,
+    /// The groups that have changed since.
+    changed: BTreeSet<Arc<str>>,
+    /// The most that they can have grown.
+    written_bytes: usize,
+}
+
+impl StateSize {
+    pub(crate) fn of(state: &GroupsState) -> StateSize {
+        let changed = state.groups().map(|(name, _)| name.clone()).collect();
+        let mut size = StateSize { changed, ..StateSize::default() };
+        size.measure(state);
+        size
+    }
+
+    /// A record of `bytes` was written for a group.
+    pub(crate) fn on_write(&mut self, group: &Arc<str>, bytes: usize) {
+        self.on_change(group);
+        self.written_bytes += bytes + RECORD_OVERHEAD_BYTES;
+    }
+
+    /// A group has changed without growing.
+    pub(crate) fn on_change(&mut self, group: &Arc<str>) {
+        if !self.changed.contains(group) {
+            self.changed.insert(group.clone());
+        }
+    }
+
+    /// Checks that the state has room for what a call may write.
+    pub(crate) fn admit(
+        &mut self,
+        call: &GroupCall,
+        state: &GroupsState,
+        bytes_max: usize,
+    ) -> Result<(), StateFull> {
+        let written = bytes_written(call);
+        let fits = self.measured_bytes + self.written_bytes + written <= bytes_max;
+        if (written == 0 || fits) && self.changed.len() < limits::GROUPS_MAX {
+            return Ok(());
+        }
+        self.measure(state);
+        let check = |growth: Growth, added| growth.check(self.measured_bytes, added, bytes_max);
+        match call {
+            GroupCall::OffsetCommit(_) => check(Growth::New, bytes_added_by_commit(call, state)),
+            // Until the transaction ends, its offsets are kept in addition to those that they replace.
+            GroupCall::TxnOffsetCommit(_) => {
+                check(Growth::New, bytes_added_by_commit(call, state))?;
+                check(Growth::Existing, written)
+            }
+            _ if call.group_id().and_then(|name| state.group(name)).is_some() => {
+                check(Growth::Existing, written)
+            }
+            _ => check(Growth::New, written),
+        }
+    }
+
+    fn measure(&mut self, state: &GroupsState) {
+        for name in std::mem::take(&mut self.changed) {
+            self.measured_bytes -= self.measured.remove(&name).unwrap_or(0);
+            if let Some(bytes) = state.group_bytes(&name) {
+                self.measured_bytes += bytes;
+                self.measured.insert(name, bytes);
+            }
+        }
+        self.written_bytes = 0;
+    }
+}
+
+/// About how many bytes a call asks to store; 0 for reads, deletions and heartbeats that report no change.
+fn bytes_written(call: &GroupCall) -> usize {
+    let group = call.group_id().unwrap_or_default();
+    let record = |payload: usize| group.len() + payload + RECORD_OVERHEAD_BYTES;
+    let names = |names: &Option<Vec<String>>| names.iter().flatten().map(String::len).sum::<usize>();
+    // Epoch 0 joins, and a negative epoch leaves.
+    let member = |epoch: i32, payload: usize| {
+        if epoch == 0 || (epoch > 0 && payload > 0) { record(payload) } else { 0 }
+    };
+    match call {
+        GroupCall::OffsetCommit(_) | GroupCall::TxnOffsetCommit(_) => {
+            sum_over_offsets(call, |topic, _, metadata| offset_bytes(group, topic, metadata))
+        }
+        GroupCall::Join(join) => record(join.protocols.iter().map(|one| one.metadata.len()).sum()),
+        GroupCall::Sync(sync) => sync.assignments.iter().map(|one| one.assignment.len()).sum(),
+        GroupCall::ConsumerHeartbeat(beat) => {
+            let pattern = beat.subscribed_topic_regex.as_ref().map_or(0, String::len);
+            member(beat.member_epoch, names(&beat.subscribed_topic_names) + pattern)
+        }
+        GroupCall::ShareHeartbeat(beat) => member(beat.member_epoch, names(&beat.subscribed_topic_names)),
+        GroupCall::StreamsHeartbeat { request, .. } => {
+            let tags = request.client_tags.iter().flatten();
+            member(request.member_epoch, tags.map(|tag| tag.key.len() + tag.value.len()).sum())
+        }
+        GroupCall::ShareMove { topics, .. } => {
+            record(topics.iter().map(|one| 4 * one.partitions.len()).sum())
+        }
+        _ => 0,
+    }
+}
+
+/// By how much the offsets of a commit are larger than those that they replace.
+fn bytes_added_by_commit(call: &GroupCall, state: &GroupsState) -> usize {
+    let name = call.group_id().unwrap_or_default();
+    let group = state.group(name);
+    sum_over_offsets(call, |topic, partition, metadata| {
+        match group.and_then(|group| group.offsets.get(&(topic.into(), partition))) {
+            Some(replaced) => metadata.len().saturating_sub(replaced.metadata.len()),
+            None => offset_bytes(name, topic, metadata),
+        }
+    })
+}
+
+/// Adds up `bytes(topic, partition, metadata)` over the offsets of a commit.
+fn sum_over_offsets(call: &GroupCall, bytes: impl Fn(&str, i32, &str) -> usize) -> usize {
+    let mut sum = 0;
+    let mut add = |topic: &str, partition: i32, metadata: &Option<String>| {
+        sum += bytes(topic, partition, metadata.as_deref().unwrap_or_default());
+    };
+    match call {
+        GroupCall::OffsetCommit(request) => request.topics.iter().for_each(|topic| {
+            topic
+                .partitions
+                .iter()
+                .for_each(|one| add(&topic.name, one.partition_index, &one.committed_metadata));
+        }),
+        GroupCall::TxnOffsetCommit(request) => request.topics.iter().for_each(|topic| {
+            topic
+                .partitions
+                .iter()
+                .for_each(|one| add(&topic.name, one.partition_index, &one.committed_metadata));
+        }),
+        _ => {}
+    }
+    sum
+}

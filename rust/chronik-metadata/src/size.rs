@@ -1,0 +1,137 @@
+//! The limit on the size of the metadata, which keeps its snapshots storable and replicable.
+//!
+//! Topics, partitions and brokers have small entries and are limited by number. Settings contain long strings, so they
+//! are limited by size as well. The leader checks that before it appends a command; applying one never does.
+
+use chronik_wire::error_code::ErrorCode;
+
+use crate::apply;
+use crate::codec::{Coded, encoded_bytes};
+use crate::command::Action;
+use crate::controller::State;
+use crate::image::MetaImage;
+use crate::reply::ItemError;
+
+/// Rejects an action that grows the settings beyond `bytes_max`.
+pub(crate) fn admit(state: &State, action: &Action, bytes_max: usize) -> Result<(), ItemError> {
+    if !may_add_settings(action) {
+        return Ok(());
+    }
+    let before = settings_bytes(&state.image);
+    // An action stores little more than it contains, so far from the limit it need not be tried.
+    if before + 2 * encoded_bytes(action) <= bytes_max {
+        return Ok(());
+    }
+    let mut tried = state.clone();
+    apply::run(&mut tried, action);
+    let after = settings_bytes(&tried.image);
+    if after <= before.max(bytes_max) {
+        return Ok(());
+    }
+    let message = format!(
+        "The cluster's configuration overrides, ACLs, quotas, credentials and tokens would take {after} bytes, but \
+         the limit is {bytes_max}. Delete unused ones first."
+    );
+    Err(ItemError::new(ErrorCode::POLICY_VIOLATION, message))
+}
+
+fn may_add_settings(action: &Action) -> bool {
+    match action {
+        Action::CreateTopics(create) => create.topics.iter().any(|topic| !topic.configs.is_empty()),
+        Action::AlterConfigs(_)
+        | Action::AlterQuotas(_)
+        | Action::CreateAcls { .. }
+        | Action::AlterScramCredentials(_)
+        | Action::CreateDelegationToken(_) => true,
+        _ => false,
+    }
+}
+
+fn settings_bytes(image: &MetaImage) -> usize {
+    let overrides = image.topics().flat_map(|topic| &topic.configs);
+    overrides.map(|(name, value)| 2 * String::BYTES_MIN + name.len() + value.len()).sum::<usize>()
+        + encoded_bytes(image.broker_configs())
+        + encoded_bytes(image.group_configs())
+        + encoded_bytes(&image.quotas)
+        + encoded_bytes(&image.acls)
+        + encoded_bytes(&image.scram_credentials)
+        + encoded_bytes(&image.delegation_tokens)
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_wire::level::Level;
+    use chronik_wire::types::{NodeId, Offset};
+
+    use super::*;
+    use crate::command::{
+        AlterScramCredentials, Command, CommandId, DeleteTopics, ScramCredential, TopicRef,
+    };
+    use crate::{Controller, limits};
+
+    fn command(sequence: usize, action: Action) -> Command {
+        Command { id: CommandId { node: NodeId(1), incarnation: 1, sequence: sequence as u64 }, action }
+    }
+
+    fn set_user(name: &str, salt_bytes: Option<usize>) -> Action {
+        let credential = salt_bytes.map(|bytes| ScramCredential {
+            salt: vec![0; bytes],
+            iterations: 4_096,
+            stored_key: Vec::new(),
+            server_key: Vec::new(),
+        });
+        Action::AlterScramCredentials(AlterScramCredentials {
+            changes: vec![((name.to_owned(), 1), credential)],
+        })
+    }
+
+    fn delete_topics(name_bytes: usize, count: usize) -> Action {
+        let name = |number: usize| TopicRef::Name(format!("{number:\u{1}>name_bytes$}"));
+        Action::DeleteTopics(DeleteTopics { topics: (0..count).map(name).collect() })
+    }
+
+    #[test]
+    fn only_growth_beyond_the_limit_is_rejected() {
+        let mut controller = Controller::new();
+        controller.apply(&command(0, set_user("alice", Some(600))), Offset(0));
+        let admit = |action, limit| controller.admit(&action, limit).map_err(|error| error.code);
+        assert_eq!(admit(set_user("bob", Some(200)), 1_000), Ok(()));
+        assert_eq!(admit(set_user("bob", Some(600)), 1_000), Err(ErrorCode::POLICY_VIOLATION));
+        for salt_bytes in [Some(600), Some(500), None] {
+            assert_eq!(admit(set_user("alice", salt_bytes), 100), Ok(()));
+        }
+    }
+
+    #[test]
+    fn a_command_that_could_not_be_decoded_is_not_encoded() {
+        assert!(command(0, delete_topics(limits::STRING_BYTES_MAX, 1)).encode().is_ok());
+        assert!(command(0, delete_topics(limits::STRING_BYTES_MAX + 1, 1)).encode().is_err());
+    }
+
+    #[test]
+    fn an_error_that_quotes_a_long_name_survives_a_snapshot() {
+        let mut controller = Controller::new();
+        controller.apply(&command(0, delete_topics(limits::STRING_BYTES_MAX, 1)), Offset(0));
+        assert_eq!(Controller::restore(&controller.snapshot()), Ok(controller));
+    }
+
+    #[test]
+    fn a_long_error_message_of_release_0_1_is_read_and_shortened() {
+        let message = "ü".repeat(limits::STRING_BYTES_MAX);
+        let mut stored = Vec::new();
+        (ErrorCode::INVALID_REQUEST, message.clone()).put(&mut stored);
+        let read = ItemError::get(&mut chronik_wire::codec::Reader::new(stored.into()));
+        assert_eq!(read, Ok(ItemError::new(ErrorCode::INVALID_REQUEST, message)));
+    }
+
+    #[test]
+    fn kept_replies_are_bounded_in_bytes_from_level_2() {
+        let mut controller = Controller::new();
+        controller.apply(&command(0, Action::RaiseLevel { level: Level::V2 }), Offset(0));
+        let action = delete_topics(limits::STRING_BYTES_MAX, 30);
+        for sequence in 1..24 {
+            controller.apply(&command(sequence, action.clone()), Offset(sequence as i64));
+        }
+        assert!(controller.snapshot().len() < limits::REPLY_BYTES_KEPT + 10_000);
+    }
+}

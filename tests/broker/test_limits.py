@@ -1,0 +1,67 @@
+"""What is accepted can be reopened and replicated; docs/limits.md has the limits."""
+
+from __future__ import annotations
+
+import pytest
+
+import chronik
+from chronik.testing import Connection, wait_for
+
+INVALID_COMMIT_OFFSET_SIZE = 28
+POLICY_VIOLATION = 44
+COORDINATOR_ERRORS = (14, 15, 16)
+
+
+def commit(node, group, partitions, metadata):
+    offsets = [{"partition_index": n, "committed_offset": 7, "committed_metadata": metadata} for n in range(partitions)]
+
+    codes = []
+
+    def attempt():
+        connection.ask("FindCoordinator", 2, key=group)
+        response = connection.ask("OffsetCommit", 7, group_id=group, topics=[{"name": "t", "partitions": offsets}])
+        codes.append(response["topics"][0]["partitions"][0]["error_code"])
+        return codes[-1] not in COORDINATOR_ERRORS
+
+    with Connection(node.bootstrap_servers, timeout=60) as connection:
+        wait_for(attempt, 60)
+    return codes[-1]
+
+
+def test_a_string_that_no_node_could_decode_is_rejected():
+    with chronik.Cluster(1) as cluster, Connection(cluster.bootstrap_servers) as connection:
+        topic = {"name": "x" * 40_000, "num_partitions": 1, "replication_factor": 1}
+        assert connection.ask("CreateTopics", 5, topics=[topic])["topics"][0]["error_code"] == POLICY_VIOLATION
+        cluster.create_topic("orders")
+
+
+def test_a_follower_gets_a_snapshot_in_chunks_over_tcp():
+    config = {"offsets.topic.num.partitions": 1, "offsets.topic.segment.bytes": 1 << 20}
+    with chronik.Cluster(3, transport="tcp", config=config) as cluster:
+        cluster.create_topic("t", partitions=10)
+        with Connection(cluster.node(1).bootstrap_servers) as connection:
+            wait_for(lambda: connection.ask("FindCoordinator", 2, key="first")["error_code"] == 0, 60)
+        behind = cluster.followers("__consumer_offsets")[0]
+        behind.stop()
+        for number in range(20):
+            assert commit(cluster.leader("__consumer_offsets"), f"group-{number}", 10, "m" * 4000) == 0
+        cluster.compact("__consumer_offsets")
+        behind.restart()
+        cluster.wait_for(lambda: behind.stats()["snapshots_installed"] > 0, 60)
+        assert cluster.stats()["snapshot_chunks_sent"] >= 3
+        cluster.transfer_leader("__consumer_offsets", 0, behind)
+        assert len(cluster.committed("group-19")) == 10
+
+
+@pytest.mark.extended(reason="commits 128 MiB of offsets")
+def test_offsets_are_rejected_at_the_limit_and_the_rest_survive_a_restart(tmp_path):
+    config = {"offsets.topic.num.partitions": 1, "offsets.topic.segment.bytes": 125 << 20}
+    with chronik.Cluster(1, data_dir=tmp_path, config=config) as cluster:
+        cluster.create_topic("t", partitions=200)
+        codes = [commit(cluster.node(1), f"group-{number}", 200, "m" * 4000) for number in range(170)]
+        assert codes == [0] * 164 + [INVALID_COMMIT_OFFSET_SIZE] * 6
+        assert cluster.stats()["state_limit_rejections"] == 6
+    with chronik.Cluster(1, data_dir=tmp_path, config=config) as cluster:
+        assert commit(cluster.node(1), "group-0", 200, "m" * 4000) == 0
+        assert commit(cluster.node(1), "another", 200, "m" * 4000) == INVALID_COMMIT_OFFSET_SIZE
+        assert len(cluster.committed("group-163")) == 200

@@ -1,0 +1,105 @@
+"""The values in docs/limits.md are those of the constants in the Rust source."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+UNITS = {"": 1, "bytes": 1, "ms": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}
+
+# For each row of the page: the folder of a `limits.rs` (crate, then module), and an expression of its constants.
+ROWS = {
+    "Nodes": "metadata BROKERS_MAX",
+    "Named listeners of a node": "metadata LISTENERS_PER_BROKER_MAX",
+    "Topics": "metadata TOPICS_MAX",
+    "Partitions": "metadata PARTITIONS_MAX",
+    "Partitions of a topic": "metadata PARTITIONS_PER_TOPIC_MAX",
+    "Replicas of a partition": "metadata REPLICAS_MAX",
+    "Topic name": "metadata TOPIC_NAME_BYTES_MAX",
+    "Overrides of one topic, broker or group": "metadata CONFIGS_PER_RESOURCE_MAX",
+    "Configuration value": "metadata CONFIG_VALUE_BYTES_MAX",
+    "Groups with overrides": "metadata CONFIGURED_GROUPS_MAX",
+    "ACLs": "metadata ACLS_MAX",
+    "Entities with quotas": "metadata QUOTA_ENTITIES_MAX",
+    "SCRAM credentials": "metadata SCRAM_CREDENTIALS_MAX",
+    "Delegation tokens": "metadata DELEGATION_TOKENS_MAX",
+    "Principals of a delegation token together": "metadata DELEGATION_TOKEN_PRINCIPAL_BYTES_MAX",
+    "Client connections of a process": "node CONNECTIONS_MAX",
+    "HTTP connections of a listener": "node HTTP_CONNECTIONS_MAX",
+    "Request before authentication": "wire MAX_SASL_FRAME_BYTES",
+    "Partitions in a request": "broker REQUEST_PARTITIONS_MAX",
+    "Partitions in a fetch or fetch session": "broker FETCH_PARTITIONS_MAX",
+    "Topics in a metadata request": "broker METADATA_TOPICS_MAX",
+    "Groups in a request": "broker REQUEST_GROUPS_MAX",
+    "Items in an admin request": "metadata ITEMS_PER_COMMAND_MAX",
+    "Changes in an admin request together": "metadata COMMAND_BYTES_MAX",
+    "String in an admin request": "metadata STRING_BYTES_MAX",
+    "Records in a fetch response": "broker FETCH_RESPONSE_BYTES_MAX",
+    "Fetch sessions of a shard": "broker FETCH_SESSIONS_MAX",
+    "Wait of a fetch": "broker FETCH_WAIT_MS_MAX",
+    "Timeout of a produce or admin request": "broker REQUEST_TIMEOUT_MS_MAX",
+    "Message between nodes": "node PEER_FRAME_BYTES_MAX",
+    "Record batch, whatever `max.message.bytes` allows": "broker BATCH_BYTES_MAX",
+    "Decompressed batch": "wire MAX_STREAMED_BYTES",
+    "Decompressed batch in a compacted topic": "wire MAX_DECOMPRESSED_BYTES",
+    "Segment": "log SEGMENT_BYTES_MAX",
+    "Batches waiting to be appended": "replica APPENDS_QUEUED_MAX",
+    "Bytes waiting to be appended": "replica APPEND_BYTES_QUEUED_MAX",
+    "Idempotent producers": "replica PRODUCERS_MAX",
+    "Open transactions": "replica OPEN_TRANSACTIONS_MAX",
+    "Aborted transactions in the retained log": "replica ABORTED_TRANSACTIONS_MAX",
+    "Groups of a coordinator": "coordinator/groups GROUPS_MAX",
+    "Group id": "coordinator/groups NAME_BYTES_MAX",
+    "Client id, instance id or rack of a member": "coordinator/groups CLIENT_BYTES_MAX",
+    "Subscription of a member": "coordinator/groups MEMBER_METADATA_BYTES_MAX",
+    "Protocols of a classic member": "coordinator/groups PROTOCOLS_PER_MEMBER_MAX",
+    "Subscriptions of a classic group": "coordinator/groups GROUP_METADATA_BYTES_MAX",
+    "Stored members and assignments of a classic group": "coordinator/groups RECORD_BYTES_MAX",
+    "Offsets of a group": "coordinator/groups OFFSETS_PER_GROUP_MAX",
+    "Open transactions with offsets of a group": "coordinator/groups OPEN_TRANSACTIONS_PER_GROUP_MAX",
+    "Subtopologies of a streams group": "coordinator/groups SUBTOPOLOGIES_MAX",
+    "Tasks of a streams group": "coordinator/groups TASKS_PER_GROUP_MAX",
+    "Transactional ids of a coordinator": "coordinator/transactions TRANSACTIONAL_IDS_MAX",
+    "Transactional id": "coordinator/transactions TRANSACTIONAL_ID_BYTES_MAX",
+    "Partitions of a transaction": "coordinator/transactions PARTITIONS_PER_TRANSACTION_MAX",
+    "Topic names of a transaction, counted per partition": "coordinator/transactions PARTITIONS_BYTES_MAX",
+    "Share-partitions of a coordinator": "coordinator/share SHARE_PARTITIONS_MAX",
+    "Ranges of delivery states in a share-partition": "coordinator/share RUNS_MAX",
+    "Share sessions of a node": "broker SHARE_SESSIONS_MAX",
+    "Partitions of a share session": "broker SHARE_SESSION_PARTITIONS_MAX",
+    "Overrides, ACLs, quotas, credentials and tokens together": "metadata SETTINGS_BYTES_MAX",
+    "State of a coordinator": "coordinator STATE_BYTES_MAX",
+    "State of a coordinator, for running applications": "coordinator STATE_BYTES_MAX * EXISTING_STATE_FACTOR",
+    "Stored snapshot": "wire MAX_STORED_STATE_BYTES",
+    "Snapshot sent at cluster level 1": "replica SNAPSHOT_MESSAGE_BYTES_MAX",
+    "Snapshot chunk at cluster level 2": "replica SNAPSHOT_CHUNK_BYTES_MAX",
+    "Snapshots that a shard sends at a time, and that it receives": "replica SNAPSHOT_TRANSFER_BYTES_MAX",
+    "Nodes of a `chronik.Cluster`": "node NODES_MAX",
+    "Data of all nodes in a [snapshot file](snapshots.md#snapshot-files)": "node SNAPSHOT_FILE_BYTES_MAX",
+    "Log lines kept per node": "node LOG_LINES_PER_NODE",
+    "Active interceptions": "broker INTERCEPTIONS_MAX",
+}
+
+
+def evaluate(folder: str, expression: str) -> int:
+    """The value of a Rust integer expression. A constant that the folder does not define is one of the wire crate."""
+    crate, _, module = folder.partition("/")
+    source = (ROOT / "rust" / f"chronik-{crate}" / "src" / module / "limits.rs").read_text()
+    constants = dict(re.findall(r"const (\w+): \w+ =\s+([^;]+);", source))
+
+    def value(match: re.Match[str]) -> str:
+        other, name = match.groups()
+        if other is None and name in constants:
+            return str(evaluate(folder, constants[name]))
+        assert folder != "wire", f"no constant {name}"
+        return str(evaluate(other or "wire", name))
+
+    arithmetic = re.sub(r"(?:chronik_(\w+)::limits::)?\b([A-Z][A-Z_]+)", value, expression)
+    return int(eval(arithmetic.replace("/", "//")))
+
+
+def test_every_value_on_the_page_is_that_of_its_constant():
+    rows = re.findall(r"^\| (.+?) \| (\d[\d,]*) ?(\w*) \|", (ROOT / "docs/limits.md").read_text(), re.MULTILINE)
+    documented = [(name, int(number.replace(",", "")) * UNITS[unit]) for name, number, unit in rows]
+    assert documented == [(name, evaluate(*source.split(" ", 1))) for name, source in ROWS.items()]
