@@ -10,10 +10,10 @@ import zstandard
 from confluent_kafka import Producer
 
 import chronik
-from chronik.testing import Connection, encode_batch
+from chronik.testing import Connection, encode_batch, wait_for
 from tests.tools.stored_data import answered, produce_at_leader
 
-HEAD = b"chronik snapshot\0\x01"
+HEAD = b"chronik snapshot\0\x02"
 YEAR = 365 * 86_400
 
 
@@ -112,6 +112,64 @@ def test_records_do_not_expire_for_the_age_of_their_file(saved):
         assert values(cluster.leader("orders"), "orders") == [b"one"]
 
 
+def age(path, seconds):
+    """Makes a file open as it will so much later: the opened cluster's clock starts at the saved time."""
+    content = bytearray(zstandard.decompress(path.read_bytes().removeprefix(HEAD)))
+    content[9:17] = (int.from_bytes(content[9:17], "big") + seconds * 1000).to_bytes(8, "big")
+    path.write_bytes(HEAD + zstandard.compress(bytes(content)))
+
+
+def test_nothing_ages_in_the_file_and_everything_ages_from_its_opening(tmp_path):
+    def ask(cluster, api, version, **fields):
+        with Connection(cluster.bootstrap_servers) as connection:
+            return connection.ask(api, version, **fields)
+
+    def init_transactions(cluster):
+        epochs = []
+
+        def attempt():
+            ask(cluster, "FindCoordinator", 2, key="pay", key_type=1)
+            response = ask(cluster, "InitProducerId", 1, transactional_id="pay", transaction_timeout_ms=1000)
+            epochs.append(response["producer_epoch"])
+            return response["error_code"] == 0
+
+        wait_for(attempt, 30)
+        return epochs[-1]
+
+    def commit(cluster):
+        ask(cluster, "FindCoordinator", 2, key="readers")
+        topics = [{"name": "events", "partitions": [{"partition_index": 0, "committed_offset": 1}]}]
+        response = ask(cluster, "OffsetCommit", 7, group_id="readers", topics=topics)
+        return response["topics"][0]["partitions"][0]["error_code"] == 0
+
+    def producers(cluster):
+        response = ask(cluster, "DescribeProducers", 0, topics=[{"name": "events", "partition_indexes": [0]}])
+        return len(response["topics"][0]["partitions"][0]["active_producers"])
+
+    config = {"offsets.retention.minutes": 1440, "offsets.topic.num.partitions": 1}
+    with chronik.Cluster(1, config=config | {"transaction.state.log.num.partitions": 1}) as cluster:
+        cluster.create_topic("table", config={"cleanup.policy": "compact", "max.compaction.lag.ms": 86_400_000})
+        cluster.create_topic("events", config={"retention.ms": 86_400_000})
+        cluster.produce_many("table", ["a", "b", "c"], key="k")
+        with Producer({"bootstrap.servers": cluster.bootstrap_servers, "enable.idempotence": True}) as producer:
+            producer.produce("events", "e")
+            assert producer.flush(30) == 0
+        cluster.wait_for(lambda: commit(cluster), 30)
+        assert init_transactions(cluster) == 0
+        cluster.advance(1)
+        cluster.snapshot().save(tmp_path / "file")
+    age(tmp_path / "file", YEAR)
+    with chronik.Cluster.open(tmp_path / "file") as cluster:
+        cluster.produce("table", "d", key="k")
+        cluster.advance(60)
+        assert (len(cluster.records("table")), len(cluster.records("events")), producers(cluster)) == (4, 1, 1)
+        assert cluster.committed("readers") == {("events", 0): 1}
+        assert init_transactions(cluster) == 1
+        cluster.advance(YEAR)
+        assert (len(cluster.records("table")), len(cluster.records("events"))) == (1, 0)
+        assert init_transactions(cluster) == 0
+
+
 def test_users_and_rights_go_along_and_secrets_of_the_configuration_do_not(tmp_path):
     acls = [chronik.Acl("alice", "describe", topic="orders")]
     config = {"delegation.token.secret.key": "sesame"}
@@ -145,6 +203,25 @@ def test_replicas_take_room_once(tmp_path):
             write(cluster, "noise", os.urandom(1_000_000))
         cluster.snapshot().save(tmp_path / "file")
     assert 10e6 < (tmp_path / "file").stat().st_size < 11e6
+    with chronik.Cluster.open(tmp_path / "file") as cluster:
+        assert cluster.end_offsets("noise") == {0: 10}
+
+
+@pytest.mark.extended(reason="writes 150 MB, more than the compression window")
+def test_replicas_larger_than_the_compression_window_are_stored_once(tmp_path):
+    with chronik.Cluster(3) as cluster:
+        cluster.create_topic("noise")
+        for _ in range(150):
+            write(cluster, "noise", os.urandom(1_000_000))
+        cluster.snapshot().save(tmp_path / "file")
+    assert (tmp_path / "file").stat().st_size < 155e6
+
+
+def test_a_declared_size_above_the_limit_is_rejected_before_decompression(tmp_path):
+    # Only the header of a Zstandard frame: magic number, flags, window, content size.
+    (tmp_path / "file").write_bytes(HEAD + b"\x28\xb5\x2f\xfd\xc0\x00" + (5 << 30).to_bytes(8, "little"))
+    with pytest.raises(chronik.InvalidValueError, match=r"hold 5368709120 bytes together, but the limit is 4 GiB"):
+        chronik.Cluster.open(tmp_path / "file")
 
 
 @pytest.mark.parametrize(

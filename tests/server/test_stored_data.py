@@ -65,6 +65,13 @@ def test_a_saved_snapshot_is_all_there_and_is_written_on(folder):
         read_and_write_on(opened_cluster(running), json.loads((folder / "snapshot.json").read_text()))
 
 
+def test_a_snapshot_file_of_version_2_is_all_there_and_is_written_on():
+    """It has the content of `snapshot.chronik`, in interleaved blocks of 1 KiB."""
+    folder = KEPT / "format-1"
+    with chronik.Cluster.open(folder / "snapshot-version-2.chronik") as running:
+        read_and_write_on(opened_cluster(running), json.loads((folder / "snapshot.json").read_text()))
+
+
 def read_and_write_on(opened, expected):
     old = expected["contents"]
     places = [(topic, int(number)) for topic, number in (place.split("/") for place in old["ends"])]

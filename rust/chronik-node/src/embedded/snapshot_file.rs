@@ -16,9 +16,17 @@ use crate::limits;
 use crate::system::random::os_random_u64;
 
 const MAGIC: &[u8] = b"chronik snapshot\0";
-const VERSION: u8 = 1;
-/// 128 MiB: the copies of a segment at several nodes follow each other, and within this they take room once.
+/// The version that is written. It interleaves blocks of the files that several nodes have under one name.
+const VERSION: u8 = 2;
+/// The version that stores each file in one piece, so that large copies are too far apart to be compressed together.
+const VERSION_WHOLE_FILES: u8 = 1;
+/// 128 MiB: equal bytes within this distance are stored once.
 const WINDOW_LOG: u32 = 27;
+/// Bytes of one file that are written before the same range of the next node's copy.
+const BLOCK_BYTES: usize = 1 << 20;
+const _: () = assert!(limits::NODES_MAX * BLOCK_BYTES < 1 << WINDOW_LOG);
+/// The longest header of a Zstandard frame (RFC 8878, section 3.1.1).
+const FRAME_HEADER_BYTES_MAX: u64 = 18;
 
 /// Why the content is none of a snapshot.
 type Damage = Box<dyn std::error::Error + Send + Sync>;
@@ -54,9 +62,12 @@ impl Snapshot {
             source,
         })?;
         match head.strip_prefix(MAGIC) {
-            Some([VERSION]) => unpack(file)
-                .and_then(decode)
-                .map_err(|damage| invalid(&format!("is corrupt ({damage}); copy it again in binary mode"))),
+            Some([VERSION | VERSION_WHOLE_FILES]) => unpack(file).and_then(decode).map_err(|error| {
+                invalid(&match error.downcast_ref::<TooLarge>() {
+                    Some(too_large) => format!("cannot be opened: {too_large}"),
+                    None => format!("is corrupt ({error}); copy it again in binary mode"),
+                })
+            }),
             Some([later]) => Err(invalid(&format!(
                 "has version {later}, and this release reads up to {VERSION}; upgrade chronik"
             ))),
@@ -81,18 +92,36 @@ fn write(snapshot: &Snapshot, path: &Path) -> io::Result<()> {
     packer.finish()?.sync_all()
 }
 
+/// Decompresses the content, after checking the size that the frame declares.
 fn unpack(file: File) -> Result<Bytes, Damage> {
+    let mut header = Vec::new();
+    (&file).take(FRAME_HEADER_BYTES_MAX).read_to_end(&mut header)?;
+    let declared = zstd::zstd_safe::get_frame_content_size(&header).ok().flatten();
+    let bytes = declared.ok_or("its Zstandard frame does not declare a size")?;
+    check_size(bytes)?;
     let mut content = Vec::new();
-    zstd::Decoder::new(file)?.take(limits::SNAPSHOT_FILE_BYTES_MAX + 1).read_to_end(&mut content)?;
-    check_size(content.len())?;
+    content.try_reserve_exact(usize::try_from(bytes)?).map_err(|_| TooLarge::ForMemory(bytes))?;
+    zstd::Decoder::new(header.as_slice().chain(file))?.take(bytes + 1).read_to_end(&mut content)?;
+    if content.len() as u64 != bytes {
+        return Err(format!("its content does not have the declared size of {bytes} bytes").into());
+    }
     Ok(content.into())
 }
 
-fn check_size(bytes: usize) -> Result<(), Damage> {
-    if bytes as u64 <= limits::SNAPSHOT_FILE_BYTES_MAX {
-        return Ok(());
-    }
-    Err(format!("its nodes hold more than {} GiB together", limits::SNAPSHOT_FILE_BYTES_MAX >> 30).into())
+/// Why a snapshot of so many bytes cannot be saved or opened.
+#[derive(Debug, thiserror::Error)]
+enum TooLarge {
+    #[error(
+        "its nodes hold {0} bytes together, but the limit is {limit} GiB; save a cluster with less data",
+        limit = limits::SNAPSHOT_FILE_BYTES_MAX >> 30
+    )]
+    ForFormat(u64),
+    #[error("its nodes hold {0} bytes together, and this process cannot allocate that much memory")]
+    ForMemory(u64),
+}
+
+fn check_size(bytes: u64) -> Result<(), Damage> {
+    if bytes > limits::SNAPSHOT_FILE_BYTES_MAX { Err(TooLarge::ForFormat(bytes).into()) } else { Ok(()) }
 }
 
 fn encode(snapshot: &Snapshot) -> Result<Writer, Damage> {
@@ -105,7 +134,7 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, Damage> {
     out.put_unsigned_varint(snapshot.config.len() as u32);
     snapshot.config.iter().flat_map(|(name, value)| [name, value]).for_each(|text| put_text(&mut out, text));
     out.put_unsigned_varint(snapshot.nodes.len() as u32);
-    let (mut disks, mut files) = (Vec::new(), BTreeSet::new());
+    let (mut disks, mut blocks) = (Vec::new(), BTreeSet::new());
     for (place, (node, image)) in snapshot.nodes.iter().enumerate() {
         out.put_i32(node.0);
         put_text(&mut out, &image.rack);
@@ -113,24 +142,28 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, Damage> {
         let disk = MemDisk::new();
         disk.load(&image.disk);
         for dir in disk.list_dirs()? {
-            files.extend(disk.list(&dir)?.into_iter().map(|name| (dir.clone(), name, place)));
+            for name in disk.list(&dir)? {
+                // An empty file has one empty block.
+                let positions = (0..disk.open(&dir, &name)?.len().max(1)).step_by(BLOCK_BYTES);
+                blocks.extend(positions.map(|position| (dir.clone(), name.clone(), position, place)));
+            }
         }
         disks.push(disk);
     }
-    for (dir, name, place) in files {
+    for (dir, name, mut position, place) in blocks {
         let file = disks[place].open(&dir, &name)?;
+        let end = file.len().min(position + BLOCK_BYTES as u64);
         out.put_unsigned_varint(place as u32);
         put_text(&mut out, &dir);
         put_text(&mut out, &name);
-        out.put_i64(file.len().cast_signed());
-        let mut position = 0;
-        while position < file.len() {
-            let piece = file.read_at(position, 1, usize::try_from(file.len() - position)?)?;
+        out.put_i64((end - position).cast_signed());
+        while position < end {
+            let piece = file.read_at(position, 1, usize::try_from(end - position)?)?;
             position += piece.len() as u64;
             out.put_bytes(&piece);
         }
     }
-    check_size(out.len()).map(|()| out)
+    check_size(out.len() as u64).map(|()| out)
 }
 
 fn decode(content: Bytes) -> Result<Snapshot, Damage> {
@@ -158,7 +191,8 @@ fn decode(content: Bytes) -> Result<Snapshot, Damage> {
             nodes.get(reader.read_bounded(limits::NODES_MAX)?).ok_or("a file belongs to an unknown node")?;
         let (dir, name, length) = (text(reader)?, text(reader)?, usize::try_from(reader.read_i64()?)?);
         disk.create_dir(&dir)?;
-        disk.create(&dir, &name)?.append(&[reader.take(length)?])?;
+        let file = disk.open(&dir, &name).or_else(|_| disk.create(&dir, &name))?;
+        file.append(&[reader.take(length)?])?;
     }
     let nodes =
         nodes.into_iter().map(|(node, rack, ran, disk)| (node, NodeImage { rack, ran, disk: disk.image() }));
