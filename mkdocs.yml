@@ -43,6 +43,7 @@ nav:
   - Operating:
       - server.md
       - operations.md
+      - data-safety.md
       - server-security.md
       - command-line.md
       - web-ui.md

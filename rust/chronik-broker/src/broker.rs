@@ -17,6 +17,7 @@ use crate::cluster::membership;
 use crate::cluster::registration::Registration;
 use crate::cluster::removal::RemovalError;
 use crate::connection::{Connection, RequestClass};
+use crate::data_directory;
 use crate::dispatch;
 use crate::hosts::Hosts;
 use crate::inspection::{self, Inventory};
@@ -48,7 +49,10 @@ impl Broker {
         membership::await_voter_status(&node, &mut hosts.own().borrow_mut());
         hosts.own().borrow_mut().set_level(node.level());
         if shard == 0 {
+            let disk = Arc::clone(hosts.own().borrow().disk());
+            data_directory::check_identity(&disk)?;
             membership::open(&node, &hosts, DirectoryId(random_u128(&*runtime)))?;
+            data_directory::open(&node, &disk)?;
             replica::open(&node, &mut hosts.own().borrow_mut())?;
         }
         let parts = BrokerParts::new(ShardContext { node, hosts, runtime }, shard, serve_here);
@@ -205,6 +209,7 @@ impl Broker {
 
     /// After a turn: announces what this shard's replicas have come to lead, or lead no longer.
     pub fn announce_leader_changes(&self) {
+        self.parts.damaged_replicas.collect();
         self.parts.reassignment_reports.report();
         let changes = self.parts.hosts.own().borrow_mut().take_leader_changes();
         if changes.is_empty() {

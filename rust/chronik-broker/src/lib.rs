@@ -22,6 +22,7 @@ mod config;
 mod connection;
 mod coordinators;
 mod counters;
+mod data_directory;
 mod dispatch;
 mod errors;
 mod execution;

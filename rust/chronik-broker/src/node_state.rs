@@ -4,9 +4,9 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
-use chronik_log::{Members, StoredLevels};
+use chronik_log::{Members, ReplicaRegistry, StoredLevels};
 use chronik_metadata::{BrokerSettings, CommandId, MetaImage};
 use chronik_security::KnownPasswords;
 use chronik_wire::level::Level;
@@ -54,6 +54,7 @@ pub struct NodeState {
     bootstrap: Mutex<Bootstrap>,
     /// The cluster level as this node's disk stores it.
     pub(crate) levels: watch::Sender<StoredLevels>,
+    registry: OnceLock<Arc<ReplicaRegistry>>,
     buckets: Mutex<Buckets>,
     pub(crate) authorizer: Authorizer,
     /// Passwords that were right, for clients that come back.
@@ -97,6 +98,7 @@ impl NodeState {
             share: Arc::default(),
             bootstrap: Mutex::new(bootstrap),
             levels: watch::Sender::new(StoredLevels::at(Level::V1)),
+            registry: OnceLock::new(),
             buckets: Mutex::default(),
             wake,
         })
@@ -219,6 +221,16 @@ impl NodeState {
     /// Has the I/O layer look at the node: somebody may wait there for what another shard has done.
     pub(crate) fn wake(&self) {
         (self.wake)();
+    }
+
+    /// Sets the replica registry. Shard 0 does so once, before it opens the metadata replica.
+    pub(crate) fn set_registry(&self, registry: ReplicaRegistry) {
+        assert!(self.registry.set(Arc::new(registry)).is_ok(), "a node opens its data directory once");
+    }
+
+    /// The replicas that this node has created on its disk. Available as soon as there is any metadata.
+    pub(crate) fn registry(&self) -> &Arc<ReplicaRegistry> {
+        self.registry.get().expect("the registry is opened before the metadata replica")
     }
 
     /// The replicas of a shard are as the metadata at `offset` says.

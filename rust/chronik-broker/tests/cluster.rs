@@ -15,6 +15,7 @@ mod levels;
 mod log_life;
 mod logins;
 mod metadata;
+mod missing_files;
 mod offset_questions;
 mod produce;
 mod producer_ids;

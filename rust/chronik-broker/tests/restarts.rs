@@ -135,10 +135,9 @@ fn a_node_that_lost_its_metadata_deletes_nothing() {
     let node = NodeId(3);
     let orphan = kill_and_leave_an_orphan(&mut cluster);
     cluster.disk_of_dead(node).remove_dir(&directory(PartitionKey::META)).expect("removed");
-    cluster.restart(node);
-    cluster.pass_ms(2_000);
-    let there = directories(&cluster.node(node).disk);
-    assert!(there.contains(&orphan) && there.contains(&directory(PartitionKey::META)), "{there:?}");
+    assert!(cluster.start_error(node).is_damage());
+    let there = directories(cluster.disk_of_dead(node));
+    assert!(there.contains(&orphan), "{there:?}");
 }
 
 /// Kills node 3, lets `break_disk` at the directory of topic `t`, and starts the node again.

@@ -113,6 +113,15 @@ impl LogError {
         }
     }
 
+    /// The file that is corrupt, missing or shorter than the log knows it to be, if that is the error.
+    pub fn corrupt_file(&self) -> Option<&str> {
+        match self {
+            LogError::Corrupt { file, .. }
+            | LogError::Disk(DiskError::NotFound { file } | DiskError::PastEnd { file, .. }) => Some(file),
+            _ => None,
+        }
+    }
+
     /// A damage report.
     pub(crate) fn corrupt(file: impl Into<String>, position: u64, reason: impl ToString) -> LogError {
         LogError::Corrupt { file: file.into(), position, reason: reason.to_string() }

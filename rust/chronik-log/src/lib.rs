@@ -36,12 +36,13 @@
 //! `GENERATION-FIRSTINDEX.log` with an index file `.index` once they are closed, snapshots `snapshot-INDEX.bin`, and of
 //! a compacted log the manifest `compacted` with the files `compacted-*.log` that it names. Beside the partitions the
 //! directory `node` holds the disk's own identity ([`NodeIdentity`]), by which a wiped disk is told from one that was
-//! not.
+//! not, and the [`ReplicaRegistry`], by which a deleted replica is told from a new one.
 //!
 //! # Invariants
 //! - An entry that was synced is never cut by recovery: it is there, or the log refuses to open. (The one
 //!   exception is told in `log/recovery.rs`: damage to the last sync that looks like a sector lost before it.)
 //! - A state that was synced is never forgotten; damage to it refuses to open.
+//! - A log that lacks a file with synced entries refuses to open, and a log that refuses to open deletes no data.
 //! - The log begins right after a snapshot that is there, or at index 1. Only a compacted prefix reaches below.
 //! - After a failed sync or write, a full disk apart, nothing is written any more.
 //! - Every byte that leaves a segment file was checked against a CRC.
@@ -57,11 +58,13 @@ mod error;
 mod identity;
 mod index_file;
 pub mod inspect;
+mod last_segment;
 pub mod limits;
 mod log;
 mod names;
 mod position;
 mod reader;
+mod registry;
 mod sealed;
 mod search;
 mod segment;
@@ -84,13 +87,14 @@ pub const DATA_FORMAT: u32 = 1;
 pub use config::LogConfig;
 pub use disk::{
     BitFlip, ColdBytes, Disk, DiskError, DiskFault, DiskFile, DiskImage, FaultPlan, FileDisk, FileScope,
-    MemDisk, ReadOnlyDisk, Shortage, UnsyncedPolicy,
+    Links, MemDisk, ReadOnlyDisk, Shortage, UnsyncedPolicy,
 };
 pub use entry::{Entry, EntryKind};
 pub use error::LogError;
 pub use identity::{Members, NodeIdentity, StoredLevels, read_identity, read_levels};
-pub use log::{BatchAt, PartitionLog, ReadResult, RecoveryReport};
+pub use log::{BatchAt, PartitionLog, ReadResult, RecoveryReport, Salvage};
 pub use position::{Index, Term};
+pub use registry::{ReplicaId, ReplicaRegistry};
 pub use segment::SegmentInfo;
 pub use segment_job::{SegmentJob, SegmentReport};
 pub use snapshot::Snapshot;

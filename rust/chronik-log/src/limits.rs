@@ -79,6 +79,15 @@ pub(crate) const FAULT_PLANS_MAX: usize = 256;
 /// Nodes in the list that a node's identity keeps. As many as a cluster may have.
 pub const IDENTITY_MEMBERS_MAX: usize = 128;
 
+/// Largest replica registry that is read back: two million records, far more than a node's replicas leave.
+pub(crate) const REGISTRY_BYTES_MAX: usize = 64 << 20;
+
+/// Records that the replica registry may have, beyond two for each replica, before it is rewritten.
+pub(crate) const REGISTRY_OBSOLETE_RECORDS_MAX: usize = 1024;
+
+/// Shortest time between two checks of whether the active segment was linked or deleted, milliseconds.
+pub(crate) const LINK_CHECK_INTERVAL_MS: u64 = 10;
+
 /// Keys that one pass of a compaction remembers, about 25 to 50 bytes each; a longer log is compacted in several
 /// passes.
 pub const COMPACTION_KEYS_MAX: usize = if cfg!(test) { 16 } else { 1_800_000 };

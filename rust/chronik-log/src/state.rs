@@ -4,6 +4,7 @@
 //! that was not last handed to a sync, so the last promised state is never overwritten before its successor
 //! is durable. A slot that holds anything but zeros and does not match its CRC is damage: falling back to the
 //! other slot could forget a vote. The CRC covers which slot it is, so that one is never read as the other.
+//! The record of the [last segment](crate::last_segment) follows the slots.
 
 use std::sync::Arc;
 
@@ -11,6 +12,8 @@ use chronik_wire::types::Offset;
 
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::error::LogError;
+use crate::last_segment::RECORD_END;
+use crate::snapshot::TEMPORARY_SUFFIX;
 use crate::{Index, Term};
 
 /// Raft's hard state. The default is that of a member that never voted.
@@ -135,7 +138,7 @@ impl StateFile {
         }
         let file = disk.open(dir, STATE_FILE)?;
         let end = complete_slots(&*file).checked_sub(1).map_or(0, slot_end);
-        if file.len() > end {
+        if file.len() > end && file.len() < RECORD_END {
             // The first write of a slot extends the file; cut short, it was never synced. Its stump must not
             // look like a damaged slot once the next one is written.
             file.truncate(end)?;
@@ -148,6 +151,11 @@ impl StateFile {
     /// Whether there is a file on disk.
     pub(crate) fn exists(&self) -> bool {
         self.file.is_some()
+    }
+
+    /// The file, if there is one.
+    pub(crate) fn file(&self) -> Option<&Arc<dyn DiskFile>> {
+        self.file.as_ref()
     }
 
     /// Creates the file. The directory must exist.
@@ -194,6 +202,16 @@ pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<Option<LogState>, LogEr
         opened => opened?,
     };
     Ok(newest_slot(&*file, dir)?.map(|(_, state, _)| state))
+}
+
+/// Replaces the state file of a closed log by one that holds only `state`, atomically and durably.
+pub(crate) fn replace(disk: &dyn Disk, dir: &str, state: &LogState) -> Result<(), DiskError> {
+    let temporary = format!("{STATE_FILE}{TEMPORARY_SUFFIX}");
+    let file = disk.create_anew(dir, &temporary)?;
+    file.write_at(slot_position(0), &state.encode(0, 1))?;
+    file.sync()?;
+    disk.rename(dir, &temporary, STATE_FILE)?;
+    disk.sync_dir(dir)
 }
 
 /// Sequence number, state and slot of what was written last.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crate::Index;
 use crate::disk::{Disk, DiskFile};
 use crate::error::LogError;
+use crate::last_segment::LastSegmentUpdate;
 
 /// Files, and perhaps the directory, of one partition that hold unsynced promises.
 #[must_use = "nothing is persisted until the batch is synced"]
@@ -17,6 +18,8 @@ pub struct SyncBatch {
     pub(crate) dir: Box<str>,
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
     pub(crate) with_dir: bool,
+    /// Set if the last segment is new.
+    pub(crate) last_segment: Option<LastSegmentUpdate>,
     /// The log refuses to promise anything: the batch fails.
     pub(crate) poisoned: bool,
     pub(crate) done: SyncDone,
@@ -49,6 +52,7 @@ impl SyncBatch {
         if self.with_dir {
             self.disk.sync_dir(&self.dir)?;
         }
+        self.last_segment.map_or(Ok(()), LastSegmentUpdate::run)?;
         Ok(self.done)
     }
 

@@ -5,7 +5,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use chronik_log::disk::at_hand;
 use chronik_log::{ColdBytes, Index, LogError, PartitionLog, Term};
@@ -22,7 +22,7 @@ pub(crate) struct LogStorage {
     pub(crate) log: PartitionLog,
     pub(crate) members: Members,
     /// The first read that failed for good.
-    fault: OnceLock<LogError>,
+    fault: OnceLock<Arc<LogError>>,
     /// Raft was told of no entries, since there was no descriptor to read them with.
     has_to_wait: Cell<bool>,
     cold: RefCell<ColdReads>,
@@ -82,8 +82,8 @@ impl LogStorage {
     }
 
     /// The read that failed. From then on nothing that raft says may leave.
-    pub(crate) fn fault(&self) -> Option<&LogError> {
-        self.fault.get()
+    pub(crate) fn fault(&self) -> Option<Arc<LogError>> {
+        self.fault.get().cloned()
     }
 
     /// Whether entries that are there could not be read for the time being.
@@ -98,7 +98,7 @@ impl LogStorage {
 
     fn note(&self, error: LogError) {
         // The first one names the cause.
-        let _ = self.fault.set(error);
+        let _ = self.fault.set(Arc::new(error));
     }
 }
 

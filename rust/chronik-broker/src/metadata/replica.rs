@@ -19,7 +19,7 @@ pub(crate) fn open(node: &Arc<NodeState>, host: &mut Host) -> Result<(), Replica
     let is_initial_member = node.config.voters.contains(&node.config.node);
     let directory = node.bootstrap(|bootstrap| bootstrap.directory());
     let generation = metadata_generation(directory.unwrap_or(DirectoryId(0)));
-    host.create_replica(ReplicaSpec {
+    let spec = ReplicaSpec {
         key: PartitionKey::META,
         voters: node.config.voters.clone(),
         // A node that the cluster was not bootstrapped with is the member that its disk is. An initial member on
@@ -35,7 +35,9 @@ pub(crate) fn open(node: &Arc<NodeState>, host: &mut Host) -> Result<(), Replica
             state: Arc::clone(&node.metadata),
             max_level: node.config.max_level,
         })),
-    })?;
+    };
+    let log = host.log_recovery(spec.key, &spec.dir, &spec.log).existing().run();
+    host.create_replica_on(spec, log)?;
     let log_is_empty = |replica: &Replica| replica.log().last_index() == Index::ZERO;
     if !host.replica(PartitionKey::META).is_none_or(log_is_empty) {
         node.start.set_had_metadata();

@@ -1,4 +1,4 @@
-//! Replicas whose data is damaged, whether that is found when they are opened or later: each is replaced by a new
+//! Replicas whose data is damaged or missing, whether that is found when they are opened or later: each is replaced by a new
 //! member of its group, on the same disk, that takes everything from its peers.
 //!
 //! A damaged replica has forgotten promises like one whose disk is lost, so it never comes back as the member that it
@@ -55,13 +55,39 @@ impl DamagedReplicas {
 
     /// A replica could not be opened because its data is damaged.
     pub(crate) fn note(&self, key: PartitionKey, generation: u32) {
-        self.due.borrow_mut().insert(key, Damaged { generation, led: None });
+        let known = self.due.borrow_mut().insert(key, Damaged { generation, led: None });
+        if known.is_none() {
+            self.report_if_irreplaceable(key);
+        }
+    }
+
+    /// Tells the operator how to continue where the cluster cannot replace a replica.
+    fn report_if_irreplaceable(&self, key: PartitionKey) {
+        let (node, image) = (self.node.config.node.0, self.node.image());
+        if key == PartitionKey::META {
+            tracing::error!(
+                node,
+                "cannot repair the corrupt metadata log; restart the node to learn how to continue"
+            );
+        } else if let (Some(topic), Some(assignment)) = (image.topic_by_id(key.topic), image.assignment(key))
+            && assignment.target_members().count() < REPLICAS_MIN
+        {
+            tracing::error!(node, topic = %topic.name, partition = key.partition.0,
+                "cannot replace the corrupt replica, because the partition has fewer than {REPLICAS_MIN} replicas; \
+                 restore its files from a backup, or create the file node/accept-data-loss in the data directory \
+                 to keep what is readable, and restart the node");
+        }
     }
 
     /// A task on a log of this shard ended. If it found damage, the replica has stopped and is to be replaced.
     pub(crate) fn on_log_task_done(self: &Rc<Self>, report: LogTaskReport) {
+        self.hosts.own().borrow_mut().on_log_task_done(report);
+        self.collect();
+    }
+
+    /// Has the replicas replaced that have stopped because of corruption since the last call.
+    pub(crate) fn collect(self: &Rc<Self>) {
         let mut host = self.hosts.own().borrow_mut();
-        host.on_log_task_done(report);
         for key in host.take_damaged() {
             if let Some(replica) = host.replica(key) {
                 self.note(key, replica.member().generation);

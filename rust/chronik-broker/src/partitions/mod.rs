@@ -6,6 +6,7 @@ mod opening;
 mod orphaned_data;
 pub(crate) mod reassignment_reports;
 pub(crate) mod reconcile;
+mod registry;
 mod settings;
 
 use std::cell::RefCell;

@@ -54,7 +54,7 @@ impl Openings {
     pub(super) fn add(&mut self, new: NewReplica, host: &Host) {
         let ReplicaSpec { key, dir, log, .. } = &new.spec;
         if !self.uses(dir) {
-            self.waiting.insert((key.partition, dir.clone()), host.log_recovery(*key, dir, log));
+            self.waiting.insert((key.partition, dir.clone()), host.log_recovery(*key, dir, log).existing());
         }
         self.replicas.insert(dir.clone(), new);
     }
@@ -73,7 +73,7 @@ impl Openings {
 }
 
 impl Partitions {
-    /// Creates a replica; without `log` it is opened here and now.
+    /// Creates a registered replica; without `log` it is opened here and now.
     pub(super) fn create_replica(
         &self,
         new: NewReplica,
@@ -83,10 +83,8 @@ impl Partitions {
         let (key, generation) = (spec.key, spec.generation);
         spec.machine = self.coordinators.machine_for(&topic, key);
         let mut host = self.hosts.own().borrow_mut();
-        let created = match log {
-            Some(log) => host.create_replica_on(spec, log),
-            None => host.create_replica(spec),
-        };
+        let log = log.unwrap_or_else(|| host.log_recovery(key, &spec.dir, &spec.log).existing().run());
+        let created = host.create_replica_on(spec, log);
         if let Err(error) = &created {
             tracing::error!(node = self.node.config.node.0, topic = %topic.name, partition = key.partition.0, %error,
                 "cannot open replica; this node does not serve the partition");

@@ -21,10 +21,12 @@ impl Partitions {
     pub(super) async fn remove_unwanted(&self) {
         let directories = self.unwanted.take();
         let Some(first) = directories.first().cloned() else { return };
+        let replicas = directories.iter().filter_map(|directory| partition_of(directory)).collect();
         if let Some(Err(error)) = self.remove_directories(directories).await {
             tracing::warn!(node = self.node.config.node.0, first, %error,
                 "cannot delete the data of a partition that this node no longer hosts");
         }
+        self.unregister(replicas).await;
     }
 
     /// All in one go and away from the shard: hundreds take a disk a while.

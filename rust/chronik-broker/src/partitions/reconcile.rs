@@ -60,8 +60,10 @@ impl Partitions {
                 self.remove_unplaced(&image);
                 self.remove_unwanted().await;
                 self.remove_orphaned_data(&image, &done.openings).await;
+                self.unregister_unassigned(&image).await;
             }
-            self.reconcile(&image, &mut done);
+            let missing = self.reconcile(&image, &mut done);
+            self.start_replicas(missing, &mut done).await;
             self.remove_unwanted().await;
             if done.held_back.is_empty() {
                 self.node.set_placed(self.shard, image.offset);
@@ -129,7 +131,22 @@ impl Partitions {
         directories.unwrap_or_default().into_iter().collect()
     }
 
-    fn reconcile(&self, image: &MetaImage, done: &mut Reconciled) {
+    /// Registers replicas, and then creates them or queues their logs to be read.
+    async fn start_replicas(&self, replicas: Vec<NewReplica>, done: &mut Reconciled) {
+        let (registered, failed) = self.register(replicas, &done.found).await;
+        done.unopened.extend(failed.iter().map(|new| new.topic.id));
+        for new in registered {
+            let topic = new.topic.id;
+            if done.found.contains(&new.spec.dir) {
+                done.openings.add(new, &self.hosts.own().borrow());
+            } else if self.create_replica(new, None).is_err_and(|error| error.is_passing()) {
+                done.unopened.insert(topic);
+            }
+        }
+    }
+
+    /// Removes and reconfigures replicas as `image` says, and returns those that are to be started.
+    fn reconcile(&self, image: &MetaImage, done: &mut Reconciled) -> Vec<NewReplica> {
         let gone: Vec<TopicId> =
             done.topics.keys().filter(|id| image.topic_by_id(**id).is_none()).copied().collect();
         for id in gone {
@@ -144,6 +161,7 @@ impl Partitions {
         let overrides = [None, Some(node)].map(|whose| image.broker_overrides(whose).clone());
         let same_defaults = done.overrides == overrides;
         done.overrides = overrides;
+        let mut missing = Vec::new();
         for topic in image.topics() {
             let known = done.topics.get(&topic.id);
             if same_defaults && known.is_some_and(|known| Arc::ptr_eq(known, topic)) {
@@ -152,15 +170,10 @@ impl Partitions {
             if let Some(known) = known.filter(|_| done.is_current) {
                 self.leave_partitions(known, topic);
             }
-            for new in self.place_topic(image, topic, done) {
-                if done.found.contains(&new.spec.dir) {
-                    done.openings.add(new, &self.hosts.own().borrow());
-                } else if self.create_replica(new, None).is_err_and(|error| error.is_passing()) {
-                    done.unopened.insert(topic.id);
-                }
-            }
+            missing.extend(self.place_topic(image, topic, done));
             done.topics.insert(topic.id, Arc::clone(topic));
         }
+        missing
     }
 
     /// Removes the replicas that were opened by an image of the past and are not here any more.

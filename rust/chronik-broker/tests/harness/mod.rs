@@ -25,7 +25,7 @@ use chronik_broker::{
     NodeState, PeerMessage,
 };
 use chronik_log::MemDisk;
-use chronik_replica::{GateMode, Host, HostConfig, ReplicaCounters};
+use chronik_replica::{GateMode, Host, HostConfig, ReplicaCounters, ReplicaError};
 use chronik_wire::api::Request;
 use chronik_wire::header::{decode_response, request_frame};
 use chronik_wire::level::Level;
@@ -313,6 +313,13 @@ impl TestCluster {
         self.nodes.insert(node, started);
     }
 
+    /// The error with which a node that was killed fails to start.
+    pub fn start_error(&self, node: NodeId) -> ReplicaError {
+        let disk = self.down[&node].clone();
+        let started = try_start_node(node, &self.initial_members, &self.shared, &self.options, 1, disk);
+        started.err().expect("the node does not start")
+    }
+
     /// Restarts a node, running or not, with this release or as a stand-in for release 0.1.
     pub fn restart_with(&mut self, node: NodeId, max_level: Level) {
         if self.nodes.contains_key(&node) {
@@ -493,6 +500,17 @@ fn start_node(
     incarnation: u64,
     disk: MemDisk,
 ) -> TestNode {
+    try_start_node(id, all, shared, options, incarnation, disk).expect("metadata replica opens")
+}
+
+fn try_start_node(
+    id: NodeId,
+    all: &[NodeId],
+    shared: &Rc<SteppedTime>,
+    options: &Options,
+    incarnation: u64,
+    disk: MemDisk,
+) -> Result<TestNode, ReplicaError> {
     let gates = Arc::new(ReplicaCounters::default());
     let counters = Arc::new(BrokerCounters::default());
     let mut host_config = HostConfig::for_test(id);
@@ -512,9 +530,8 @@ fn start_node(
         ..broker_config(id, all, incarnation, gate_cap_ms)
     };
     let node = NodeState::new(config, Arc::clone(&counters), Arc::new(|| ()));
-    let broker = Broker::new(node, 0, shared.runtime(id), Hosts::single(Rc::clone(&host)))
-        .expect("metadata replica opens");
-    TestNode { id, broker, host, gates, counters, disk, inbox: VecDeque::new() }
+    let broker = Broker::new(node, 0, shared.runtime(id), Hosts::single(Rc::clone(&host)))?;
+    Ok(TestNode { id, broker, host, gates, counters, disk, inbox: VecDeque::new() })
 }
 
 /// Runs a scenario as it is and then with a bug planted, when it must fail.

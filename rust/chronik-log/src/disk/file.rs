@@ -10,17 +10,18 @@ use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
 use super::at_hand::{self, ColdBytes};
 use super::directory_syncs::DirectorySyncs;
-use super::open_files::Descriptor;
+use super::open_files::{Descriptor, with_descriptor};
 use super::removal::{Removals, is_removed};
 use super::reserve::Reserve;
-use super::{Disk, DiskError, DiskFile};
-use crate::limits::VECTORED_PIECES_MAX;
+use super::{Disk, DiskError, DiskFile, Links, sharing};
+use crate::limits::{LINK_CHECK_INTERVAL_MS, VECTORED_PIECES_MAX};
 
 /// A directory of the file system that holds one directory per partition.
 #[derive(Debug)]
@@ -61,7 +62,7 @@ impl FileDisk {
             .map_err(|source| DiskError::of_system("open", &path, source))?;
         let file = descriptor.file().map_err(|source| DiskError::of_system("open", &path, source))?;
         let length = file.metadata().map_err(|source| DiskError::of_system("inspect", &path, source))?.len();
-        Ok(Arc::new(OsFile { descriptor, length: AtomicU64::new(length) }))
+        Ok(Arc::new(OsFile::new(descriptor, length)))
     }
 
     fn volume(&self) -> Result<rustix::fs::StatVfs, DiskError> {
@@ -128,13 +129,15 @@ impl Disk for FileDisk {
 
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
         self.directories.sync(&self.root.join(dir))?;
-        let is_new = {
+        // One sync of the root covers every directory that was created before it.
+        let covered = {
             let unsynced = self.unsynced_dirs.lock().unwrap_or_else(PoisonError::into_inner);
-            unsynced.contains(dir)
+            unsynced.contains(dir).then(|| unsynced.clone())
         };
-        if is_new {
+        if let Some(covered) = covered {
             self.directories.sync(&self.root)?;
-            self.unsynced_dirs.lock().unwrap_or_else(PoisonError::into_inner).remove(dir);
+            let mut unsynced = self.unsynced_dirs.lock().unwrap_or_else(PoisonError::into_inner);
+            unsynced.retain(|dir| !covered.contains(dir));
         }
         Ok(())
     }
@@ -175,9 +178,40 @@ impl Disk for FileDisk {
 struct OsFile {
     descriptor: Descriptor,
     length: AtomicU64,
+    /// When the file was last found to have only its own name.
+    exclusive_at: Mutex<Option<Instant>>,
+    /// Held during a change in place, which another thread's copy of the file would otherwise miss.
+    changing: Mutex<()>,
 }
 
 impl OsFile {
+    fn new(descriptor: Descriptor, length: u64) -> OsFile {
+        OsFile {
+            descriptor,
+            length: length.into(),
+            exclusive_at: Mutex::default(),
+            changing: Mutex::default(),
+        }
+    }
+
+    /// Prepares a change in place: continues on a private copy if the file has other hard links or, for a truncation,
+    /// other readers.
+    fn begin_change(&self, truncates: bool) -> Result<MutexGuard<'_, ()>, DiskError> {
+        self.check_writable()?;
+        let changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let path = self.descriptor.path();
+        let file = self.descriptor.file().map_err(|source| self.failed("open", source))?;
+        let is_shared = match sharing::links(&file, path).map_err(|source| self.failed("inspect", source))? {
+            Links::Deleted => return Err(DiskError::NotFound { file: path.display().to_string() }),
+            Links::Shared => true,
+            Links::Exclusive => truncates && sharing::is_open_elsewhere(&file) == Some(true),
+        };
+        if is_shared {
+            sharing::replace_by_copy(&self.descriptor, &file)?;
+        }
+        Ok(changing)
+    }
+
     fn failed(&self, action: &'static str, source: io::Error) -> DiskError {
         DiskError::of_system(action, self.descriptor.path(), source)
     }
@@ -212,7 +246,7 @@ impl OsFile {
             buffer.truncate(read);
             return Some(Ok(Bytes::from(buffer)));
         }
-        let file = Arc::new(OsFile { descriptor: self.descriptor.clone(), length: self.len().into() });
+        let file = Arc::new(OsFile::new(self.descriptor.clone(), self.len()));
         let bytes = ColdBytes { file, position, length: buffer.len() };
         Some(Err(at_hand::miss(&self.descriptor.path().display().to_string(), bytes)))
     }
@@ -267,11 +301,12 @@ impl DiskFile for OsFile {
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        let _changing = self.begin_change(false)?;
         self.change(|file| self.overwrite(file, position, bytes))
     }
 
     fn write_unpromised_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        self.check_writable()?;
+        let _changing = self.begin_change(false)?;
         let written = self.descriptor.write_unpromised(|file| self.overwrite(file, position, bytes));
         written.map_err(|source| self.failed("open", source))?
     }
@@ -284,7 +319,24 @@ impl DiskFile for OsFile {
         read_file(&file, self.descriptor.path(), self.len(), position, at_least..=at_most)
     }
 
+    fn links(&self) -> Links {
+        let mut exclusive_at = self.exclusive_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        if exclusive_at.is_some_and(|at| now - at < Duration::from_millis(LINK_CHECK_INTERVAL_MS)) {
+            return Links::Exclusive;
+        }
+        // A file that cannot be inspected is left to the write, which reports the error.
+        let links = self.descriptor.file().and_then(|file| sharing::links(&file, self.descriptor.path()));
+        *exclusive_at = matches!(links, Ok(Links::Exclusive)).then_some(now);
+        links.unwrap_or(Links::Exclusive)
+    }
+
+    fn unshare(&self) -> Result<(), DiskError> {
+        self.begin_change(true).map(drop)
+    }
+
     fn truncate(&self, length: u64) -> Result<(), DiskError> {
+        let _changing = self.begin_change(true)?;
         self.change(|file| {
             file.set_len(length).map_err(|source| self.failed("truncate", source))?;
             self.length.store(length, Ordering::Release);
@@ -323,7 +375,7 @@ pub(super) fn directories(root: &Path) -> Result<Vec<String>, DiskError> {
 
 /// Names of what is in a directory, sorted; none if it does not exist.
 pub(super) fn names(path: &Path) -> Result<Vec<String>, DiskError> {
-    let entries = match fs::read_dir(path) {
+    let entries = match with_descriptor(|| fs::read_dir(path)) {
         Ok(entries) => entries,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         Err(source) => return Err(DiskError::of_system("list", path, source)),

@@ -22,6 +22,8 @@ mod read_only;
 mod removal;
 #[allow(clippy::disallowed_methods, reason = "the way to files")]
 mod reserve;
+#[allow(clippy::disallowed_methods, reason = "the way to files")]
+mod sharing;
 mod system_error;
 
 use std::fmt;
@@ -39,7 +41,21 @@ use system_error::Remedy;
 pub use system_error::Shortage;
 pub(crate) use system_error::lacks_descriptors;
 
-/// An open file. Shared with the disk thread, which only calls [`sync`](DiskFile::sync).
+/// The names that an open file has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Links {
+    /// Only the name by which it was opened.
+    Exclusive,
+    /// Other hard links too, such as those of a backup.
+    Shared,
+    /// It no longer has the name by which it was opened.
+    Deleted,
+}
+
+/// An open file. Shared with the disk thread, which syncs it and records the last segment in the state file.
+///
+/// Overwriting and truncating never change what other hard links show. A caller that appends checks
+/// [`links`](DiskFile::links) first.
 pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Current length, bytes.
     fn len(&self) -> u64;
@@ -67,6 +83,17 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
 
     /// Cuts the file to `length` bytes.
     fn truncate(&self, length: u64) -> Result<(), DiskError>;
+
+    /// The names of the file. Cheap enough for every append, because a change may be noticed a few milliseconds late.
+    fn links(&self) -> Links {
+        Links::Exclusive
+    }
+
+    /// Continues on a private copy if the file has other hard links or readers, so that a truncation that follows needs
+    /// no space.
+    fn unshare(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
 
     /// Makes the bytes durable. The first failure sticks: every later write and sync fails too, since the
     /// operating system may have forgotten which bytes it could not write.

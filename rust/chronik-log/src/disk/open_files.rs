@@ -48,6 +48,17 @@ pub(super) fn open_directory(path: &Path) -> io::Result<File> {
     OPEN_FILES.open(OpenOptions::new().read(true), path)
 }
 
+/// Runs an operation that needs a descriptor, and closes idle log files while the process has none left.
+pub(super) fn with_descriptor<T>(mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    for _ in 0..CLOSED_FOR_ONE_MAX {
+        match operation() {
+            Err(error) if lacks_descriptors(&error) && OPEN_FILES.close_one() => {}
+            done => return done,
+        }
+    }
+    operation()
+}
+
 /// A file that is open while it is used, and after that as long as there is room.
 #[derive(Clone, Debug)]
 pub(super) struct Descriptor(Arc<Inner>);
@@ -64,6 +75,8 @@ struct Inner {
     /// Else it may hold unsynced bytes of an earlier process, or unpromised ones.
     was_synced: AtomicBool,
     sync_failed: AtomicBool,
+    /// How often the file was replaced by a copy.
+    replacements: AtomicUsize,
     /// Of two syncs at a time the system tells only one that bytes were lost.
     syncing: Mutex<()>,
 }
@@ -78,6 +91,7 @@ impl Descriptor {
             unsynced: AtomicBool::new(false),
             was_synced: AtomicBool::new(false),
             sync_failed: AtomicBool::new(false),
+            replacements: AtomicUsize::new(0),
             syncing: Mutex::default(),
         });
         inner.open(options)?;
@@ -110,8 +124,27 @@ impl Descriptor {
         Ok(written)
     }
 
+    /// Continues with a synced copy that has taken the name of the file. The caller holds the [file](Self::file).
+    pub(super) fn replace(&self, copy: File) {
+        if let Some((_, file)) = &mut *lock(&self.0.file) {
+            *file = Arc::new(copy);
+        }
+        self.0.replacements.fetch_add(1, Ordering::AcqRel);
+    }
+
     /// Makes durable what the file holds. A failure sticks.
     pub(super) fn sync(&self) -> io::Result<()> {
+        let replacements = self.0.replacements.load(Ordering::Acquire);
+        self.sync_current()?;
+        if self.0.replacements.load(Ordering::Acquire) == replacements {
+            return Ok(());
+        }
+        // The sync of the original may have cleared the flags of a write to the copy.
+        self.0.was_synced.store(false, Ordering::Release);
+        self.sync()
+    }
+
+    fn sync_current(&self) -> io::Result<()> {
         let file = lock(&self.0.file).as_ref().map(|(_, file)| Arc::clone(file));
         match file {
             Some(file) => self.0.sync(&file),
@@ -197,13 +230,7 @@ impl OpenFiles {
         if lock(&self.open).files.len() >= self.max.load(Ordering::Relaxed) {
             self.close_one();
         }
-        for _ in 0..CLOSED_FOR_ONE_MAX {
-            match options.open(path) {
-                Err(error) if lacks_descriptors(&error) && self.close_one() => {}
-                opened => return opened,
-            }
-        }
-        options.open(path)
+        with_descriptor(|| options.open(path))
     }
 
     fn add(&self, file: Weak<Inner>) -> u64 {

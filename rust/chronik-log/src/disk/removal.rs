@@ -1,8 +1,12 @@
 //! Gives the space of large files, and of many, back on a thread of its own. Their names go at once; the file system
 //! takes seconds for gigabytes, in which a serving thread would serve nobody.
+//!
+//! A file is truncated in steps only if it has no name left and no process has it open. Otherwise it belongs to a
+//! backup, whose last link or descriptor frees the space.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -11,7 +15,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::DiskError;
-use super::open_files::LastUsers;
+use super::open_files::{LastUsers, with_descriptor};
+use super::sharing::is_open_elsewhere;
 
 /// Bytes up to which removing does not take long.
 const SMALL_BYTES: u64 = 16 << 20;
@@ -67,7 +72,7 @@ impl Removals {
             // A full disk may have no room for the new name, and an earlier directory of that name may still have it.
             if !is_little && fs::rename(path, &aside).is_ok() {
                 renamed.push(aside.into());
-            } else if let Err(source) = fs::remove_dir_all(path)
+            } else if let Err(source) = with_descriptor(|| fs::remove_dir_all(path))
                 && source.kind() != io::ErrorKind::NotFound
             {
                 failure.get_or_insert(DiskError::of_system("remove directory", path, source));
@@ -144,7 +149,9 @@ fn shorten_files(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         if entry.metadata()?.len() > TINY_BYTES {
-            shorten(&OpenOptions::new().write(true).open(entry.path())?)?;
+            let file = OpenOptions::new().write(true).open(entry.path())?;
+            fs::remove_file(entry.path())?;
+            shorten(&file)?;
         }
     }
     Ok(())
@@ -153,8 +160,9 @@ fn shorten_files(dir: &Path) -> io::Result<()> {
 /// Takes the space of a file a piece at a time. Each is synced, since others who sync wait for all that a file system
 /// has to give back at that moment.
 fn shorten(file: &File) -> io::Result<()> {
-    let mut length = file.metadata()?.len();
-    while length > 0 {
+    let metadata = file.metadata()?;
+    let mut length = metadata.len();
+    while length > 0 && metadata.nlink() == 0 && is_open_elsewhere(file) == Some(false) {
         length = length.saturating_sub(PIECE_BYTES);
         file.set_len(length)?;
         file.sync_data()?;

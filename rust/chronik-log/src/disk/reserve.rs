@@ -3,6 +3,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::DiskError;
@@ -20,12 +21,17 @@ impl Reserve {
         Reserve { path: root.join(FILE_NAME) }
     }
 
+    /// A file with other hard links counts as empty, because it must not be truncated.
     pub(super) fn bytes(&self) -> u64 {
-        fs::metadata(&self.path).map_or(0, |file| file.len())
+        fs::metadata(&self.path).map_or(0, |file| if file.nlink() > 1 { 0 } else { file.len() })
     }
 
     /// Lets it grow to so many bytes.
     pub(super) fn fill(&self, bytes: u64) -> Result<(), DiskError> {
+        if fs::metadata(&self.path).is_ok_and(|file| file.nlink() > 1) {
+            fs::remove_file(&self.path)
+                .map_err(|source| DiskError::of_system("remove", &self.path, source))?;
+        }
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(&self.path);
         let filled = file.and_then(|file| allocate(&file, bytes).or_else(|_| write_up_to(&file, bytes)));
         filled.map_err(|source| DiskError::of_system("reserve space in", &self.path, source))
@@ -75,5 +81,17 @@ mod tests {
         write_up_to(&OpenOptions::new().write(true).open(&reserve.path).unwrap(), 3 * MIB).unwrap();
         assert_eq!(reserve.bytes(), 3 * MIB);
         assert!(reserve.release(9 * MIB) && !reserve.release(1));
+    }
+
+    #[test]
+    fn a_file_with_another_link_is_replaced_and_never_truncated() {
+        let folder = tempfile::tempdir().unwrap();
+        let (reserve, link) = (Reserve::in_folder(folder.path()), folder.path().join("link"));
+        reserve.fill(2 * MIB).unwrap();
+        fs::hard_link(&reserve.path, &link).unwrap();
+        assert!(!reserve.release(MIB) && reserve.bytes() == 0);
+        reserve.fill(2 * MIB).unwrap();
+        assert!(reserve.release(MIB));
+        assert_eq!((reserve.bytes(), fs::metadata(&link).unwrap().len()), (MIB, 2 * MIB));
     }
 }

@@ -27,6 +27,7 @@ pub(super) fn append(log: &mut PartitionLog, entries: &[Entry]) -> Result<(), Lo
         truncate_from(log, first.index)?;
     }
     log.ensure_created()?;
+    log.segments.check_links(&mut log.dir)?;
     let end_before = log.last_index();
     let written = write(log, &headers, entries);
     if written.as_ref().is_err_and(LogError::is_passing) && log.last_index() > end_before {

@@ -126,6 +126,8 @@ impl Compacted {
             let names = prefix.names();
             dir.remove(MANIFEST_FILE)?;
             self.prefix = None;
+            // A manifest that a power failure brings back must find its files.
+            dir.sync()?;
             return remove_files(&names, dir);
         }
         let mut manifest = prefix.manifest.clone();

@@ -95,6 +95,7 @@ impl LogDir {
             dir: self.name.clone(),
             files,
             with_dir: std::mem::take(&mut self.dirty),
+            last_segment: None,
             poisoned: self.poisoned,
             done,
         }

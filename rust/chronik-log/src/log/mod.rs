@@ -23,6 +23,7 @@ mod raft_read;
 mod read;
 mod recovery;
 mod retention;
+mod salvage;
 mod segment_jobs;
 mod segments;
 mod small_state;
@@ -33,6 +34,8 @@ mod truncate;
 mod walk;
 mod write;
 
+#[cfg(test)]
+mod missing_file_tests;
 #[cfg(test)]
 mod tests;
 
@@ -52,6 +55,7 @@ use crate::terms::TermTable;
 
 pub use kafka_read::{BatchAt, ReadResult};
 pub use recovery::RecoveryReport;
+pub use salvage::Salvage;
 
 /// The log of one partition, which is its Raft log and its Kafka log at once.
 #[derive(Debug)]
@@ -79,7 +83,17 @@ impl PartitionLog {
     /// A torn tail that was never synced is cut. [`LogError::Corrupt`] if bytes that were synced are damaged
     /// or missing: then the log must be fetched from the peers.
     pub fn open(disk: Arc<dyn Disk>, dir: &str, config: Arc<LogConfig>) -> Result<PartitionLog, LogError> {
-        recovery::open(disk, dir, config)
+        recovery::open(disk, dir, config, false)
+    }
+
+    /// Opens a log that is [registered](crate::ReplicaRegistry::add). As [`open`](Self::open), but a missing directory
+    /// or state file is [`LogError::Corrupt`].
+    pub fn open_existing(
+        disk: Arc<dyn Disk>,
+        dir: &str,
+        config: Arc<LogConfig>,
+    ) -> Result<PartitionLog, LogError> {
+        recovery::open(disk, dir, config, true)
     }
 
     /// Removes the log and its directory, durably.
@@ -156,7 +170,9 @@ impl PartitionLog {
         let mut files = self.segments.take_sync();
         files.extend(self.state.take_sync());
         let done = SyncDone { through: self.last_index(), truncations: self.segments.truncations() };
-        Some(self.dir.take_sync(files, done))
+        let newest = self.segments.all().last();
+        let last_segment = newest.and_then(|segment| self.state.record_last_segment(segment.first_index));
+        Some(SyncBatch { last_segment, ..self.dir.take_sync(files, done) })
     }
 
     /// A batch of this log was synced. Later writes record it, so that recovery knows what was promised.

@@ -10,9 +10,13 @@
 //! leaves traces of its own: a file that ends too early, or a sector that reads as zeros. Only such bytes are a
 //! torn tail, and the log is cut before them; any other damage is [`LogError::Corrupt`], too. What remains is
 //! damage to the last sync that looks like a lost sector.
+//!
+//! A missing file is corruption too. The state file names the first entry and the [last segment](crate::last_segment),
+//! and only a compacted prefix explains a log start offset below the first entry. Leftovers are removed only after the
+//! log has proved complete, because the files of a corrupt log may be the last copy of its records.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use chronik_mutants::{Mutant, planted};
@@ -26,12 +30,13 @@ use super::segments::{FoundSegments, Segments};
 use super::small_state::SmallState;
 use super::snapshots::Snapshots;
 use super::{PartitionLog, tear};
-use crate::compaction::{self, Manifest, Prefix};
+use crate::compaction::{self, MANIFEST_FILE, Manifest, Prefix};
 use crate::config::LogConfig;
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
 use crate::index_file::{self, SegmentSummary};
+use crate::last_segment::LastSegment;
 use crate::limits::SCAN_WINDOW_BYTES;
 use crate::names::Names;
 use crate::reader::{ReadFault, SegmentReader};
@@ -73,35 +78,71 @@ struct Damage {
     may_be_torn: bool,
 }
 
-pub(super) fn open(disk: Arc<dyn Disk>, dir: &str, config: Arc<LogConfig>) -> Result<PartitionLog, LogError> {
+pub(super) fn open(
+    disk: Arc<dyn Disk>,
+    dir: &str,
+    config: Arc<LogConfig>,
+    must_exist: bool,
+) -> Result<PartitionLog, LogError> {
     let names = match Names::read(&*disk, dir) {
         Err(error) if error.is_passing() && planted(Mutant::UnlistedLogIsEmpty) => Names::default(),
         names => names?,
     };
     let (mut state_file, state) = StateFile::open(&*disk, dir, names.has_state)?;
-    if !names.has_state && (!names.segments.is_empty() || names.has_manifest) {
-        return Err(LogError::corrupt(
-            format!("{dir}/{STATE_FILE}"),
-            0,
-            "segments exist but the state file is missing",
-        ));
+    let state_path = format!("{dir}/{STATE_FILE}");
+    let has_data = !names.segments.is_empty() || !names.snapshots.is_empty() || names.has_manifest;
+    if !names.has_state && has_data {
+        return Err(LogError::corrupt(state_path, 0, "segments exist but the state file is missing"));
     }
-    let is_new = !names.has_state;
+    if !names.has_state && must_exist {
+        return Err(LogError::corrupt(dir, 0, "this node created the replica, but its files are missing"));
+    }
+    let last_segment = LastSegment::read(state_file.file().map(Arc::as_ref), &state_path)?;
+    // Registration has already synced the directory of a log that was never written.
+    let is_new = state_file.file().is_none_or(|file| must_exist && file.is_empty() && !has_data);
     let mut recovery = Recovery::begin(disk, dir, config, state)?;
     recovery.load_prefix(&names)?;
+    recovery.check_start()?;
+    recovery.list_segments(&names);
+    recovery.known_synced = recovery.known_synced.max(last_segment.required_index(state.generation));
+    if let Some(damage) = recovery.scan()? {
+        recovery.judge(damage)?;
+    }
+    recovery.check_complete()?;
     if names.segments.iter().any(|(generation, first_index)| !state.has_segment(*generation, *first_index)) {
         // The state that does without them may be in the page cache alone.
         state_file.write(&state)?;
         state_file.hand_out().map_or(Ok(()), |file| file.sync())?;
     }
     recovery.remove_leftovers(&names)?;
-    let damage = recovery.scan()?;
-    if let Some(damage) = damage {
-        recovery.judge(damage)?;
-    }
-    recovery.check_complete()?;
     let snapshots = recovery.adopt_snapshots(&names.snapshots)?;
-    recovery.finish(state_file, snapshots, is_new)
+    recovery.finish(state_file, last_segment, snapshots, is_new)
+}
+
+/// Consecutive valid entries.
+#[derive(Debug)]
+pub(super) struct IntactRun {
+    pub(super) last_index: Index,
+    pub(super) offsets: Range<Offset>,
+}
+
+/// Reads the log that `state` describes up to its first missing or invalid entry. With `cut`, removes all that follows,
+/// whether it was synced or not.
+pub(super) fn intact_run(
+    disk: &Arc<dyn Disk>,
+    dir: &str,
+    state: LogState,
+    cut: bool,
+) -> Result<IntactRun, LogError> {
+    let mut recovery = Recovery::begin(Arc::clone(disk), dir, Arc::default(), state)?;
+    recovery.list_segments(&Names::read(&**disk, dir)?);
+    if let Some(damage) = recovery.scan()?.filter(|_| cut) {
+        recovery.cut(damage.segment_at, damage.position)?;
+    }
+    Ok(IntactRun {
+        last_index: recovery.next_index.prev(),
+        offsets: recovery.first_offset..recovery.end_offset,
+    })
 }
 
 struct Recovery {
@@ -188,20 +229,45 @@ impl Recovery {
         Ok(())
     }
 
-    /// Repeats removals that a crash may have undone, and lists the segments that count.
+    /// The log start offset and the first index are written together, so the records between them must be in the
+    /// compacted prefix.
+    fn check_start(&self) -> Result<(), LogError> {
+        let (log_start, first_offset) = (self.state.log_start, self.first_offset);
+        let compacted_to = self.prefix.as_ref().map_or(Offset::ZERO, |prefix| prefix.manifest.up_to);
+        if log_start.max(compacted_to) >= first_offset || planted(Mutant::MissingManifestIgnored) {
+            return Ok(());
+        }
+        let reason = format!(
+            "the manifest of the compacted offsets {log_start}..{first_offset} is missing or outdated"
+        );
+        Err(LogError::corrupt(format!("{}/{MANIFEST_FILE}", self.dir), 0, reason))
+    }
+
+    /// Lists the segments that count, and their index files.
+    fn list_segments(&mut self, names: &Names) {
+        let state = self.state;
+        let counts = |(generation, first_index): &(u64, Index)| {
+            state.has_segment(*generation, *first_index).then_some(*first_index)
+        };
+        self.files = names.segments.iter().filter_map(counts).collect();
+        self.indexed = names.index_files.iter().filter_map(counts).collect();
+        // An index file is created after its segment is synced, and is removed before it.
+        let without_segment = self.indexed.iter().rfind(|index| self.files.binary_search(index).is_err());
+        self.known_synced = self.known_synced.max(without_segment.copied().unwrap_or(Index::ZERO));
+    }
+
+    /// Repeats removals that a crash may have undone.
     fn remove_leftovers(&mut self, names: &Names) -> Result<(), LogError> {
         for (generation, first_index) in &names.segments {
-            if self.state.has_segment(*generation, *first_index) {
-                self.files.push(*first_index);
-            } else {
+            if !self.state.has_segment(*generation, *first_index) {
                 self.disk.remove(&self.dir, &segment::file_name(*generation, *first_index))?;
                 self.report.leftover_files += 1;
             }
         }
         for (generation, first_index) in &names.index_files {
-            if *generation == self.state.generation && self.files.binary_search(first_index).is_ok() {
-                self.indexed.insert(*first_index);
-            } else {
+            if !self.state.has_segment(*generation, *first_index)
+                || names.segments.binary_search(&(*generation, *first_index)).is_err()
+            {
                 self.disk.remove(&self.dir, &index_file::file_name(*generation, *first_index))?;
             }
         }
@@ -468,6 +534,7 @@ impl Recovery {
     fn finish(
         mut self,
         state_file: StateFile,
+        last_segment: LastSegment,
         snapshots: Vec<SnapshotMark>,
         is_new: bool,
     ) -> Result<PartitionLog, LogError> {
@@ -504,7 +571,7 @@ impl Recovery {
             segments: Segments::new(found, &dir)?,
             dir,
             config: self.config,
-            state: SmallState::new(self.state, state_file),
+            state: SmallState::new(self.state, state_file, last_segment),
             terms: self.terms,
             tail: Tail::default(),
             compacted,

@@ -105,7 +105,8 @@ pub(super) fn may_want(log: &PartitionLog) -> bool {
 
 /// Has a job read the file in which a read met damage; false if that is none of those that jobs read.
 pub(super) fn recheck(log: &mut PartitionLog, file: &str) -> bool {
-    let name = file.strip_prefix(log.dir()).and_then(|name| name.strip_prefix('/'));
+    // The disk names a missing file by its whole path.
+    let name = file.rsplit('/').next();
     if let Some(id) = name.and_then(compaction::id_of_file) {
         return log.compacted.set_unread(id, true);
     }

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use chronik_mutants::{Mutant, planted};
+
 use super::dir::LogDir;
 use crate::Index;
 use crate::disk::DiskFile;
 use crate::error::LogError;
+use crate::last_segment::{LastSegment, LastSegmentUpdate};
 use crate::state::{LogState, StateFile};
 
 /// The small state and its file, which the first write creates.
@@ -13,6 +16,7 @@ use crate::state::{LogState, StateFile};
 pub(super) struct SmallState {
     state: LogState,
     file: StateFile,
+    last_segment: LastSegment,
     /// The file holds promises that were not handed to a sync.
     dirty: bool,
     /// The commit index of the last promise since the log was opened.
@@ -20,8 +24,8 @@ pub(super) struct SmallState {
 }
 
 impl SmallState {
-    pub(super) fn new(state: LogState, file: StateFile) -> SmallState {
-        SmallState { state, file, dirty: false, promised_commit: Index::ZERO }
+    pub(super) fn new(state: LogState, file: StateFile, last_segment: LastSegment) -> SmallState {
+        SmallState { state, file, last_segment, dirty: false, promised_commit: Index::ZERO }
     }
 
     pub(super) fn get(&self) -> LogState {
@@ -56,6 +60,18 @@ impl SmallState {
     /// The file, for a sync that no promise waits for.
     pub(super) fn hand_out(&mut self) -> Option<Arc<dyn DiskFile>> {
         self.file.hand_out()
+    }
+
+    /// The step by which a sync records that the last segment begins at `index`; `None` if that is recorded.
+    pub(super) fn record_last_segment(&self, index: Index) -> Option<LastSegmentUpdate> {
+        let file = self.file.file().filter(|_| !planted(Mutant::LastSegmentUnrecorded))?;
+        self.last_segment.update(file, self.state.generation, index)
+    }
+
+    /// Stops requiring a segment after the entry at `last`. Returns true if the file was written and must be synced.
+    pub(super) fn lower_last_segment(&self, last: Index, dir: &mut LogDir) -> Result<bool, LogError> {
+        let Some(file) = self.file.file() else { return Ok(false) };
+        dir.poisoning_unless_passing(self.last_segment.lower(&**file, self.state.generation, last))
     }
 
     /// The log is synced up to `index`. The next write records it.

@@ -322,7 +322,8 @@ fn a_flipped_bit_in_a_synced_entry_is_never_cut_away() {
     drop(open(&disk).unwrap());
     for name in crate::Disk::list(&disk, DIR).unwrap() {
         for byte in 0..disk.file_bytes(DIR, &name).unwrap() {
-            if name == "state" && (72..512).contains(&byte) {
+            let is_padding = (72..512).contains(&byte) || (584..1024).contains(&byte);
+            if name == "state" && is_padding {
                 continue;
             }
             assert!(disk.flip_bit(DIR, &name, byte, 2));
@@ -710,6 +711,9 @@ fn a_commit_index_is_promised_only_by_a_write_that_must_be_synced() {
     let disk = MemDisk::new();
     let mut log = filled(&disk, 10);
     log.append(&entries(11..=12, 1)).unwrap();
+    // These entries begin a segment, and the sync that records it includes the state file.
+    log.sync_now().unwrap();
+    log.append(&entries(13..=13, 1)).unwrap();
     log.set_hard_state(HardState { commit: Index(12), ..log.hard_state() }, false).unwrap();
     log.sync_now().unwrap();
     assert_eq!(log.promised_commit(), Index(10));

@@ -20,9 +20,10 @@ pub(super) fn truncate_from(log: &mut PartitionLog, index: Index) -> Result<(), 
         log.dir()
     );
     let end_offset = log.offset_after_index(last)?;
-    log.segments.open_what_is_cut(index, &log.dir)?;
+    log.segments.open_what_is_cut(index, &mut log.dir)?;
+    let lowered = log.state.lower_last_segment(last, &mut log.dir)?;
     let known = log.state.get();
-    if known.synced_through > last || known.hard.commit > last {
+    if lowered || known.synced_through > last || known.hard.commit > last {
         let mut state = LogState { synced_through: known.synced_through.min(last), ..known };
         state.hard.commit = state.hard.commit.min(last);
         if log.config.fsync { log.write_state_durably(state)? } else { log.write_state(state)? }

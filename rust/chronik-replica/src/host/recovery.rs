@@ -18,6 +18,7 @@ pub struct LogRecovery {
     disk: Arc<dyn Disk>,
     dir: String,
     config: Arc<LogConfig>,
+    must_exist: bool,
 }
 
 /// What came of a [`LogRecovery`], for [`Host::create_replica_on`](super::Host::create_replica_on).
@@ -27,13 +28,20 @@ pub struct RecoveredLog(pub(super) Result<PartitionLog, ReplicaError>);
 impl LogRecovery {
     pub(super) fn new(key: PartitionKey, dir: &str, config: &Arc<LogConfig>, shared: &Shared) -> LogRecovery {
         let config = shared.config.sync.log_config(Arc::clone(config));
-        LogRecovery { key, disk: Arc::clone(&shared.disk), dir: dir.to_owned(), config }
+        LogRecovery { key, disk: Arc::clone(&shared.disk), dir: dir.to_owned(), config, must_exist: false }
+    }
+
+    /// The replica is [registered](chronik_log::ReplicaRegistry), so a log without files is corrupt instead of new.
+    #[must_use]
+    pub fn existing(self) -> LogRecovery {
+        LogRecovery { must_exist: true, ..self }
     }
 
     /// Opens the log. Blocks on the disk.
     pub fn run(self) -> RecoveredLog {
-        let LogRecovery { key, disk, dir, config } = self;
-        RecoveredLog(match catch_unwind(AssertUnwindSafe(|| PartitionLog::open(disk, &dir, config))) {
+        let LogRecovery { key, disk, dir, config, must_exist } = self;
+        let open = if must_exist { PartitionLog::open_existing } else { PartitionLog::open };
+        RecoveredLog(match catch_unwind(AssertUnwindSafe(|| open(disk, &dir, config))) {
             Ok(opened) => opened.map_err(|source| ReplicaError::Log { key, source }),
             Err(panic) => Err(ReplicaError::Stopped { key, reason: broken_invariant(panic.as_ref()) }),
         })

@@ -139,7 +139,19 @@ impl Host {
         self.reading(key)?;
         let read = self.replicas.with(key, |replica, _| replica.read(from, up_to, max_bytes, at_least_one));
         let read = read.unwrap_or(Err(ReadError::Stopped(key)));
-        if let Err(ReadError::Storage(chronik_log::LogError::Corrupt { file, .. })) = &read {
+        self.check_for_corruption(key, read)
+    }
+
+    /// Passes the result of a read on. If the read met a corrupt or missing file, the replica stops and is replaced
+    /// once a second read has confirmed that.
+    fn check_for_corruption<T>(
+        &mut self,
+        key: PartitionKey,
+        read: Result<T, ReadError>,
+    ) -> Result<T, ReadError> {
+        if let Err(ReadError::Storage(error)) = &read
+            && let Some(file) = error.corrupt_file()
+        {
             self.replicas.shared.counters.damage_refusals.increment();
             self.replicas.with(key, |replica, shared| segments::recheck(replica, file, shared));
         }
@@ -194,7 +206,8 @@ impl Host {
         from: Offset,
         up_to: Offset,
     ) -> Result<Option<BatchAt>, ReadError> {
-        self.reading(key)?.offset_for_timestamp(timestamp_ms, from, up_to)
+        let found = self.reading(key)?.offset_for_timestamp(timestamp_ms, from, up_to);
+        self.check_for_corruption(key, found)
     }
 
     /// The batch below `up_to` with the largest timestamp.
@@ -202,7 +215,8 @@ impl Host {
     /// # Errors
     /// Not hosted, stopped, or damaged bytes.
     pub fn max_timestamp(&mut self, key: PartitionKey, up_to: Offset) -> Result<Option<BatchAt>, ReadError> {
-        self.reading(key)?.max_timestamp(up_to)
+        let found = self.reading(key)?.max_timestamp(up_to);
+        self.check_for_corruption(key, found)
     }
 
     /// The end of the largest leader epoch not above `epoch`, among applied entries.

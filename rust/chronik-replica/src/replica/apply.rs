@@ -29,7 +29,7 @@ pub(super) fn apply_all(replica: &mut Replica, entries: Vec<Entry>, shared: &mut
         // A segment is closed by the entry that does not fit any more, after its last entry was applied: so
         // the state at its end is taken here, before the next entry changes it.
         if let Err(error) = save_boundary(replica, shared) {
-            return stop(replica, format!("cannot save snapshot: {error}"), shared);
+            return segments::stop_after(replica, "cannot save snapshot", &error, shared);
         }
         if let Err(reason) = apply(replica, &entry, shared) {
             return stop(replica, format!("cannot apply entry {}: {reason}", entry.index), shared);
@@ -37,7 +37,7 @@ pub(super) fn apply_all(replica: &mut Replica, entries: Vec<Entry>, shared: &mut
     }
     // The last move of the log start may have closed the active segment.
     if let Err(error) = save_boundary(replica, shared) {
-        return stop(replica, format!("cannot save snapshot: {error}"), shared);
+        return segments::stop_after(replica, "cannot save snapshot", &error, shared);
     }
     replica.member.advance_apply(Index(last));
     after_apply(replica, visible_before, shared);

@@ -13,7 +13,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::raft_member::RaftMember;
 use super::room::is_disk_full;
-use super::{Replica, segments, snapshots, stop};
+use super::{Replica, segments, snapshots};
 use crate::disk_space::DiskSpace;
 use crate::limits;
 use crate::message::ReplicaMessage;
@@ -43,7 +43,7 @@ pub(crate) fn take_job(replica: &mut Replica, shared: &mut Shared) -> Option<Com
     match replica.log().begin_compaction(plan, aborted) {
         Ok(job) => job,
         Err(error) => {
-            stop(replica, format!("cannot start compaction: {error}"), shared);
+            segments::stop_after(replica, "cannot start compaction", &error, shared);
             None
         }
     }
@@ -62,11 +62,12 @@ pub(crate) fn on_done(replica: &mut Replica, result: Result<CompactionDone, LogE
             want_job(replica, shared);
             snapshots::want_job(replica, shared);
         }
-        // The log went another way meanwhile, or files that the job was to read have gone since.
-        Ok(false) | Err(LogError::Disk(DiskError::NotFound { .. })) => {}
+        // The log went another way meanwhile.
+        Ok(false) => {}
+        // The log may have dropped the file since the job began. It is checked only if the log still needs it.
+        Err(LogError::Disk(DiskError::NotFound { file })) => segments::recheck(replica, &file, shared),
         Err(error) if is_disk_full(&error) => member.room.note_full(shared),
-        Err(error @ LogError::Corrupt { .. }) => segments::stop_damaged(replica, &error, shared),
-        Err(error) => stop(replica, format!("background log task failed: {error}"), shared),
+        Err(error) => segments::stop_after(replica, "background log task failed", &error, shared),
     }
 }
 
@@ -89,7 +90,7 @@ pub(super) fn serve_piece(
     place: PrefixPlace,
     member: &RaftMember,
     shared: &mut Shared,
-) -> Result<(), String> {
+) -> Result<(), LogError> {
     match member.log().prefix_piece(place) {
         Ok(piece) => {
             let bytes = piece.unwrap_or_default();
@@ -98,7 +99,7 @@ pub(super) fn serve_piece(
             Ok(())
         }
         Err(error) if error.is_passing() => Ok(()),
-        Err(error) => Err(format!("cannot read compacted files: {error}")),
+        Err(error) => Err(error),
     }
 }
 

@@ -10,7 +10,7 @@ use raft::eraftpb::{Message, MessageType};
 use super::barrier::refuse_while_stopped;
 use super::learners::notice_lost_entries;
 use super::raft_member::{Admission, RaftMember};
-use super::{Replica, compact, full_disk, sleep, stop};
+use super::{Replica, compact, full_disk, segments, sleep, stop};
 use crate::config::SyncMode;
 use crate::ids::node_of;
 use crate::members::Members;
@@ -58,8 +58,8 @@ pub(crate) fn on_message(replica: &mut Replica, from: NodeId, message: ReplicaMe
         }
         ReplicaMessage::PrefixRequest { place } => {
             member.extend_snapshot_offer(from, shared);
-            if let Err(reason) = compact::serve_piece(from, place, member, shared) {
-                stop(replica, reason, shared);
+            if let Err(error) = compact::serve_piece(from, place, member, shared) {
+                segments::stop_after(replica, "cannot read compacted files", &error, shared);
             }
         }
         ReplicaMessage::PrefixPiece { place, bytes } => {

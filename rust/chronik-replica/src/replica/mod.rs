@@ -245,7 +245,7 @@ impl Replica {
         if !self.member.is_stopped()
             && let Err(error) = self.member.log_mut().set_config(config)
         {
-            stop(self, format!("cannot apply log settings: {error}"), shared);
+            segments::stop_after(self, "cannot apply log settings", &error, shared);
         }
     }
 

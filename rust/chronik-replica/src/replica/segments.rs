@@ -1,6 +1,8 @@
 //! Segments get their index files, and what opening the log passed over is checked, by jobs that run elsewhere (see
 //! `host/log_tasks`). A replica whose data is damaged stops, and its node sees to it that another takes its place.
 
+use std::fmt::Display;
+
 use chronik_log::{Index, LogError, SegmentJob, SegmentReport};
 
 use super::raft_member::RaftMember;
@@ -92,8 +94,7 @@ pub(crate) fn on_done(replica: &mut Replica, report: SegmentReport, shared: &mut
         Err(error) if error.is_passing() => {
             tracing::warn!(key = ?member.key(), node = %member.node(), %error, "segment maintenance postponed");
         }
-        Err(error @ LogError::Corrupt { .. }) => stop_damaged(replica, &error, shared),
-        Err(error) => stop(replica, format!("maintenance of a closed segment failed: {error}"), shared),
+        Err(error) => stop_after(replica, "maintenance of a closed segment failed", &error, shared),
     }
 }
 
@@ -104,8 +105,21 @@ pub(crate) fn recheck(replica: &mut Replica, file: &str, shared: &mut Shared) {
     }
 }
 
+/// Stops after an error of the log. If a file is corrupt or missing, the replica is to be replaced.
+pub(super) fn stop_after(replica: &mut Replica, failure: &str, error: &LogError, shared: &mut Shared) {
+    let reason = format!("{failure}: {error}");
+    if error.corrupt_file().is_some() {
+        stop_damaged(replica, &reason, shared);
+    } else {
+        stop(replica, reason, shared);
+    }
+}
+
 /// Stops for good, since what was promised cannot be read. The next opening reads all of it again.
-pub(super) fn stop_damaged(replica: &mut Replica, error: &LogError, shared: &mut Shared) {
+pub(super) fn stop_damaged(replica: &mut Replica, error: &impl Display, shared: &mut Shared) {
+    if replica.member.is_stopped() {
+        return;
+    }
     shared.counters.damage_refusals.increment();
     let member = &mut replica.member;
     if let Err(error) = member.log_mut().remove_index_files() {
@@ -118,4 +132,6 @@ pub(super) fn stop_damaged(replica: &mut Replica, error: &LogError, shared: &mut
     }
     stop(replica, error.to_string(), shared);
     shared.damaged.push(replica.key());
+    // The broker collects corrupt replicas after a turn.
+    shared.mark_dirty(replica.key());
 }

@@ -5,7 +5,7 @@ use chronik_log::{LogError, SnapshotJob, SnapshotReport};
 
 use super::raft_member::RaftMember;
 use super::room::is_disk_full;
-use super::{Replica, stop};
+use super::{Replica, segments};
 use crate::config::SyncMode;
 use crate::shared::Shared;
 
@@ -81,6 +81,6 @@ fn wait_if_full(error: LogError, member: &mut RaftMember, shared: &Shared) -> Re
 
 fn stop_on_error(replica: &mut Replica, result: Result<(), LogError>, shared: &mut Shared) {
     if let Err(error) = result {
-        stop(replica, format!("cannot save snapshot or delete old segments: {error}"), shared);
+        segments::stop_after(replica, "cannot save snapshot or delete old segments", &error, shared);
     }
 }

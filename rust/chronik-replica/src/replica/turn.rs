@@ -11,7 +11,7 @@ use raft::Ready;
 use super::appends::Placing;
 use super::persist::{self, write_commit};
 use super::room::is_disk_full;
-use super::{Replica, apply, full_disk, members, role, sleep, stop};
+use super::{Replica, apply, full_disk, members, role, segments, sleep};
 use crate::error::AppendError;
 use crate::ids::node_of;
 use crate::limits;
@@ -49,7 +49,7 @@ impl Replica {
             }
             self.tick_leader(shared);
             if let Err(error) = write_commit(&mut self.member) {
-                stop(self, format!("log write failed: {error}"), shared);
+                segments::stop_after(self, "log write failed", &error, shared);
             }
         }
         self.prefix.tick(&self.member, shared);
@@ -102,8 +102,7 @@ impl Replica {
     /// Stops if raft asked the log for something that it could not read: what raft says now may rest on it.
     fn stop_if_unreadable(&mut self, shared: &mut Shared) -> bool {
         let Some(error) = self.member.storage().fault() else { return false };
-        let reason = format!("log read failed: {error}");
-        stop(self, reason, shared);
+        segments::stop_after(self, "log read failed", &error, shared);
         true
     }
 
@@ -179,11 +178,11 @@ impl Replica {
                 self.readies.stall(ready);
                 return;
             }
-            Err(error) => return stop(self, format!("log write failed: {error}"), shared),
+            Err(error) => return segments::stop_after(self, "log write failed", &error, shared),
         }
         let committed = ready.take_committed_entries();
         if let Err(error) = self.readies.finish(ready, &mut self.member, shared) {
-            return stop(self, format!("log sync failed: {error}"), shared);
+            return segments::stop_after(self, "log sync failed", &error, shared);
         }
         if !self.member.is_stopped() {
             apply::apply_all(self, committed, shared);
@@ -216,7 +215,7 @@ impl Replica {
             }
             Err(error) => {
                 shared.counters.sync_failures.increment();
-                stop(self, format!("log sync failed: {error}"), shared);
+                segments::stop_after(self, "log sync failed", &error, shared);
             }
         }
     }

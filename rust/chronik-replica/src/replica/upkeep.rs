@@ -81,7 +81,7 @@ pub(crate) fn run_compaction(replica: &mut Replica, now_wall_ms: i64, shared: &m
         return stop::repeat_notice(replica, shared);
     }
     if let Err(error) = apply::write_log_start(replica, shared) {
-        return stop(replica, format!("cannot move the log start offset: {error}"), shared);
+        return segments::stop_after(replica, "cannot move the log start offset", &error, shared);
     }
     compact::want_job(replica, shared);
     segments::look_at_rest(replica, shared);
@@ -187,7 +187,7 @@ fn close_idle_segment(replica: &mut Replica, now_wall_ms: i64, shared: &mut Shar
 
 fn save_boundary(replica: &mut Replica, shared: &mut Shared) {
     if let Err(error) = apply::save_boundary(replica, shared) {
-        stop(replica, format!("cannot save snapshot: {error}"), shared);
+        segments::stop_after(replica, "cannot save snapshot", &error, shared);
     }
 }
 

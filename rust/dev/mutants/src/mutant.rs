@@ -243,6 +243,14 @@ mutants! {
     /// up.
     SilentPeerAlive = "silent-peer-alive",
 
+    // Missing files.
+    /// A replica whose directory was deleted is created again, empty and with its vote. Caught by: lost-write.
+    MissingReplicaIsNew = "missing-replica-is-new",
+    /// A sync does not record a new last segment, so the log opens without it. Caught by: lost-write.
+    LastSegmentUnrecorded = "last-segment-unrecorded",
+    /// A compacted log opens without its manifest, and deletes the compacted files. Caught by: lost-write.
+    MissingManifestIgnored = "missing-manifest-ignored",
+
     // Names.
     /// A topic that is created again gets the id of its predecessor, and with it files, gate and sessions. Caught by:
     /// garbage, inconsistent-offset.
@@ -283,6 +291,9 @@ impl Mutant {
                 | Mutant::OldFilesGoFirst
                 | Mutant::SnapshotChunksUnordered
                 | Mutant::StateUnbounded
+                | Mutant::MissingReplicaIsNew
+                | Mutant::LastSegmentUnrecorded
+                | Mutant::MissingManifestIgnored
                 | Mutant::IndexFileBelieved
                 | Mutant::SegmentsGoFirst
                 | Mutant::CompactedAbortsTold

@@ -364,6 +364,9 @@ impl Content {
             |undo| matches!(undo, Undo::Overwrite { start: s, end: e, .. } if *s == start && *e == end && !undo.is_forgotten()),
         );
         if !known {
+            // The state file of every idle replica keeps one of these, so spare capacity adds up.
+            old.shrink_to_fit();
+            self.undo.reserve_exact(usize::from(self.undo.is_empty()));
             self.undo.push(Undo::Overwrite { start, end, old, forgotten: false });
             self.bound_undo();
         }

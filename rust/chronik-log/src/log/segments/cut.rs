@@ -15,10 +15,17 @@ use crate::segment::{self, SEGMENT_HEADER_BYTES};
 
 impl Segments {
     /// The segment that `index` lies within is opened while nothing has changed yet: there may be no descriptor for it.
-    pub(in crate::log) fn open_what_is_cut(&mut self, index: Index, dir: &LogDir) -> Result<(), LogError> {
+    /// For the same reason it is separated from its hard links and readers here: there may be no space for the copy.
+    pub(in crate::log) fn open_what_is_cut(
+        &mut self,
+        index: Index,
+        dir: &mut LogDir,
+    ) -> Result<(), LogError> {
         let before = self.segments.partition_point(|segment| segment.first_index < index);
         if let Some(at) = before.checked_sub(1).filter(|at| self.segments[*at].next_index > index) {
-            self.segments[at].file = Some(self.open(at, dir)?);
+            let file = self.open(at, dir)?;
+            dir.poisoning_unless_passing(file.unshare())?;
+            self.segments[at].file = Some(file);
         }
         Ok(())
     }
@@ -80,7 +87,8 @@ impl Segments {
             position += header.stored_bytes();
         }
         let cut = file.truncate(position).and_then(|()| if config.fsync { file.sync() } else { Ok(()) });
-        dir.poisoning(cut)?;
+        // The index in memory is already cut, so the log cannot continue even if the disk was only full.
+        cut.inspect_err(|_| dir.poison())?;
         self.segments[at].file = Some(file);
         self.active = true;
         Ok(())

@@ -7,13 +7,30 @@ use chronik_mutants::{Mutant, planted};
 
 use super::Segments;
 use crate::config::LogConfig;
+use crate::disk::Links;
 use crate::entry::{ENTRY_HEADER_BYTES, Entry, EntryHeader};
 use crate::error::LogError;
 use crate::log::dir::LogDir;
+use crate::log::walk::EntryFiles;
 use crate::segment::{self, SEGMENT_HEADER_BYTES, Segment, SegmentHeader, SegmentId};
 use crate::{Index, Term};
 
 impl Segments {
+    /// Closes the active segment if it has another hard link, so that the copy stops growing. If it was deleted,
+    /// nothing may be appended: the entries would be lost when the file is closed.
+    pub(in crate::log) fn check_links(&mut self, dir: &mut LogDir) -> Result<(), LogError> {
+        match self.active().and_then(|segment| segment.file.as_ref()).map(|file| file.links()) {
+            None | Some(Links::Exclusive) => {}
+            Some(Links::Shared) => self.close_active(),
+            Some(Links::Deleted) => {
+                dir.poison();
+                let file = dir.path_of(&self.name(self.segments.len() - 1));
+                return Err(LogError::corrupt(file, 0, "the file was deleted while the node was running"));
+            }
+        }
+        Ok(())
+    }
+
     /// How many of these entries the next [`append`](Self::append) may take. An active segment without room
     /// for the first is closed.
     pub(in crate::log) fn make_room(&mut self, headers: &[EntryHeader], config: &LogConfig) -> usize {

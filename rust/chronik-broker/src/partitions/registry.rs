@@ -1,0 +1,83 @@
+//! Keeps the node's replica registry in step with the replicas of a shard.
+//!
+//! A replica is registered before it starts, so that the loss of its files is detected. It is unregistered only when
+//! the metadata no longer assigns it to this node. The registry is consulted only for assigned replicas, so an entry
+//! that outlives its replica is harmless, and the next start removes it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use chronik_log::{LogError, ReplicaId, ReplicaRegistry};
+use chronik_metadata::MetaImage;
+use chronik_mutants::{Mutant, planted};
+use chronik_replica::{SyncMode, VoterStatus};
+use chronik_wire::types::PartitionKey;
+
+use super::opening::NewReplica;
+use super::{Partitions, blocking};
+use crate::hosts::Hosts;
+
+impl Partitions {
+    /// Creates the directories of those replicas that are new, and registers them in one batch. `found` are the
+    /// directories that existed at startup. Returns the replicas that may start, and those that must be retried.
+    pub(super) async fn register(
+        &self,
+        replicas: Vec<NewReplica>,
+        found: &BTreeSet<String>,
+    ) -> (Vec<NewReplica>, Vec<NewReplica>) {
+        let id = |new: &NewReplica| (new.spec.key, new.spec.generation);
+        let is_new = |new: &NewReplica| {
+            // A replica on a disk that the cluster has not admitted never votes, so it can restart empty.
+            let may_restart =
+                new.spec.voter_status == Some(VoterStatus::Learner) || planted(Mutant::MissingReplicaIsNew);
+            !self.node.registry().contains(id(new)) || (may_restart && !found.contains(&new.spec.dir))
+        };
+        let batch: Vec<_> =
+            replicas.iter().filter(|new| is_new(new)).map(|new| (id(new), new.spec.dir.clone())).collect();
+        if batch.is_empty() {
+            return (replicas, Vec::new());
+        }
+        let count = batch.len();
+        match self.change_registry(move |registry| registry.add(&batch)).await {
+            Some(Ok(())) => return (replicas, Vec::new()),
+            Some(Err(error)) => {
+                tracing::warn!(node = self.node.config.node.0, count, %error, "cannot create replicas; retrying");
+            }
+            None => {}
+        }
+        replicas.into_iter().partition(|new| !is_new(new))
+    }
+
+    /// Unregisters replicas that this node no longer hosts.
+    pub(super) async fn unregister(&self, replicas: Vec<ReplicaId>) {
+        if !replicas.is_empty()
+            && let Some(Err(error)) = self.change_registry(move |registry| registry.remove(replicas)).await
+        {
+            tracing::warn!(node = self.node.config.node.0, %error, "cannot unregister deleted replicas");
+        }
+    }
+
+    /// Unregisters this shard's replicas that `image`, which must be of this start, does not assign to this node.
+    pub(super) async fn unregister_unassigned(&self, image: &MetaImage) {
+        let config = &self.node.config;
+        let is_unassigned = |(key, generation): &ReplicaId| {
+            let member = image.assignment(*key).and_then(|assignment| assignment.member(config.node));
+            *key != PartitionKey::META
+                && Hosts::shard_of(*key, config.shards) == self.shard
+                && member.is_none_or(|member| member.generation != *generation)
+        };
+        self.unregister(self.node.registry().replicas().into_iter().filter(is_unassigned).collect()).await;
+    }
+
+    /// Runs `change` on another thread, unless the disk syncs instantly. `None` if no thread has run it.
+    async fn change_registry(
+        &self,
+        change: impl FnOnce(&ReplicaRegistry) -> Result<(), LogError> + Send + 'static,
+    ) -> Option<Result<(), LogError>> {
+        if self.hosts.own().borrow().config().sync == SyncMode::Inline {
+            return Some(change(self.node.registry()));
+        }
+        let registry = Arc::clone(self.node.registry());
+        blocking::run(&*self.runtime, move || change(&registry)).await
+    }
+}

@@ -1,0 +1,234 @@
+//! Files and directories that disappear: the replica neither votes nor serves, and its peers or the operator repair it.
+
+use chronik_log::{Disk, MemDisk};
+use chronik_replica::LogTaskKind;
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::types::{NodeId, PartitionKey};
+
+use crate::harness::client::{one, values};
+use crate::harness::{Options, TestCluster};
+
+/// Longer than any election, and than the wait before a replica is replaced.
+const LONG_MS: u64 = 5_000;
+
+/// A cluster whose topic `t` has small segments and, with several nodes, is led by node 2.
+fn cluster(nodes: i32) -> (TestCluster, PartitionKey) {
+    with_topics(TestCluster::start(nodes, &Options::default()))
+}
+
+fn with_topics(mut cluster: TestCluster) -> (TestCluster, PartitionKey) {
+    cluster.create_topic("first", 1, &[]);
+    cluster.create_topic("t", 1, &[("internal.segment.bytes", "1000")]);
+    let key = cluster.key("t", 0);
+    (cluster, key)
+}
+
+fn send(cluster: &mut TestCluster, count: i64) {
+    for number in 0..count {
+        cluster.send("t", &format!("value {number}"));
+    }
+}
+
+fn directory(key: PartitionKey) -> String {
+    format!("{}-{}", key.topic, key.partition)
+}
+
+fn segments(disk: &MemDisk, key: PartitionKey) -> Vec<String> {
+    disk.list(&directory(key)).expect("files").into_iter().filter(|name| name.ends_with(".log")).collect()
+}
+
+fn accept_data_loss(disk: &MemDisk) {
+    disk.create("node", "accept-data-loss").expect("created");
+}
+
+fn await_repair(cluster: &mut TestCluster, node: NodeId, key: PartitionKey, end: i64) {
+    cluster.wait_for("the new replica to be in sync", |cluster| {
+        let leadership = cluster.node(NodeId(1)).broker.node().view(|view| view.leadership(key).cloned());
+        cluster.node(node).counted()["replicas_replaced"] == 1
+            && leadership.is_some_and(|known| known.isr.len() == 3)
+            && cluster.node(node).host.borrow().view(key).is_ok_and(|view| view.high_watermark.0 == end)
+    });
+    assert_eq!(values(&cluster.fetch(node, "t", 0, 500))[0], "value 0");
+}
+
+/// Nodes 2 and 3 acknowledge records that node 1 lacks. Node 3 then loses files while node 2 is down.
+fn loses_nothing(delete: impl FnOnce(&MemDisk, PartitionKey)) {
+    loses_nothing_in(cluster(3), delete);
+}
+
+fn loses_nothing_in(
+    (mut cluster, key): (TestCluster, PartitionKey),
+    delete: impl FnOnce(&MemDisk, PartitionKey),
+) {
+    let (behind, leader, victim) = (NodeId(1), NodeId(2), NodeId(3));
+    cluster.cut(leader, behind);
+    send(&mut cluster, 10);
+    cluster.kill(victim);
+    cluster.kill(leader);
+    delete(cluster.disk_of_dead(victim), key);
+    cluster.recover();
+    cluster.restart(victim);
+    cluster.pass_ms(LONG_MS);
+    assert_eq!(cluster.leader(key), None, "a replica without the records leads");
+    assert_eq!(cluster.fetch(victim, "t", 0, 100).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    cluster.restart(leader);
+    await_repair(&mut cluster, victim, key, 10);
+}
+
+#[test]
+fn a_replica_without_its_directory_does_not_vote_and_is_replaced() {
+    loses_nothing(|disk, key| disk.remove_dir(&directory(key)).expect("removed"));
+}
+
+#[test]
+fn a_missing_directory_is_detected_at_level_1_and_after_the_level_is_raised() {
+    for raises_level in [false, true] {
+        let (mut cluster, key) = with_topics(TestCluster::start_at_level_1(3, &Options::default()));
+        if raises_level {
+            cluster.raise_level(NodeId(1)).expect("the level rises");
+        }
+        loses_nothing_in((cluster, key), |disk, key| disk.remove_dir(&directory(key)).expect("removed"));
+    }
+}
+
+#[test]
+fn a_replica_without_its_last_segment_does_not_vote_and_is_replaced() {
+    loses_nothing(|disk, key| {
+        disk.remove(&directory(key), &segments(disk, key).pop().expect("a segment")).expect("removed");
+    });
+}
+
+#[test]
+fn a_missing_or_corrupt_registry_does_not_hide_a_missing_replica() {
+    loses_nothing(|disk, key| {
+        disk.remove_dir(&directory(key)).expect("removed");
+        disk.remove("node", "replicas").expect("removed");
+    });
+    loses_nothing(|disk, key| {
+        disk.remove_dir(&directory(key)).expect("removed");
+        assert!(disk.flip_bit("node", "replicas", 40, 0));
+    });
+}
+
+#[test]
+fn a_node_without_a_registry_keeps_its_replicas() {
+    let (mut cluster, key) = cluster(3);
+    let node = NodeId(3);
+    send(&mut cluster, 3);
+    cluster.kill(node);
+    cluster.disk_of_dead(node).remove("node", "replicas").expect("removed");
+    cluster.restart(node);
+    cluster.create_topic("new", 1, &[]);
+    cluster.pass_ms(LONG_MS);
+    assert_eq!(cluster.node(node).counted()["replicas_replaced"], 0);
+    assert!(cluster.node(node).host.borrow().view(key).is_ok());
+}
+
+#[test]
+fn a_node_without_its_identity_or_metadata_does_not_start_and_deletes_nothing() {
+    let metadata = directory(PartitionKey::META);
+    let losses: [(&[&str], &[&str], &str); 5] = [
+        (&[], &["identity"], "node/identity"),
+        (&["node"], &[], "node/identity"),
+        (&[&metadata], &[], "metadata log is missing"),
+        (&[&metadata], &["replicas"], "metadata log is missing"),
+        (&["node", &metadata], &[], "node/identity"),
+    ];
+    for (nodes, (directories, files, expected)) in
+        [1, 3].into_iter().flat_map(|n| losses.map(|loss| (n, loss)))
+    {
+        let ((mut cluster, key), node) = (cluster(nodes), NodeId(nodes));
+        cluster.kill(node);
+        let disk = cluster.disk_of_dead(node).clone();
+        accept_data_loss(&disk);
+        directories.iter().for_each(|dir| disk.remove_dir(dir).expect("removed"));
+        files.iter().for_each(|name| disk.remove("node", name).expect("removed"));
+        for _ in 0..2 {
+            let error = cluster.start_error(node).to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+        assert!(!segments(&disk, key).is_empty());
+    }
+}
+
+#[test]
+fn with_fewer_than_three_replicas_the_operator_can_accept_the_loss() {
+    // A single node loses the records. With two replicas, the other one has all that was committed.
+    for (nodes, end) in [(1, 0), (2, 10)] {
+        let ((mut cluster, key), node) = (cluster(nodes), NodeId(nodes));
+        send(&mut cluster, 10);
+        cluster.kill(node);
+        cluster.disk_of_dead(node).remove_dir(&directory(key)).expect("removed");
+        cluster.restart(node);
+        cluster.pass_ms(LONG_MS);
+        assert_eq!(cluster.fetch(node, "t", 0, 100).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+        cluster.kill(node);
+        accept_data_loss(cluster.disk_of_dead(node));
+        cluster.restart(node);
+        cluster.pass_ms(LONG_MS);
+        let leader = cluster.leader(key).expect("a leader");
+        assert_eq!(cluster.produce(leader, "t", one("next")).base_offset, end);
+        assert_eq!(cluster.fetch(node, "t", end, 500).high_watermark, end + 1);
+        assert!(
+            !cluster.node(node).disk.list("node").expect("files").contains(&"accept-data-loss".to_owned())
+        );
+    }
+}
+
+/// Restarts nodes 1 and 2, which empties their caches of recent entries, and returns the new leader.
+fn restart_and_elect(cluster: &mut TestCluster, key: PartitionKey) -> NodeId {
+    for node in [NodeId(1), NodeId(2)] {
+        cluster.kill(node);
+        cluster.restart(node);
+    }
+    cluster.pass_ms(LONG_MS);
+    cluster.leader(key).expect("a leader")
+}
+
+#[test]
+fn a_leader_that_misses_a_segment_while_it_feeds_a_follower_is_replaced() {
+    let (mut cluster, key) = cluster(3);
+    cluster.kill(NodeId(3));
+    send(&mut cluster, 30);
+    let leader = restart_and_elect(&mut cluster, key);
+    let disk = &cluster.node(leader).disk;
+    disk.remove(&directory(key), &segments(disk, key)[1]).expect("removed");
+    cluster.restart(NodeId(3));
+    await_repair(&mut cluster, leader, key, 30);
+}
+
+#[test]
+fn a_replica_whose_segment_a_fetch_or_a_timestamp_search_misses_is_replaced() {
+    for by_timestamp in [false, true] {
+        let (mut cluster, key) = cluster(3);
+        send(&mut cluster, 30);
+        let id = restart_and_elect(&mut cluster, key);
+        let disk = &cluster.node(id).disk;
+        disk.remove(&directory(key), &segments(disk, key)[0]).expect("removed");
+        let error_code = if by_timestamp {
+            cluster.list_offset(id, "t", 0).0
+        } else {
+            cluster.fetch(id, "t", 0, 100).error_code
+        };
+        assert_eq!(error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+        let node = cluster.node(id);
+        let take_task = || node.host.borrow_mut().take_log_task(LogTaskKind::Long);
+        while let Some(mut task) = take_task() {
+            let report = std::iter::repeat_with(|| task.step(1 << 20)).flatten().next().expect("it ends");
+            node.broker.on_log_task_done(report);
+        }
+        await_repair(&mut cluster, id, key, 30);
+    }
+}
+
+/// With its bug planted each of these scenarios fails.
+#[cfg(feature = "mutants")]
+#[test]
+fn the_scenarios_above_kill_their_bugs() {
+    use chronik_mutants::Mutant;
+
+    crate::harness::killed(
+        Mutant::MissingReplicaIsNew,
+        a_replica_without_its_directory_does_not_vote_and_is_replaced,
+    );
+}

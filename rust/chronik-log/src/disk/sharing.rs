@@ -1,0 +1,89 @@
+//! Files that a backup also uses, through a hard link or an open descriptor. Changing such a file would change the
+//! backup, so the node first gives the name to a private copy.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Seek};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::open_files::{Descriptor, open_directory, with_descriptor};
+use super::system_error::cannot_sync_directories;
+use super::{DiskError, Links};
+use crate::snapshot::TEMPORARY_SUFFIX;
+
+/// The names of `file`, which was opened as `path`.
+pub(super) fn links(file: &File, path: &Path) -> io::Result<Links> {
+    let open = file.metadata()?;
+    if open.nlink() == 1 {
+        return Ok(Links::Exclusive);
+    }
+    // Some file systems do not count links, so a count of zero is no proof of a deletion.
+    match fs::metadata(path) {
+        Ok(named) if named.ino() != open.ino() => Ok(Links::Deleted),
+        Ok(named) => Ok(if named.nlink() > 1 { Links::Shared } else { Links::Exclusive }),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Links::Deleted),
+        Err(error) => Err(error),
+    }
+}
+
+/// Whether any process has opened the file other than through `file`; `None` if the system cannot tell.
+///
+/// Linux grants a write lease only to the sole user of a file; see fcntl(2).
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[expect(unsafe_code, reason = "neither std nor rustix wraps file leases")]
+pub(super) fn is_open_elsewhere(file: &File) -> Option<bool> {
+    use std::ffi::c_int;
+    use std::os::fd::AsRawFd;
+
+    const F_SETSIG: c_int = 10;
+    const F_SETLEASE: c_int = 1024;
+    const F_WRLCK: c_int = 1;
+    const F_UNLCK: c_int = 2;
+    const SIGURG: c_int = 23;
+    unsafe extern "C" {
+        fn fcntl(descriptor: c_int, command: c_int, ...) -> c_int;
+    }
+    let control = |command: c_int, argument: c_int| {
+        // SAFETY: `file` keeps the descriptor open, and these commands take one integer and access no memory.
+        let result = unsafe { fcntl(file.as_raw_fd(), command, argument) };
+        if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    };
+    // Opening a leased file signals the holder. The default, SIGIO, would end this process; SIGURG is ignored.
+    match control(F_SETSIG, SIGURG).and_then(|()| control(F_SETLEASE, F_WRLCK)) {
+        Ok(()) => control(F_SETLEASE, F_UNLCK).ok().map(|()| false),
+        Err(error) => (error.kind() == ErrorKind::WouldBlock).then_some(true),
+    }
+}
+
+#[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
+pub(super) fn is_open_elsewhere(_: &File) -> Option<bool> {
+    None
+}
+
+/// Replaces the file of `descriptor`, which is `shared`, by a copy, durably. Other links and readers keep the original.
+pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File) -> Result<(), DiskError> {
+    let path = descriptor.path();
+    let failed = |source| DiskError::of_system("copy the shared file", path, source);
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(format!(".copy{TEMPORARY_SUFFIX}"));
+    let temporary = PathBuf::from(temporary);
+    // Opened first, so that a lack of descriptors changes nothing.
+    let parent = path.parent().unwrap_or(path);
+    let directory = open_directory(parent).map_err(failed)?;
+    let copy = write_copy(shared, &temporary).and_then(|copy| fs::rename(&temporary, path).map(|()| copy));
+    descriptor.replace(copy.inspect_err(|_| drop(fs::remove_file(&temporary))).map_err(failed)?);
+    match directory.sync_all().map_err(|source| DiskError::of_sync("sync directory", parent, source)) {
+        Err(error) if cannot_sync_directories(&error) => Ok(()),
+        synced => synced,
+    }
+}
+
+fn write_copy(mut original: &File, path: &Path) -> io::Result<File> {
+    // The leftover of an interrupted copy may have other links itself.
+    let _ = fs::remove_file(path);
+    let mut copy = with_descriptor(|| OpenOptions::new().read(true).write(true).create_new(true).open(path))?;
+    original.rewind()?;
+    io::copy(&mut original, &mut copy)?;
+    copy.sync_data()?;
+    Ok(copy)
+}

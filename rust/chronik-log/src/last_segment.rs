@@ -1,0 +1,142 @@
+//! The record of a log's last segment, without which a log that has lost that file would look complete.
+//!
+//! It is stored in the state file, in a sector after the two slots. The first sync after a roll writes and syncs it
+//! once the new segment and its name are durable, and before any entry of that segment is acknowledged. A crash
+//! therefore never leaves a record without its segment. Truncation lowers the record before it removes a segment.
+//!
+//! Release 0.1 cuts the state file after the second slot when it opens a log, so a rollback leaves no stale record.
+//!
+//! ```text
+//! 0 magic · 8 crc of 12..28 · 12 generation · 20 index                                          (big endian)
+//! ```
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::{BufMut, BytesMut};
+use chronik_wire::codec::DecodeError;
+
+use crate::disk::{DiskError, DiskFile};
+use crate::error::LogError;
+use crate::{Index, sealed};
+
+const MAGIC: [u8; 8] = *b"CHRLAST1";
+const POSITION: u64 = 1024;
+const BYTES: usize = 28;
+
+/// Length of a state file that has the record.
+pub(crate) const RECORD_END: u64 = POSITION + BYTES as u64;
+
+/// An entry of the last segment that is known to be durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Record {
+    generation: u64,
+    index: Index,
+}
+
+impl Record {
+    fn encode(self) -> BytesMut {
+        let mut out = sealed::begin(MAGIC, BYTES);
+        out.put_u64(self.generation);
+        out.put_u64(self.index.0);
+        sealed::seal(&mut out);
+        out
+    }
+
+    fn decode(bytes: &bytes::Bytes) -> Result<Record, DecodeError> {
+        let mut reader = sealed::open("last segment record", MAGIC, bytes)?;
+        Ok(Record { generation: reader.read_u64()?, index: Index(reader.read_u64()?) })
+    }
+}
+
+#[derive(Debug)]
+struct Written {
+    record: Record,
+    /// Counts truncations, each of which cancels the updates that are in flight.
+    truncations: u64,
+}
+
+/// The record as it was last written. The log shares it with the threads that sync the log.
+#[derive(Clone, Debug)]
+pub(crate) struct LastSegment(Arc<Mutex<Written>>);
+
+impl LastSegment {
+    /// Reads the record from the state file at `path`, if there is such a file and it has one.
+    pub(crate) fn read(file: Option<&dyn DiskFile>, path: &str) -> Result<LastSegment, LogError> {
+        let mut record = Record { generation: 0, index: Index::ZERO };
+        if let Some(file) = file.filter(|file| file.len() >= RECORD_END) {
+            let bytes = file.read_at(POSITION, BYTES, BYTES)?;
+            // A power failure can extend the file and lose the sector.
+            if bytes.iter().any(|byte| *byte != 0) {
+                record =
+                    Record::decode(&bytes).map_err(|reason| LogError::corrupt(path, POSITION, reason))?;
+            }
+        }
+        Ok(LastSegment(Arc::new(Mutex::new(Written { record, truncations: 0 }))))
+    }
+
+    /// The index that a log of this generation must reach.
+    pub(crate) fn required_index(&self, generation: u64) -> Index {
+        let record = self.lock().record;
+        if record.generation == generation { record.index } else { Index::ZERO }
+    }
+
+    /// The update that records the segment that begins at `index`; `None` if it is already recorded.
+    pub(crate) fn update(
+        &self,
+        file: &Arc<dyn DiskFile>,
+        generation: u64,
+        index: Index,
+    ) -> Option<LastSegmentUpdate> {
+        let (record, written) = (Record { generation, index }, self.lock());
+        (record > written.record).then(|| LastSegmentUpdate {
+            target: self.clone(),
+            file: Arc::clone(file),
+            record,
+            truncations: written.truncations,
+        })
+    }
+
+    /// Prepares the removal of the entries after `last`. Returns true if the file was written: then the caller must
+    /// sync it first.
+    pub(crate) fn lower(&self, file: &dyn DiskFile, generation: u64, last: Index) -> Result<bool, DiskError> {
+        let (record, mut written) = (Record { generation, index: last }, self.lock());
+        written.truncations += 1;
+        if written.record <= record {
+            return Ok(false);
+        }
+        file.write_at(POSITION, &record.encode())?;
+        written.record = record;
+        Ok(true)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Written> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The last step of a sync that follows a roll.
+#[derive(Debug)]
+pub(crate) struct LastSegmentUpdate {
+    target: LastSegment,
+    file: Arc<dyn DiskFile>,
+    record: Record,
+    truncations: u64,
+}
+
+impl LastSegmentUpdate {
+    /// Writes and syncs the record. The segment and its name must be durable.
+    pub(crate) fn run(self) -> Result<(), LogError> {
+        let mut written = self.target.lock();
+        if written.truncations != self.truncations || written.record >= self.record {
+            return Ok(());
+        }
+        match self.file.write_at(POSITION, &self.record.encode()).map_err(LogError::from) {
+            Ok(()) => written.record = self.record,
+            // A lack of space or descriptors must not stop the replica. The next sync repeats the update.
+            Err(error) if error.is_passing() => return Ok(()),
+            Err(error) => return Err(error),
+        }
+        drop(written);
+        Ok(self.file.sync()?)
+    }
+}

@@ -1,0 +1,176 @@
+//! Logs that lack a file: they do not open, delete no data, and can be salvaged.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use chronik_wire::types::Offset;
+
+use crate::compaction::{CompactionPlan, CompactionProgress};
+use crate::testing::batch_entry;
+use crate::{
+    Disk, HardState, Index, LogConfig, LogError, MemDisk, PartitionLog, Salvage, Snapshot, Term,
+    UnsyncedPolicy,
+};
+
+const DIR: &str = "p";
+const LAST: u64 = 20;
+
+fn config() -> Arc<LogConfig> {
+    Arc::new(LogConfig { segment_bytes: 700, ..LogConfig::default() })
+}
+
+fn create(disk: &MemDisk) -> PartitionLog {
+    let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, config()).unwrap();
+    log.set_hard_state(HardState { term: Term(1), vote: 1, commit: Index::ZERO }, true).unwrap();
+    log.sync_now().unwrap();
+    log
+}
+
+fn reopen(disk: &MemDisk) -> Result<PartitionLog, LogError> {
+    PartitionLog::open_existing(Arc::new(disk.clone()), DIR, config())
+}
+
+/// Appends and syncs an entry with one record, whose offset is `index - 1`.
+fn append(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError> {
+    log.append(&[batch_entry(index, term, index as i64 - 1, 1, &[7; 60])])?;
+    log.sync_now()
+}
+
+/// A log whose oldest segments are compacted, with a snapshot at the end of each closed segment.
+fn compacted() -> MemDisk {
+    let disk = MemDisk::new();
+    let mut log = create(&disk);
+    (1..=LAST).for_each(|index| append(&mut log, index, 1).unwrap());
+    log.set_hard_state(HardState { commit: Index(LAST), ..log.hard_state() }, true).unwrap();
+    while let Some(index) = log.wants_boundary_snapshot(Index::ZERO) {
+        let snapshot = Snapshot {
+            index,
+            term: Term(1),
+            next_offset: Offset(index.0 as i64),
+            log_start: Offset::ZERO,
+            conf_state: Bytes::new(),
+            machine: Bytes::new(),
+            prefix: Bytes::new(),
+        };
+        log.save_snapshot(&snapshot).unwrap();
+        log.run_snapshot_jobs().unwrap();
+    }
+    let up_to = log.segments()[1].end_offset;
+    let plan = CompactionPlan { up_to, tombstones_below: Offset::ZERO, file_bytes: 400 };
+    let mut job = log.begin_compaction(plan, []).unwrap().unwrap();
+    let done = loop {
+        if let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() {
+            break done;
+        }
+    };
+    log.finish_compaction(done).unwrap();
+    log.run_snapshot_jobs().unwrap();
+    log.sync_now().unwrap();
+    assert!(log.first_index() > Index(1) && log.segments().len() >= 3);
+    disk
+}
+
+fn data_files(disk: &MemDisk) -> Vec<String> {
+    disk.list(DIR).unwrap().into_iter().filter(|name| !name.ends_with(".index")).collect()
+}
+
+/// The files without which the log is incomplete. Of the snapshots, that is only the one before the first entry.
+fn required_files(disk: &MemDisk) -> Vec<String> {
+    let (snapshots, mut files): (Vec<_>, Vec<_>) =
+        data_files(disk).into_iter().partition(|name| name.starts_with("snapshot"));
+    files.push(snapshots[0].clone());
+    files
+}
+
+#[test]
+fn a_log_without_any_required_file_is_corrupt_and_deletes_nothing() {
+    for name in required_files(&compacted()) {
+        let disk = compacted();
+        disk.remove(DIR, &name).unwrap();
+        disk.create(DIR, "leftover.tmp").unwrap();
+        let before = data_files(&disk);
+        assert!(matches!(reopen(&disk), Err(LogError::Corrupt { .. })), "without {name}");
+        assert_eq!(data_files(&disk), before, "without {name}");
+    }
+    assert!(matches!(reopen(&MemDisk::new()), Err(LogError::Corrupt { .. })), "without a directory");
+}
+
+#[test]
+fn the_last_segment_is_required_as_soon_as_its_first_entry_is_synced() {
+    for last in 1..=8 {
+        let disk = MemDisk::new();
+        let mut log = create(&disk);
+        (1..=last).for_each(|index| append(&mut log, index, 1).unwrap());
+        disk.crash(UnsyncedPolicy::Drop);
+        let newest = data_files(&disk).into_iter().rfind(|name| name.ends_with(".log")).unwrap();
+        disk.remove(DIR, &newest).unwrap();
+        assert!(matches!(reopen(&disk), Err(LogError::Corrupt { .. })), "after {last} entries");
+    }
+}
+
+#[test]
+fn no_power_failure_during_a_roll_or_truncation_looks_like_a_missing_segment() {
+    let write = |log: &mut PartitionLog| {
+        (1..=8).try_for_each(|index| append(log, index, 1))?;
+        (2..=8).try_for_each(|index| append(log, index, 2))
+    };
+    for (changes, seed) in (0..100).flat_map(|changes| (0..6).map(move |seed| (changes, seed))) {
+        let disk = MemDisk::new();
+        let mut log = create(&disk);
+        disk.cut_power_after(changes);
+        assert!(write(&mut log).is_ok() || changes < 99, "the last round completes");
+        disk.crash(UnsyncedPolicy::Torn { seed });
+        reopen(&disk).unwrap();
+    }
+}
+
+#[test]
+fn a_sync_that_ends_after_a_truncation_records_no_removed_segment() {
+    let disk = MemDisk::new();
+    let mut log = create(&disk);
+    let entries: Vec<_> = (1..=8).map(|index| batch_entry(index, 1, index as i64 - 1, 1, &[7; 60])).collect();
+    log.append(&entries).unwrap();
+    let in_flight = log.take_sync().unwrap();
+    append(&mut log, 2, 2).unwrap();
+    in_flight.sync().unwrap();
+    disk.crash(UnsyncedPolicy::Keep);
+    assert_eq!(reopen(&disk).unwrap().last_index(), Index(2));
+}
+
+#[test]
+fn a_salvaged_log_opens_with_the_newest_run_of_entries() {
+    let required = required_files(&compacted());
+    let newest = required.iter().rfind(|name| name.starts_with('0')).unwrap();
+    for name in &required {
+        let disk = compacted();
+        disk.remove(DIR, name).unwrap();
+        let salvage = Salvage::plan(&(Arc::new(disk.clone()) as Arc<dyn Disk>), DIR).unwrap();
+        let kept = salvage.offsets();
+        salvage.apply().unwrap();
+        disk.crash(UnsyncedPolicy::Drop);
+        let mut log = reopen(&disk).unwrap();
+        assert_eq!(log.log_start()..log.log_end(), kept, "without {name}");
+        assert_eq!(kept.end == Offset(LAST as i64), name != newest, "without {name}");
+        assert_eq!(kept.start == Offset::ZERO, name == newest || name == "state", "without {name}");
+        assert!(!log.read(kept.start, kept.end, usize::MAX, true).unwrap().batches.is_empty());
+        let next = log.last_index().next();
+        append(&mut log, next.0, 1).unwrap();
+    }
+}
+
+/// With its bug planted each of these scenarios fails.
+#[cfg(feature = "mutants")]
+#[test]
+fn the_scenarios_above_kill_their_bugs() {
+    use chronik_mutants::Mutant;
+    let scenarios: [(Mutant, fn()); 2] = [
+        (Mutant::MissingManifestIgnored, a_log_without_any_required_file_is_corrupt_and_deletes_nothing),
+        (Mutant::LastSegmentUnrecorded, the_last_segment_is_required_as_soon_as_its_first_entry_is_synced),
+    ];
+    for (mutant, scenario) in scenarios {
+        let planted = chronik_mutants::plant(mutant);
+        let outcome = std::panic::catch_unwind(scenario);
+        drop(planted);
+        assert!(outcome.is_err(), "{} survives", mutant.name());
+    }
+}

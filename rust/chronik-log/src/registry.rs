@@ -1,0 +1,282 @@
+//! The replicas that a node has created on its disk: the file `node/replicas`.
+//!
+//! Without it, a replica whose directory was deleted would look new, and would vote without its log. A replica is
+//! registered after its directory and state file are durable, and before it starts. A registered replica without a
+//! state file has therefore lost data, whenever the node crashed.
+//!
+//! The file is a journal: a header, then one record for each replica that was added or removed. Records are 32 bytes
+//! long and never cross a sector boundary, so a torn append leaves only whole records, zeros and a partial last record.
+//! Any other invalid record is corruption.
+//!
+//! ```text
+//! 0 operation · 4 topic id · 20 partition · 24 generation · 28 crc of 0..28                     (big endian)
+//! ```
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
+
+use crate::disk::{Disk, DiskError, Links};
+use crate::error::LogError;
+use crate::limits::{REGISTRY_BYTES_MAX, REGISTRY_OBSOLETE_RECORDS_MAX};
+use crate::state::STATE_FILE;
+
+/// A partition and the generation of its replica on this disk.
+pub type ReplicaId = (PartitionKey, u32);
+
+const DIR: &str = "node";
+const FILE: &str = "replicas";
+const TEMPORARY_FILE: &str = "replicas.tmp";
+
+const RECORD_BYTES: usize = 32;
+const HEADER: &[u8; RECORD_BYTES] = b"chronik replica registry, v1\n\0\0\0";
+const ADDED: u32 = 1;
+const REMOVED: u32 = 2;
+
+/// The registry of one disk, shared by all shards.
+#[derive(Debug)]
+pub struct ReplicaRegistry {
+    disk: Arc<dyn Disk>,
+    /// Never locked during I/O, because shards read it.
+    replicas: Mutex<BTreeSet<ReplicaId>>,
+    /// The number of records in the file, or `None` if the file must be rewritten. Locked while the file is written.
+    records: Mutex<Option<usize>>,
+}
+
+impl ReplicaRegistry {
+    /// A registry of `replicas` that is not on the disk until it is [stored](Self::store) or changed.
+    pub fn new(disk: Arc<dyn Disk>, replicas: BTreeSet<ReplicaId>) -> ReplicaRegistry {
+        ReplicaRegistry { disk, replicas: Mutex::new(replicas), records: Mutex::new(None) }
+    }
+
+    /// Reads the registry.
+    ///
+    /// # Errors
+    /// The disk fails, or the file is [missing or corrupt](LogError::corrupt_file).
+    pub fn open(disk: Arc<dyn Disk>) -> Result<ReplicaRegistry, LogError> {
+        let corrupt =
+            |position: usize, reason| LogError::corrupt(format!("{DIR}/{FILE}"), position as u64, reason);
+        let file = disk.open(DIR, FILE)?;
+        let length = usize::try_from(file.len()).ok().filter(|length| *length <= REGISTRY_BYTES_MAX);
+        let length = length.ok_or_else(|| corrupt(REGISTRY_BYTES_MAX, "the file is too large"))?;
+        let bytes = file.read_at(0, length, length)?;
+        let body = bytes.strip_prefix(HEADER).ok_or_else(|| corrupt(0, "the header is invalid"))?;
+        let mut replicas = BTreeSet::new();
+        for (number, record) in body.chunks_exact(RECORD_BYTES).enumerate() {
+            match decode(record) {
+                Some((ADDED, replica)) => drop(replicas.insert(replica)),
+                Some((REMOVED, replica)) => drop(replicas.remove(&replica)),
+                _ if record.iter().all(|byte| *byte == 0) => {}
+                _ => return Err(corrupt((number + 1) * RECORD_BYTES, "a record is invalid")),
+            }
+        }
+        // The first change rewrites the file, which drops a torn append and the bytes of a failed sync.
+        let registry = ReplicaRegistry::new(disk, replicas);
+        // A killed process may have left its last append or rename in the page cache only.
+        file.sync()?;
+        registry.disk.sync_dir(DIR)?;
+        Ok(registry)
+    }
+
+    /// Whether the replica was created on this disk.
+    pub fn contains(&self, replica: ReplicaId) -> bool {
+        lock(&self.replicas).contains(&replica)
+    }
+
+    /// All registered replicas.
+    pub fn replicas(&self) -> BTreeSet<ReplicaId> {
+        lock(&self.replicas).clone()
+    }
+
+    /// Writes the whole registry, durably.
+    ///
+    /// # Errors
+    /// The disk fails or is full.
+    pub fn store(&self) -> Result<(), LogError> {
+        let mut records = lock(&self.records);
+        *records = None;
+        *records = Some(self.rewrite(&self.replicas())?);
+        Ok(())
+    }
+
+    /// Registers replicas with the names of their directories, and first creates an empty log in each directory that
+    /// has no files. Blocks for one sync of each directory and one of the registry.
+    ///
+    /// # Errors
+    /// The disk fails or is full. Then the replicas must not start, and the call can be repeated.
+    pub fn add(&self, replicas: &[(ReplicaId, String)]) -> Result<(), LogError> {
+        for (_, dir) in replicas {
+            if self.disk.list(dir)?.is_empty() {
+                self.disk.create_dir(dir)?;
+                self.disk.create(dir, STATE_FILE)?;
+            }
+        }
+        // A separate pass, so that a journaling file system commits all directories with the first sync.
+        replicas.iter().try_for_each(|(_, dir)| self.disk.sync_dir(dir))?;
+        self.change(ADDED, replicas.iter().map(|(replica, _)| *replica))
+    }
+
+    /// Removes replicas from the registry, durably.
+    ///
+    /// # Errors
+    /// The disk fails or is full. Then they stay registered.
+    pub fn remove(&self, replicas: impl IntoIterator<Item = ReplicaId>) -> Result<(), LogError> {
+        self.change(REMOVED, replicas)
+    }
+
+    fn change(&self, operation: u32, replicas: impl IntoIterator<Item = ReplicaId>) -> Result<(), LogError> {
+        let mut records = lock(&self.records);
+        let is_change = |replica: &ReplicaId| self.contains(*replica) == (operation == REMOVED);
+        let changed: Vec<ReplicaId> = replicas.into_iter().filter(is_change).collect();
+        if changed.is_empty() {
+            return Ok(());
+        }
+        let apply = |replicas: &mut BTreeSet<ReplicaId>| {
+            for replica in &changed {
+                if operation == ADDED {
+                    replicas.insert(*replica)
+                } else {
+                    replicas.remove(replica)
+                };
+            }
+        };
+        let records_max = 2 * lock(&self.replicas).len() + REGISTRY_OBSOLETE_RECORDS_MAX;
+        // After an error the content of the file is unknown, so `records` stays `None`.
+        let count = match records.take().filter(|count| *count <= records_max) {
+            Some(count) if self.append(encode(operation, &changed))? => count + changed.len(),
+            _ => {
+                let mut replicas = self.replicas();
+                apply(&mut replicas);
+                self.rewrite(&replicas)?
+            }
+        };
+        *records = Some(count);
+        apply(&mut lock(&self.replicas));
+        Ok(())
+    }
+
+    /// Returns false without writing if the file was deleted or belongs to a hard-link copy too.
+    fn append(&self, records: Bytes) -> Result<bool, DiskError> {
+        let file = match self.disk.open(DIR, FILE) {
+            Err(DiskError::NotFound { .. }) => return Ok(false),
+            opened => opened?,
+        };
+        if file.links() != Links::Exclusive {
+            return Ok(false);
+        }
+        file.append(&[records])?;
+        file.sync().map(|()| true)
+    }
+
+    /// Replaces the file atomically, and returns the number of its records.
+    fn rewrite(&self, replicas: &BTreeSet<ReplicaId>) -> Result<usize, DiskError> {
+        self.disk.create_dir(DIR)?;
+        let file = self.disk.create_anew(DIR, TEMPORARY_FILE)?;
+        file.append(&[Bytes::from_static(HEADER), encode(ADDED, replicas)])?;
+        file.sync()?;
+        self.disk.rename(DIR, TEMPORARY_FILE, FILE)?;
+        self.disk.sync_dir(DIR)?;
+        Ok(replicas.len())
+    }
+}
+
+fn encode<'a>(operation: u32, replicas: impl IntoIterator<Item = &'a ReplicaId>) -> Bytes {
+    let mut out = BytesMut::new();
+    for (key, generation) in replicas {
+        let start = out.len();
+        out.put_u32(operation);
+        out.put_u128(key.topic.0);
+        out.put_i32(key.partition.0);
+        out.put_u32(*generation);
+        out.put_u32(crc32c::crc32c(&out[start..]));
+    }
+    out.freeze()
+}
+
+/// `record` has [`RECORD_BYTES`] bytes.
+fn decode(mut record: &[u8]) -> Option<(u32, ReplicaId)> {
+    let crc = crc32c::crc32c(&record[..RECORD_BYTES - 4]);
+    let operation = record.get_u32();
+    let key = PartitionKey::new(TopicId(record.get_u128()), PartitionIndex(record.get_i32()));
+    let generation = record.get_u32();
+    (record.get_u32() == crc).then_some((operation, (key, generation)))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{MemDisk, UnsyncedPolicy};
+
+    fn replicas(partitions: std::ops::Range<i32>) -> Vec<(ReplicaId, String)> {
+        let id = |partition| (PartitionKey::new(TopicId(7), PartitionIndex(partition)), 3);
+        partitions.map(|partition| (id(partition), format!("t-{partition}"))).collect()
+    }
+
+    fn ids(partitions: std::ops::Range<i32>) -> BTreeSet<ReplicaId> {
+        replicas(partitions).into_iter().map(|(replica, _)| replica).collect()
+    }
+
+    fn created(disk: &MemDisk) -> ReplicaRegistry {
+        let registry = ReplicaRegistry::new(Arc::new(disk.clone()), BTreeSet::new());
+        registry.store().unwrap();
+        registry
+    }
+
+    fn reopened(disk: &MemDisk) -> Result<BTreeSet<ReplicaId>, LogError> {
+        ReplicaRegistry::open(Arc::new(disk.clone())).map(|registry| registry.replicas())
+    }
+
+    #[test]
+    fn after_any_power_failure_every_registered_replica_has_its_state_file() {
+        for (changes, seed) in (0..130).flat_map(|changes| (0..4).map(move |seed| (changes, seed))) {
+            let disk = MemDisk::new();
+            let registry = created(&disk);
+            registry.add(&replicas(0..3)).unwrap();
+            disk.cut_power_after(changes);
+            let added = registry.add(&replicas(3..40));
+            assert!(added.is_ok() || changes < 129, "the last round completes");
+            disk.crash(UnsyncedPolicy::Torn { seed });
+            let found = reopened(&disk).unwrap();
+            assert!(found.is_superset(&ids(0..if added.is_ok() { 40 } else { 3 })));
+            for (key, _) in found {
+                assert_eq!(disk.list(&format!("t-{}", key.partition)).unwrap(), [STATE_FILE]);
+            }
+        }
+    }
+
+    #[test]
+    fn a_batch_syncs_one_file_and_removed_replicas_do_not_accumulate() {
+        let disk = MemDisk::new();
+        let registry = created(&disk);
+        let syncs = disk.sync_count();
+        registry.add(&replicas(0..1_000)).unwrap();
+        assert_eq!(disk.sync_count(), syncs + 1);
+        for _ in 0..10 {
+            registry.add(&replicas(0..1_000)).unwrap();
+            registry.remove(ids(5..1_000)).unwrap();
+        }
+        assert_eq!(reopened(&disk).unwrap(), ids(0..5));
+        assert!(disk.file_bytes(DIR, FILE).unwrap() < 6_000 * RECORD_BYTES as u64);
+    }
+
+    #[test]
+    fn any_flipped_bit_is_corruption_and_a_deleted_file_is_written_again() {
+        let disk = MemDisk::new();
+        let registry = created(&disk);
+        registry.add(&replicas(0..2)).unwrap();
+        for byte in 0..3 * RECORD_BYTES as u64 {
+            disk.flip_bit(DIR, FILE, byte, 2);
+            assert!(matches!(reopened(&disk), Err(LogError::Corrupt { .. })), "byte {byte}");
+            disk.flip_bit(DIR, FILE, byte, 2);
+        }
+        disk.remove(DIR, FILE).unwrap();
+        registry.add(&replicas(2..3)).unwrap();
+        assert_eq!(reopened(&disk).unwrap(), ids(0..3));
+    }
+}

@@ -1,0 +1,143 @@
+//! Files that a backup links to or reads, and files that are deleted while a log is open.
+#![cfg(unix)]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+mod common;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::path::Path;
+use std::sync::Arc;
+
+use chronik_log::{
+    Disk, Entry, EntryKind, FileDisk, HardState, Index, LogConfig, LogError, Offset, PartitionLog, Term,
+};
+
+/// Larger than the files that are deleted in one step.
+const LARGE_BYTES: u64 = 17 << 20;
+
+fn open(root: &Path, dir: &str) -> PartitionLog {
+    PartitionLog::open(Arc::new(FileDisk::open(root).unwrap()), dir, Arc::new(LogConfig::default())).unwrap()
+}
+
+fn append(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError> {
+    let data = common::batch(Offset(index as i64 - 1), 1, 5, b"value");
+    log.append(&[Entry::new(Index(index), Term(term), EntryKind::Batch, data)])?;
+    log.set_hard_state(HardState { term: Term(term), vote: 1, commit: Index::ZERO }, true)?;
+    log.sync_now()
+}
+
+fn filled(root: &Path) -> PartitionLog {
+    let mut log = open(root, "p");
+    (1..=5).for_each(|index| append(&mut log, index, 1).unwrap());
+    log
+}
+
+fn contents(dir: &Path) -> BTreeMap<OsString, Vec<u8>> {
+    let files = fs::read_dir(dir).unwrap().map(Result::unwrap);
+    files.map(|file| (file.file_name(), fs::read(file.path()).unwrap())).collect()
+}
+
+/// Links the files of `p` into `copy`.
+fn link(root: &Path) {
+    fs::create_dir(root.join("copy")).unwrap();
+    for name in contents(&root.join("p")).keys() {
+        fs::hard_link(root.join("p").join(name), root.join("copy").join(name)).unwrap();
+    }
+}
+
+fn segment(root: &Path) -> std::path::PathBuf {
+    root.join("p").join(contents(&root.join("p")).keys().next().unwrap())
+}
+
+#[test]
+fn a_hard_link_copy_of_a_closed_log_never_changes() {
+    for (index, is_torn) in [(6, false), (3, false), (5, true)] {
+        let root = tempfile::tempdir().unwrap();
+        drop(filled(root.path()));
+        if is_torn {
+            let file = File::options().write(true).open(segment(root.path())).unwrap();
+            file.set_len(file.metadata().unwrap().len() - 1).unwrap();
+        }
+        link(root.path());
+        let before = contents(&root.path().join("copy"));
+        append(&mut open(root.path(), "p"), index, 2).unwrap();
+        assert!(contents(&root.path().join("copy")) == before, "after writing entry {index}");
+        let log = open(root.path(), "p");
+        assert_eq!((log.last_index(), log.term(Index(index)).unwrap()), (Index(index), Term(2)));
+    }
+}
+
+#[test]
+fn a_hard_link_copy_of_an_open_log_stops_growing_and_opens() {
+    let root = tempfile::tempdir().unwrap();
+    let mut log = filled(root.path());
+    link(root.path());
+    let rolled_at =
+        (6..100_000).find(|index| append(&mut log, *index, 1).is_ok() && log.segments().len() == 2);
+    assert_eq!(open(root.path(), "copy").last_index(), Index(rolled_at.unwrap() - 1));
+}
+
+#[test]
+fn writes_to_a_deleted_file_fail_as_corruption() {
+    for deletes_state in [false, true] {
+        let root = tempfile::tempdir().unwrap();
+        let mut log = filled(root.path());
+        fs::remove_file(if deletes_state { root.path().join("p/state") } else { segment(root.path()) })
+            .unwrap();
+        let error = (6..100_000).find_map(|index| append(&mut log, index, 1).err()).unwrap();
+        assert!(error.corrupt_file().is_some(), "{error}");
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_reader_does_not_see_the_truncation_of_a_log() {
+    let root = tempfile::tempdir().unwrap();
+    let mut log = filled(root.path());
+    let reader = File::open(segment(root.path())).unwrap();
+    let length = reader.metadata().unwrap().len();
+    append(&mut log, 2, 2).unwrap();
+    assert_eq!(reader.metadata().unwrap().len(), length);
+    assert_eq!(open(root.path(), "p").last_index(), Index(2));
+}
+
+#[test]
+fn deletion_truncates_no_file_that_has_a_link_or_a_reader() {
+    for removes_directory in [false, true] {
+        let root = tempfile::tempdir().unwrap();
+        let (disk, dir) = (FileDisk::open(root.path()).unwrap(), root.path().join("p"));
+        disk.create_dir("p").unwrap();
+        for name in ["linked", "read"] {
+            File::create(dir.join(name)).unwrap().set_len(LARGE_BYTES).unwrap();
+        }
+        fs::hard_link(dir.join("linked"), root.path().join("link")).unwrap();
+        let reader = File::open(dir.join("read")).unwrap();
+        if removes_directory {
+            disk.remove_dir("p").unwrap();
+        } else {
+            ["linked", "read"].iter().for_each(|name| disk.remove("p", name).unwrap());
+        }
+        disk.finish_removals();
+        assert!(disk.list("p").unwrap().is_empty());
+        assert_eq!(fs::metadata(root.path().join("link")).unwrap().len(), LARGE_BYTES);
+        assert_eq!(reader.metadata().unwrap().len(), LARGE_BYTES);
+    }
+}
+
+/// A descriptor opened with `O_PATH` shows the length of a file without being one of its readers.
+#[cfg(target_os = "linux")]
+#[test]
+fn deletion_still_frees_a_large_private_file_in_steps() {
+    use rustix::fs::{Mode, OFlags};
+
+    let root = tempfile::tempdir().unwrap();
+    let disk = FileDisk::open(root.path()).unwrap();
+    disk.create_dir("p").unwrap();
+    File::create(root.path().join("p/f")).unwrap().set_len(LARGE_BYTES).unwrap();
+    let observer = rustix::fs::open(root.path().join("p/f"), OFlags::PATH, Mode::empty()).unwrap();
+    disk.remove("p", "f").unwrap();
+    disk.finish_removals();
+    assert_eq!(rustix::fs::fstat(&observer).unwrap().st_size, 0);
+}
