@@ -74,6 +74,30 @@ tests:
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikReplicasDiverged
+    interval: 1m
+    input_series:
+      - series: chronik_raft_log_conflicts_total{job="chronik"}
+        values: 0x29 1x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikReplicasDiverged, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikReplicasDiverged", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikDiskRolledBack
+    interval: 1m
+    input_series:
+      - series: chronik_disk_rollback_recovering{job="chronik"}
+        values: 0x29 1x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikDiskRolledBack, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikDiskRolledBack", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikDiskAlmostFull
     interval: 1m
     input_series:

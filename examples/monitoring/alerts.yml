@@ -50,6 +50,21 @@ groups:
           summary: "Node {{ $labels.node_id }} has stopped {{ $value }} replicas after a fault."
           description: The node's log names the partitions and the cause.
 
+      - alert: ChronikReplicasDiverged
+        expr: chronik_raft_log_conflicts_total > 0 or chronik_raft_replicas_diverged_total > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.node_id }} has found replicas whose committed logs differ."
+          description: Acknowledged records may be lost. The node's log names the partitions. Fires until the node restarts.
+
+      - alert: ChronikDiskRolledBack
+        expr: chronik_disk_rollback_recovering == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.node_id }} runs on an older copy of its disk and does not vote."
+          description: It votes again when it has caught up, which requires all other nodes to run.
+
       - alert: ChronikDiskAlmostFull
         expr: chronik_disk_free_bytes / chronik_disk_size_bytes < 0.1
         for: 5m

@@ -16,6 +16,7 @@ use crate::cluster::levels::RaiseError;
 use crate::cluster::membership;
 use crate::cluster::registration::Registration;
 use crate::cluster::removal::RemovalError;
+use crate::cluster::rollback;
 use crate::connection::{Connection, RequestClass};
 use crate::data_directory;
 use crate::dispatch;
@@ -53,6 +54,7 @@ impl Broker {
             data_directory::check_identity(&disk)?;
             membership::open(&node, &hosts, DirectoryId(random_u128(&*runtime)))?;
             data_directory::open(&node, &disk)?;
+            rollback::open(&node, &hosts)?;
             replica::open(&node, &mut hosts.own().borrow_mut())?;
         }
         let parts = BrokerParts::new(ShardContext { node, hosts, runtime }, shard, serve_here);
@@ -75,6 +77,8 @@ impl Broker {
         runtime.spawn(Box::pin(Rc::clone(partitions).reconcile_forever()));
         if self.shard == 0 {
             cluster.send_heartbeats();
+            cluster.announce_disk_history_to_all();
+            cluster.maintain_disk_history();
             cluster.ask_for_voter_status();
             let (node, hosts, runtime) = (Arc::clone(node), hosts.clone(), Rc::clone(runtime));
             let context = ShardContext { node, hosts, runtime: Rc::clone(&runtime) };
@@ -185,6 +189,7 @@ impl Broker {
     /// Every heartbeat interval, on shard 0: says "alive", and notices who does not.
     pub fn on_heartbeat(&self, now_ms: u64) {
         self.parts.cluster.on_interval(now_ms);
+        self.parts.cluster.maintain_disk_history();
     }
 
     /// Another node has said something. Runs on shard 0.
@@ -211,6 +216,7 @@ impl Broker {
     pub fn announce_leader_changes(&self) {
         self.parts.damaged_replicas.collect();
         self.parts.reassignment_reports.report();
+        self.parts.cluster.note_disk_activity();
         let changes = self.parts.hosts.own().borrow_mut().take_leader_changes();
         if changes.is_empty() {
             return;

@@ -62,6 +62,8 @@ counters! {
     verifications_lapsed,
     /// Times that damaged replicas of this node were replaced by new ones.
     replicas_replaced,
+    /// Times this node found that its disk was restored from an older copy or cloned.
+    disk_rollbacks,
     /// Markers committed at the ends of transactions, repeated ones included.
     transaction_markers_written,
     /// Produced batches refused.

@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_log::{
-    Disk, LogConfig, LogError, PartitionLog, ReplicaId, ReplicaRegistry, Salvage, read_identity,
+    Disk, DiskHistory, LogConfig, LogError, PartitionLog, ReplicaId, ReplicaRegistry, Salvage,
+    is_marked_diverged, read_identity,
 };
 use chronik_replica::ReplicaError;
 use chronik_wire::types::{Offset, PartitionKey};
@@ -75,6 +76,7 @@ impl DataDirectory<'_> {
         }
         if accepts_data_loss {
             self.salvage_partitions(&registry)?;
+            DiskHistory::accept_rollbacks(&**self.disk)?;
             self.disk.remove(dir, name)?;
             self.disk.sync_dir(dir)?;
         }
@@ -134,7 +136,8 @@ impl DataDirectory<'_> {
     /// Discards what is corrupt in a replica's log.
     fn salvage(&self, (key, generation): ReplicaId) -> Result<(), LogError> {
         let dir = directory_of(key, generation);
-        if self.disk.list(&dir)?.is_empty() {
+        // A diverged log is intact, and its partition has a majority without it.
+        if self.disk.list(&dir)?.is_empty() || is_marked_diverged(&**self.disk, &dir)? {
             return Ok(());
         }
         let cause =

@@ -149,3 +149,11 @@ pub const TIMELINE_STEPS_MAX: usize = 8;
 pub const TIMELINE_MEMBERS_MAX: usize = 128;
 /// Bytes of a name or a message of a request that a timeline keeps: the longest name of a topic fits.
 pub const TIMELINE_NAME_BYTES_MAX: usize = 256;
+
+/// Shortest time between two epochs of a disk that is being written, in milliseconds. Peers cannot tell a copy from
+/// the original if the node stopped within this time after the copy was taken.
+pub const DISK_HISTORY_INTERVAL_MS: u64 = 1_000;
+/// Replicas of a rolled-back disk that wait at the read gate at the same time.
+pub const REPLICAS_RECOVERING_MAX: usize = 64;
+/// Pause between two passes over the replicas of a rolled-back disk, in milliseconds.
+pub const ROLLBACK_RECOVERY_PAUSE_MS: u64 = 500;

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use crate::admin::quotas::Buckets;
 use crate::authorization::Authorizer;
 use crate::cluster::bootstrap::Bootstrap;
+use crate::cluster::disk_history::HistoryKeeper;
 use crate::cluster::start::Start;
 use crate::cluster::view::ClusterView;
 use crate::config::BrokerConfig;
@@ -52,6 +53,7 @@ pub struct NodeState {
     pub(crate) coordinators: NodeCoordinators,
     pub(crate) share: Arc<ShareTable>,
     bootstrap: Mutex<Bootstrap>,
+    disk_history: Mutex<HistoryKeeper>,
     /// The cluster level as this node's disk stores it.
     pub(crate) levels: watch::Sender<StoredLevels>,
     registry: OnceLock<Arc<ReplicaRegistry>>,
@@ -97,6 +99,7 @@ impl NodeState {
             coordinators: NodeCoordinators::default(),
             share: Arc::default(),
             bootstrap: Mutex::new(bootstrap),
+            disk_history: Mutex::default(),
             levels: watch::Sender::new(StoredLevels::at(Level::V1)),
             registry: OnceLock::new(),
             buckets: Mutex::default(),
@@ -181,6 +184,16 @@ impl NodeState {
     /// Reads or changes this node's part in the bootstrap of the cluster.
     pub(crate) fn bootstrap<R>(&self, change: impl FnOnce(&mut Bootstrap) -> R) -> R {
         change(&mut lock(&self.bootstrap))
+    }
+
+    /// Reads or changes the history of this node's disk.
+    pub(crate) fn disk_history<R>(&self, change: impl FnOnce(&mut HistoryKeeper) -> R) -> R {
+        change(&mut lock(&self.disk_history))
+    }
+
+    /// Whether this node's disk was restored from an older copy and some of its replicas do not vote yet.
+    pub fn is_recovering_from_rollback(&self) -> bool {
+        self.disk_history(|keeper| keeper.is_recovering())
     }
 
     /// Reads or changes what is known of clients with quotas.

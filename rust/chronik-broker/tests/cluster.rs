@@ -23,6 +23,7 @@ mod read_your_writes;
 mod reassignments;
 mod record_rules;
 mod restarts;
+mod restored_disks;
 mod several_partitions;
 mod share_fetches;
 mod share_groups;

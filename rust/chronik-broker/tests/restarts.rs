@@ -44,6 +44,8 @@ fn an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate() {
     });
     cluster.kill(follower);
     cluster.restart(follower);
+    // The confirmation of its disk would wait on the held link.
+    cluster.node(follower).host.borrow_mut().release_peer(leader);
     cluster.wait_for("the replica to be there again", |cluster| {
         cluster.node(follower).host.borrow().view(key).is_ok()
     });

@@ -75,6 +75,11 @@ impl Entry {
         Entry { index, term, kind, base_offset, data }
     }
 
+    /// A CRC that covers the whole payload. For a batch it is computed from the batch's own CRC, in constant time.
+    pub fn crc(&self) -> u32 {
+        data_crc(self.kind, &self.data)
+    }
+
     /// The log end after this entry: past the last record of a batch, the base offset for other kinds.
     pub fn next_offset(&self) -> Offset {
         match self.kind {

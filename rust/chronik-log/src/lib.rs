@@ -53,8 +53,10 @@ mod batch_header;
 pub mod compaction;
 mod config;
 pub mod disk;
+mod diverged;
 mod entry;
 mod error;
+mod history;
 mod identity;
 mod index_file;
 pub mod inspect;
@@ -89,8 +91,10 @@ pub use disk::{
     BitFlip, ColdBytes, Disk, DiskError, DiskFault, DiskFile, DiskImage, FaultPlan, FileDisk, FileScope,
     Links, MemDisk, ReadOnlyDisk, Shortage, UnsyncedPolicy,
 };
+pub use diverged::{is_marked_diverged, mark_diverged};
 pub use entry::{Entry, EntryKind};
 pub use error::LogError;
+pub use history::{DiskEpoch, DiskHistory, Lineage};
 pub use identity::{Members, NodeIdentity, StoredLevels, read_identity, read_levels};
 pub use log::{BatchAt, PartitionLog, ReadResult, RecoveryReport, Salvage};
 pub use position::{Index, Term};

@@ -106,3 +106,9 @@ pub(crate) const MANIFEST_BYTES_MAX: u64 = 32 << 20;
 
 /// Bytes of a compacted prefix handed out at once to a member that fetches it.
 pub const PREFIX_PIECE_BYTES_MAX: usize = 1 << 20;
+
+/// Starts of a node that the history of its disk records. A rollback that no peer reports within so many starts is not
+/// detected.
+pub const HISTORY_STARTS_MAX: usize = 64;
+/// Other disks whose newest epoch a disk records; the least recently updated one is dropped.
+pub const HISTORY_PEERS_MAX: usize = 256;

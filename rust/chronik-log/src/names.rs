@@ -5,12 +5,13 @@ use crate::disk::Disk;
 use crate::error::LogError;
 use crate::snapshot::{self, TEMPORARY_SUFFIX};
 use crate::state::STATE_FILE;
-use crate::{Index, index_file, segment};
+use crate::{Index, diverged, index_file, segment};
 
 /// The files of a partition's directory, by kind.
 #[derive(Default)]
 pub(crate) struct Names {
     pub(crate) has_state: bool,
+    pub(crate) has_diverged: bool,
     pub(crate) segments: Vec<(u64, Index)>,
     pub(crate) index_files: Vec<(u64, Index)>,
     pub(crate) snapshots: Vec<Index>,
@@ -30,6 +31,8 @@ impl Names {
                 names.segments.push(segment);
             } else if let Some(segment) = index_file::parse_file_name(&name) {
                 names.index_files.push(segment);
+            } else if name == diverged::MARKER_FILE {
+                names.has_diverged = true;
             } else if name == MANIFEST_FILE {
                 names.has_manifest = true;
             } else if compaction::is_of_prefix(&name) {

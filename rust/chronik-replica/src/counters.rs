@@ -167,6 +167,14 @@ counters! {
     leaders_leaving,
     /// Times a leader found that a member holds less than it had acknowledged.
     progress_lowered,
+    /// Times a replica found that its disk lacks synced entries that it had acknowledged.
+    acknowledged_entries_lost,
+    /// Log checksums of a leader that this node compared with its own.
+    checksums_compared,
+    /// Times a replica found that its committed log differs from that of its leader or of a follower.
+    log_conflicts,
+    /// Replicas stopped because their committed log differs from that of the majority.
+    replicas_diverged,
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ const MEMBERS_MARK: &[u8] = b"m";
 const LOG_START: u8 = 1;
 const PRODUCER_CLOCK: u8 = 2;
 const COMPACT: u8 = 3;
+const RESTART_CHECKSUM: u8 = 4;
 
 /// Whether a raft entry is a control entry.
 pub(crate) fn is_control(entry: &Entry) -> bool {
@@ -40,6 +41,12 @@ pub(crate) fn is_members(entry: &Entry) -> bool {
 /// Makes a raft entry a change of members.
 pub(crate) fn mark_members(entry: &mut Entry) {
     entry.context = Bytes::from_static(MEMBERS_MARK);
+}
+
+/// The offset of the first record, if the entry is a batch.
+pub(crate) fn base_offset(entry: &Entry) -> Option<Offset> {
+    let bytes = entry.data.first_chunk().filter(|_| entry.context.is_empty())?;
+    Some(Offset(i64::from_be_bytes(*bytes)))
 }
 
 /// A raft entry as the log keeps it. Shares the bytes.
@@ -83,6 +90,8 @@ pub(crate) enum Control {
         /// The leader's wall clock, in milliseconds: what was compacted now may be forgotten in time.
         now_ms: i64,
     },
+    /// The log checksum begins again from zero, because a replica does not know it. Requires level 2.
+    RestartChecksum,
 }
 
 impl Control {
@@ -104,6 +113,7 @@ impl Control {
                 encode_plan(&plan, &mut out);
                 put_varlong(&mut out, now_ms);
             }
+            Control::RestartChecksum => out.put_u8(RESTART_CHECKSUM),
         }
         out.freeze()
     }
@@ -119,6 +129,7 @@ impl Control {
                 forget_before_ms: reader.read_varlong()?,
             },
             COMPACT => Control::Compact { plan: decode_plan(&mut reader)?, now_ms: reader.read_varlong()? },
+            RESTART_CHECKSUM => Control::RestartChecksum,
             other => return Err(DecodeError::unknown("control entry", other)),
         };
         reader.finish()?;
@@ -149,7 +160,7 @@ mod tests {
         let clock = Control::ProducerClock { now_ms: 1_700_000_000_000, forget_before_ms: -1 };
         let plan = CompactionPlan { up_to: Offset(90), tombstones_below: Offset(7), file_bytes: 1 << 20 };
         let compact = Control::Compact { plan, now_ms: 1_700_000_000_000 };
-        for control in [Control::LogStart(Offset(12)), clock, compact] {
+        for control in [Control::LogStart(Offset(12)), clock, compact, Control::RestartChecksum] {
             assert_eq!(Control::decode(control.encode()), Ok(control));
         }
         assert_eq!(compact.encode(), b"\x03\xb4\x01\x0e\x80\x80@\x80\xa0\xab\xfe\xf9b"[..]);

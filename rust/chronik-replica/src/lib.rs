@@ -13,6 +13,7 @@
 mod awake;
 mod batch;
 mod catch_up;
+mod checksum;
 mod compaction;
 mod config;
 mod counters;
@@ -36,8 +37,10 @@ mod shared;
 mod snapshot;
 mod snapshot_transfer;
 mod storage;
+mod tally;
 mod waiter;
 
+pub use checksum::Checkpoint;
 pub use chronik_log::compaction::{CompactionRules, PrefixPlace};
 pub use chronik_log::{BatchAt, Index, Term};
 pub use config::{
@@ -53,13 +56,14 @@ pub use host::{
 };
 pub use ids::MemberId;
 pub use members::{Membership, TargetMember};
-pub use message::{BarrierOutcome, Promise, ReplicaMessage};
+pub use message::{BarrierOutcome, Comparison, Promise, ReplicaMessage};
 pub use producers::VerificationGuard;
 pub use replica::upkeep::Cleanup;
 pub use replica::{
     AbortedTransaction, Acks, AppendReceiver, Appended, EndMarker, EpochEnd, FollowerProgress, LeaderChange,
     ProducerState, ReadView, Replica, Role, TimestampedOffset,
 };
+pub use shared::DiskActivity;
 pub use snapshot::machine_state;
 pub use snapshot_transfer::SnapshotId;
 pub use waiter::Waiter;

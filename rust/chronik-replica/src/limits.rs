@@ -182,3 +182,12 @@ pub const REST_MS: u64 = 35_000;
 pub const COMPACTED_FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Times a member asks again for a piece of a compacted prefix before it waits for another snapshot.
 pub const PREFIX_REQUESTS_REPEATED_MAX: u32 = 8;
+
+/// Applied entries of an awake replica whose checksums it keeps, to compare a checkpoint that it has already passed.
+pub const RECENT_CHECKSUMS_MAX: usize = 512;
+/// Checkpoints that wait until a follower has applied their entries; one more replaces the newest.
+pub const PENDING_CHECKPOINTS_MAX: usize = 8;
+/// Messages that a restarted host holds until their senders have confirmed its disk; more are dropped.
+pub const HELD_MESSAGES_MAX: usize = EARLY_MESSAGES_MAX;
+/// Bytes of these messages.
+pub const HELD_BYTES_MAX: usize = EARLY_BYTES_MAX;

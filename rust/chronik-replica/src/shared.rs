@@ -31,6 +31,15 @@ struct KnownRoom {
     until_ms: u64,
 }
 
+/// What the replicas of a host have done to its disk, or found out about it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DiskActivity {
+    /// A replica wrote entries.
+    pub has_written: bool,
+    /// A replica lacks synced entries that it had acknowledged.
+    pub has_lost_entries: bool,
+}
+
 /// State of a host that is not a replica.
 pub(crate) struct Shared {
     pub(crate) config: HostConfig,
@@ -42,6 +51,9 @@ pub(crate) struct Shared {
     pub(crate) voter_status: VoterStatus,
     /// The cluster level, as far as this node has stored it. It gates new messages, entries and files.
     pub(crate) level: Level,
+    /// Whether the disk was rolled back, so that replicas open with their votes suspended.
+    pub(crate) is_suspended: bool,
+    pub(crate) disk_activity: DiskActivity,
     pub(crate) ids: RoundIds,
     /// Nodes known to be down.
     pub(crate) down: BTreeSet<NodeId>,
@@ -104,6 +116,8 @@ impl Shared {
             now_ms: 0,
             voter_status: VoterStatus::default(),
             level: Level::LATEST,
+            is_suspended: false,
+            disk_activity: DiskActivity::default(),
             ids,
             down: BTreeSet::new(),
             dirty: DirtyReplicas::new(),

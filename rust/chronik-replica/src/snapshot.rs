@@ -16,6 +16,8 @@ use crate::limits;
 use crate::producers::{AbortedTransactions, Producers};
 
 const VERSION: u8 = 3;
+/// The same, preceded by the log checksum. Requires level 2.
+const VERSION_WITH_CHECKSUM: u8 = 4;
 
 /// State that is a pure function of the applied entries.
 #[derive(Default)]
@@ -34,10 +36,16 @@ pub(crate) enum RestoreError {
 }
 
 impl ReplicatedState {
-    /// The state as bytes.
-    pub(crate) fn encode(&self) -> Bytes {
+    /// The state as bytes, with the log checksum if one is given.
+    pub(crate) fn encode(&self, checksum: Option<u64>) -> Bytes {
         let mut out = BytesMut::new();
-        out.put_u8(VERSION);
+        match checksum {
+            Some(checksum) => {
+                out.put_u8(VERSION_WITH_CHECKSUM);
+                out.put_u64(checksum);
+            }
+            None => out.put_u8(VERSION),
+        }
         if planted(Mutant::ProducersNotSaved) {
             Producers::forgetful().encode(&mut out);
         } else {
@@ -57,9 +65,9 @@ impl ReplicatedState {
         out.freeze()
     }
 
-    /// Replaces the state. Unchanged if the bytes do not decode.
-    pub(crate) fn restore(&mut self, bytes: Bytes) -> Result<(), RestoreError> {
-        let Decoded { producers, aborted, compaction, machine } =
+    /// Replaces the state and returns the log checksum, if the snapshot has one. Unchanged if the bytes do not decode.
+    pub(crate) fn restore(&mut self, bytes: Bytes) -> Result<Option<u64>, RestoreError> {
+        let Decoded { checksum, producers, aborted, compaction, machine } =
             decode(bytes).map_err(RestoreError::Decode)?;
         if let (Some(own), Some(state)) = (&mut self.machine, machine) {
             own.restore(&state).map_err(RestoreError::Machine)?;
@@ -67,7 +75,7 @@ impl ReplicatedState {
         self.producers = producers;
         self.aborted = aborted;
         self.compaction = compaction;
-        Ok(())
+        Ok(checksum)
     }
 }
 
@@ -85,6 +93,7 @@ pub fn machine_state(snapshot: &Snapshot) -> Result<Option<Bytes>, DecodeError> 
 }
 
 struct Decoded {
+    checksum: Option<u64>,
     producers: Producers,
     aborted: AbortedTransactions,
     compaction: CompactionState,
@@ -94,10 +103,11 @@ struct Decoded {
 fn decode(bytes: Bytes) -> Result<Decoded, DecodeError> {
     let mut reader = Reader::new(bytes);
     reader.at("snapshot");
-    let version = reader.read_u8()?;
-    if version != VERSION {
-        return Err(DecodeError::unknown("snapshot version", version));
-    }
+    let checksum = match reader.read_u8()? {
+        VERSION => None,
+        VERSION_WITH_CHECKSUM => Some(reader.read_u64()?),
+        other => return Err(DecodeError::unknown("snapshot version", other)),
+    };
     let producers = Producers::decode(&mut reader)?;
     let aborted = AbortedTransactions::decode(&mut reader)?;
     let compaction = CompactionState::decode(&mut reader)?;
@@ -111,7 +121,7 @@ fn decode(bytes: Bytes) -> Result<Decoded, DecodeError> {
         other => return Err(DecodeError::unknown("machine mark", other)),
     };
     reader.finish()?;
-    Ok(Decoded { producers, aborted, compaction, machine })
+    Ok(Decoded { checksum, producers, aborted, compaction, machine })
 }
 
 #[cfg(test)]
@@ -149,7 +159,7 @@ mod tests {
         state.aborted.push(Aborted { producer: 7, first, last, stable });
         let plan = CompactionPlan { up_to: Offset(90), tombstones_below: Offset(7), file_bytes: 1 << 20 };
         state.compaction.apply(plan, 1_000);
-        let bytes = state.encode();
+        let bytes = state.encode(None);
         assert_eq!(
             bytes,
             b"\x03\xd0\x0f\x00\x02\x0e\x04\x01\x00\x01\x07\x00\x01\n\xd8\x04P\xd0\x8c\x01\x04\x01\x01P\
@@ -157,6 +167,7 @@ mod tests {
         );
         let mut copy = ReplicatedState::default();
         copy.restore(bytes.clone()).unwrap();
-        assert_eq!(copy.encode(), bytes);
+        assert_eq!(copy.restore(state.encode(Some(7))).unwrap(), Some(7));
+        assert_eq!(copy.encode(None), bytes);
     }
 }

@@ -8,6 +8,7 @@ mod catch_up;
 mod chaos;
 mod compaction;
 mod disk_faults;
+mod divergence;
 mod full_disk;
 mod gate;
 mod idle_groups;

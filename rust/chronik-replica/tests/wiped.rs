@@ -87,7 +87,6 @@ fn a_vote_outlives_its_disk(voter_status: VoterStatus) -> (World, bool) {
     assert!(world.host(2).replica(KEY).unwrap().leads(), "the old vote makes node 2 leader");
     world.no_ticks.clear();
     world.recover();
-    world.until("node 2 leads them all", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
     world.ticks(50);
     (world, acknowledged)
 }
@@ -96,13 +95,16 @@ fn a_vote_outlives_its_disk(voter_status: VoterStatus) -> (World, bool) {
 fn an_acknowledgement_of_a_wiped_voter_contradicts_its_old_vote() {
     let (mut world, acknowledged) = a_vote_outlives_its_disk(VoterStatus::Voter);
     assert!(acknowledged);
-    assert!(world.values(2).is_empty(), "an acknowledged record is lost");
+    let elected = world.host(2).replica(KEY).unwrap().log().log_end();
+    assert_eq!(elected, Offset(0), "a leader was elected without an acknowledged record");
+    assert_eq!(world.counters(2).replicas_diverged.get(), 1);
 }
 
 #[test]
 fn an_acknowledgement_of_a_learner_commits_nothing() {
     let (mut world, acknowledged) = a_vote_outlives_its_disk(VoterStatus::Learner);
     assert!(!acknowledged, "one member that counts holds it");
+    world.until("node 2 leads them all", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
     assert_eq!(world.produce(2, batch(&["after"])), ok(0));
     assert_eq!(world.values(2), ["after"]);
 }
@@ -250,7 +252,7 @@ fn without_sync_a_member_that_lost_its_tail_gets_it_again() {
 }
 
 #[test]
-fn with_sync_a_voter_that_lost_what_it_acknowledged_stops_and_says_why() {
+fn with_sync_a_voter_that_lost_what_it_acknowledged_is_suspended_and_reports_it() {
     let mut world = World::elected();
     for number in 0..10 {
         world.produce(1, batch(&[&number.to_string()])).unwrap();
@@ -260,7 +262,11 @@ fn with_sync_a_voter_that_lost_what_it_acknowledged_stops_and_says_why() {
     world.node(3).disk = MemDisk::new();
     world.restart(3);
     world.ticks(10);
-    let stopped = world.host(3).replica(KEY).unwrap().stop_reason().unwrap().to_owned();
-    assert!(stopped.contains("the disk lost synced entries"), "{stopped}");
+    assert_eq!(world.counters(3).acknowledged_entries_lost.get(), 1);
+    assert!(world.host(3).take_disk_activity().has_lost_entries);
     assert_eq!(world.produce(1, batch(&["more"])), ok(10));
+    world.crash(2, UnsyncedPolicy::Drop);
+    let mut answer = world.append(1, batch(&["alone"]));
+    world.ticks(10);
+    assert!(is_open(&mut answer), "its acknowledgement counts");
 }

@@ -48,10 +48,12 @@ impl Cluster {
             self.send_heartbeat(from);
         }
         if outcome.came_up {
+            self.node.disk_history(|keeper| keeper.on_peer_up(from));
             self.ask_for_voter_status();
             self.hosts.each(move |host| host.on_peer_up(from));
             self.node.view_has_changed();
         }
+        self.announce_disk_history(from);
         if outcome.stale {
             self.node.send(from, NodeMessage::LeadershipRequest);
         }

@@ -21,8 +21,8 @@ use crate::runtime::until;
 
 /// What a node on another disk than the one it is known by can do, and how it becomes a full one.
 const NO_VOTE: &str = "this node's disk is not the one registered with the cluster, \
-     so the node is a non-voting follower that serves reads; restore the original disk, \
-     or restart the node with --join (in Python: readmit()) to admit the new one";
+     so the node is a non-voting follower that serves reads; restart the node with --join \
+     (in Python: readmit()) to admit the new disk, or reattach the original disk (not a copy of it)";
 
 /// The start number in a statement that nobody asked for.
 const UNASKED: u64 = 0;

@@ -1,12 +1,15 @@
 //! Which nodes are the cluster: its bootstrap, who registers, who leaves, and who is alive and leads.
 
 pub(crate) mod bootstrap;
+pub(crate) mod disk_history;
 mod heartbeats;
 pub(crate) mod levels;
 pub(crate) mod lost_disk;
 pub(crate) mod membership;
 pub(crate) mod registration;
 pub(crate) mod removal;
+pub(crate) mod rollback;
+mod rollback_recovery;
 pub(crate) mod start;
 pub(crate) mod view;
 
@@ -29,6 +32,8 @@ pub(crate) struct Cluster {
     runtime: Rc<dyn Runtime>,
     /// Nodes this one has not heard of whose heartbeats were answered in this interval.
     answered: RefCell<BTreeSet<NodeId>>,
+    /// Whether the task that recovers from a disk rollback is running.
+    runs_recovery: Cell<bool>,
     /// What was last logged about the cluster level, so that each state is logged once.
     level_notice: Cell<Option<levels::Notice>>,
 }
@@ -36,7 +41,14 @@ pub(crate) struct Cluster {
 impl Cluster {
     pub(crate) fn new(context: ShardContext) -> Rc<Cluster> {
         let ShardContext { node, hosts, runtime } = context;
-        Rc::new(Cluster { node, hosts, runtime, answered: RefCell::default(), level_notice: Cell::new(None) })
+        Rc::new(Cluster {
+            node,
+            hosts,
+            runtime,
+            answered: RefCell::default(),
+            runs_recovery: Cell::new(false),
+            level_notice: Cell::new(None),
+        })
     }
 
     /// Whether a node belongs to the cluster, by what this one has heard. All others are still to register.

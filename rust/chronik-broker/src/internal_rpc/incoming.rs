@@ -21,6 +21,12 @@ pub(crate) fn receive(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessa
         NodeMessage::VoterStatusReply { incarnation, directory, members, levels } => {
             cluster.on_voter_status_reply(from, incarnation, directory, &members, levels);
         }
+        NodeMessage::DiskHistory { incarnation, directory, lineage } => {
+            cluster.on_disk_history(from, incarnation, directory, &lineage);
+        }
+        NodeMessage::DiskHistoryReply { incarnation, checked, missing } => {
+            cluster.on_disk_history_reply(from, incarnation, checked, missing);
+        }
         NodeMessage::LeadershipRequest => cluster.send_leaderships(from),
         NodeMessage::Leadership { from_version, to_version, changes } => {
             cluster.on_announcement(from, from_version, to_version, &changes);

@@ -6,8 +6,8 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use chronik_log::Members;
 use chronik_log::limits::IDENTITY_MEMBERS_MAX;
+use chronik_log::{DiskEpoch, Lineage, Members};
 use chronik_replica::{LeaderChange, ReplicaMessage};
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::level::Level;
@@ -116,6 +116,24 @@ pub enum NodeMessage {
         /// The sender's levels; `None` from release 0.1.
         levels: Option<LevelReport>,
     },
+    /// The history of the sender's disk, for the receiver to check and record.
+    DiskHistory {
+        /// The sender's start number.
+        incarnation: u64,
+        /// The sender's disk.
+        directory: DirectoryId,
+        /// The epochs that are stored on it.
+        lineage: Lineage,
+    },
+    /// The response to `DiskHistory`.
+    DiskHistoryReply {
+        /// The start number in the request.
+        incarnation: u64,
+        /// The newest epoch in the request.
+        checked: DiskEpoch,
+        /// An epoch of that disk which the sender has seen and the lineage lacks.
+        missing: Option<DiskEpoch>,
+    },
     /// The response to a forwarded request, without its length prefix; none when it must be closed instead.
     ForwardReply {
         /// The call answered.
@@ -173,6 +191,8 @@ const KIND_VOTER_STATUS_REPLY: u8 = 11;
 const KIND_QUORUM_QUESTION: u8 = 12;
 const KIND_QUORUM_ANSWER: u8 = 13;
 const KIND_FORWARD_REQUEST_OF_CLIENT: u8 = 14;
+const KIND_DISK_HISTORY: u8 = 17;
+const KIND_DISK_HISTORY_REPLY: u8 = 18;
 
 const KEY_BYTES: usize = 20;
 const MEMBER_BYTES: usize = 4 + 16;
@@ -258,6 +278,9 @@ impl NodeMessage {
             | NodeMessage::VoterStatusRequest { .. }
             | NodeMessage::VoterStatusReply { .. }
             | NodeMessage::ForwardReply { .. } => Level::V1,
+            NodeMessage::DiskHistory { .. } => Level::V2,
+            // Its receiver has shown that it reads level 2, and may be the only node that can bring the sender there.
+            NodeMessage::DiskHistoryReply { .. } => Level::V1,
         }
     }
 
@@ -325,6 +348,19 @@ impl NodeMessage {
             NodeMessage::ForwardReply { call, frame } => {
                 out.put_u8(KIND_FORWARD_REPLY);
                 put_optional(&mut out, *call, frame, &mut payload);
+            }
+            NodeMessage::DiskHistory { incarnation, directory, lineage } => {
+                out.put_u8(KIND_DISK_HISTORY);
+                out.put_u64(*incarnation);
+                out.put_u128(directory.0);
+                lineage.encode(&mut out);
+            }
+            NodeMessage::DiskHistoryReply { incarnation, checked, missing } => {
+                out.put_u8(KIND_DISK_HISTORY_REPLY);
+                out.put_u64(*incarnation);
+                checked.encode(&mut out);
+                out.put_u8(u8::from(missing.is_some()));
+                missing.iter().for_each(|epoch| epoch.encode(&mut out));
             }
             NodeMessage::VoterStatusRequest { incarnation } => {
                 out.put_u8(KIND_VOTER_STATUS_REQUEST);
@@ -399,6 +435,16 @@ impl NodeMessage {
                 directory: DirectoryId(reader.read_u128()?),
                 members: read_members(reader)?,
                 levels: LevelReport::read_tail(reader)?,
+            },
+            KIND_DISK_HISTORY => NodeMessage::DiskHistory {
+                incarnation: reader.read_u64()?,
+                directory: DirectoryId(reader.read_u128()?),
+                lineage: Lineage::decode(reader)?,
+            },
+            KIND_DISK_HISTORY_REPLY => NodeMessage::DiskHistoryReply {
+                incarnation: reader.read_u64()?,
+                checked: DiskEpoch::decode(reader)?,
+                missing: (reader.read_u8()? != 0).then(|| DiskEpoch::decode(reader)).transpose()?,
             },
             unknown => return Err(PeerDecodeError::UnknownKind(unknown)),
         })
@@ -555,6 +601,22 @@ mod tests {
                     topics
                 }),
             any::<u64>().prop_map(|call| NodeMessage::AwaitTopicsReply { call }),
+            (any::<u64>(), any::<u128>(), any::<bool>(), any::<bool>()).prop_map(
+                |(incarnation, directory, is_reply, is_missing)| {
+                    let mut lineage = Lineage::default();
+                    lineage.start(incarnation);
+                    let checked = lineage.newest().unwrap();
+                    if is_reply {
+                        NodeMessage::DiskHistoryReply {
+                            incarnation,
+                            checked,
+                            missing: is_missing.then_some(checked),
+                        }
+                    } else {
+                        NodeMessage::DiskHistory { incarnation, directory: DirectoryId(directory), lineage }
+                    }
+                }
+            ),
             (any::<u64>(), any::<i64>().prop_map(Offset))
                 .prop_map(|(call, applied)| NodeMessage::QuorumQuestion { call, applied }),
             (any::<u64>(), any::<bool>())

@@ -7,7 +7,7 @@ use crate::runtime::{LocalFuture, Runtime};
 
 /// Runs `work` away from the shard; `None` if no thread has run it. Dropped, it is called off or waited for: it may
 /// write, and a node that has ended must leave its files to the next one.
-pub(super) fn run<T: Send + 'static>(
+pub(crate) fn run<T: Send + 'static>(
     runtime: &dyn Runtime,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> LocalFuture<Option<T>> {

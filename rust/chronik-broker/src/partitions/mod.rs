@@ -1,6 +1,6 @@
 //! The partitions of this node, brought in line with the metadata: replicas that come, move, go and are damaged.
 
-mod blocking;
+pub(crate) mod blocking;
 pub(crate) mod damaged_replicas;
 mod opening;
 mod orphaned_data;

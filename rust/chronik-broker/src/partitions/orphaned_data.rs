@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use chronik_log::DiskError;
+use chronik_log::{DiskError, is_marked_diverged};
 use chronik_metadata::MetaImage;
 use chronik_wire::types::PartitionKey;
 
@@ -32,7 +32,23 @@ impl Partitions {
     /// All in one go and away from the shard: hundreds take a disk a while.
     async fn remove_directories(&self, directories: Vec<String>) -> Option<Result<(), DiskError>> {
         let disk = Arc::clone(self.hosts.own().borrow().disk());
-        blocking::run(&*self.runtime, move || disk.remove_dirs(&directories)).await
+        let node = self.node.config.node.0;
+        let remove = move || {
+            let mut unwanted = Vec::new();
+            for directory in directories {
+                if is_marked_diverged(&*disk, &directory)? {
+                    tracing::warn!(
+                        node,
+                        directory,
+                        "keeping the directory of a diverged replica; inspect it with `chronik-server dump`, then delete it"
+                    );
+                } else {
+                    unwanted.push(directory);
+                }
+            }
+            disk.remove_dirs(&unwanted)
+        };
+        blocking::run(&*self.runtime, remove).await
     }
 
     /// Removes what this shard is responsible for. The image must be of this start. A log that is being read is judged

@@ -33,11 +33,18 @@ const OF_STATS: &[(&str, &str, &str)] = &[
     ("sync_failures", "chronik_disk_sync_failures_total", "Disk syncs that failed."),
     ("disk_full_refusals", "chronik_disk_full_refusals_total", "Writes rejected for lack of disk space."),
     ("damage_refusals", "chronik_disk_damaged_reads_total", "Reads that encountered corrupt data."),
+    ("disk_rollbacks", "chronik_disk_rollbacks_total", "Times that this node found its disk restored from an older copy."),
+    ("log_conflicts", "chronik_raft_log_conflicts_total", "Times that a replica found its committed log to differ from another replica's."),
+    ("replicas_diverged", "chronik_raft_replicas_diverged_total", "Replicas stopped because their log differs from the majority's."),
     ("compactions", "chronik_compactions_total", "Completed log compactions."),
 ];
 
 const BUILD: Metric = ("chronik_build_info", "Always 1; the version label holds the chronik version.");
 const READY: Metric = ("chronik_ready", "1 if /readyz reports the node as ready, otherwise 0.");
+const RECOVERING: Metric = (
+    "chronik_disk_rollback_recovering",
+    "1 while replicas on a restored disk have not regained their votes.",
+);
 const REQUESTS: Metric = ("kafka_network_requestmetrics_requests_total", "Completed client requests.");
 const DURATIONS: Metric = (
     "chronik_request_duration_seconds",
@@ -52,6 +59,7 @@ const SYNCS: Metric =
 pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
     out.add_with(BUILD, &[("version", env!("CARGO_PKG_VERSION"))], &1);
     out.add(READY, u8::from(health::not_ready(node.state()).is_none()));
+    out.add(RECOVERING, u8::from(node.state().is_recovering_from_rollback()));
     let stats = node.stats();
     for (counter, name, help) in OF_STATS {
         out.add((name, help), stats[*counter]);

@@ -88,6 +88,9 @@ pub(super) fn open(
         Err(error) if error.is_passing() && planted(Mutant::UnlistedLogIsEmpty) => Names::default(),
         names => names?,
     };
+    if names.has_diverged {
+        return Err(LogError::corrupt(dir, 0, "the log has diverged from the majority of its replicas"));
+    }
     let (mut state_file, state) = StateFile::open(&*disk, dir, names.has_state)?;
     let state_path = format!("{dir}/{STATE_FILE}");
     let has_data = !names.segments.is_empty() || !names.snapshots.is_empty() || names.has_manifest;

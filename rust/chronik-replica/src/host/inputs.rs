@@ -56,6 +56,9 @@ impl Host {
     /// A message from another node's replica. Messages for a group that does not exist here yet are kept for a
     /// moment; those for one that could not be opened are lost, as they are at a node that is down.
     pub fn on_message(&mut self, from: NodeId, key: PartitionKey, message: ReplicaMessage) {
+        if let Some(held) = self.held.as_mut().filter(|held| held.holds(from)) {
+            return held.push(from, key, message);
+        }
         if self.unopened.contains(key) {
             return;
         }

@@ -192,14 +192,16 @@ impl LogTaskState {
         }
         while let Some(key) = take_next(&mut replicas.shared.closed_segments, self.indexed_last) {
             self.indexed_last = Some(key);
-            match replicas.with(key, |replica, _| segments::take_job(replica)).flatten() {
+            match replicas.with(key, |replica, shared| segments::take_job(replica, shared.level)).flatten() {
                 Some(job) if job.is_check() => drop(replicas.shared.unread_segments.insert(key)),
                 Some(job) => return Some(self.begin(key, Work::Segment(job))),
                 None => {}
             }
         }
         while let Some(key) = replicas.shared.unread_segments.pop_first() {
-            if let Some(job) = replicas.with(key, |replica, _| segments::take_job(replica)).flatten() {
+            if let Some(job) =
+                replicas.with(key, |replica, shared| segments::take_job(replica, shared.level)).flatten()
+            {
                 return Some(self.begin(key, Work::Segment(job)));
             }
         }

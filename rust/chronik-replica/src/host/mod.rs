@@ -13,6 +13,7 @@ mod peer_news;
 mod recovery;
 mod replicas;
 mod requests;
+mod rollback;
 mod sync;
 mod tails;
 mod unopened;
@@ -57,6 +58,8 @@ pub struct TurnOutput {
 pub struct Host {
     replicas: Replicas,
     early: EarlyMessages,
+    /// `None` if this start needs no confirmation of its disk.
+    held: Option<rollback::HeldMessages>,
     unopened: unopened::Unopened,
     sync: sync::SyncState,
     log_task: log_tasks::LogTaskState,
@@ -78,6 +81,7 @@ impl Host {
         Host {
             replicas: Replicas::new(Shared::new(config, disk, counters, wake)),
             early: EarlyMessages::default(),
+            held: None,
             unopened: unopened::Unopened::default(),
             sync: sync::SyncState::default(),
             log_task: log_tasks::LogTaskState::default(),

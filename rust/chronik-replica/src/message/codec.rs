@@ -12,7 +12,8 @@ use chronik_wire::codec::{DecodeError, DecodeErrorKind, Reader, put_unsigned_var
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::{ConfState, Entry, EntryType, Message, MessageType, Snapshot};
 
-use super::{BarrierOutcome, ReplicaMessage};
+use super::{BarrierOutcome, Comparison, ReplicaMessage};
+use crate::checksum::Checkpoint;
 use crate::entry;
 use crate::limits;
 use crate::snapshot_transfer::SnapshotId;
@@ -24,6 +25,10 @@ const SLEEP: u8 = 4;
 const LEARNER: u8 = 5;
 const PREFIX_REQUEST: u8 = 6;
 const PREFIX_PIECE: u8 = 7;
+const CHECKSUM: u8 = 8;
+const CHECKSUM_REPLY: u8 = 9;
+const DIVERGED: u8 = 10;
+const SLEEP_WITH_CHECKSUM: u8 = 14;
 const SNAPSHOT_OFFER: u8 = 11;
 const SNAPSHOT_REQUEST: u8 = 12;
 const SNAPSHOT_CHUNK: u8 = 13;
@@ -31,6 +36,11 @@ const SNAPSHOT_CHUNK: u8 = 13;
 const OK: u8 = 0;
 const NOT_LEADER: u8 = 1;
 const NOT_READY: u8 = 2;
+const OK_WITH_CHECKPOINT: u8 = 3;
+
+const MATCH: u8 = 0;
+const MISMATCH: u8 = 1;
+const UNKNOWN: u8 = 2;
 
 const REJECT: u8 = 1;
 const SNAPSHOT: u8 = 2;
@@ -101,10 +111,30 @@ pub(super) fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes>
                 pieces.push(bytes.clone());
             }
         }
-        ReplicaMessage::Sleep { term, index } => {
-            head.put_u8(SLEEP);
+        ReplicaMessage::Checksum { term, checkpoint, wants_reply } => {
+            head.put_u8(CHECKSUM);
+            put_unsigned_varlong(&mut head, term.0);
+            encode_checkpoint(checkpoint, &mut head);
+            head.put_u8(u8::from(*wants_reply));
+        }
+        ReplicaMessage::ChecksumReply { term, member, index, result } => {
+            head.put_u8(CHECKSUM_REPLY);
+            [term.0, *member, index.0].into_iter().for_each(|number| put_unsigned_varlong(&mut head, number));
+            head.put_u8(match result {
+                Comparison::Match => MATCH,
+                Comparison::Mismatch => MISMATCH,
+                Comparison::Unknown => UNKNOWN,
+            });
+        }
+        ReplicaMessage::Diverged { member } => {
+            head.put_u8(DIVERGED);
+            put_unsigned_varlong(&mut head, *member);
+        }
+        ReplicaMessage::Sleep { term, index, checksum } => {
+            head.put_u8(if checksum.is_some() { SLEEP_WITH_CHECKSUM } else { SLEEP });
             put_unsigned_varlong(&mut head, term.0);
             put_unsigned_varlong(&mut head, index.0);
+            checksum.iter().for_each(|checksum| head.put_u64(*checksum));
         }
     }
     pieces[0] = head.freeze();
@@ -168,12 +198,22 @@ fn decode_place(reader: &mut Reader) -> Result<PrefixPlace, DecodeError> {
     })
 }
 
+fn encode_checkpoint(checkpoint: &Checkpoint, head: &mut BytesMut) {
+    put_unsigned_varlong(head, checkpoint.index.0);
+    head.put_u64(checkpoint.checksum);
+}
+
+fn decode_checkpoint(reader: &mut Reader) -> Result<Checkpoint, DecodeError> {
+    Ok(Checkpoint { index: Index(reader.read_unsigned_varlong()?), checksum: reader.read_u64()? })
+}
+
 fn encode_outcome(outcome: &BarrierOutcome, head: &mut BytesMut) {
     match outcome {
-        BarrierOutcome::Ok { index, term } => {
-            head.put_u8(OK);
+        BarrierOutcome::Ok { index, term, checkpoint } => {
+            head.put_u8(if checkpoint.is_some() { OK_WITH_CHECKPOINT } else { OK });
             put_unsigned_varlong(head, index.0);
             put_unsigned_varlong(head, term.0);
+            checkpoint.iter().for_each(|checkpoint| encode_checkpoint(checkpoint, head));
         }
         BarrierOutcome::NotLeader { hint } => {
             head.put_u8(NOT_LEADER);
@@ -275,9 +315,27 @@ pub(super) fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
             let length = reader.read_bounded(PREFIX_PIECE_BYTES_MAX)?;
             ReplicaMessage::PrefixPiece { place, bytes: reader.take(length)? }
         }
-        SLEEP => ReplicaMessage::Sleep {
+        CHECKSUM => ReplicaMessage::Checksum {
+            term: Term(reader.read_unsigned_varlong()?),
+            checkpoint: decode_checkpoint(&mut reader)?,
+            wants_reply: reader.read_u8()? != 0,
+        },
+        CHECKSUM_REPLY => ReplicaMessage::ChecksumReply {
+            term: Term(reader.read_unsigned_varlong()?),
+            member: reader.read_unsigned_varlong()?,
+            index: Index(reader.read_unsigned_varlong()?),
+            result: match reader.read_u8()? {
+                MATCH => Comparison::Match,
+                MISMATCH => Comparison::Mismatch,
+                UNKNOWN => Comparison::Unknown,
+                other => return Err(DecodeError::unknown("checksum comparison", other)),
+            },
+        },
+        DIVERGED => ReplicaMessage::Diverged { member: reader.read_unsigned_varlong()? },
+        kind @ (SLEEP | SLEEP_WITH_CHECKSUM) => ReplicaMessage::Sleep {
             term: Term(reader.read_unsigned_varlong()?),
             index: Index(reader.read_unsigned_varlong()?),
+            checksum: (kind == SLEEP_WITH_CHECKSUM).then(|| reader.read_u64()).transpose()?,
         },
         other => return Err(DecodeError::unknown("message kind", other)),
     };
@@ -287,9 +345,10 @@ pub(super) fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
 
 fn decode_outcome(reader: &mut Reader) -> Result<BarrierOutcome, DecodeError> {
     match reader.read_u8()? {
-        OK => Ok(BarrierOutcome::Ok {
+        kind @ (OK | OK_WITH_CHECKPOINT) => Ok(BarrierOutcome::Ok {
             index: Index(reader.read_unsigned_varlong()?),
             term: Term(reader.read_unsigned_varlong()?),
+            checkpoint: (kind == OK_WITH_CHECKPOINT).then(|| decode_checkpoint(reader)).transpose()?,
         }),
         NOT_LEADER => {
             let hint = reader.read_varlong()?;
@@ -437,7 +496,16 @@ mod tests {
         round_trip(ReplicaMessage::SnapshotRequest { id, position: 1 << 20, length: 300 });
         round_trip(ReplicaMessage::SnapshotChunk { id, position: 5, bytes: Bytes::from_static(b"chunk") });
         round_trip(ReplicaMessage::ReadBarrier { request_id: u64::MAX, wait_ms: 5_000 });
-        let ok = BarrierOutcome::Ok { index: Index(5), term: Term(6) };
+        let checkpoint = Checkpoint { index: Index(4), checksum: u64::MAX };
+        let outcome = BarrierOutcome::Ok { index: Index(5), term: Term(6), checkpoint: Some(checkpoint) };
+        round_trip(ReplicaMessage::ReadBarrierReply { request_id: 3, outcome });
+        round_trip(ReplicaMessage::Checksum { term: Term(6), checkpoint, wants_reply: true });
+        for result in [Comparison::Match, Comparison::Mismatch, Comparison::Unknown] {
+            round_trip(ReplicaMessage::ChecksumReply { term: Term(6), member: 2, index: Index(4), result });
+        }
+        round_trip(ReplicaMessage::Sleep { term: Term(4), index: Index(9), checksum: Some(7) });
+        round_trip(ReplicaMessage::Diverged { member: 1 << 32 | 4 });
+        let ok = BarrierOutcome::Ok { index: Index(5), term: Term(6), checkpoint: None };
         let somebody = BarrierOutcome::NotLeader { hint: Some(NodeId(0)) };
         for outcome in [ok, somebody, BarrierOutcome::NotLeader { hint: None }, BarrierOutcome::NotReady] {
             round_trip(ReplicaMessage::ReadBarrierReply { request_id: 3, outcome });
@@ -447,7 +515,7 @@ mod tests {
         round_trip(ReplicaMessage::PrefixRequest { place });
         round_trip(ReplicaMessage::PrefixPiece { place, bytes: Bytes::from_static(b"bytes of a file") });
         round_trip(ReplicaMessage::PrefixPiece { place, bytes: Bytes::new() });
-        round_trip(ReplicaMessage::Sleep { term: Term(4), index: Index(9) });
+        round_trip(ReplicaMessage::Sleep { term: Term(4), index: Index(9), checksum: None });
     }
 
     #[test]

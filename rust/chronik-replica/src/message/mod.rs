@@ -20,6 +20,8 @@ use raft::eraftpb::{Message, MessageType};
 
 use crate::snapshot_transfer::SnapshotId;
 
+use crate::checksum::Checkpoint;
+
 /// A leader's answer to a read barrier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BarrierOutcome {
@@ -29,6 +31,8 @@ pub enum BarrierOutcome {
         index: Index,
         /// The leader's term.
         term: Term,
+        /// The leader's log checksum at or shortly before that index. Requires level 2.
+        checkpoint: Option<Checkpoint>,
     },
     /// The asked node does not lead.
     NotLeader {
@@ -37,6 +41,17 @@ pub enum BarrierOutcome {
     },
     /// The asked node leads but could not answer in the time the request gave it.
     NotReady,
+}
+
+/// The result of comparing a leader's log with a follower's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Comparison {
+    /// The logs are equal up to the index.
+    Match,
+    /// The logs differ at or before the index.
+    Mismatch,
+    /// The follower does not know its checksum.
+    Unknown,
 }
 
 /// One message between two replicas of a group.
@@ -98,12 +113,39 @@ pub enum ReplicaMessage {
         /// Its content.
         bytes: Bytes,
     },
+    /// A leader's log checksum, for a follower to compare with its own.
+    Checksum {
+        /// The leader's term.
+        term: Term,
+        /// The checksum and its index.
+        checkpoint: Checkpoint,
+        /// Whether the follower also reports a match.
+        wants_reply: bool,
+    },
+    /// A follower has compared its log with the leader's.
+    ChecksumReply {
+        /// The leader's term.
+        term: Term,
+        /// The follower's Raft id.
+        member: u64,
+        /// The last entry compared.
+        index: Index,
+        /// The result.
+        result: Comparison,
+    },
+    /// The log of a member differs from that of the majority. Sent to that member, and by it once it has stopped.
+    Diverged {
+        /// Its Raft id.
+        member: u64,
+    },
     /// "All is quiet up to this entry: stop ticking until something happens."
     Sleep {
         /// The leader's term.
         term: Term,
         /// The last entry, committed and held by every live member.
         index: Index,
+        /// The log checksum at that entry. Requires level 2.
+        checksum: Option<u64>,
     },
 }
 
@@ -128,6 +170,14 @@ impl ReplicaMessage {
     /// The lowest cluster level at which this message may be sent.
     pub fn level(&self) -> Level {
         match self {
+            ReplicaMessage::Checksum { .. }
+            | ReplicaMessage::ChecksumReply { .. }
+            | ReplicaMessage::Diverged { .. }
+            | ReplicaMessage::Sleep { checksum: Some(_), .. }
+            | ReplicaMessage::ReadBarrierReply {
+                outcome: BarrierOutcome::Ok { checkpoint: Some(_), .. },
+                ..
+            } => Level::V2,
             ReplicaMessage::Raft(_)
             | ReplicaMessage::Learner(_)
             | ReplicaMessage::ReadBarrier { .. }
@@ -175,11 +225,14 @@ impl ReplicaMessage {
             ReplicaMessage::Learner(_)
             | ReplicaMessage::SnapshotRequest { .. }
             | ReplicaMessage::ReadBarrier { .. }
+            | ReplicaMessage::ChecksumReply { .. }
+            | ReplicaMessage::Diverged { .. }
             | ReplicaMessage::ReadBarrierReply { .. } => true,
             ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::SnapshotOffer { .. }
             | ReplicaMessage::SnapshotChunk { .. }
             | ReplicaMessage::PrefixPiece { .. }
+            | ReplicaMessage::Checksum { .. }
             | ReplicaMessage::Sleep { .. } => false,
         }
     }

@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use chronik_log::{EntryKind, Index, LogError, Snapshot, Term};
+use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 use raft::eraftpb::{Entry, Snapshot as RaftSnapshot};
 
@@ -13,6 +14,7 @@ use super::open::restore_error;
 use super::room::is_disk_full;
 use super::{Replica, compact, members, segments, snapshots, stop, upkeep};
 use crate::batch::{self, ProducerEffect};
+use crate::checksum::LogChecksum;
 use crate::config::MachineError;
 use crate::entry::{self, Control};
 use crate::members::{MemberChange, Members};
@@ -34,6 +36,7 @@ pub(super) fn apply_all(replica: &mut Replica, entries: Vec<Entry>, shared: &mut
         if let Err(reason) = apply(replica, &entry, shared) {
             return stop(replica, format!("cannot apply entry {}: {reason}", entry.index), shared);
         }
+        replica.compare_applied(shared);
     }
     // The last move of the log start may have closed the active segment.
     if let Err(error) = save_boundary(replica, shared) {
@@ -46,6 +49,7 @@ pub(super) fn apply_all(replica: &mut Replica, entries: Vec<Entry>, shared: &mut
 fn apply(replica: &mut Replica, raft_entry: &Entry, shared: &mut Shared) -> Result<(), String> {
     let (index, term) = (Index(raft_entry.index), Term(raft_entry.term));
     let stored = entry::to_log(raft_entry);
+    replica.member.checksum.add(&stored);
     match stored.kind {
         EntryKind::Noop => {}
         EntryKind::Batch => {
@@ -108,6 +112,7 @@ pub(super) fn apply_control(replica: &mut Replica, data: Bytes, shared: &mut Sha
             state.compaction.apply(plan, now_ms);
             compact::want_job(replica, shared);
         }
+        Control::RestartChecksum => replica.member.checksum.restart(),
         Control::LogStart(offset) => {
             state.aborted.forget_below(offset);
             replica.unwritten_log_start = replica.unwritten_log_start.max(Some(offset));
@@ -134,7 +139,7 @@ pub(super) fn write_log_start(replica: &mut Replica, shared: &mut Shared) -> Res
 }
 
 /// The state as of the applied index.
-pub(super) fn snapshot(replica: &Replica) -> Snapshot {
+pub(super) fn snapshot(replica: &Replica, level: Level) -> Snapshot {
     let member = &replica.member;
     Snapshot {
         index: member.applied(),
@@ -142,7 +147,7 @@ pub(super) fn snapshot(replica: &Replica) -> Snapshot {
         next_offset: replica.high_watermark,
         log_start: member.log().log_start(),
         conf_state: member.members().encode(),
-        machine: replica.state.encode(),
+        machine: replica.state.encode(member.checksum.current().filter(|_| level >= Level::V2)),
         prefix: Bytes::new(),
     }
 }
@@ -154,7 +159,7 @@ pub(super) fn save_boundary(replica: &mut Replica, shared: &mut Shared) -> Resul
     if replica.log().wants_boundary_snapshot(applied) != Some(applied) {
         return Ok(());
     }
-    let snapshot = snapshot(replica);
+    let snapshot = snapshot(replica, shared.level);
     if !snapshot.is_storable() {
         // The replica continues, so that deletions can still shrink the state. The log keeps its segments meanwhile.
         shared.counters.snapshots_too_large.increment();
@@ -187,16 +192,20 @@ pub(super) fn install_snapshot(
     let visible_before = (replica.high_watermark, replica.log().log_start());
     let member = &mut replica.member;
     member.log_mut().install_snapshot(&stored)?;
-    if let Err(error) = replica.state.restore(stored.machine.clone()) {
-        let error = restore_error(member.key(), error);
-        stop(replica, error.to_string(), shared);
-        return Ok(());
+    match replica.state.restore(stored.machine.clone()) {
+        Ok(checksum) => member.checksum = LogChecksum::restored(stored.index, checksum),
+        Err(error) => {
+            let error = restore_error(member.key(), error);
+            stop(replica, error.to_string(), shared);
+            return Ok(());
+        }
     }
     let members = Members::decode(stored.conf_state).expect("snapshots are checked before raft sees them");
     member.set_members(members);
     member.set_applied(stored.index, stored.term);
     replica.high_watermark = stored.next_offset;
     shared.counters.snapshots_installed.increment();
+    replica.compare_applied(shared);
     replica.appends.on_snapshot_applied(stored.index, shared);
     compact::want_job(replica, shared);
     snapshots::want_job(replica, shared);

@@ -2,6 +2,7 @@
 
 use chronik_log::{Index, Term};
 use chronik_mutants::{Mutant, planted};
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use raft::ReadState;
 use tokio::sync::oneshot;
@@ -178,7 +179,7 @@ impl ReadBarriers {
             return shared.counters.barrier_answers_ignored.increment();
         }
         match outcome {
-            BarrierOutcome::Ok { index, term } => {
+            BarrierOutcome::Ok { index, term, .. } => {
                 self.on_round_answered(request_id, index, term, member, shared);
             }
             BarrierOutcome::NotLeader { .. } | BarrierOutcome::NotReady => {
@@ -229,7 +230,8 @@ impl ReadBarriers {
                 }
                 BarrierOrigin::Remote(node) => {
                     shared.counters.barriers_served.increment();
-                    let outcome = BarrierOutcome::Ok { index, term };
+                    let checkpoint = member.checksum.checkpoint(index).filter(|_| shared.level >= Level::V2);
+                    let outcome = BarrierOutcome::Ok { index, term, checkpoint };
                     let reply = ReplicaMessage::ReadBarrierReply { request_id: request.request_id, outcome };
                     shared.send(node, member.key(), reply);
                 }
@@ -276,6 +278,13 @@ fn is_ungated(member: &RaftMember) -> bool {
     (planted(Mutant::FollowerUngated) && !member.leads())
         || (planted(Mutant::LeaderUngated) && member.leads())
         || (planted(Mutant::SleeperUngated) && member.sleep.is_asleep())
+}
+
+/// Fails a read immediately, as a stopped replica does.
+pub(super) fn reject(member: &RaftMember, shared: &Shared) -> oneshot::Receiver<Result<GatePass, GateError>> {
+    let (sender, receiver) = oneshot::channel();
+    answer(sender, Err(GateErrorKind::Stopped), member, shared);
+    receiver
 }
 
 /// A stopped replica answers barriers with a refusal and nothing else.

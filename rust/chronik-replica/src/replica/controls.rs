@@ -30,6 +30,7 @@ pub(super) struct Controls {
     log_start: Slot,
     producer_clock: Slot,
     compaction: Slot,
+    checksum_restart: Slot,
 }
 
 impl Controls {
@@ -39,6 +40,7 @@ impl Controls {
             Control::LogStart(_) => &mut self.log_start,
             Control::ProducerClock { .. } => &mut self.producer_clock,
             Control::Compact { .. } => &mut self.compaction,
+            Control::RestartChecksum => &mut self.checksum_restart,
         };
         slot.waiting = Some(match (slot.waiting.take(), control) {
             (Some(Control::LogStart(first)), Control::LogStart(second)) => {
@@ -56,7 +58,9 @@ impl Controls {
 
     /// Moves the waiting entries to the end of `entries`, which the caller proposes after `last_index`.
     pub(super) fn take_into(&mut self, entries: &mut Vec<Entry>, last_index: Index) {
-        for slot in [&mut self.log_start, &mut self.producer_clock, &mut self.compaction] {
+        for slot in
+            [&mut self.log_start, &mut self.producer_clock, &mut self.compaction, &mut self.checksum_restart]
+        {
             let Some(control) = slot.waiting.take() else { continue };
             let mut entry = Entry { data: control.encode(), ..Entry::default() };
             entry::mark_control(&mut entry);
@@ -67,7 +71,9 @@ impl Controls {
 
     /// Whether no entry waits to be proposed.
     pub(super) fn is_empty(&self) -> bool {
-        [&self.log_start, &self.producer_clock, &self.compaction].iter().all(|slot| slot.waiting.is_none())
+        [&self.log_start, &self.producer_clock, &self.compaction, &self.checksum_restart]
+            .iter()
+            .all(|slot| slot.waiting.is_none())
     }
 
     pub(super) fn is_log_start_pending(&self, applied: Index) -> bool {
@@ -82,8 +88,14 @@ impl Controls {
         self.compaction.is_pending(applied)
     }
 
+    pub(super) fn is_checksum_restart_pending(&self, applied: Index) -> bool {
+        self.checksum_restart.is_pending(applied)
+    }
+
     /// Whether an entry of any kind is not applied yet.
     pub(super) fn is_any_pending(&self, applied: Index) -> bool {
-        [&self.log_start, &self.producer_clock, &self.compaction].iter().any(|slot| slot.is_pending(applied))
+        [&self.log_start, &self.producer_clock, &self.compaction, &self.checksum_restart]
+            .iter()
+            .any(|slot| slot.is_pending(applied))
     }
 }

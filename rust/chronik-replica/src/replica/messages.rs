@@ -10,11 +10,12 @@ use raft::eraftpb::{Message, MessageType};
 use super::barrier::refuse_while_stopped;
 use super::learners::notice_lost_entries;
 use super::raft_member::{Admission, RaftMember};
-use super::{Replica, compact, full_disk, segments, sleep, stop};
+use super::{Replica, compact, full_disk, segments, sleep, stop, suspension};
+use crate::checksum::Checkpoint;
 use crate::config::SyncMode;
 use crate::ids::node_of;
 use crate::members::Members;
-use crate::message::{ReplicaMessage, is_sendable};
+use crate::message::{BarrierOutcome, ReplicaMessage, is_sendable};
 use crate::shared::Shared;
 use crate::snapshot;
 
@@ -25,19 +26,37 @@ pub(crate) fn on_message(replica: &mut Replica, from: NodeId, message: ReplicaMe
     }
     let Replica { member, barriers, prefix, .. } = replica;
     if member.is_stopped() {
-        return refuse_while_stopped(from, &message, member, shared);
+        refuse_while_stopped(from, &message, member, shared);
+        return replica.announce_if_diverged(&message, shared);
     }
     match message {
-        ReplicaMessage::Sleep { term, index } => sleep::on_word(replica, from, term, index, shared),
+        ReplicaMessage::Sleep { term, index, checksum } => {
+            if let Some(checksum) = checksum {
+                replica.on_checkpoint((from, term), Checkpoint { index, checksum }, false, shared);
+            }
+            sleep::on_word(replica, from, term, index, shared);
+        }
         ReplicaMessage::Raft(message) => on_raft_message(replica, from, message, shared),
         ReplicaMessage::Learner(message) => on_learner_answer(replica, from, message, shared),
+        ReplicaMessage::Checksum { term, checkpoint, wants_reply } => {
+            replica.on_checkpoint((from, term), checkpoint, wants_reply, shared);
+        }
+        ReplicaMessage::ChecksumReply { term, member, index, result } => {
+            replica.on_checksum_reply((from, term), (member, index), result, shared);
+        }
+        ReplicaMessage::Diverged { member } => replica.on_diverged(from, member, shared),
+        // A follower with another log must not serve reads.
+        ReplicaMessage::ReadBarrier { .. } if replica.divergence.differs_from(member.id_of(from)) => {}
         ReplicaMessage::ReadBarrier { request_id, wait_ms } => {
             member.wake_for_client(shared);
             shared.catch_up.prefer(member.key(), from);
             barriers.on_request(from, (request_id, wait_ms), member, shared);
         }
         ReplicaMessage::ReadBarrierReply { request_id, outcome } => {
-            barriers.on_reply(from, (request_id, outcome), member, shared);
+            if let BarrierOutcome::Ok { term, checkpoint: Some(checkpoint), .. } = outcome {
+                replica.on_checkpoint((from, term), checkpoint, false, shared);
+            }
+            replica.barriers.on_reply(from, (request_id, outcome), &replica.member, shared);
         }
         ReplicaMessage::SnapshotOffer { message, id } => {
             member.stir(shared);
@@ -73,11 +92,15 @@ pub(crate) fn on_message(replica: &mut Replica, from: NodeId, message: ReplicaMe
 }
 
 fn on_raft_message(replica: &mut Replica, from: NodeId, mut message: Message, shared: &mut Shared) {
-    let Replica { member, readies, prefix, followers, .. } = replica;
+    let Replica { member, readies, .. } = replica;
     stir(member, &message, shared);
     if !is_for(member, from, &message, shared) || readies.is_stalled() || !accepts(member, &message, shared) {
         return;
     }
+    if !replica.screen_for_conflicts(&message, shared) {
+        return;
+    }
+    let Replica { member, prefix, followers, .. } = replica;
     match prefix.holds_back(from, &message, member, shared) {
         Ok(false) => {}
         Ok(true) => return,
@@ -110,11 +133,15 @@ fn on_raft_message(replica: &mut Replica, from: NodeId, mut message: Message, sh
 
 /// A member answered whose word counts for nothing.
 fn on_learner_answer(replica: &mut Replica, from: NodeId, message: Message, shared: &mut Shared) {
-    let Replica { member, readies, followers, .. } = replica;
+    let Replica { member, readies, .. } = replica;
     stir(member, &message, shared);
     let is_for_this = is_for(member, from, &message, shared) && message.from == member.id_of(from);
-    if is_for_this && !readies.is_stalled() && accepts(member, &message, shared) {
-        followers.on_learner_answer(from, message, member, shared);
+    if is_for_this
+        && !readies.is_stalled()
+        && accepts(member, &message, shared)
+        && replica.screen_for_conflicts(&message, shared)
+    {
+        replica.followers.on_learner_answer(from, message, &mut replica.member, shared);
     }
 }
 
@@ -175,17 +202,11 @@ fn is_answer(kind: MessageType) -> bool {
 }
 
 /// This log ends before an index that its leader knows it acknowledged. With durability `os` a power cut does that: the
-/// leader is told. With synced entries it is a broken promise of the disk, and the replica stops.
+/// leader is told. With synced entries the disk was rolled back, and the replica is suspended.
 fn on_lost_entries(replica: &mut Replica, from: NodeId, acknowledged: u64, shared: &mut Shared) {
     let member = &replica.member;
     if shared.config.sync == SyncMode::Never {
         return member.reject_acknowledged(from, acknowledged, shared);
     }
-    let last = member.last_index().0;
-    let reason = format!(
-        "this replica acknowledged entries up to index {acknowledged} to leader {from}, but its log ends \
-         at {last}: the disk lost synced entries; replace the disk and start the node with an empty data \
-         directory"
-    );
-    stop(replica, reason, shared);
+    suspension::on_entries_lost(replica, from, acknowledged, shared);
 }

@@ -7,7 +7,8 @@
 //! what a leader proposes because time passed, and [`controls`] tracks those entries until they are applied;
 //! [`compact`] fetches compacted files; [`segments`] sees to closed
 //! segments, and [`snapshots`] to those that go; [`room`] says who may still write when the disk fills, and [`full_disk`]
-//! who leads then; [`sleep`] is hibernation.
+//! who leads then; [`sleep`] is hibernation; [`divergence`] compares logs between replicas; [`suspension`] withholds
+//! the vote of a rolled-back disk.
 //!
 //! What concerns all of them has an order, which stands in one place each: [`turn`] for a turn and a tick, [`role`] for
 //! a change of role, leader or term, [`messages`] for a message, [`apply`] for committed entries, [`open`] and [`stop`]
@@ -19,6 +20,7 @@ mod apply;
 mod barrier;
 pub(crate) mod compact;
 mod controls;
+mod divergence;
 pub(crate) mod full_disk;
 mod incoming_snapshot;
 pub(crate) mod lead;
@@ -35,6 +37,7 @@ pub(crate) mod segments;
 pub(crate) mod sleep;
 pub(crate) mod snapshots;
 mod stop;
+pub(crate) mod suspension;
 mod transactions;
 mod turn;
 pub(crate) mod upkeep;
@@ -86,6 +89,7 @@ pub struct Replica {
     prefix: compact::PrefixTransfer,
     incoming_snapshot: incoming_snapshot::IncomingSnapshot,
     rest: segments::Rest,
+    divergence: divergence::Divergence,
     parked: ParkedWaiters,
     /// A log start that is applied, but that the full disk did not take.
     unwritten_log_start: Option<Offset>,
@@ -137,6 +141,16 @@ impl Replica {
     /// Next offset after the last applied record.
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
+    }
+
+    /// Whether its vote is suspended because the disk was rolled back.
+    pub fn is_suspended(&self) -> bool {
+        self.member.is_suspended()
+    }
+
+    /// The checksum of the applied entries, if it is known.
+    pub fn checksum(&self) -> Option<u64> {
+        self.member.checksum.current()
     }
 
     /// Whether the group sleeps here: it gets no ticks.
@@ -217,6 +231,9 @@ impl Replica {
         deadline_ms: u64,
         shared: &mut Shared,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
+        if self.divergence.is_in_conflict() {
+            return barrier::reject(&self.member, shared);
+        }
         self.barriers.enter(deadline_ms, &mut self.member, shared)
     }
 

@@ -10,6 +10,7 @@ use super::appends::Appends;
 use super::barrier::ReadBarriers;
 use super::compact::{self, PrefixTransfer};
 use super::controls::Controls;
+use super::divergence::Divergence;
 use super::incoming_snapshot::IncomingSnapshot;
 use super::lead::Followers;
 use super::members::Reassignment;
@@ -18,6 +19,7 @@ use super::raft_member::{MemberSpec, RaftMember};
 use super::role::Leadership;
 use super::segments::{self, Rest};
 use super::snapshots;
+use crate::checksum::LogChecksum;
 use crate::config::{ReplicaSpec, VoterStatus};
 use crate::counters::ReplicaCounters;
 use crate::error::ReplicaError;
@@ -46,8 +48,10 @@ pub(crate) fn open(
     let mut state = ReplicatedState { machine: spec.machine, ..ReplicatedState::default() };
     let mut members = Members::of(spec.voters.iter().copied().map(MemberId::initial));
     let mut applied = Index::ZERO;
+    let mut checksum = LogChecksum::empty();
     if let Some(stored) = log.newest_snapshot().map_err(log_error)? {
-        state.restore(stored.machine).map_err(|error| restore_error(key, error))?;
+        let restored = state.restore(stored.machine).map_err(|error| restore_error(key, error))?;
+        checksum = LogChecksum::restored(stored.index, restored);
         members =
             Members::decode(stored.conf_state).map_err(|source| ReplicaError::Snapshot { key, source })?;
         applied = stored.index;
@@ -70,7 +74,8 @@ pub(crate) fn open(
     let raw = start_raft(LogStorage::new(log, members), admitted.unwrap_or(named), applied, shared)
         .map_err(|error| ReplicaError::InvalidSpec { key, reason: error.to_string() })?;
     let has_machine = state.machine.is_some();
-    let member = MemberSpec { key, node, successor, voter_status, applied, applied_term, has_machine };
+    let member =
+        MemberSpec { key, node, successor, voter_status, applied, applied_term, checksum, has_machine };
     let mut member = RaftMember::new(member, raw, shared);
     let mut replica = Replica {
         state,
@@ -88,6 +93,7 @@ pub(crate) fn open(
         prefix: PrefixTransfer::default(),
         incoming_snapshot: IncomingSnapshot::default(),
         rest: Rest::begin(&mut member, shared),
+        divergence: Divergence::default(),
         parked: ParkedWaiters::default(),
         unwritten_log_start: None,
         stop_notices_left: 0,

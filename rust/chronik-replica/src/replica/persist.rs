@@ -171,6 +171,7 @@ pub(super) fn write(ready: &Ready, member: &mut RaftMember, shared: &mut Shared)
         member.log_mut().append(&entries)?;
         shared.counters.log_truncations.add(u64::from(replaces));
         member.room.note_written(shared);
+        shared.disk_activity.has_written = true;
         if entries.iter().any(|entry| entry.kind == EntryKind::Batch) {
             // That is how a follower learns of it.
             member.sleep.note_use();

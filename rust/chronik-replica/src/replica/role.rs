@@ -85,6 +85,7 @@ fn end_leadership(replica: &mut Replica, hint: Option<NodeId>, shared: &mut Shar
 fn forget_leadership(replica: &mut Replica) {
     replica.controls = Controls::default();
     replica.reassignment.on_leader_change();
+    replica.divergence.on_leader_change();
     replica.member.forget_snapshots();
     replica.member.forget_space_reports();
 }

@@ -4,6 +4,7 @@
 use std::fmt::Display;
 
 use chronik_log::{Index, LogError, SegmentJob, SegmentReport};
+use chronik_wire::level::Level;
 
 use super::raft_member::RaftMember;
 use super::room::is_disk_full;
@@ -47,10 +48,10 @@ pub(super) fn want_job(member: &RaftMember, shared: &mut Shared) {
 }
 
 /// The next thing to do.
-pub(crate) fn take_job(replica: &Replica) -> Option<SegmentJob> {
+pub(crate) fn take_job(replica: &Replica, level: Level) -> Option<SegmentJob> {
     let mut job = replica.log().begin_segment_job().filter(|_| !replica.member.is_stopped())?;
     if job.wants_state() && replica.applied() > Index::ZERO {
-        job.store_state(apply::snapshot(replica));
+        job.store_state(apply::snapshot(replica, level));
     }
     Some(job)
 }
@@ -64,7 +65,7 @@ pub(crate) fn index_log(replica: &mut Replica, goes_on: &dyn Fn() -> bool, share
     }
     replica.member.log_mut().rest_behind(Index(u64::MAX));
     while goes_on()
-        && let Some(mut job) = take_job(replica).filter(|job| !job.is_check())
+        && let Some(mut job) = take_job(replica, shared.level).filter(|job| !job.is_check())
     {
         let Some(report) = job.step(u64::MAX) else { return };
         let is_done = report.is_done();

@@ -5,6 +5,7 @@
 //! leader's node. A barrier never relies on sleep: it always asks the leader, and asking wakes the group.
 
 use chronik_log::{Index, Term};
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::{Replica, full_disk};
@@ -98,7 +99,8 @@ pub(super) fn fall_asleep_if_due(replica: &mut Replica, shared: &mut Shared) {
     let Replica { member, followers, settings, .. } = replica;
     let (lag_max_ms, now_ms) = (settings.replica_lag_max_ms, shared.now_ms);
     followers.in_sync.freeze(lag_max_ms, now_ms);
-    let message = ReplicaMessage::Sleep { term: member.term(), index: member.applied() };
+    let checksum = member.checksum.current().filter(|_| shared.level >= Level::V2);
+    let message = ReplicaMessage::Sleep { term: member.term(), index: member.applied(), checksum };
     // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.
     for node in member.others().filter(|node| !followers.is_missing(*node, lag_max_ms, member, now_ms)) {
         shared.send(node, member.key(), message.clone());
@@ -161,6 +163,7 @@ fn is_settled(replica: &Replica, last: Index) -> bool {
         && replica.readies.is_idle()
         && replica.barriers.is_idle()
         && replica.appends.is_idle()
+        && !replica.divergence.is_undecided()
 }
 
 /// Whether this is a replica without a vote that lags, and nobody waits for it to catch up. Its entries will wake

@@ -48,6 +48,7 @@ impl Replica {
                 self.member.tick_raft(shared);
             }
             self.tick_leader(shared);
+            self.tick_checksums(shared);
             if let Err(error) = write_commit(&mut self.member) {
                 segments::stop_after(self, "log write failed", &error, shared);
             }

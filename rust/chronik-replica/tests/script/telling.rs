@@ -33,7 +33,7 @@ impl Names {
             ReplicaMessage::ReadBarrier { request_id, .. } => self.barrier(flight.from, *request_id),
             ReplicaMessage::ReadBarrierReply { request_id, outcome } => {
                 let outcome = match outcome {
-                    BarrierOutcome::Ok { index, term } => format!("index {index}, term {term}"),
+                    BarrierOutcome::Ok { index, term, .. } => format!("index {index}, term {term}"),
                     BarrierOutcome::NotLeader { hint: Some(leader) } => format!("ask {leader}"),
                     BarrierOutcome::NotLeader { hint: None } => "not the leader".to_owned(),
                     BarrierOutcome::NotReady => "not ready".to_owned(),
@@ -49,6 +49,10 @@ impl Names {
             ReplicaMessage::PrefixPiece { place, bytes } => {
                 format!("{} bytes of the log compacted up to {}", bytes.len(), place.up_to)
             }
+            // Periodic, like the heartbeats of an idle leader.
+            ReplicaMessage::Checksum { .. } => return None,
+            ReplicaMessage::ChecksumReply { index, result, .. } => format!("log up to {index}: {result:?}"),
+            ReplicaMessage::Diverged { member } => format!("member {member} has diverged"),
             ReplicaMessage::Sleep { index, .. } => format!("sleep, all is quiet up to {index}"),
         };
         let fate = match fate {

@@ -127,6 +127,10 @@ mutants! {
     /// A node whose disk was wiped is a member as before: it votes, campaigns and acknowledges. Caught by: lost-write,
     /// a stopped replica.
     WipedDiskVotes = "wiped-disk-votes",
+    /// A node whose disk was restored from an older copy votes before it has caught up. Caught by: lost-write.
+    RestoredDiskVotes = "restored-disk-votes",
+    /// Followers accept a leader whose committed log differs from theirs. Caught by: replica-divergence.
+    DivergenceIgnored = "divergence-ignored",
     /// A removed member keeps its vote in the eyes of raft. Caught by: a replica that takes part after it left.
     RemovedKeepsVote = "removed-keeps-vote",
     /// A new member counts towards quorums before it holds the log. Caught by: lost-write.
@@ -273,6 +277,8 @@ impl Mutant {
                 | Mutant::MarkerRepeated
                 | Mutant::LateBatchOpens
                 | Mutant::OpenTransactionsNotSaved
+                | Mutant::RestoredDiskVotes
+                | Mutant::DivergenceIgnored
                 | Mutant::RemovedKeepsVote
                 | Mutant::JoiningCounts
                 | Mutant::RemovalIgnoresMajority

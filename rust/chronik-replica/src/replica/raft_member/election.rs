@@ -25,11 +25,13 @@ pub(super) struct MemberStatus {
     voter_status: Option<VoterStatus>,
     /// It applied its own removal.
     has_left: bool,
+    /// Its disk was rolled back, and it has not caught up yet (see `suspension`).
+    is_suspended: bool,
 }
 
 impl MemberStatus {
     pub(super) fn new(successor: Option<u64>, voter_status: Option<VoterStatus>) -> MemberStatus {
-        MemberStatus { successor, voter_status, has_left: false }
+        MemberStatus { successor, voter_status, has_left: false, is_suspended: false }
     }
 }
 
@@ -72,7 +74,18 @@ impl RaftMember {
         if planted(Mutant::WipedDiskVotes) {
             return VoterStatus::Voter;
         }
+        if self.is_suspended() && !planted(Mutant::RestoredDiskVotes) {
+            return VoterStatus::Learner;
+        }
         self.member_status.voter_status.unwrap_or(shared.voter_status)
+    }
+
+    pub(in crate::replica) fn is_suspended(&self) -> bool {
+        self.member_status.is_suspended
+    }
+
+    pub(in crate::replica) fn set_suspended(&mut self, is_suspended: bool) {
+        self.member_status.is_suspended = is_suspended;
     }
 
     /// Whether this member has applied its own removal.

@@ -4,6 +4,7 @@
 //! [`replication`] what a leader sends and believes of its followers, [`flow_control`] how much of it at a time, and
 //! [`space_reports`] how members tell each other about a full disk.
 
+mod conflicts;
 mod election;
 mod flow_control;
 mod outgoing_snapshots;
@@ -17,6 +18,7 @@ use raft::{RawNode, Ready, StateRole};
 
 use super::room::DiskRoom;
 use super::sleep::SleepState;
+use crate::checksum::LogChecksum;
 use crate::config::VoterStatus;
 use crate::ids::{MemberId, member_of, node_of};
 use crate::members::{MemberChange, Members};
@@ -38,6 +40,8 @@ pub(crate) struct RaftMember {
     elections: election::Elections,
     snapshots_sent: Vec<outgoing_snapshots::OutgoingSnapshot>,
     space_reports: space_reports::SpaceReports,
+    /// The checksum of the applied entries.
+    pub(super) checksum: LogChecksum,
     /// What the disk lets it write.
     pub(super) room: DiskRoom,
     /// Whether it gets ticks.
@@ -54,6 +58,7 @@ pub(super) struct MemberSpec {
     pub(super) voter_status: Option<VoterStatus>,
     pub(super) applied: Index,
     pub(super) applied_term: Term,
+    pub(super) checksum: LogChecksum,
     /// Whether the group belongs to the cluster itself.
     pub(super) has_machine: bool,
 }
@@ -71,9 +76,11 @@ impl RaftMember {
             elections: election::Elections::default(),
             snapshots_sent: Vec::new(),
             space_reports: space_reports::SpaceReports::default(),
+            checksum: spec.checksum,
             room: DiskRoom::new(spec.key, spec.has_machine),
             sleep: SleepState::default(),
         };
+        member.set_suspended(shared.is_suspended);
         member.fix_election_timeout(shared);
         member
     }
@@ -115,6 +122,11 @@ impl RaftMember {
     /// The leader as raft knows it here.
     pub(super) fn leader(&self) -> Option<NodeId> {
         if self.stopped.is_some() { None } else { node_of(self.raw.raft.leader_id) }
+    }
+
+    /// The Raft id of that leader.
+    pub(super) fn leader_id(&self) -> u64 {
+        self.raw.raft.leader_id
     }
 
     /// The leader, unless it is this member.
@@ -315,6 +327,7 @@ impl RaftMember {
     /// Sleeping groups are many and each keeps nothing it does not need.
     pub(super) fn free_buffers(&mut self) {
         self.log_mut().clear_tail();
+        self.checksum.free_buffers();
         self.raw.raft.maybe_free_inflight_buffers();
         self.raw.raft.raft_log.unstable.entries.shrink_to_fit();
     }

@@ -51,6 +51,7 @@ impl RaftMember {
                 continue;
             }
             self.attach_space(to, &mut message, shared);
+            self.send_probe_checksum(to, &message, shared);
             for message in in_portions(message) {
                 if let Some(message) = self.as_sent(message, shared) {
                     shared.send(to, self.key, message);

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use chronik_broker::{NodeMessage, PeerMessage};
-use chronik_replica::{BarrierOutcome, Index, LeaderChange, PrefixPlace, ReplicaMessage, Term};
+use chronik_replica::{
+    BarrierOutcome, Checkpoint, Comparison, Index, LeaderChange, PrefixPlace, ReplicaMessage, Term,
+};
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
 use crate::Verdict;
@@ -52,17 +54,26 @@ pub fn seeds() -> Vec<Vec<u8>> {
     ];
     let place = PrefixPlace { up_to: Offset(300), tombstones_below: Offset(7), file: 1, position: 1 << 20 };
     let snapshot = chronik_replica::SnapshotId { index: Index(9), length: 300, crc: 7 };
+    let checkpoint = Checkpoint { index: Index(9), checksum: 77 };
     let replicas = [
+        ReplicaMessage::Checksum { term: Term(2), checkpoint, wants_reply: true },
+        ReplicaMessage::ChecksumReply {
+            term: Term(2),
+            member: 3,
+            index: Index(9),
+            result: Comparison::Mismatch,
+        },
+        ReplicaMessage::Diverged { member: 3 },
         ReplicaMessage::ReadBarrier { request_id: 300, wait_ms: 5_000 },
         ReplicaMessage::ReadBarrierReply {
             request_id: 300,
-            outcome: BarrierOutcome::Ok { index: Index(9), term: Term(2) },
+            outcome: BarrierOutcome::Ok { index: Index(9), term: Term(2), checkpoint: Some(checkpoint) },
         },
         ReplicaMessage::ReadBarrierReply {
             request_id: 1,
             outcome: BarrierOutcome::NotLeader { hint: Some(NodeId(2)) },
         },
-        ReplicaMessage::Sleep { term: Term(4), index: Index(9) },
+        ReplicaMessage::Sleep { term: Term(4), index: Index(9), checksum: None },
         ReplicaMessage::SnapshotRequest { id: snapshot, position: 64, length: 64 },
         ReplicaMessage::SnapshotChunk { id: snapshot, position: 64, bytes: bytes.clone() },
         ReplicaMessage::PrefixRequest { place },
@@ -77,7 +88,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 /// Raft's own messages, written by hand: this crate does not know raft's types. Head, then numbers of one byte each.
 fn raft_messages(key: PartitionKey) -> Vec<Vec<u8>> {
-    let sleep = ReplicaMessage::Sleep { term: Term(1), index: Index(1) };
+    let sleep = ReplicaMessage::Sleep { term: Term(1), index: Index(1), checksum: None };
     let whole = PeerMessage::Replica(key, sleep.clone()).encode().concat();
     let envelope = &whole[..whole.len() - sleep.encode().concat().len()];
     let to_priority = [1, 2, 3, 2, 4, 4, 0, 0, 0, 0];

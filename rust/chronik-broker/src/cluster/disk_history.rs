@@ -1,0 +1,198 @@
+//! When this node advances, stores and announces the history of its disk, and what it concludes from the histories of
+//! its peers. Pure; `chronik_log::DiskHistory` describes the record, and `rollback` does the I/O.
+
+use std::collections::BTreeSet;
+
+use chronik_log::{DiskEpoch, DiskHistory, Lineage};
+use chronik_wire::types::{DirectoryId, NodeId};
+
+use crate::limits;
+
+/// The disk history of one start of a node.
+#[derive(Debug, Default)]
+pub(crate) struct HistoryKeeper {
+    /// The incarnation of the node, which is the token of its epochs.
+    token: u64,
+    /// The history as it is to be stored next.
+    history: DiskHistory,
+    /// The lineage on the disk. Only this one is announced.
+    stored: Lineage,
+    /// Whether the replicas have written entries since the last epoch.
+    has_written: bool,
+    is_dirty: bool,
+    is_storing: bool,
+    /// The earliest time of the next write.
+    next_store_ms: u64,
+    /// Peers that have checked the stored lineage.
+    up_to_date: BTreeSet<NodeId>,
+    /// Peers that have checked any lineage of this start.
+    responded: BTreeSet<NodeId>,
+    /// Signs of a rollback during this start.
+    alarms: u64,
+}
+
+impl HistoryKeeper {
+    /// Begins a new start on the history that the disk holds.
+    pub(crate) fn new(mut history: DiskHistory, token: u64) -> HistoryKeeper {
+        let stored = history.lineage.clone();
+        history.lineage.start(token);
+        HistoryKeeper { token, history, stored, is_dirty: true, ..HistoryKeeper::default() }
+    }
+
+    pub(crate) fn note_written(&mut self) {
+        self.has_written = true;
+    }
+
+    /// The history to store now, if any. The caller reports the result to [`HistoryKeeper::on_stored`].
+    pub(crate) fn begin_store(&mut self, now_ms: u64) -> Option<DiskHistory> {
+        if self.is_storing || now_ms < self.next_store_ms || !(self.is_dirty || self.has_written) {
+            return None;
+        }
+        if std::mem::take(&mut self.has_written) {
+            self.history.lineage.step();
+        }
+        (self.is_dirty, self.is_storing) = (false, true);
+        self.next_store_ms = now_ms + limits::DISK_HISTORY_INTERVAL_MS;
+        Some(self.history.clone())
+    }
+
+    /// A write ended, with the lineage that is durable now, or with `None` if it failed.
+    pub(crate) fn on_stored(&mut self, lineage: Option<Lineage>) {
+        self.is_storing = false;
+        match lineage {
+            Some(lineage) if lineage != self.stored => {
+                self.stored = lineage;
+                self.up_to_date.clear();
+            }
+            Some(_) => {}
+            None => self.is_dirty = true,
+        }
+    }
+
+    fn store_immediately(&mut self) {
+        (self.is_dirty, self.next_store_ms) = (true, 0);
+    }
+
+    /// The lineage that `peer` has yet to check, if any.
+    pub(crate) fn announcement_for(&self, peer: NodeId) -> Option<Lineage> {
+        (self.stored.newest().is_some() && !self.up_to_date.contains(&peer)).then(|| self.stored.clone())
+    }
+
+    /// A peer that restarted may have lost what it had not stored yet.
+    pub(crate) fn on_peer_up(&mut self, peer: NodeId) {
+        self.up_to_date.remove(&peer);
+    }
+
+    /// Checks the lineage that a peer announced as `incarnation`. Returns an epoch of its disk that the lineage lacks.
+    pub(crate) fn check_peer(
+        &mut self,
+        directory: DirectoryId,
+        incarnation: u64,
+        lineage: &Lineage,
+    ) -> Option<DiskEpoch> {
+        let seen = self.history.seen(directory);
+        if seen.is_some_and(|seen| !lineage.includes(seen)) {
+            return seen;
+        }
+        // The epoch of an earlier start was only read from the disk. A power failure may still remove it.
+        let newest =
+            lineage.newest().filter(|newest| newest.token == incarnation && Some(*newest) != seen)?;
+        self.history.set_seen(directory, newest);
+        self.is_dirty = true;
+        if seen.is_none_or(|seen| (seen.rollbacks, seen.start) != (newest.rollbacks, newest.start)) {
+            self.store_immediately();
+        }
+        None
+    }
+
+    /// A peer has checked the lineage that ends with `checked`. Returns true for its first response to this start.
+    pub(crate) fn on_checked(&mut self, peer: NodeId, checked: DiskEpoch) -> bool {
+        if self.stored.newest() == Some(checked) {
+            self.up_to_date.insert(peer);
+        }
+        self.responded.insert(peer)
+    }
+
+    /// A peer reports that a lineage lacked `seen`. Returns whether that proves a rollback; the peer may have checked an
+    /// outdated announcement.
+    pub(crate) fn confirm_rollback(&mut self, seen: DiskEpoch) -> bool {
+        let is_rollback = !self.history.lineage.includes(seen);
+        if is_rollback {
+            self.history.lineage.supersede(seen, self.token);
+        }
+        is_rollback
+    }
+
+    /// Records a rollback. Returns false if the node is already recovering from one.
+    pub(crate) fn begin_recovery(&mut self) -> bool {
+        self.alarms += 1;
+        self.store_immediately();
+        !std::mem::replace(&mut self.history.is_recovering, true)
+    }
+
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.history.is_recovering
+    }
+
+    /// A number that changes with every sign of a rollback.
+    pub(crate) fn alarms(&self) -> u64 {
+        self.alarms
+    }
+
+    /// Ends the recovery, unless there was a new sign of a rollback since `alarms` was read.
+    pub(crate) fn end_recovery(&mut self, alarms: u64) -> bool {
+        let is_over = alarms == self.alarms;
+        if is_over {
+            self.history.is_recovering = false;
+            self.store_immediately();
+        }
+        is_over
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DISK: DirectoryId = DirectoryId(7);
+    const PEER: NodeId = NodeId(2);
+
+    fn store(keeper: &mut HistoryKeeper, now_ms: u64) -> DiskHistory {
+        let history = keeper.begin_store(now_ms).unwrap();
+        keeper.on_stored(Some(history.lineage.clone()));
+        history
+    }
+
+    #[test]
+    fn an_epoch_is_announced_only_when_it_is_durable_and_an_idle_node_writes_nothing() {
+        let mut keeper = HistoryKeeper::new(DiskHistory::default(), 1);
+        keeper.begin_store(0).unwrap();
+        assert_eq!(keeper.announcement_for(PEER), None);
+        keeper.on_stored(None);
+        assert_eq!(keeper.announcement_for(PEER), None);
+        let stored = store(&mut keeper, limits::DISK_HISTORY_INTERVAL_MS);
+        assert_eq!(keeper.announcement_for(PEER), Some(stored.lineage));
+        assert_eq!(keeper.begin_store(u64::MAX / 2), None);
+    }
+
+    #[test]
+    fn an_epoch_that_was_only_read_from_the_disk_is_not_recorded() {
+        let first = store(&mut HistoryKeeper::new(DiskHistory::default(), 1), 0);
+        let mut peer = HistoryKeeper::new(DiskHistory::default(), 9);
+        assert_eq!(peer.check_peer(DISK, 2, &first.lineage), None);
+        assert_eq!(peer.history.seen(DISK), None);
+    }
+
+    #[test]
+    fn a_delayed_announcement_is_no_rollback() {
+        let mut keeper = HistoryKeeper::new(DiskHistory::default(), 1);
+        let old = store(&mut keeper, 0);
+        keeper.note_written();
+        let new = store(&mut keeper, limits::DISK_HISTORY_INTERVAL_MS);
+        let mut peer = HistoryKeeper::new(DiskHistory::default(), 9);
+        assert_eq!(peer.check_peer(DISK, 1, &new.lineage), None);
+        let seen = peer.check_peer(DISK, 1, &old.lineage).unwrap();
+        assert!(!keeper.confirm_rollback(seen));
+        assert!(HistoryKeeper::new(old, 2).confirm_rollback(seen));
+    }
+}

@@ -1,0 +1,154 @@
+//! Detects that this node's disk was restored from an older copy.
+//!
+//! Each node announces the lineage of its disk, and its peers compare it with the newest epoch that they have seen. If
+//! a peer has seen an epoch that the disk lacks, the disk has forgotten votes and acknowledgements. All its replicas are
+//! then suspended until `rollback_recovery` reinstates them.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use chronik_log::{DiskEpoch, DiskHistory, Lineage, LogError};
+use chronik_replica::{Host, ReplicaError, SyncMode};
+use chronik_wire::level::Level;
+use chronik_wire::types::{DirectoryId, NodeId};
+
+use super::Cluster;
+use super::disk_history::HistoryKeeper;
+use crate::counters::count;
+use crate::hosts::Hosts;
+use crate::internal_rpc::message::NodeMessage;
+use crate::node_state::NodeState;
+use crate::partitions::blocking;
+
+/// Loads the history of the disk. Runs on shard 0 before the first replica is opened.
+pub(crate) fn open(node: &NodeState, hosts: &Hosts) -> Result<(), ReplicaError> {
+    let disk = Arc::clone(hosts.own().borrow().disk());
+    let history = match DiskHistory::load(&*disk) {
+        Ok(history) => history,
+        Err(error @ LogError::Corrupt { .. }) => {
+            tracing::warn!(node = node.config.node.0, %error,
+                "cannot read the disk history; the peers will treat this disk as restored from a copy");
+            DiskHistory::default()
+        }
+        Err(source) => return Err(ReplicaError::Identity { source }),
+    };
+    if history.lineage.newest().is_some() && node.level() >= Level::V2 {
+        hosts.each(Host::hold_peers);
+    }
+    if history.is_recovering {
+        tracing::warn!(node = node.config.node.0, "resuming the recovery from a disk rollback");
+        hosts.each(Host::suspend_votes);
+    }
+    node.disk_history(|keeper| *keeper = HistoryKeeper::new(history, node.config.incarnation));
+    Ok(())
+}
+
+impl Cluster {
+    /// At the start and every heartbeat interval, on shard 0: stores the history if that is due, and starts a recovery.
+    pub(crate) fn maintain_disk_history(self: &Rc<Self>) {
+        self.start_recovery_if_due();
+        if self.node.level() < Level::V2 {
+            return;
+        }
+        let now_ms = self.runtime.now_ms();
+        let Some(history) = self.node.disk_history(|keeper| keeper.begin_store(now_ms)) else { return };
+        let host = self.hosts.own().borrow();
+        let (disk, is_instant) = (Arc::clone(host.disk()), host.config().sync == SyncMode::Inline);
+        drop(host);
+        let store = move || history.store(&*disk).map(|()| history.lineage);
+        if is_instant {
+            return self.on_history_stored(Some(store()));
+        }
+        let (cluster, stored) = (Rc::clone(self), blocking::run(&*self.runtime, store));
+        self.runtime.spawn(Box::pin(async move {
+            cluster.on_history_stored(stored.await);
+            cluster.maintain_disk_history();
+        }));
+    }
+
+    fn on_history_stored(&self, result: Option<Result<Lineage, LogError>>) {
+        // The replicas report a full or failing disk; the write is retried.
+        if let Some(Err(error)) = &result {
+            tracing::debug!(node = self.node.config.node.0, %error, "cannot store the disk history");
+        }
+        self.node.disk_history(|keeper| keeper.on_stored(result.and_then(Result::ok)));
+        let live = self.node.view(|view| view.live_peers());
+        live.into_iter().for_each(|peer| self.announce_disk_history(peer));
+    }
+
+    /// Sends the lineage of this disk to every known node. Later announcements follow the heartbeats of each peer.
+    pub(crate) fn announce_disk_history_to_all(&self) {
+        self.others().for_each(|peer| self.announce_disk_history(peer));
+    }
+
+    /// Sends the lineage of this disk to a peer that has not checked it yet.
+    pub(super) fn announce_disk_history(&self, peer: NodeId) {
+        if let Some(lineage) = self.node.disk_history(|keeper| keeper.announcement_for(peer))
+            && let Some(directory) = self.node.bootstrap(|bootstrap| bootstrap.directory())
+        {
+            let incarnation = self.node.config.incarnation;
+            self.node.send(peer, NodeMessage::DiskHistory { incarnation, directory, lineage });
+        }
+    }
+
+    /// A peer announces the lineage of its disk.
+    pub(crate) fn on_disk_history(
+        self: &Rc<Self>,
+        from: NodeId,
+        incarnation: u64,
+        directory: DirectoryId,
+        lineage: &Lineage,
+    ) {
+        let Some(checked) = lineage.newest() else { return };
+        let missing = self.node.disk_history(|keeper| keeper.check_peer(directory, incarnation, lineage));
+        self.node.send(from, NodeMessage::DiskHistoryReply { incarnation, checked, missing });
+        self.maintain_disk_history();
+    }
+
+    /// A peer has checked the lineage that this node announced as `incarnation`.
+    pub(crate) fn on_disk_history_reply(
+        self: &Rc<Self>,
+        from: NodeId,
+        incarnation: u64,
+        checked: DiskEpoch,
+        missing: Option<DiskEpoch>,
+    ) {
+        if incarnation != self.node.config.incarnation {
+            return;
+        }
+        if missing.is_some_and(|seen| self.node.disk_history(|keeper| keeper.confirm_rollback(seen))) {
+            self.on_rollback(&format!("node {from} has seen a later state of it"));
+            self.maintain_disk_history();
+        }
+        // After the suspension, so that no held message gets a vote or an acknowledgement.
+        if self.node.disk_history(|keeper| keeper.on_checked(from, checked)) {
+            self.hosts.each(move |host| host.release_peer(from));
+        }
+    }
+
+    /// After a turn of any shard.
+    pub(crate) fn note_disk_activity(&self) {
+        let activity = self.hosts.own().borrow_mut().take_disk_activity();
+        if activity.has_written {
+            self.node.disk_history(HistoryKeeper::note_written);
+        }
+        if activity.has_lost_entries {
+            self.on_rollback("a replica lacks entries that it had acknowledged");
+        }
+    }
+
+    fn on_rollback(&self, evidence: &str) {
+        if !self.node.disk_history(HistoryKeeper::begin_recovery) {
+            return;
+        }
+        count(&self.node.counters.disk_rollbacks);
+        tracing::error!(
+            node = self.node.config.node.0,
+            "this node's disk was restored from an older copy or cloned: {evidence}; its replicas do not vote until \
+             they have caught up, which requires all other nodes to run; partitions with one replica have lost the \
+             records written since the copy; if all nodes were restored, stop them, create the file node/accept-data-loss \
+             in every data directory and start them again"
+        );
+        self.hosts.each(Host::suspend_votes);
+    }
+}

@@ -1,0 +1,138 @@
+//! Gives the replicas of a rolled-back disk their votes back, each when that is safe.
+//!
+//! With three or more voters, a replica must pass the read gate, which only a majority without it can open. With two,
+//! every decision needs the other voter, which has forgotten nothing. A single replica is the best copy that exists.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use chronik_metadata::MetaImage;
+use chronik_replica::Host;
+use chronik_wire::types::{NodeId, PartitionKey};
+use futures_util::{StreamExt, stream};
+
+use super::Cluster;
+use crate::limits;
+
+/// A replica that this node must have.
+struct Expected {
+    key: PartitionKey,
+    /// Which member it is; `None` for the metadata partition, whose directory is never replaced.
+    generation: Option<u32>,
+    /// The nodes that belong to its group now. The replica's own list may be as old as the copy.
+    nodes: Vec<NodeId>,
+    /// The leader that has announced itself.
+    leader: Option<NodeId>,
+    live: Vec<NodeId>,
+}
+
+/// The next step for one replica.
+enum Step {
+    Done,
+    Wait,
+    PassGate,
+    Reinstate,
+}
+
+impl Expected {
+    fn next_step(&self, host: &mut Host) -> Step {
+        let replica = host.replica(self.key).filter(|replica| {
+            self.generation.is_none_or(|generation| generation == replica.member().generation)
+        });
+        let Some(replica) = replica else { return Step::Wait };
+        if !replica.is_suspended() {
+            return Step::Done;
+        }
+        let voters: BTreeSet<NodeId> = replica.membership().voters.iter().map(|voter| voter.node).collect();
+        // A voter that is cut off may be a candidate that still counts on a vote which this disk has forgotten.
+        let are_all_live = voters.iter().all(|voter| self.live.contains(voter));
+        if are_all_live && voters.len() <= 2 && self.nodes.iter().all(|node| voters.contains(node)) {
+            return Step::Reinstate;
+        }
+        if are_all_live && replica.leader().is_some() {
+            return Step::PassGate;
+        }
+        if let Some(leader) = self.leader.filter(|_| replica.leader().is_none()) {
+            host.wake_leader(self.key, leader);
+        }
+        Step::Wait
+    }
+}
+
+impl Cluster {
+    /// Starts the recovery task unless it runs or the disk needs none.
+    pub(super) fn start_recovery_if_due(self: &Rc<Self>) {
+        if self.node.is_recovering_from_rollback() && !self.runs_recovery.replace(true) {
+            self.runtime.spawn(Box::pin(Rc::clone(self).recover()));
+        }
+    }
+
+    async fn recover(self: Rc<Self>) {
+        loop {
+            let alarms = self.node.disk_history(|keeper| keeper.alarms());
+            if self.reinstate_all().await && self.node.disk_history(|keeper| keeper.end_recovery(alarms)) {
+                break;
+            }
+            self.runtime.sleep_until(self.runtime.now_ms() + limits::ROLLBACK_RECOVERY_PAUSE_MS).await;
+        }
+        tracing::info!(
+            node = self.node.config.node.0,
+            "recovered from the disk rollback; all replicas vote again"
+        );
+        self.runs_recovery.set(false);
+    }
+
+    /// One pass over the replicas. Returns true if none is left.
+    async fn reinstate_all(&self) -> bool {
+        let image = self.node.image();
+        // Older metadata does not list all replicas that this disk has had.
+        let is_current = self.node.start.registered_by(image.offset);
+        let mut results = stream::iter(self.expected_replicas(&image, is_current))
+            .map(|expected| self.reinstate(expected))
+            .buffer_unordered(limits::REPLICAS_RECOVERING_MAX);
+        let mut is_done = is_current;
+        while let Some(is_reinstated) = results.next().await {
+            is_done &= is_reinstated;
+        }
+        if is_done {
+            for ended in self.hosts.ask_each(Host::end_suspension) {
+                is_done &= ended.await == Ok(true);
+            }
+        }
+        is_done
+    }
+
+    fn expected_replicas(&self, image: &MetaImage, is_current: bool) -> Vec<Expected> {
+        let own = self.node.config.node;
+        self.node.view(|view| {
+            let expected = |key, generation, nodes| {
+                let leader = view.leader(key).map(|(leader, _)| leader).filter(|leader| *leader != own);
+                Expected { key, generation, nodes, leader, live: view.live() }
+            };
+            let partitions = image.partitions_of(own).filter(|_| is_current).map(|(key, _, assignment)| {
+                let generation = assignment.member(own).map(|member| member.generation);
+                expected(key, generation, assignment.replicas.clone())
+            });
+            std::iter::once(expected(PartitionKey::META, None, view.live())).chain(partitions).collect()
+        })
+    }
+
+    /// Returns true if the replica votes now.
+    async fn reinstate(&self, expected: Expected) -> bool {
+        let key = expected.key;
+        match self.hosts.with(key, move |host| expected.next_step(host)).await {
+            Ok(Step::Done) => return true,
+            Ok(Step::Wait) | Err(_) => return false,
+            Ok(Step::Reinstate) => {}
+            Ok(Step::PassGate) => {
+                let deadline_ms = self.runtime.now_ms() + self.node.config.gate_cap_ms;
+                let entered = self.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)).await;
+                let Ok(gate) = entered else { return false };
+                if !matches!(gate.await, Ok(Ok(_))) {
+                    return false;
+                }
+            }
+        }
+        self.hosts.with(key, move |host| host.reinstate(key)).await.is_ok()
+    }
+}

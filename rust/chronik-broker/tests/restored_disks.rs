@@ -1,0 +1,234 @@
+//! A node whose disk was restored from an older copy does not vote until it has caught up.
+
+use crate::harness::client::{one, values};
+use crate::harness::{Options, TestCluster};
+use chronik_log::{Disk, DiskImage, UnsyncedPolicy, is_marked_diverged};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::types::NodeId;
+
+const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+const RESTORED: NodeId = NodeId(3);
+/// Longer than any election, and than two epochs of a disk.
+const LONG_MS: u64 = 3_000;
+
+fn cluster(nodes: i32) -> TestCluster {
+    let mut cluster = TestCluster::start(nodes, &Options::default());
+    cluster.create_topic("t", 1, &[]);
+    assert_eq!(cluster.send("t", "a"), 0);
+    cluster.pass_ms(LONG_MS);
+    cluster
+}
+
+fn rollbacks(cluster: &TestCluster) -> Vec<u64> {
+    cluster.nodes.values().map(|node| node.counted()["disk_rollbacks"]).collect()
+}
+
+fn is_recovering(cluster: &TestCluster, node: NodeId) -> bool {
+    cluster.node(node).broker.node().is_recovering_from_rollback()
+}
+
+fn copy_stopped(cluster: &mut TestCluster, node: NodeId) -> DiskImage {
+    cluster.kill(node);
+    cluster.disk_of_dead(node).image()
+}
+
+fn restore(cluster: &mut TestCluster, node: NodeId, copy: &DiskImage) {
+    cluster.kill(node);
+    cluster.disk_of_dead(node).load(copy);
+}
+
+/// The leader of topic `t` as a node knows it.
+fn leader_at(cluster: &TestCluster, node: NodeId) -> Option<NodeId> {
+    let state = cluster.node(node).broker.node();
+    let (key, _) = state.image().topic("t")?.keyed_partitions().next()?;
+    state.view(|view| view.leader(key)).map(|(leader, _)| leader)
+}
+
+fn write(cluster: &mut TestCluster, via: NodeId, value: &str) {
+    cluster.pass_ms(LONG_MS);
+    let leader = leader_at(cluster, via).expect("a leader");
+    assert_eq!(cluster.produce(leader, "t", one(value)).error_code, ErrorCode::NONE);
+}
+
+fn assert_holds(cluster: &mut TestCluster, node: NodeId, expected: &[&str]) {
+    let data = cluster.fetch(node, "t", 0, 1_000);
+    assert_eq!(data.error_code, ErrorCode::NONE, "node {node}");
+    assert_eq!(values(&data), expected, "node {node}");
+}
+
+#[test]
+fn a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record() {
+    let mut cluster = cluster(3);
+    let copy = copy_stopped(&mut cluster, RESTORED);
+    cluster.restart(RESTORED);
+    cluster.pass_ms(200);
+    cluster.kill(NodeId(2));
+    write(&mut cluster, RESTORED, "b");
+    cluster.kill(NodeId(1));
+    restore(&mut cluster, RESTORED, &copy);
+    cluster.restart(NodeId(2));
+    cluster.restart(RESTORED);
+    cluster.pass_ms(LONG_MS);
+    assert_eq!(rollbacks(&cluster), [0, 1]);
+    assert_eq!(leader_at(&cluster, NodeId(2)), None, "a node without the record leads");
+
+    // The peer has accepted the new lineage by now; the disk itself remembers that it must not vote.
+    cluster.kill(RESTORED);
+    cluster.disk_of_dead(RESTORED).crash(UnsyncedPolicy::Drop);
+    cluster.restart(RESTORED);
+    cluster.pass_ms(LONG_MS);
+    assert_eq!(leader_at(&cluster, NodeId(2)), None, "a restart brings the vote back");
+
+    cluster.restart(NodeId(1));
+    cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
+    cluster.pass_ms(LONG_MS);
+    assert_eq!(rollbacks(&cluster), [0, 0, 0], "node 1 reports the same rollback again");
+    cluster.kill(NodeId(1));
+    write(&mut cluster, RESTORED, "c");
+    assert_holds(&mut cluster, RESTORED, &["a", "b", "c"]);
+}
+
+#[test]
+fn a_copy_of_a_running_node_is_detected_each_time_it_is_restored() {
+    let mut cluster = cluster(3);
+    let copy = cluster.node(RESTORED).disk.image();
+    cluster.create_topic("later", 2, &[]);
+    write(&mut cluster, RESTORED, "b");
+    for _ in 0..2 {
+        cluster.pass_ms(LONG_MS);
+        restore(&mut cluster, RESTORED, &copy);
+        cluster.pass_ms(LONG_MS);
+        cluster.restart(RESTORED);
+        cluster.wait_for("the detection", |cluster| is_recovering(cluster, RESTORED));
+        cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
+        assert_eq!(rollbacks(&cluster), [0, 0, 1]);
+        assert_holds(&mut cluster, RESTORED, &["a", "b"]);
+    }
+}
+
+#[test]
+fn a_restored_node_of_two_recovers() {
+    for restored in [NodeId(1), NodeId(2)] {
+        let mut cluster = cluster(2);
+        let copy = cluster.node(restored).disk.image();
+        write(&mut cluster, restored, "b");
+        cluster.pass_ms(LONG_MS);
+        restore(&mut cluster, restored, &copy);
+        cluster.restart(restored);
+        cluster.wait_for("the detection", |cluster| is_recovering(cluster, restored));
+        cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, restored));
+        write(&mut cluster, restored, "c");
+        assert_holds(&mut cluster, restored, &["a", "b", "c"]);
+    }
+}
+
+#[test]
+fn at_level_1_the_leader_reveals_a_rollback_and_no_history_is_written() {
+    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
+    cluster.create_topic("t", 1, &[]);
+    cluster.pass_ms(LONG_MS);
+    let copy = cluster.node(RESTORED).disk.image();
+    write(&mut cluster, RESTORED, "b");
+    restore(&mut cluster, RESTORED, &copy);
+    cluster.restart(RESTORED);
+    cluster.wait_for("the detection", |cluster| is_recovering(cluster, RESTORED));
+    cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
+    assert_holds(&mut cluster, RESTORED, &["b"]);
+    assert!(!cluster.node(RESTORED).disk.list("node").unwrap().contains(&"history".to_owned()));
+}
+
+#[test]
+fn a_power_failure_at_any_write_is_no_rollback() {
+    let mut cluster = cluster(3);
+    for changes in 0..24 {
+        cluster.kill(RESTORED);
+        cluster.restart(RESTORED);
+        cluster.node(RESTORED).disk.cut_power_after(changes);
+        cluster.pass_ms(1_200);
+        assert_eq!(rollbacks(&cluster), [0, 0, 0]);
+        cluster.kill(RESTORED);
+        cluster.disk_of_dead(RESTORED).crash(UnsyncedPolicy::Drop);
+        cluster.restart(RESTORED);
+        cluster.pass_ms(200);
+        assert_eq!(rollbacks(&cluster), [0, 0, 0], "after {changes} changes");
+    }
+}
+
+#[test]
+fn restoring_all_nodes_to_one_instant_is_no_rollback_and_two_of_them_start_alone() {
+    let mut cluster = cluster(3);
+    let copies = NODES.map(|node| cluster.node(node).disk.image());
+    write(&mut cluster, RESTORED, "b");
+    cluster.pass_ms(LONG_MS);
+    NODES.into_iter().zip(&copies).for_each(|(node, copy)| restore(&mut cluster, node, copy));
+    NODES[1..].iter().for_each(|node| cluster.restart(*node));
+    write(&mut cluster, RESTORED, "c");
+    cluster.restart(NodeId(1));
+    cluster.pass_ms(LONG_MS);
+    assert_eq!(rollbacks(&cluster), [0, 0, 0]);
+    assert_holds(&mut cluster, NodeId(1), &["a", "c"]);
+}
+
+#[test]
+fn copies_of_different_times_start_once_the_operator_accepts_the_loss() {
+    let mut cluster = cluster(3);
+    let copies = NODES.map(|node| {
+        write(&mut cluster, node, "b");
+        cluster.pass_ms(LONG_MS);
+        cluster.node(node).disk.image()
+    });
+    NODES.into_iter().zip(&copies).for_each(|(node, copy)| restore(&mut cluster, node, copy));
+    NODES.into_iter().for_each(|node| cluster.restart(node));
+    cluster.pass_ms(LONG_MS);
+    assert_eq!(rollbacks(&cluster), [1, 1, 0]);
+    for node in NODES {
+        cluster.kill(node);
+        cluster.disk_of_dead(node).create("node", "accept-data-loss").unwrap();
+    }
+    NODES.into_iter().for_each(|node| cluster.restart(node));
+    write(&mut cluster, RESTORED, "c");
+    assert_eq!(rollbacks(&cluster), [0, 0, 0]);
+}
+
+/// Node 2 was down from before the copy until after the restore, so no running node can know of the rollback.
+#[test]
+fn a_split_that_no_peer_could_prevent_is_repaired_and_the_minority_keeps_its_files() {
+    let mut cluster = cluster(3);
+    let key = cluster.key("t", 0);
+    cluster.kill(NodeId(2));
+    cluster.pass_ms(LONG_MS);
+    let copy = cluster.node(RESTORED).disk.image();
+    write(&mut cluster, RESTORED, "b");
+    cluster.pass_ms(LONG_MS);
+    cluster.kill(NodeId(1));
+    restore(&mut cluster, RESTORED, &copy);
+    cluster.restart(NodeId(2));
+    cluster.restart(RESTORED);
+    write(&mut cluster, RESTORED, "c");
+
+    cluster.restart(NodeId(1));
+    cluster.wait_for("a new replica", |cluster| {
+        let host = cluster.node(NodeId(1)).host.borrow();
+        host.replica(key).is_some_and(|replica| replica.member().generation > 0)
+    });
+    cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
+    write(&mut cluster, RESTORED, "d");
+    for node in NODES {
+        assert_holds(&mut cluster, node, &["a", "c", "d"]);
+    }
+    cluster.kill(NodeId(1));
+    cluster.restart(NodeId(1));
+    cluster.pass_ms(LONG_MS);
+    let directory = format!("{}-{}", key.topic, key.partition);
+    assert!(is_marked_diverged(&cluster.node(NodeId(1)).disk, &directory).unwrap());
+}
+
+/// With its bug planted each of these scenarios fails.
+#[cfg(feature = "mutants")]
+#[test]
+fn the_scenarios_above_kill_their_bugs() {
+    use crate::harness::killed;
+    use chronik_mutants::Mutant;
+
+    killed(Mutant::RestoredDiskVotes, a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record);
+}

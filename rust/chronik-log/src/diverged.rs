@@ -1,0 +1,27 @@
+//! The marker of a log that differs from the majority of its replicas.
+//!
+//! Such a log may hold the only copy of acknowledged records. A marked log does not open, and its directory is left for
+//! the operator to inspect and delete.
+
+use crate::disk::{Disk, DiskError};
+
+/// An empty file in the directory of the log.
+pub(crate) const MARKER_FILE: &str = "diverged";
+
+/// Marks the log in `dir`, durably.
+///
+/// # Errors
+/// The disk fails.
+pub fn mark_diverged(disk: &dyn Disk, dir: &str) -> Result<(), DiskError> {
+    disk.create_dir(dir)?;
+    disk.create_anew(dir, MARKER_FILE)?.sync()?;
+    disk.sync_dir(dir)
+}
+
+/// Whether the log in `dir` is marked.
+///
+/// # Errors
+/// The directory cannot be listed.
+pub fn is_marked_diverged(disk: &dyn Disk, dir: &str) -> Result<bool, DiskError> {
+    Ok(disk.list(dir)?.iter().any(|name| name == MARKER_FILE))
+}

@@ -1,0 +1,284 @@
+//! The history of a disk, by which a disk that was restored from an older copy is told from the current one.
+//!
+//! A disk advances its [`DiskEpoch`] at every start of its node and periodically while the node writes. It stores each
+//! epoch before other nodes learn of it, and they store the newest one that they have seen. An epoch that a peer has
+//! seen and that is missing from the disk's [`Lineage`] therefore proves a rollback: no crash can remove it.
+//!
+//! The file `node/history` holds the record twice and is replaced as a whole, so a hard-link backup keeps its own copy.
+
+use bytes::{BufMut, Bytes, BytesMut};
+use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong};
+use chronik_wire::types::DirectoryId;
+
+use crate::disk::Disk;
+use crate::error::LogError;
+use crate::limits::{HISTORY_PEERS_MAX, HISTORY_STARTS_MAX};
+
+const DIR: &str = "node";
+const FILE: &str = "history";
+const TEMPORARY_FILE: &str = "history.tmp";
+const MAGIC: [u8; 8] = *b"CHRHIST1";
+/// Each copy fills whole sectors, so that one bad sector cannot affect both.
+const SECTOR_BYTES: usize = 512;
+/// Larger than any valid file.
+const FILE_BYTES_MAX: u64 = 64 * 1024;
+
+/// A point in the history of a disk.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DiskEpoch {
+    /// How many rollbacks the disk has detected. Each one begins a new lineage, which supersedes all earlier ones.
+    pub rollbacks: u32,
+    /// The number of this start of the node within the lineage.
+    pub start: u64,
+    /// A random number drawn at this start. It distinguishes two starts from the same copy.
+    pub token: u64,
+    /// How often the epoch was advanced since this start.
+    pub step: u64,
+}
+
+impl DiskEpoch {
+    const BYTES: usize = 4 + 3 * 8;
+
+    /// Appends the encoded epoch to `out`.
+    pub fn encode(&self, out: &mut BytesMut) {
+        out.put_u32(self.rollbacks);
+        out.put_u64(self.start);
+        out.put_u64(self.token);
+        out.put_u64(self.step);
+    }
+
+    /// Reads one epoch.
+    ///
+    /// # Errors
+    /// The input ends early.
+    pub fn decode(reader: &mut Reader) -> Result<DiskEpoch, DecodeError> {
+        reader.at("disk epoch");
+        Ok(DiskEpoch {
+            rollbacks: reader.read_u32()?,
+            start: reader.read_u64()?,
+            token: reader.read_u64()?,
+            step: reader.read_u64()?,
+        })
+    }
+}
+
+/// The last epoch of each recent start, oldest first.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Lineage(Vec<DiskEpoch>);
+
+impl Lineage {
+    /// The current epoch; `None` before the first start.
+    pub fn newest(&self) -> Option<DiskEpoch> {
+        self.0.last().copied()
+    }
+
+    /// False if the disk cannot have passed through `seen`. An epoch older than all recorded starts is accepted.
+    pub fn includes(&self, seen: DiskEpoch) -> bool {
+        let Some(oldest) = self.0.first() else { return false };
+        let reached = |own: &DiskEpoch| {
+            (own.rollbacks, own.start, own.token) == (seen.rollbacks, seen.start, seen.token)
+                && own.step >= seen.step
+        };
+        (seen.rollbacks, seen.start) < (oldest.rollbacks, oldest.start) || self.0.iter().any(reached)
+    }
+
+    /// Adds a start of the node.
+    pub fn start(&mut self, token: u64) {
+        let previous = self.newest().unwrap_or_default();
+        if self.0.len() >= HISTORY_STARTS_MAX {
+            self.0.remove(0);
+        }
+        self.0.push(DiskEpoch { start: previous.start.saturating_add(1), token, step: 0, ..previous });
+    }
+
+    /// Advances the epoch of the current start.
+    pub fn step(&mut self) {
+        if let Some(newest) = self.0.last_mut() {
+            newest.step = newest.step.saturating_add(1);
+        }
+    }
+
+    /// Begins a new lineage that supersedes both this one and the one that contains `lost`.
+    pub fn supersede(&mut self, lost: DiskEpoch, token: u64) {
+        let rollbacks = lost.rollbacks.max(self.newest().unwrap_or_default().rollbacks).saturating_add(1);
+        self.0 = vec![DiskEpoch { rollbacks, start: 1, token, step: 0 }];
+    }
+
+    /// Appends the encoded lineage to `out`.
+    pub fn encode(&self, out: &mut BytesMut) {
+        put_unsigned_varlong(out, self.0.len() as u64);
+        self.0.iter().for_each(|epoch| epoch.encode(out));
+    }
+
+    /// Reads one lineage.
+    ///
+    /// # Errors
+    /// The input ends early or lists too many starts.
+    pub fn decode(reader: &mut Reader) -> Result<Lineage, DecodeError> {
+        reader.at("disk lineage");
+        let count = reader.read_count(HISTORY_STARTS_MAX, DiskEpoch::BYTES)?;
+        (0..count).map(|_| DiskEpoch::decode(reader)).collect::<Result<_, _>>().map(Lineage)
+    }
+}
+
+/// The contents of `node/history`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DiskHistory {
+    /// The epochs of this disk.
+    pub lineage: Lineage,
+    /// Whether this disk was rolled back and some of its replicas have not caught up yet.
+    pub is_recovering: bool,
+    /// The newest epoch seen of each other disk, least recently updated first.
+    peers: Vec<(DirectoryId, DiskEpoch)>,
+}
+
+impl DiskHistory {
+    /// The newest epoch seen of another disk.
+    pub fn seen(&self, directory: DirectoryId) -> Option<DiskEpoch> {
+        self.peers.iter().find(|(known, _)| *known == directory).map(|(_, epoch)| *epoch)
+    }
+
+    /// Records the newest epoch of another disk.
+    pub fn set_seen(&mut self, directory: DirectoryId, epoch: DiskEpoch) {
+        self.peers.retain(|(known, _)| *known != directory);
+        if self.peers.len() >= HISTORY_PEERS_MAX {
+            self.peers.remove(0);
+        }
+        self.peers.push((directory, epoch));
+    }
+
+    /// Reads the history. It is empty if the disk has none.
+    ///
+    /// # Errors
+    /// The disk fails, or both copies of the record are corrupt.
+    pub fn load(disk: &dyn Disk) -> Result<DiskHistory, LogError> {
+        if !disk.list(DIR)?.iter().any(|name| name == FILE) {
+            return Ok(DiskHistory::default());
+        }
+        let file = disk.open(DIR, FILE)?;
+        let length = file.len().min(FILE_BYTES_MAX) as usize;
+        let bytes = file.read_at(0, length, length)?;
+        DiskHistory::decode(bytes.clone())
+            .or_else(|_| DiskHistory::decode(bytes.slice(length / 2..)))
+            .map_err(|error| LogError::corrupt(format!("{DIR}/{FILE}"), 0, error))
+    }
+
+    /// Replaces the stored history, durably and atomically.
+    ///
+    /// # Errors
+    /// The disk fails. Either the previous or the new history is stored then.
+    pub fn store(&self, disk: &dyn Disk) -> Result<(), LogError> {
+        let copy = self.encode();
+        disk.create_dir(DIR)?;
+        let file = disk.create_anew(DIR, TEMPORARY_FILE)?;
+        file.append(&[copy.clone(), copy])?;
+        file.sync()?;
+        disk.rename(DIR, TEMPORARY_FILE, FILE)?;
+        Ok(disk.sync_dir(DIR)?)
+    }
+
+    /// Ends the recovery of a stopped node's disk, and forgets what it has seen of other disks. Done on every node, this
+    /// lets a cluster start from copies that were taken at different times.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn accept_rollbacks(disk: &dyn Disk) -> Result<(), LogError> {
+        match DiskHistory::load(disk) {
+            Ok(DiskHistory { lineage, .. }) if lineage.newest().is_some() => {
+                DiskHistory { lineage, ..DiskHistory::default() }.store(disk)
+            }
+            Ok(_) | Err(LogError::Corrupt { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn encode(&self) -> Bytes {
+        let mut out = BytesMut::from(&MAGIC[..]);
+        out.put_u8(u8::from(self.is_recovering));
+        self.lineage.encode(&mut out);
+        put_unsigned_varlong(&mut out, self.peers.len() as u64);
+        for (directory, epoch) in &self.peers {
+            out.put_u128(directory.0);
+            epoch.encode(&mut out);
+        }
+        let crc = crc32c::crc32c(&out);
+        out.put_u32(crc);
+        out.resize(out.len().next_multiple_of(SECTOR_BYTES), 0);
+        out.freeze()
+    }
+
+    /// Reads one copy and ignores the bytes after it.
+    fn decode(bytes: Bytes) -> Result<DiskHistory, DecodeError> {
+        let mut reader = Reader::new(bytes.clone());
+        reader.at("disk history");
+        if reader.take(MAGIC.len())? != MAGIC[..] {
+            return Err(DecodeError::inconsistent("history file has an invalid magic number"));
+        }
+        let is_recovering = reader.read_u8()? != 0;
+        let lineage = Lineage::decode(&mut reader)?;
+        let count = reader.read_count(HISTORY_PEERS_MAX, 16 + DiskEpoch::BYTES)?;
+        let peer = |_| Ok((DirectoryId(reader.read_u128()?), DiskEpoch::decode(&mut reader)?));
+        let peers = (0..count).map(peer).collect::<Result<_, DecodeError>>()?;
+        let crc = crc32c::crc32c(&bytes[..bytes.len() - reader.remaining()]);
+        if reader.read_u32()? != crc {
+            return Err(DecodeError::inconsistent("history file has a CRC mismatch"));
+        }
+        Ok(DiskHistory { lineage, is_recovering, peers })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{MemDisk, UnsyncedPolicy};
+
+    fn started(tokens: impl IntoIterator<Item = u64>) -> Lineage {
+        let mut lineage = Lineage::default();
+        tokens.into_iter().for_each(|token| lineage.start(token));
+        lineage
+    }
+
+    #[test]
+    fn a_copy_lacks_the_later_epochs_however_often_it_is_started() {
+        let copy = started([1, 2]);
+        let (mut stepped, mut restarted) = (copy.clone(), copy.clone());
+        stepped.step();
+        restarted.start(3);
+        for original in [stepped, restarted] {
+            let seen = original.newest().unwrap();
+            assert!(original.includes(seen) && original.includes(copy.newest().unwrap()));
+            let mut restored = copy.clone();
+            for token in 10..20 {
+                assert!(!restored.includes(seen));
+                restored.start(token);
+                restored.step();
+            }
+            restored.supersede(seen, 20);
+            assert!(restored.includes(seen));
+            assert!(!original.includes(restored.newest().unwrap()));
+        }
+    }
+
+    #[test]
+    fn an_epoch_older_than_the_recorded_starts_is_accepted() {
+        let seen = started([0]).newest().unwrap();
+        assert!(started(0..2 * HISTORY_STARTS_MAX as u64).includes(seen));
+    }
+
+    #[test]
+    fn the_largest_history_survives_a_crash_and_one_corrupt_copy() {
+        let lineage = started(0..2 * HISTORY_STARTS_MAX as u64);
+        let mut history = DiskHistory { lineage, is_recovering: true, peers: Vec::new() };
+        for directory in 0..2 * HISTORY_PEERS_MAX as u128 {
+            history.set_seen(DirectoryId(directory), DiskEpoch::default());
+        }
+        let disk = MemDisk::new();
+        assert_eq!(DiskHistory::load(&disk).unwrap(), DiskHistory::default());
+        history.store(&disk).unwrap();
+        disk.crash(UnsyncedPolicy::Drop);
+        assert!(disk.flip_bit(DIR, FILE, 20, 0));
+        assert_eq!(DiskHistory::load(&disk).unwrap(), history);
+        assert!(disk.flip_bit(DIR, FILE, disk.file_bytes(DIR, FILE).unwrap() / 2 + 20, 0));
+        assert!(matches!(DiskHistory::load(&disk), Err(LogError::Corrupt { .. })));
+    }
+}

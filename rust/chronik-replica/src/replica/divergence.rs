@@ -1,0 +1,339 @@
+//! Detects replicas whose committed logs differ, and stops those in the minority.
+//!
+//! 1. A leader sends a [`Checkpoint`] to its followers before each probe, periodically, when it hibernates, and with
+//!    every ReadIndex response. A follower compares it when it has applied that entry, before any waiting read passes.
+//! 2. A follower that finds a mismatch, or a conflicting append (see `raft_member/conflicts`), is *in conflict*. It
+//!    rejects reads, ignores that leader, and reports the mismatch. It changes nothing on its disk.
+//! 3. The leader then has all followers compare, and keeps a [`Tally`]. Whichever side is in the minority has
+//!    *diverged*: it stops, and is replaced like a corrupt replica, but its directory is kept.
+//! 4. A conflict ends when the replica's log matches that of a later leader.
+//!
+//! At level 1 no message can be sent, so a conflict stays undecided.
+
+use chronik_log::{Index, Term, mark_diverged};
+use chronik_mutants::{Mutant, planted};
+use chronik_wire::level::Level;
+use chronik_wire::types::{NodeId, PartitionKey};
+use raft::eraftpb::{Message, MessageType};
+
+use super::{Replica, stop, suspension};
+use crate::checksum::Checkpoint;
+use crate::entry::Control;
+use crate::gate::GateErrorKind;
+use crate::ids::node_of;
+use crate::limits;
+use crate::message::{Comparison, ReplicaMessage};
+use crate::shared::Shared;
+use crate::tally::Tally;
+
+/// A leader in one term.
+#[derive(Clone, Copy, Debug)]
+struct Leader {
+    id: u64,
+    term: Term,
+}
+
+/// A leader's checkpoint, to be compared with this log.
+#[derive(Clone, Copy, Debug)]
+struct Check {
+    leader: Leader,
+    checkpoint: Checkpoint,
+    wants_reply: bool,
+}
+
+/// This log differs from that of a leader, at or before `index`.
+#[derive(Clone, Copy, Debug)]
+struct Conflict {
+    leader: u64,
+    index: Index,
+}
+
+/// What a replica knows about differences between its log and the others.
+#[derive(Debug, Default)]
+pub(super) struct Divergence {
+    /// Checks whose entries are not applied yet.
+    pending: Vec<Check>,
+    conflict: Option<Conflict>,
+    has_diverged: bool,
+    /// Used only while this replica leads.
+    tally: Tally,
+    ticks_until_check: usize,
+}
+
+impl Divergence {
+    pub(super) fn on_leader_change(&mut self) {
+        (self.tally, self.ticks_until_check) = (Tally::default(), 0);
+    }
+
+    /// Whether this replica must reject reads.
+    pub(super) fn is_in_conflict(&self) -> bool {
+        self.conflict.is_some()
+    }
+
+    /// Whether a difference is known and no majority has decided it yet.
+    pub(super) fn is_undecided(&self) -> bool {
+        self.conflict.is_some() || self.tally.is_open()
+    }
+
+    /// Whether this leader knows that the log of a member differs from its own.
+    pub(super) fn differs_from(&self, member: u64) -> bool {
+        self.tally.differs(member)
+    }
+}
+
+impl Replica {
+    /// Checks a Raft message against this log. Returns false if Raft must not receive it.
+    pub(super) fn screen_for_conflicts(&mut self, message: &Message, shared: &mut Shared) -> bool {
+        let is_from_leader = matches!(
+            message.get_msg_type(),
+            MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
+        );
+        if !is_from_leader {
+            if self.member.is_impossible_acknowledgement(message) {
+                self.record_mismatch(message.from, self.member.last_index(), shared);
+                return false;
+            }
+            return !self.divergence.differs_from(message.from);
+        }
+        let known = self.divergence.conflict.filter(|conflict| conflict.leader == message.from);
+        let index = known.map(|conflict| conflict.index).or_else(|| self.member.conflict_with(message));
+        let Some(index) = index.filter(|_| !planted(Mutant::DivergenceIgnored)) else { return true };
+        // Reporting it for every message makes up for lost reports.
+        self.enter_conflict(Leader { id: message.from, term: Term(message.term) }, index, shared);
+        false
+    }
+
+    /// A checkpoint arrived from `from`, which leads in `term`.
+    pub(super) fn on_checkpoint(
+        &mut self,
+        (from, term): (NodeId, Term),
+        checkpoint: Checkpoint,
+        wants_reply: bool,
+        shared: &mut Shared,
+    ) {
+        // The checkpoint of a probe arrives before the append that tells Raft who leads.
+        let is_following = self.member.other_leader() == Some(from);
+        let id = if is_following { self.member.leader_id() } else { self.member.id_of(from) };
+        if term < self.term() || id == raft::INVALID_ID {
+            return;
+        }
+        let check = Check { leader: Leader { id, term }, checkpoint, wants_reply };
+        if checkpoint.index <= self.applied() {
+            return self.compare(check, shared);
+        }
+        // The oldest checks stay, so that a follower that always lags still reaches one.
+        self.divergence.pending.truncate(limits::PENDING_CHECKPOINTS_MAX - 1);
+        self.divergence.pending.push(check);
+    }
+
+    /// Runs the checks that waited for the entry that was just applied.
+    pub(super) fn compare_applied(&mut self, shared: &mut Shared) {
+        let applied = self.applied();
+        let is_due = |check: &Check| check.checkpoint.index <= applied;
+        while let Some(position) = self.divergence.pending.iter().position(is_due) {
+            let check = self.divergence.pending.remove(position);
+            self.compare(check, shared);
+        }
+    }
+
+    fn compare(&mut self, Check { leader, checkpoint, wants_reply }: Check, shared: &mut Shared) {
+        let is_known = self.divergence.conflict.is_some_and(|conflict| conflict.leader == leader.id);
+        if is_known || planted(Mutant::DivergenceIgnored) {
+            return;
+        }
+        let index = checkpoint.index;
+        let Some(own) = self.member.checksum.at(index) else {
+            if self.member.checksum.current().is_none() {
+                self.reply(leader, index, Comparison::Unknown, shared);
+            }
+            return;
+        };
+        shared.counters.checksums_compared.increment();
+        if own != checkpoint.checksum {
+            return self.enter_conflict(leader, index, shared);
+        }
+        // A checkpoint in the leader's own term covers everything that was committed before it.
+        if self.divergence.is_in_conflict() && self.member.term_at(index.0) == Some(leader.term.0) {
+            self.end_conflict();
+        }
+        if wants_reply {
+            self.reply(leader, index, Comparison::Match, shared);
+        }
+    }
+
+    fn reply(&self, leader: Leader, index: Index, result: Comparison, shared: &mut Shared) {
+        if let Some(to) = node_of(leader.id).filter(|_| shared.level >= Level::V2) {
+            let (term, member) = (leader.term, self.member.id());
+            shared.send(to, self.key(), ReplicaMessage::ChecksumReply { term, member, index, result });
+        }
+    }
+
+    fn enter_conflict(&mut self, leader: Leader, index: Index, shared: &mut Shared) {
+        if self.divergence.conflict.replace(Conflict { leader: leader.id, index }).is_none() {
+            shared.counters.log_conflicts.increment();
+            tracing::error!(
+                key = ?self.key(),
+                node = %self.member.node(),
+                leader = node_of(leader.id).map(|node| node.0),
+                index = index.0,
+                "the committed log of this replica differs from the leader's, probably because a disk was restored \
+                 from a copy; the replica serves no reads until a majority decides which log to keep, so start all \
+                 nodes of the partition"
+            );
+            self.barriers.fail_all(GateErrorKind::Stopped, &self.member, shared);
+        }
+        self.reply(leader, index, Comparison::Mismatch, shared);
+    }
+
+    fn end_conflict(&mut self) {
+        self.divergence.conflict = None;
+        tracing::info!(key = ?self.key(), node = %self.member.node(), "the log conflict is resolved; serving reads again");
+    }
+
+    /// A leader's tick.
+    pub(super) fn tick_checksums(&mut self, shared: &mut Shared) {
+        let is_undecided = self.divergence.is_undecided();
+        if !self.member.leads() || shared.level < Level::V2 || !(self.member.is_confirmed() || is_undecided) {
+            return;
+        }
+        if self.member.checksum.current().is_none() && self.member.others().next().is_some() {
+            self.restart_checksum(self.applied(), shared);
+        }
+        let ticks_left = &mut self.divergence.ticks_until_check;
+        *ticks_left = ticks_left.saturating_sub(1);
+        if *ticks_left == 0 {
+            self.send_checksums(shared);
+        }
+    }
+
+    /// Sends this leader's checkpoint to all other members.
+    fn send_checksums(&mut self, shared: &mut Shared) {
+        let (wants_reply, config) = (self.divergence.is_undecided(), &shared.config);
+        self.divergence.ticks_until_check =
+            if wants_reply { config.heartbeat_ticks } else { config.election_ticks };
+        // Thousands of new groups may be elected at once, and their first entry is always the same no-op.
+        let is_useful = shared.level >= Level::V2 && (wants_reply || self.applied() > Index(1));
+        let Some(checkpoint) = self.member.checksum.checkpoint(self.applied()).filter(|_| is_useful) else {
+            return;
+        };
+        for node in self.member.others() {
+            let message = ReplicaMessage::Checksum { term: self.term(), checkpoint, wants_reply };
+            shared.send(node, self.key(), message);
+        }
+    }
+
+    /// Proposes a common starting point, because a replica does not know its checksum at `index`.
+    fn restart_checksum(&mut self, index: Index, shared: &mut Shared) {
+        if !self.controls.is_checksum_restart_pending(index) {
+            self.controls.request(Control::RestartChecksum);
+            self.member.wake_up(shared);
+            self.member.mark_dirty(shared);
+        }
+    }
+
+    /// The follower with Raft id `member` compared its log with this leader's, up to `index`.
+    pub(super) fn on_checksum_reply(
+        &mut self,
+        (from, term): (NodeId, Term),
+        (member, index): (u64, Index),
+        result: Comparison,
+        shared: &mut Shared,
+    ) {
+        if !self.member.leads() || term != self.term() || member != self.member.id_of(from) {
+            return;
+        }
+        match result {
+            Comparison::Match => {
+                self.divergence.tally.record_match(member, index);
+                self.decide(shared);
+            }
+            Comparison::Mismatch => self.record_mismatch(member, index, shared),
+            Comparison::Unknown => self.restart_checksum(index, shared),
+        }
+    }
+
+    fn record_mismatch(&mut self, member: u64, index: Index, shared: &mut Shared) {
+        let is_member = self.member.members().contains(member);
+        if is_member && self.divergence.tally.record_mismatch(member, index) {
+            shared.counters.log_conflicts.increment();
+            tracing::error!(
+                key = ?self.key(),
+                node = %self.member.node(),
+                follower = node_of(member).map(|node| node.0),
+                index = index.0,
+                "the committed log of a follower differs from this leader's, probably because a disk was restored \
+                 from a copy; a majority decides which log to keep, so start all nodes of the partition"
+            );
+            self.member.wake_up(shared);
+            self.send_checksums(shared);
+            self.decide(shared);
+        }
+    }
+
+    /// Stops the members that the tally shows to be in the minority.
+    fn decide(&mut self, shared: &mut Shared) {
+        let Replica { member, divergence, .. } = self;
+        let (tally, voters) = (&mut divergence.tally, member.members().voters());
+        if tally.is_leader_outvoted(voters) {
+            return self.stop_diverged(shared);
+        }
+        for outvoted in tally.take_outvoted(voters) {
+            if let Some(node) = node_of(outvoted) {
+                shared.send(node, member.key(), ReplicaMessage::Diverged { member: outvoted });
+            }
+        }
+        let is_supported = |conflict: Conflict| {
+            member.is_confirmed() && tally.is_leader_supported(voters, conflict.index.min(member.applied()))
+        };
+        if divergence.conflict.is_some_and(is_supported) {
+            self.end_conflict();
+        }
+    }
+
+    /// The member with Raft id `diverged` is in the minority.
+    pub(super) fn on_diverged(&mut self, from: NodeId, diverged: u64, shared: &mut Shared) {
+        if diverged == self.member.id() {
+            self.stop_diverged(shared);
+        } else if node_of(diverged) == Some(from) {
+            suspension::on_voter_diverged(self, diverged, shared);
+        }
+    }
+
+    /// A request for a vote shows a diverged replica that its group lacks a leader. A suspended voter may be the reason.
+    pub(super) fn announce_if_diverged(&self, received: &ReplicaMessage, shared: &mut Shared) {
+        let asks_for_vote = matches!(received, ReplicaMessage::Raft(message)
+            if message.get_msg_type() == MessageType::MsgRequestPreVote);
+        if self.divergence.has_diverged && asks_for_vote {
+            for node in self.member.other_voters() {
+                shared.send(node, self.key(), ReplicaMessage::Diverged { member: self.member.id() });
+            }
+        }
+    }
+
+    fn stop_diverged(&mut self, shared: &mut Shared) {
+        shared.counters.replicas_diverged.increment();
+        self.divergence.has_diverged = true;
+        let marked = mark_diverged(&*shared.disk, &self.dir);
+        let remedy = match &marked {
+            _ if self.key() == PartitionKey::META => {
+                "this is the cluster metadata, so stop the node, move its data directory aside and start it with \
+                 --join"
+                    .to_owned()
+            }
+            Ok(()) => "the replica will be replaced; inspect the directory with `chronik-server dump`, then delete it"
+                .to_owned(),
+            Err(error) => format!("cannot mark the directory ({error}); fix the disk and restart the node"),
+        };
+        let reason = format!(
+            "the committed log differs from that of the majority, and directory {} may hold acknowledged records \
+             that no other replica has; {remedy}",
+            self.dir
+        );
+        stop(self, reason, shared);
+        // Without the marker, the replacement would delete the directory.
+        if marked.is_ok() {
+            shared.damaged.push(self.key());
+            shared.mark_dirty(self.key());
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Messages that contradict this log in a way that Raft considers impossible.
+//!
+//! Raft assumes that committed entries never differ, and that equal index and term imply equal entries (Log Matching,
+//! section 5.3 of the paper). A disk that was restored from a copy breaks both assumptions. Raft then acknowledges
+//! entries that it does not have, or panics, so these checks run before it receives a message.
+
+use chronik_log::{Index, Term};
+use chronik_wire::level::Level;
+use chronik_wire::types::NodeId;
+use raft::ProgressState;
+use raft::eraftpb::{Entry, Message, MessageType};
+
+use super::RaftMember;
+use crate::message::ReplicaMessage;
+use crate::shared::Shared;
+use crate::{entry, limits};
+
+impl RaftMember {
+    /// An index at which a leader's append or snapshot proves that its log differs from this one.
+    pub(in crate::replica) fn conflict_with(&self, message: &Message) -> Option<Index> {
+        // A deposed leader may hold uncommitted entries that were replaced since.
+        if message.term < self.raw.raft.term {
+            return None;
+        }
+        match message.get_msg_type() {
+            MessageType::MsgAppend => self
+                .committed_conflict(message.index, message.log_term)
+                .or_else(|| message.get_entries().iter().find_map(|entry| self.entry_conflict(entry)))
+                .or_else(|| self.offset_conflict(message)),
+            MessageType::MsgSnapshot => {
+                let metadata = message.get_snapshot().get_metadata();
+                self.committed_conflict(metadata.index, metadata.term)
+            }
+            _ => None,
+        }
+    }
+
+    /// Precedes a probe with the checksum of the log that it continues. A follower with other entries of the same
+    /// terms then finds the difference before it appends to them or helps to confirm this leader.
+    pub(super) fn send_probe_checksum(&self, to: NodeId, message: &Message, shared: &mut Shared) {
+        let is_probe = message.get_msg_type() == MessageType::MsgAppend
+            && self.progress(message.to).is_some_and(|progress| progress.state == ProgressState::Probe);
+        if is_probe
+            && shared.level >= Level::V2
+            && let Some(checkpoint) = self.checksum.checkpoint(Index(message.index))
+            && checkpoint.index > Index::ZERO
+        {
+            let term = Term(message.term);
+            shared.send(to, self.key, ReplicaMessage::Checksum { term, checkpoint, wants_reply: false });
+        }
+    }
+
+    /// Whether a follower acknowledges entries that this leader has never had.
+    pub(in crate::replica) fn is_impossible_acknowledgement(&self, message: &Message) -> bool {
+        message.get_msg_type() == MessageType::MsgAppendResponse
+            && !message.reject
+            && self.leads()
+            && message.term == self.raw.raft.term
+            && message.index > self.last_index().0
+    }
+
+    /// The term of an entry. Raft reports 0 for an index outside the log.
+    pub(in crate::replica) fn term_at(&self, index: u64) -> Option<u64> {
+        self.raw.raft.raft_log.term(index).ok().filter(|term| *term != 0)
+    }
+
+    fn committed_conflict(&self, index: u64, term: u64) -> Option<Index> {
+        let is_comparable = index <= self.committed().0 && term != 0;
+        (is_comparable && self.term_at(index)? != term).then_some(Index(index))
+    }
+
+    /// Contents are compared only while the entry is cached. The log checksum covers the others.
+    fn entry_conflict(&self, entry: &Entry) -> Option<Index> {
+        let index = Index(entry.index);
+        if entry.index >= self.raw.raft.raft_log.unstable.offset {
+            return None;
+        }
+        if self.term_at(entry.index)? != entry.term {
+            return self.committed_conflict(entry.index, entry.term);
+        }
+        if !self.log().holds_in_memory(index) {
+            return None;
+        }
+        let own = self.log().entries(index, Index(index.0 + 1), limits::APPEND_MESSAGE_BYTES_MAX).ok()?;
+        (own.first()?.data != entry.data).then_some(index)
+    }
+
+    /// An append that continues this log at another offset follows other entries.
+    fn offset_conflict(&self, append: &Message) -> Option<Index> {
+        let unstable = &self.raw.raft.raft_log.unstable;
+        let is_written = unstable.entries.is_empty() && unstable.snapshot.is_none();
+        if !is_written || append.index != self.log().last_index().0 {
+            return None;
+        }
+        let base_offset = append.get_entries().iter().find_map(entry::base_offset)?;
+        let differs = base_offset != self.log().log_end() && self.term_at(append.index)? == append.log_term;
+        differs.then_some(Index(append.index))
+    }
+}

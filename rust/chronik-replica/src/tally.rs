@@ -1,0 +1,88 @@
+//! A leader's count of the members whose logs match its own and of those whose logs differ. Pure.
+//!
+//! A mismatch does not show which side is wrong. The log that a majority of the voters holds is kept, so one leader
+//! with a wrong log cannot make its followers give up theirs.
+
+use chronik_log::Index;
+
+/// The results of log comparisons during one leadership, by Raft id. Each member is in at most one list.
+#[derive(Debug, Default)]
+pub(crate) struct Tally {
+    /// Members whose logs match up to this index.
+    matching: Vec<(u64, Index)>,
+    /// Members whose logs differ at or before this index.
+    differing: Vec<(u64, Index)>,
+}
+
+impl Tally {
+    pub(crate) fn record_match(&mut self, member: u64, index: Index) {
+        if !self.differs(member) {
+            self.matching.retain(|(known, _)| *known != member);
+            self.matching.push((member, index));
+        }
+    }
+
+    /// Returns false if the mismatch was already known.
+    pub(crate) fn record_mismatch(&mut self, member: u64, index: Index) -> bool {
+        let is_new = !self.differs(member);
+        if is_new {
+            self.matching.retain(|(known, _)| *known != member);
+            self.differing.push((member, index));
+        }
+        is_new
+    }
+
+    pub(crate) fn differs(&self, member: u64) -> bool {
+        self.differing.iter().any(|(known, _)| *known == member)
+    }
+
+    /// Whether a mismatch is not decided yet.
+    pub(crate) fn is_open(&self) -> bool {
+        !self.differing.is_empty()
+    }
+
+    /// Whether the logs of a majority differ from the leader's.
+    pub(crate) fn is_leader_outvoted(&self, voters: &[u64]) -> bool {
+        2 * self.differing.iter().filter(|(member, _)| voters.contains(member)).count() > voters.len()
+    }
+
+    /// Whether a majority, including the leader, holds the leader's log up to `index`.
+    pub(crate) fn is_leader_supported(&self, voters: &[u64], index: Index) -> bool {
+        let supports = |(member, matched): &&(u64, Index)| voters.contains(member) && *matched >= index;
+        2 * (1 + self.matching.iter().filter(supports).count()) > voters.len()
+    }
+
+    /// Removes and returns the members whose logs differ where a majority holds the leader's.
+    pub(crate) fn take_outvoted(&mut self, voters: &[u64]) -> Vec<u64> {
+        let differing = std::mem::take(&mut self.differing);
+        let (outvoted, open): (Vec<_>, Vec<_>) =
+            differing.into_iter().partition(|(_, index)| self.is_leader_supported(voters, *index));
+        self.differing = open;
+        outvoted.into_iter().map(|(member, _)| member).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_match_below_the_mismatch_or_without_a_vote_decides_nothing() {
+        let (mut tally, voters) = (Tally::default(), [1, 2, 3]);
+        assert!(tally.record_mismatch(2, Index(5)));
+        tally.record_match(3, Index(4));
+        tally.record_match(4, Index(9));
+        tally.record_match(2, Index(9));
+        assert!(tally.take_outvoted(&voters).is_empty() && !tally.is_leader_outvoted(&voters));
+        tally.record_match(3, Index(5));
+        assert_eq!(tally.take_outvoted(&voters), [2]);
+        assert!(!tally.is_open());
+    }
+
+    #[test]
+    fn two_replicas_cannot_outvote_each_other() {
+        let mut tally = Tally::default();
+        tally.record_mismatch(2, Index(5));
+        assert!(tally.take_outvoted(&[1, 2]).is_empty() && !tally.is_leader_outvoted(&[1, 2]));
+    }
+}
