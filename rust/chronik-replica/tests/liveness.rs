@@ -80,7 +80,7 @@ fn a_group_does_not_hibernate_before_it_has_reported_a_finished_move() {
         move |flight| matches!(&flight.message, ReplicaMessage::Raft(message) if flight.to == NodeId(1) && message.commit > known),
     ));
     world.want(&[(1, 0), (2, 0)]);
-    assert_eq!(world.voters(1), [1, 2]);
+    world.until("node 3 is removed", |world| world.voters(1) == [1, 2]);
     let is_heartbeat_response = |flight: &Flight| {
         matches!(&flight.message, ReplicaMessage::Raft(message)
             if message.get_msg_type() == MessageType::MsgHeartbeatResponse && flight.from == NodeId(2))
