@@ -102,6 +102,10 @@ fuzz: check-tools ## every fuzz target for FUZZ_SECONDS (25); FUZZ_ARGS names so
 chaos: install ## five runs of two minutes of chaos on three server processes; CHAOS_ARGS="--runs 1 --seconds 30 --seed 7"
 	$(BIN)/python -m tests.tools.chaos $(CHAOS_ARGS)
 
+.PHONY: upgrade-test
+upgrade-test: install ## a rolling upgrade from release 0.1 and back, under load; UPGRADE_ARGS="--old PATH" skips building it
+	$(BIN)/python -m tests.tools.upgrade $(UPGRADE_ARGS)
+
 .PHONY: compat
 compat: install clients ## every client and the suites of three of them, against chronik; COMPAT_ARGS="--only rskafka"
 	$(BIN)/python -m tests.tools.compat $(COMPAT_ARGS)

@@ -44,6 +44,7 @@ nav:
       - server.md
       - operations.md
       - data-safety.md
+      - upgrades.md
       - server-security.md
       - command-line.md
       - web-ui.md

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import json
 import lzma
+import subprocess
 
 import pytest
 from confluent_kafka import Message, Producer
 
 import chronik
-from chronik.testing import Connection, History, encode_batch
+from chronik.testing import Connection, History, encode_batch, wait_for
+from tests.support.ports import free_ports
+from tests.support.processes import SERVER
 from tests.tools.stored_data import (
+    AUTHORIZER,
     COMPRESSIONS,
     KEPT,
     OPEN_TRANSACTIONAL_ID,
@@ -20,6 +24,8 @@ from tests.tools.stored_data import (
     TRANSACTIONAL_ID,
     WAYS,
     Place,
+    access,
+    cluster_level,
     compressions,
     contents,
     name,
@@ -52,7 +58,13 @@ def test_every_format_is_kept_whole():
         assert {path.name.partition(".")[0] for path in folder.glob("*.tar.xz")} == ways
 
 
-@pytest.mark.parametrize("archive", SETS, ids=name)
+def in_its_tier(archive):
+    """Server processes take seconds to start, so the default tier opens only the killed ones of release 0.1."""
+    is_slow = name(archive) == "release-0.1-servers-stopped"
+    return pytest.param(archive, marks=[pytest.mark.extended(reason="starts three servers")] if is_slow else [])
+
+
+@pytest.mark.parametrize("archive", [in_its_tier(archive) for archive in SETS], ids=name)
 def test_stored_data_is_all_there_and_is_written_on(archive, tmp_path):
     expected = unpack(archive, tmp_path)
     with WAYS[archive.name.partition("-")[0]](tmp_path) as opened:
@@ -61,7 +73,7 @@ def test_stored_data_is_all_there_and_is_written_on(archive, tmp_path):
 
 @pytest.mark.parametrize("folder", sorted({path.parent for path in SETS}), ids=lambda folder: folder.name)
 def test_a_saved_snapshot_is_all_there_and_is_written_on(folder):
-    with chronik.Cluster.open(folder / "snapshot.chronik") as running:
+    with chronik.Cluster.open(folder / "snapshot.chronik", config=AUTHORIZER) as running:
         read_and_write_on(opened_cluster(running), json.loads((folder / "snapshot.json").read_text()))
 
 
@@ -70,6 +82,46 @@ def test_a_snapshot_file_of_version_2_is_all_there_and_is_written_on():
     folder = KEPT / "format-1"
     with chronik.Cluster.open(folder / "snapshot-version-2.chronik") as running:
         read_and_write_on(opened_cluster(running), json.loads((folder / "snapshot.json").read_text()))
+
+
+@pytest.mark.parametrize("way", ["cluster", pytest.param("servers", marks=pytest.mark.extended(reason="six starts"))])
+def test_data_of_release_0_1_is_all_there_after_the_level_rises(way, tmp_path):
+    expected = unpack(KEPT / "release-0.1" / f"{way}-killed.tar.xz", tmp_path)
+    with WAYS[way](tmp_path, kill=True) as opened:
+        raise_level(opened.each[0])
+        assert [cluster_level(address) for address in opened.each] == [2, 2, 2]
+    with WAYS[way](tmp_path) as opened:
+        read_and_write_on(opened, expected | {"level": 2})
+
+
+def test_a_single_server_is_raised_from_the_command_line(tmp_path):
+    unpack(KEPT / "release-0.1" / "secured" / "cluster.tar.xz", tmp_path)
+    (identity,) = tmp_path.rglob("node/identity")
+    (port,) = free_ports(1)
+    server = [SERVER, "--data-dir", identity.parent.parent, "--bind", f"127.0.0.1:{port}"]
+
+    def level(*arguments: str) -> str:
+        return subprocess.run([*server, "level", *arguments], capture_output=True, text=True, check=True).stdout
+
+    log = tmp_path / "log"
+    with log.open("wb") as output, subprocess.Popen(server, stdout=output, stderr=output) as process:
+        try:
+            wait_for(lambda: "all nodes support level 2" in log.read_text(), 3 * SECONDS, "the notice in the log")
+            assert level() == "The cluster is at level 1.\n"
+            assert level("--raise") == "The cluster is at level 2.\n"
+        finally:
+            process.kill()
+    assert identity.read_bytes().startswith(b"CHRIDEN2")
+
+
+def raise_level(address: str) -> None:
+    def is_raised() -> bool:
+        update = {"feature": "chronik.level", "max_version_level": 2}
+        with Connection(address, timeout=SECONDS) as connection:
+            return connection.ask("UpdateFeatures", 1, feature_updates=[update])["error_code"] == 0
+
+    # A node that has just started may not have caught up with the metadata.
+    wait_for(is_raised, SECONDS, "the rise to level 2")
 
 
 def read_and_write_on(opened, expected):
@@ -81,6 +133,8 @@ def read_and_write_on(opened, expected):
     old["ends"]["refunds/0"] += 1
     for address in opened.each:
         assert contents(address, places) == old
+        assert access(address) == expected.get("access", {"users": [], "acls": [], "quotas": []})
+        assert cluster_level(address) == expected.get("level", 1)
     assert compressions(opened.address, "orders") == set(COMPRESSIONS)
 
     # The producer of the last batch of orders/1 is still known: what it repeats is not written twice.
@@ -104,9 +158,12 @@ def read_and_write_on(opened, expected):
 
 
 @pytest.mark.parametrize("folder", sorted({path.parent for path in SETS}), ids=lambda folder: folder.name)
-def test_stored_users_rights_and_tokens_count(folder, tmp_path):
+@pytest.mark.parametrize("raised", [False, True], ids=["as-stored", "raised"])
+def test_stored_users_rights_and_tokens_count(folder, raised, tmp_path):
     tokens = unpack(folder / "secured" / "cluster.tar.xz", tmp_path)
     with chronik.Cluster(1, data_dir=tmp_path / "data", acls=[], **SECURED) as opened:
+        if raised:
+            raise_level(opened.bootstrap_servers)
         alice = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "alice", "sasl.password": "secret"}
         client = Producer(
             alice | {"bootstrap.servers": opened.bootstrap_servers, "security.protocol": "SASL_PLAINTEXT"}

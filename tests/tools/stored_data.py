@@ -59,9 +59,10 @@ TOPICS = {
     ),
 }
 
+AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 # Compaction comes at once when a set is written. When it is opened nothing is looked at for minutes, as usual: the
 # memory of an idempotent producer, for example, ends after a day.
-WRITTEN_WITH = {"log.retention.check.interval.ms": "50"}
+WRITTEN_WITH = AUTHORIZER | {"log.retention.check.interval.ms": "50"}
 
 
 @dataclass(frozen=True)
@@ -79,7 +80,7 @@ def opened_cluster(running: chronik.Cluster) -> Opened:
 
 
 @contextmanager
-def cluster(folder: Path, *, kill: bool = False, config: Mapping[str, str] | None = None) -> Iterator[Opened]:
+def cluster(folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER) -> Iterator[Opened]:
     """`chronik.Cluster` on the data below the folder."""
     with chronik.Cluster(len(NODES), data_dir=folder / "data", config=config) as running:
         yield opened_cluster(running)
@@ -102,9 +103,9 @@ class ConfiguredServers(Servers):
 
 
 @contextmanager
-def servers(folder: Path, *, kill: bool = False, config: Mapping[str, str] | None = None) -> Iterator[Opened]:
+def servers(folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER) -> Iterator[Opened]:
     """Three processes of `chronik-server` on the data below the folder."""
-    running = ConfiguredServers(folder, config or {})
+    running = ConfiguredServers(folder, config)
     try:
         each = list(running.pinned_addresses.values())
         yield Opened(running.bootstrap_servers, each, lambda: "\n".join(map(running.log, NODES)))
@@ -143,6 +144,26 @@ def contents(address: str, places: Sequence[Place]) -> dict[str, Any]:
         "ends": {f"{topic}/{number}": _end(address, topic, number) for topic, number in places},
         "group": _group(address, places),
     }
+
+
+def access(address: str) -> dict[str, Any]:
+    """The users, ACLs and quotas of a cluster."""
+    any_acl = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
+    unnamed = dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
+    with Connection(address, timeout=SECONDS) as connection:
+        return {
+            "users": connection.ask("DescribeUserScramCredentials", 0, users=None)["results"],
+            "acls": connection.ask("DescribeAcls", 1, **any_acl, **unnamed)["resources"],
+            "quotas": connection.ask("DescribeClientQuotas", 0)["entries"],
+        }
+
+
+def cluster_level(address: str) -> int:
+    """Release 0.1 reports no level."""
+    with Connection(address) as connection:
+        response = connection.ask("ApiVersions", 3, client_software_name="test", client_software_version="1")
+    levels = {feature["name"]: feature["max_version_level"] for feature in response["finalized_features"]}
+    return int(levels.get("chronik.level", 1))
 
 
 def _configuration(address: str, topics: Sequence[str]) -> dict[str, dict[str, str]]:
@@ -270,10 +291,26 @@ def fill(address: str) -> dict[str, Any]:
     offsets = [TopicPartition("orders", 0, 7, "half way"), TopicPartition("payments", 0, 3)]
     consumer.commit(offsets=offsets, asynchronous=False)
     consumer.close()
+    _grant_access(address)
     _leave_a_transaction_open(address)
     assert compressions(address, "orders") == set(COMPRESSIONS)
     places = [(topic, number) for topic, (count, _) in TOPICS.items() for number in range(count)]
-    return {"contents": contents(address, places), "last batch": last_batch}
+    expected = {"contents": contents(address, places), "last batch": last_batch}
+    return expected | {"access": access(address), "level": cluster_level(address)}
+
+
+def _grant_access(address: str) -> None:
+    """A user with an ACL and a quota. Unauthenticated clients are not restricted by them."""
+    user = {"name": "alice", "mechanism": 1, "iterations": 4096, "salt": b"salt", "salted_password": bytes(32)}
+    acl = {"resource_type": 2, "resource_name": "orders", "resource_pattern_type": 3}
+    acl |= {"principal": "User:alice", "host": "*", "operation": 3, "permission_type": 3}
+    quota = {"entity": [{"entity_type": "user", "entity_name": "alice"}]}
+    quota["ops"] = [{"key": "producer_byte_rate", "value": 1e6}]
+    with Connection(address.partition(",")[0], timeout=SECONDS) as connection:
+        connection.ask("AlterUserScramCredentials", 0, upsertions=[user])
+        connection.ask("CreateAcls", 1, creations=[acl])
+        connection.ask("AlterClientQuotas", 0, entries=[quota])
+    assert all(access(address).values())
 
 
 def _produce(address: str, topic: str, values: Sequence[str], compression: str) -> None:
@@ -415,5 +452,5 @@ def main(name: str) -> None:
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="python -m tests.tools.stored_data", description="Writes a new data set.")
-    parser.add_argument("name", help="the folder to create under tests/data, such as format-2")
+    parser.add_argument("name", help="the folder to create under tests/data, such as release-0.2")
     main(parser.parse_args().name)

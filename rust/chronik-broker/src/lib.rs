@@ -50,7 +50,9 @@ pub mod stored;
 pub mod testing;
 mod timeline;
 mod timings;
+mod undecodable;
 
+pub use admin::features::CLUSTER_LEVEL_FEATURE;
 pub use admin::topics::{Created, Deleted};
 pub use authorization::needed_rights;
 pub use broker::Broker;
@@ -79,3 +81,4 @@ pub use produce::producer_id_base::ProducerIdBase;
 pub use runtime::{LocalFuture, Runtime};
 pub use timeline::{NodeStatus, Timeline};
 pub use timings::{Histogram, RequestTimings};
+pub use undecodable::Undecodable;

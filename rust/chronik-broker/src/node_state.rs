@@ -31,6 +31,7 @@ use crate::long_work::LongWork;
 use crate::metadata::state::MetadataState;
 use crate::release::Release;
 use crate::share_groups::ShareTable;
+use crate::undecodable::Undecodable;
 
 /// One node's shared state.
 pub struct NodeState {
@@ -40,6 +41,8 @@ pub struct NodeState {
     pub counters: Arc<BrokerCounters>,
     /// How far it is with opening and compacting its logs.
     pub long_work: Arc<LongWork>,
+    /// Whether it has stopped at a metadata command or coordinator record.
+    pub undecodable: Undecodable,
     release: Release,
     pub(crate) metadata: Arc<MetadataState>,
     view: Mutex<ClusterView>,
@@ -88,6 +91,7 @@ impl NodeState {
             config,
             counters,
             long_work: Arc::default(),
+            undecodable: Undecodable::default(),
             metadata: Arc::new(MetadataState::default()),
             view: Mutex::new(view),
             view_changed: watch::channel(0).0,

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 
 use chronik_broker::{ControllerError, RaiseError};
 use chronik_log::{StoredLevels, read_levels};
-use chronik_metadata::Action;
+use chronik_metadata::{Action, Command, CommandId};
 use chronik_replica::Acks;
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::level::Level;
+use chronik_wire::messages::FindCoordinatorRequest;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::harness::{Options, TestCluster};
@@ -28,6 +29,13 @@ fn is_at(cluster: &TestCluster, level: Level) -> bool {
             && node.host.borrow().level() == level
             && node.broker.node().image().level == level
     })
+}
+
+/// Appends a record at node 1, as another release might, and waits for the outcome.
+fn append(cluster: &mut TestCluster, partition: PartitionKey, key: Option<&[u8]>, value: &[u8]) {
+    let batch = BatchBuilder::new().record(0, key, Some(value)).build_mut().unwrap();
+    let appended = cluster.node(ONE).host.borrow_mut().append(partition, batch, Acks::All, u64::MAX);
+    let _ = cluster.run(appended);
 }
 
 fn with_old_nodes(nodes: &[NodeId]) -> Options {
@@ -118,17 +126,46 @@ fn a_rollback_during_the_rise_delays_it_and_the_next_upgrade_completes_it() {
 fn a_node_stops_at_a_command_that_it_cannot_decode_and_again_after_a_restart() {
     let mut cluster = TestCluster::start(1, &Options::default());
     let offset = cluster.node(ONE).broker.node().image().offset;
-    let batch = BatchBuilder::new().record(0, None, Some(b"from a later release")).build_mut().unwrap();
-    let appended = cluster.node(ONE).host.borrow_mut().append(PartitionKey::META, batch, Acks::All, 5_000);
-    let _ = cluster.run(appended);
+    append(&mut cluster, PartitionKey::META, None, b"from a later release");
     for _ in 0..2 {
         cluster.pass_ms(1_000);
         let node = cluster.node(ONE);
         assert_eq!(node.gates.replicas_stopped.get(), 1);
         assert_eq!(node.broker.node().image().offset, offset);
+        assert!(node.broker.node().undecodable.error().is_some());
         assert!(node.host.borrow_mut().take_damaged().is_empty(), "it is not corruption");
         cluster.restart_with(ONE, Level::LATEST);
     }
+}
+
+#[test]
+fn a_coordinator_stops_at_a_record_of_an_unknown_kind() {
+    let mut cluster = TestCluster::start(1, &Options::default());
+    cluster.call(ONE, 0, &FindCoordinatorRequest { key: "group".to_owned(), ..Default::default() });
+    let partition = cluster.key("__consumer_offsets", 0);
+    cluster.wait_for("a leader", |cluster| cluster.leader(partition).is_some());
+    append(&mut cluster, partition, Some(&[0, 200]), b"from a later release");
+    for _ in 0..2 {
+        cluster.pass_ms(1_000);
+        let node = cluster.node(ONE);
+        let error = node.broker.node().undecodable.error().unwrap().to_string();
+        assert!(error.contains("cannot decode the coordinator batch at offset 0"), "{error}");
+        assert!(node.host.borrow().replica(partition).unwrap().stop_reason().is_some());
+        assert!(node.host.borrow_mut().take_damaged().is_empty(), "it is not corruption");
+        cluster.restart_with(ONE, Level::LATEST);
+    }
+}
+
+#[test]
+fn an_oversized_command_that_release_0_1_left_in_the_log_does_not_stop_the_upgrade() {
+    let mut cluster = TestCluster::start_at_level_1(1, &Options::default());
+    let cluster_id = "x".repeat(chronik_metadata::limits::STRING_BYTES_MAX + 1);
+    let id = CommandId { node: ONE, incarnation: 1, sequence: 1 };
+    let command = Command { id, action: Action::SetClusterId { cluster_id } }.encode().unwrap();
+    append(&mut cluster, PartitionKey::META, None, &command);
+    cluster.raise_level(ONE).unwrap();
+    cluster.restart_with(ONE, Level::LATEST);
+    cluster.wait_for("the replay", |cluster| cluster.node(ONE).broker.node().has_caught_up());
 }
 
 #[cfg(feature = "mutants")]

@@ -119,10 +119,11 @@ impl<R> Output<R> {
 
 /// What the log of one coordinator partition says. Equal logs give equal states, byte for byte.
 pub trait CoordinatorState: Clone + Default {
-    /// Applies one committed record. A record that cannot be read is skipped, on every replica alike: an error says so.
+    /// Applies one committed record.
     ///
     /// # Errors
-    /// The key or the value does not decode. Nothing has changed.
+    /// The record does not decode, in which case the replica stops, or it contradicts the state (`Inconsistent`).
+    /// Nothing has changed.
     fn apply(
         &mut self,
         record: &CoordinatorRecord,

@@ -9,7 +9,9 @@ use crate::response::{Refusal, Response, Status};
 /// Why the node is not ready; `None` if it is.
 pub(crate) fn not_ready(node: &NodeState) -> Option<String> {
     let id = node.config.node;
-    if let Some((open, all)) = node.long_work.opening() {
+    if let Some(error) = node.undecodable.error() {
+        Some(format!("node {id} has stopped a replica: {error}"))
+    } else if let Some((open, all)) = node.long_work.opening() {
         Some(format!("node {id} is starting: {open} of {all} replicas are open"))
     } else if controller(node).is_none() {
         Some(format!(

@@ -83,9 +83,6 @@ mod testing;
 
 pub use chronik_wire::types::Offset;
 
-/// The format of a data directory, by `docs/data-format.md`. No file says it: whatever can be read here has it.
-pub const DATA_FORMAT: u32 = 1;
-
 pub use config::LogConfig;
 pub use disk::{
     BitFlip, ColdBytes, Disk, DiskError, DiskFault, DiskFile, DiskImage, FaultPlan, FileDisk, FileScope,

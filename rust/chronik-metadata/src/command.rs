@@ -80,6 +80,12 @@ impl Command {
     pub fn decode(bytes: &Bytes) -> Result<Command, DecodeError> {
         codec::decode_versioned(bytes, COMMAND_VERSION, "command", limits::COMMAND_BYTES_MAX)
     }
+
+    /// Whether [`decode`](Self::decode) failed because a string exceeds its limit. Release 0.1 appended such commands
+    /// when a client sent an oversized value, and all of its replicas ignored them. Its logs can still contain them.
+    pub fn is_oversized(error: &DecodeError) -> bool {
+        error.at == "string" && matches!(error.kind, DecodeErrorKind::TooLarge { .. })
+    }
 }
 
 /// What a command does.

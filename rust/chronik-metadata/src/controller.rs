@@ -74,6 +74,12 @@ impl Controller {
         Ok(self.apply(&Command::decode(command)?, at))
     }
 
+    /// Passes over the record at `at`, which must be one that [`Command::is_oversized`] describes.
+    pub fn pass_over(&mut self, at: Offset) {
+        self.advance(at);
+        self.publish();
+    }
+
     /// What applying the action would answer now; changes nothing.
     pub fn check(&self, action: &Action) -> CommandReply {
         let body = match self.admit(action, limits::SETTINGS_BYTES_MAX) {

@@ -10,6 +10,7 @@ use chronik_metadata::{
     TopicRef, limits,
 };
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
 use common::{Rig, broker, create, topic};
 
@@ -408,7 +409,7 @@ fn brokers_register_again_and_leave_only_when_empty() {
 
 #[test]
 fn clients_of_a_listener_are_told_its_addresses_for_as_long_as_the_broker_has_it() {
-    let mut rig = Rig::new(2);
+    let mut rig = Rig::at_level(Level::V1, 2);
     let without = rig.controller.snapshot();
     let own = Endpoint { host: "localhost".into(), port: 29_092 };
     let named = |id: i32, name: &str, endpoint: &Endpoint| {

@@ -30,6 +30,9 @@ pub enum NodeError {
     /// The removal of a node was not cancelled.
     #[error("cannot cancel the removal of node {node}: {problem}")]
     Cancellation { node: NodeId, problem: String },
+    /// The cluster level could not be read or raised.
+    #[error("{0}")]
+    Level(String),
     /// A thread of the node has ended.
     #[error("the node has stopped; start it again")]
     Stopped,

@@ -43,7 +43,9 @@ pub use self::embedded::{
 pub use self::error::NodeError;
 pub use self::network::address::{self, HostPort};
 pub use self::network::kafka_listeners::{KafkaListener, advertised_alone, kafka_listeners};
-pub use self::server::{NodeOptions, NodeServer, cancel_removal, check_security, remove_node};
+pub use self::server::{
+    LevelClient, NodeOptions, NodeRelease, NodeServer, cancel_removal, check_security, remove_node,
+};
 pub use self::shard::profile::{Profile, ProfileError};
 pub use self::system::data_dir::Durability;
 pub use self::system::fork;

@@ -129,6 +129,8 @@ pub const PEERS_REMOVED_MAX: usize = 1_024;
 pub const PEER_ANSWER_BYTES_MAX: usize = 1 << 20;
 /// Time for the answer of one node of a running cluster about who belongs to it.
 pub const PEER_QUESTION_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for all nodes to store a new cluster level, when `chronik-server level` raises it.
+pub const RAISE_LEVEL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause before the same nodes are asked again.
 pub const PEER_QUESTION_PAUSE: Duration = Duration::from_millis(250);
 /// Pause between two looks around by a node that is not registered yet.

@@ -106,6 +106,7 @@ fn node_class(error: &NodeError) -> &'static str {
         NodeError::Start { .. }
         | NodeError::Removal { .. }
         | NodeError::Cancellation { .. }
+        | NodeError::Level(_)
         | NodeError::Stopped => "ClusterStateError",
     }
 }

@@ -1,7 +1,9 @@
 //! The command line. Values stay texts here: one set of parsers serves flags, environment and file alike.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
+use chronik_wire::level::LevelSupport;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
@@ -10,6 +12,12 @@ use crate::env;
 
 /// What stands between the values of a flag that is given several times: no argument can contain it.
 pub(crate) const REPEATED: &str = "\0";
+
+/// The output of `--version`. Scripts read its first line, so the levels have a line of their own.
+static VERSION: LazyLock<String> = LazyLock::new(|| {
+    let LevelSupport { min, max, .. } = LevelSupport::CURRENT;
+    format!("{}\nsupports cluster levels {min} to {max}", env!("CARGO_PKG_VERSION"))
+});
 
 /// A Kafka-compatible broker. Every partition is a Raft group, and every replica serves linearizable reads.
 #[derive(Debug, Parser)]
@@ -38,6 +46,12 @@ enum Command {
     /// Print the partitions, segments, batches and records in a data directory. Read-only, and safe while the
     /// node is running. Exits with 1 if it finds corrupt data.
     Dump(Request),
+    /// Print the release and the cluster level of every node, or raise the level after an upgrade.
+    Level {
+        /// Raise the cluster to the highest level of this release. Older releases cannot be started afterwards
+        #[arg(long)]
+        raise: bool,
+    },
     /// Alias of `start` for older scripts, which set the configuration file in CHRONIK_CLUSTER_CONFIG.
     Standalone,
     /// Print the version.
@@ -125,6 +139,8 @@ pub(crate) enum Action {
     CancelRemoval,
     /// Show what a data directory holds.
     Dump(Request),
+    /// Show the cluster level, after raising it if `raise` is set.
+    Level { raise: bool },
 }
 
 /// What the command line asks for.
@@ -140,7 +156,7 @@ pub(crate) struct Invocation {
 
 /// Parses the arguments, the program's name first. `Err` carries what to print, `--help` and `--version` included.
 pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Invocation, clap::Error> {
-    let mut command = CommandLine::command().after_help(env::help());
+    let mut command = CommandLine::command().long_version(VERSION.as_str()).after_help(env::help());
     let parsed = CommandLine::from_arg_matches(&command.try_get_matches_from_mut(args)?)?;
     let action = match parsed.command {
         Some(Command::Version) => return parse(["chronik-server", "--version"].map(Into::into)),
@@ -152,6 +168,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         Some(Command::Remove { cancel: false }) => Action::Remove,
         Some(Command::Remove { cancel: true }) => Action::CancelRemoval,
         Some(Command::Dump(request)) => Action::Dump(request),
+        Some(Command::Level { raise }) => Action::Level { raise },
     };
     Ok(Invocation { action, ..Invocation::from(parsed.options) })
 }

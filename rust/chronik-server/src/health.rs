@@ -15,6 +15,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use chronik_broker::security::SecurityProtocol;
 use chronik_node::address::HostPort;
+use chronik_wire::api::Request;
 use chronik_wire::frame::{FrameLimits, next_frame};
 use chronik_wire::header::{decode_response, request_frame};
 use chronik_wire::messages::{MetadataRequest, MetadataResponse};
@@ -68,17 +69,30 @@ pub(crate) enum HealthError {
 /// Returns if the node is ready.
 pub(crate) fn check(settings: &Settings) -> Result<(), HealthError> {
     let node = settings.node_id.value;
+    let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
+    let (address, metadata) = call(settings, METADATA_VERSION, &request)?;
+    judge(node, address, &metadata)
+}
+
+/// Sends one request to the node's Kafka listener. Returns the address that was used, and the response.
+pub(crate) fn call<R: Request>(
+    settings: &Settings,
+    version: i16,
+    request: &R,
+) -> Result<(HostPort, R::Response), HealthError> {
+    let node = settings.node_id.value;
     let address = address_to_ask(&open_listener(settings)?);
     if address.port == 0 {
         return Err(HealthError::UnknownPort);
     }
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(HealthError::System)?;
-    let answer = runtime.block_on(async { tokio::time::timeout(TIMEOUT, ask(&address)).await });
+    let answer =
+        runtime.block_on(async { tokio::time::timeout(TIMEOUT, ask(&address, version, request)).await });
     // The thread that resolves a name cannot be interrupted; the answer does not wait for it.
     runtime.shutdown_background();
     match answer {
-        Ok(Ok(metadata)) => judge(node, address, &metadata),
+        Ok(Ok(response)) => Ok((address, response)),
         Ok(Err(source)) => Err(HealthError::Unreachable { node, address, source }),
         Err(_) => Err(HealthError::TimedOut { node, address }),
     }
@@ -108,10 +122,9 @@ fn address_to_ask(listener: &HostPort) -> HostPort {
     HostPort { host, port: listener.port }
 }
 
-async fn ask(address: &HostPort) -> io::Result<MetadataResponse> {
+async fn ask<R: Request>(address: &HostPort, version: i16, request: &R) -> io::Result<R::Response> {
     let invalid = |error: String| io::Error::new(io::ErrorKind::InvalidData, error);
-    let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
-    let pieces = request_frame(METADATA_VERSION, CORRELATION_ID, Some("chronik-server health"), &request);
+    let pieces = request_frame(version, CORRELATION_ID, Some("chronik-server health"), request);
     let mut stream = TcpStream::connect((address.host.as_str(), address.port)).await?;
     for piece in pieces.map_err(|error| invalid(error.to_string()))? {
         stream.write_all(&piece).await?;
@@ -120,8 +133,8 @@ async fn ask(address: &HostPort) -> io::Result<MetadataResponse> {
     loop {
         let frame = next_frame(&mut buffer, &FrameLimits::BEFORE_AUTHENTICATION);
         if let Some(frame) = frame.map_err(|error| invalid(error.to_string()))? {
-            let answer = decode_response::<MetadataRequest>(frame, METADATA_VERSION);
-            return answer.map(|(_, metadata)| metadata).map_err(|error| invalid(error.to_string()));
+            let answer = decode_response::<R>(frame, version);
+            return answer.map(|(_, response)| response).map_err(|error| invalid(error.to_string()));
         }
         if stream.read_buf(&mut buffer).await? == 0 {
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the connection was closed"));

@@ -2,8 +2,8 @@
 //!
 //! In order: `cli` parses the arguments, `settings` resolves flags, environment (`env`) and file (`file`) into valid
 //! settings or a list of mistakes, `table` prints what came from where, `serve` runs the node until a signal, `health`
-//! asks a running one, `dump` shows a data directory. The program is a function, `run`, so that the Python package can
-//! offer the same command. Holds no broker logic.
+//! asks a running one, `dump` shows a data directory, `level` shows and raises the cluster level. The program is a
+//! function, `run`, so that the Python package can offer the same command. Holds no broker logic.
 
 #![warn(
     clippy::print_stdout,
@@ -19,6 +19,7 @@ mod file;
 pub mod findings;
 mod health;
 mod layers;
+mod level;
 mod logging;
 mod notify;
 mod output;
@@ -31,6 +32,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::BufWriter;
 
+use chronik_log::LogError;
 use chronik_node::config_catalogue;
 
 use cli::Action;
@@ -67,6 +69,17 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     let Some((settings, findings)) = resolve_or_say(&invocation.flags) else { return exit_wrong };
     if invocation.action == Action::Health && !invocation.check {
         return report_health(&settings);
+    }
+    if let Action::Level { raise } = invocation.action
+        && !invocation.check
+    {
+        return level::run(&settings, raise).map_or_else(
+            |error| {
+                output::complain(format_args!("chronik-server: {error}"));
+                EXIT_FAILED
+            },
+            |()| EXIT_OK,
+        );
     }
     if invocation.check {
         let config = settings.kafka_config.iter().map(|(name, set)| (name.clone(), set.value.clone()));
@@ -194,7 +207,7 @@ fn resolve(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Settings>, 
 
 fn holds_data(folder: &std::path::Path) -> bool {
     let identity = chronik_log::read_identity(&chronik_log::ReadOnlyDisk::new(folder));
-    matches!(identity, Ok(Some(_)) | Err(chronik_log::LogError::Corrupt { .. }))
+    matches!(identity, Ok(Some(_)) | Err(LogError::Corrupt { .. } | LogError::UnsupportedLevel { .. }))
 }
 
 /// Asks the catalogue about one key, so that its answer can be given the key's place.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use chronik_node::address::listen_host;
 use chronik_node::{HostPort, NodeError, NodeId, NodeOptions, NodeServer};
+use chronik_wire::level::LevelSupport;
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
@@ -74,6 +75,7 @@ pub(crate) fn run(settings: &Settings) -> Result<(), ServeError> {
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(ServeError::Signals)?;
     // Heard from here on, so that a signal during the start is not lost and does not kill halfway.
     let mut signals = runtime.block_on(async { Signals::listen() }).map_err(ServeError::Signals)?;
+    tracing::info!("this is chronik {}", LevelSupport::CURRENT);
     loop {
         let started = runtime.block_on(start(options(settings), &mut signals))?;
         let Some(started) = started else { return Ok(()) };
@@ -236,6 +238,7 @@ async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
     let mut waited = Duration::ZERO;
     loop {
         if node.wait_ready(Duration::ZERO).unwrap_or(false) {
+            tracing::info!("the cluster is at level {}", node.level());
             tracing::info!("node {} is ready", node.node());
             if let Some(access) = node.describe_access() {
                 tracing::info!("{access}");
@@ -287,7 +290,7 @@ impl Signals {
 }
 
 /// What the node is told. What `[config]` also has a name for is in the settings already, checked against ours.
-fn options(settings: &Settings) -> NodeOptions {
+pub(crate) fn options(settings: &Settings) -> NodeOptions {
     let own = settings.node_id.value;
     let mut config: std::collections::BTreeMap<String, String> =
         settings.kafka_config.iter().map(|(name, value)| (name.clone(), value.value.clone())).collect();

@@ -79,7 +79,7 @@ pub fn table(settings: &Settings) -> String {
     aligned(&rows)
 }
 
-fn aligned(rows: &[[String; 3]]) -> String {
+pub(crate) fn aligned(rows: &[[String; 3]]) -> String {
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     let (name_width, value_width) = (width(0), width(1));
     rows.iter()

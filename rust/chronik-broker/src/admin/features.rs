@@ -1,11 +1,14 @@
 //! The feature levels (KIP-584) of each Kafka release. A cluster reports the levels that a new Kafka cluster of its
-//! release has, and they cannot be raised or lowered.
+//! release has, and they cannot be raised or lowered. chronik's own cluster level is an additional feature.
 
 use std::collections::BTreeMap;
 
 use chronik_wire::api::ApiKey;
 
 use crate::release::Release;
+
+/// The name of the feature that shows and raises the cluster level.
+pub const CLUSTER_LEVEL_FEATURE: &str = "chronik.level";
 
 /// A feature with its finalized level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,6 +10,7 @@ use chronik_coordinator::coordinator::{CoordinatorRecord, CoordinatorState, Open
 use chronik_log::Index;
 use chronik_replica::{Machine, MachineError};
 use chronik_wire::batch::{BatchView, ControlMarker};
+use chronik_wire::codec::DecodeErrorKind;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 use tokio::sync::mpsc;
 
@@ -47,7 +48,7 @@ impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
     pub(crate) fn machine_of(&self, key: PartitionKey) -> Box<dyn Machine> {
         let partition = Rc::new(CoordinatorPartition::default());
         self.0.borrow_mut().insert(key, Rc::clone(&partition));
-        Box::new(PartitionMachine { partition })
+        Box::new(PartitionMachine { key, partition })
     }
 
     pub(super) fn get(&self, key: PartitionKey) -> Option<Rc<CoordinatorPartition<S>>> {
@@ -82,6 +83,7 @@ impl<S: CoordinatorState> CoordinatorPartition<S> {
 
 /// What the replica of a coordinator partition drives.
 struct PartitionMachine<S> {
+    key: PartitionKey,
     partition: Rc<CoordinatorPartition<S>>,
 }
 
@@ -106,9 +108,14 @@ impl<S: CoordinatorState> PartitionMachine<S> {
                 continue;
             }
             let of = CoordinatorRecord { key, value: record.value };
-            state
-                .apply(&of, record.offset, record.timestamp, transaction)
-                .map_err(|error| error.to_string())?;
+            match state.apply(&of, record.offset, record.timestamp, transaction) {
+                // The record was understood, and every release rejects it in the same way.
+                Err(error) if matches!(error.kind, DecodeErrorKind::Inconsistent(_)) => {
+                    tracing::error!(key = ?self.key, offset = record.offset.0, %error,
+                        "a coordinator record contradicts the coordinator's state and has no effect");
+                }
+                result => result.map_err(|error| error.to_string())?,
+            }
         }
         Ok(())
     }

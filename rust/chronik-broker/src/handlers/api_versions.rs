@@ -3,19 +3,19 @@
 //! Behaviour: answers from the dispatch table, so what is advertised is what is served. An unknown version is answered
 //! by the dispatcher with UNSUPPORTED_VERSION in the layout of version 0 (KIP-511).
 //! Versions: 3 flexible, features · 4 features from version 0 on.
-//! The versions and the feature levels are those of the release that the node presents (see `release`).
+//! The versions and the feature levels are those of the release that the node presents (see `release`). Unless it
+//! presents an older release, it also lists the cluster level as the feature `chronik.level`.
 //! Tests: tests/apis.rs, tests/administration/features.rs.
 
+use chronik_wire::level::Level;
 use chronik_wire::messages::api_versions::{
     ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
 
 use super::{Answer, Context};
-use crate::admin::features::{Feature, features};
+use crate::admin::features::{CLUSTER_LEVEL_FEATURE, Feature, features};
 use crate::apis::api_versions;
-
-/// Features never change, so that what is finalised has one epoch.
-const FEATURES_EPOCH: i64 = 0;
+use crate::release::Release;
 
 pub(crate) async fn handle(context: Context, _request: ApiVersionsRequest) -> Answer<ApiVersionsResponse> {
     let release = context.release();
@@ -29,11 +29,23 @@ pub(crate) async fn handle(context: Context, _request: ApiVersionsRequest) -> An
         min_version_level: level,
         max_version_level: level,
     };
-    Ok(Some(ApiVersionsResponse {
+    let node = &context.broker.node;
+    let level = node.level();
+    let mut response = ApiVersionsResponse {
         api_keys: api_versions(release),
         supported_features: features(release).map(supported).collect(),
         finalized_features: features(release).map(finalized).collect(),
-        finalized_features_epoch: FEATURES_EPOCH,
+        // The cluster level is the only feature that changes, and it only rises.
+        finalized_features_epoch: i64::from(level.0 - Level::V1.0),
         ..ApiVersionsResponse::default()
-    }))
+    };
+    if release == Release::LATEST {
+        let feature = |level: Level| Feature { name: CLUSTER_LEVEL_FEATURE, level: level.0.cast_signed() };
+        let max_version = node.config.max_level.0.cast_signed();
+        response
+            .supported_features
+            .insert(0, SupportedFeatureKey { max_version, ..supported(feature(Level::V1)) });
+        response.finalized_features.insert(0, finalized(feature(level)));
+    }
+    Ok(Some(response))
 }

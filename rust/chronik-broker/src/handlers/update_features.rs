@@ -1,23 +1,28 @@
 //! UpdateFeatures (key 57), versions 0-2.
 //!
-//! Behaviour: every feature has one level (see `features`). Asking for it succeeds and changes nothing; any other
+//! Behaviour: every Kafka feature has one level (see `features`). Asking for it succeeds and changes nothing; any other
 //! level, and a feature that does not exist, is INVALID_UPDATE_VERSION, and then nothing of the request is carried out.
+//! `chronik.level` raises the cluster level (see `cluster::levels`) and never lowers it.
 //! Versions: 1 kinds of upgrades, only checking · 2 no results per feature.
 //! Tests: tests/administration/features.rs.
 
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::messages::update_features::{
     FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 
 use super::{Answer, Context};
-use crate::admin::features::features;
+use crate::admin::features::{CLUSTER_LEVEL_FEATURE, features};
+use crate::cluster::levels::RaiseError;
 use crate::release::Release;
 
 /// The first version that says what kind of update is meant.
 const KINDS_FROM: i16 = 1;
 /// The last version with a result per feature.
 const RESULTS_UNTIL: i16 = 1;
+/// The kind of update that only raises a level.
+const UPGRADE: i8 = 1;
 
 pub(crate) async fn handle(
     context: Context,
@@ -35,13 +40,10 @@ pub(crate) async fn handle(
         })
     };
     if let Some(refusal) = request.feature_updates.iter().find_map(refusal) {
-        return Ok(Some(UpdateFeaturesResponse {
-            error_code: ErrorCode::INVALID_UPDATE_VERSION,
-            error_message: Some(format!(
-                "The update failed for all features since the following feature had an error: {refusal}"
-            )),
-            ..UpdateFeaturesResponse::default()
-        }));
+        return Ok(Some(failure(ErrorCode::INVALID_UPDATE_VERSION, &refusal)));
+    }
+    if let Err((code, reason)) = update_cluster_level(&context, &request).await {
+        return Ok(Some(failure(code, &reason)));
     }
     let updated = request.feature_updates.into_iter().filter(|_| context.version <= RESULTS_UNTIL);
     let updated =
@@ -49,7 +51,48 @@ pub(crate) async fn handle(
     Ok(Some(UpdateFeaturesResponse { results: updated.collect(), ..UpdateFeaturesResponse::default() }))
 }
 
+fn failure(error_code: ErrorCode, reason: &str) -> UpdateFeaturesResponse {
+    let message =
+        format!("The update failed for all features since the following feature had an error: {reason}");
+    UpdateFeaturesResponse { error_code, error_message: Some(message), ..UpdateFeaturesResponse::default() }
+}
+
+/// Carries out the request's update of the cluster level, if it has one.
+async fn update_cluster_level(
+    context: &Context,
+    request: &UpdateFeaturesRequest,
+) -> Result<(), (ErrorCode, String)> {
+    let mut updates = request.feature_updates.iter().filter(|update| update.feature == CLUSTER_LEVEL_FEATURE);
+    let Some(update) = updates.next() else { return Ok(()) };
+    if updates.next().is_some() {
+        let reason = format!("Feature {CLUSTER_LEVEL_FEATURE} is listed more than once.");
+        return Err((ErrorCode::INVALID_REQUEST, reason));
+    }
+    let number = update.max_version_level;
+    let invalid = |reason: &dyn std::fmt::Display| {
+        let reason = format!("Invalid update version {number} for feature {CLUSTER_LEVEL_FEATURE}. {reason}");
+        (ErrorCode::INVALID_UPDATE_VERSION, reason)
+    };
+    let level = Level(u16::try_from(number).unwrap_or(0));
+    if update.upgrade_type != UPGRADE && level > context.broker.node.level() {
+        return Err(invalid(&"Can't downgrade to a newer version."));
+    }
+    let deadline_ms = context.deadline_ms(request.timeout_ms);
+    let raised = context.broker.cluster.raise_level(level, request.validate_only, deadline_ms).await;
+    raised.map_err(|error| match error {
+        RaiseError::Downgrade { .. } | RaiseError::Unsupported { .. } => invalid(&error),
+        RaiseError::NotReady(_) | RaiseError::TimedOut(_) => {
+            (ErrorCode::REQUEST_TIMED_OUT, error.to_string())
+        }
+        RaiseError::Storage(_) => (ErrorCode::KAFKA_STORAGE_ERROR, error.to_string()),
+    })
+}
+
+/// Why an update of one of Kafka's features is rejected.
 fn refusal(update: &FeatureUpdateKey, release: Release) -> Option<String> {
+    if update.feature == CLUSTER_LEVEL_FEATURE {
+        return None;
+    }
     let name: String = update.feature.chars().take(100).collect();
     let level = update.max_version_level;
     let reason = match features(release).find(|feature| feature.name == update.feature) {

@@ -19,6 +19,7 @@ pub(crate) fn open(node: &Arc<NodeState>, host: &mut Host) -> Result<(), Replica
     let is_initial_member = node.config.voters.contains(&node.config.node);
     let directory = node.bootstrap(|bootstrap| bootstrap.directory());
     let generation = metadata_generation(directory.unwrap_or(DirectoryId(0)));
+    let machine = MetadataMachine { state: Arc::clone(&node.metadata), max_level: node.config.max_level };
     let spec = ReplicaSpec {
         key: PartitionKey::META,
         voters: node.config.voters.clone(),
@@ -31,10 +32,7 @@ pub(crate) fn open(node: &Arc<NodeState>, host: &mut Host) -> Result<(), Replica
         dir: directory_of(PartitionKey::META, 0),
         log: Arc::new(LogConfig::default()),
         settings: TopicSettings { min_insync_replicas: 1, retention_ms: None, ..TopicSettings::default() },
-        machine: Some(Box::new(MetadataMachine {
-            state: Arc::clone(&node.metadata),
-            max_level: node.config.max_level,
-        })),
+        machine: Some(node.undecodable.watch(Box::new(machine))),
     };
     let log = host.log_recovery(spec.key, &spec.dir, &spec.log).existing().run();
     host.create_replica_on(spec, log)?;

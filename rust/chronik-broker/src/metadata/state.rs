@@ -71,14 +71,18 @@ pub(crate) struct MetadataMachine {
 }
 
 impl MetadataMachine {
-    /// The commands of a batch with their offsets, provided that this node can apply all of them.
-    fn decode(&self, batch: &Bytes) -> Result<Vec<(Command, Offset)>, Box<dyn Error>> {
+    /// The commands of a batch with their offsets, provided that this node can apply all of them. `None` stands for
+    /// an oversized command of release 0.1.
+    fn decode(&self, batch: &Bytes) -> Result<Vec<(Option<Command>, Offset)>, Box<dyn Error>> {
         let view = BatchView::parse(batch.clone())?;
         let mut commands = Vec::new();
         for record in view.records()? {
             let record = record?;
-            let command = Command::decode(&record.value.unwrap_or_default())?;
-            self.check_level(command.action.level())?;
+            let command = match Command::decode(&record.value.unwrap_or_default()) {
+                Ok(command) => self.check_level(command.action.level()).map(|()| Some(command))?,
+                Err(error) if Command::is_oversized(&error) && self.state.image().level == Level::V1 => None,
+                Err(error) => return Err(error.into()),
+            };
             commands.push((command, record.offset));
         }
         Ok(commands)
@@ -107,7 +111,10 @@ impl Machine for MetadataMachine {
         };
         let mut controller = self.state.controller();
         for (command, offset) in commands {
-            controller.apply(&command, offset);
+            match command {
+                Some(command) => drop(controller.apply(&command, offset)),
+                None => controller.pass_over(offset),
+            }
         }
         let image = controller.image();
         drop(controller);

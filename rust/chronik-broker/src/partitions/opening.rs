@@ -81,7 +81,8 @@ impl Partitions {
     ) -> Result<(), ReplicaError> {
         let NewReplica { topic, mut spec, target } = new;
         let (key, generation) = (spec.key, spec.generation);
-        spec.machine = self.coordinators.machine_for(&topic, key);
+        spec.machine =
+            self.coordinators.machine_for(&topic, key).map(|machine| self.node.undecodable.watch(machine));
         let mut host = self.hosts.own().borrow_mut();
         let log = log.unwrap_or_else(|| host.log_recovery(key, &spec.dir, &spec.log).existing().run());
         let created = host.create_replica_on(spec, log);

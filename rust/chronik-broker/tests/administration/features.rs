@@ -29,6 +29,7 @@ fn features_are_those_that_work_and_stay_at_their_level() {
         .map(|feature| (feature.name.as_str(), feature.max_version_level))
         .collect();
     let expected = [
+        ("chronik.level", 2, true),
         ("group.version", 1, offers(68)),
         ("metadata.version", 30, true),
         ("share.version", 1, offers(76)),
@@ -52,6 +53,36 @@ fn features_are_those_that_work_and_stay_at_their_level() {
             let results = usize::from(code == ErrorCode::NONE && version < 2);
             assert_eq!((response.error_code, response.results.len()), (code, results), "version {version}");
         }
+    }
+}
+
+#[test]
+fn the_cluster_level_is_a_feature_that_only_rises() {
+    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
+    let described = |cluster: &mut TestCluster| {
+        let versions = cluster.call(NodeId(3), 4, &ApiVersionsRequest::default());
+        let (supported, finalized) = (&versions.supported_features[0], &versions.finalized_features[0]);
+        assert_eq!((&*supported.name, supported.min_version, supported.max_version), ("chronik.level", 1, 2));
+        (finalized.max_version_level, versions.finalized_features_epoch)
+    };
+    let rejection = |cluster: &mut TestCluster, request: &UpdateFeaturesRequest| {
+        let response = cluster.call(NODE, 2, request);
+        assert_eq!(response.error_code, ErrorCode::INVALID_UPDATE_VERSION);
+        response.error_message.unwrap_or_default()
+    };
+    let raise = update("chronik.level", 2);
+    let validate = UpdateFeaturesRequest { validate_only: true, ..raise.clone() };
+    assert_eq!(cluster.call(NODE, 2, &validate).error_code, ErrorCode::NONE);
+    assert!(rejection(&mut cluster, &update("chronik.level", 3)).contains("supports levels 1 to 2"));
+    let mut with_another = raise.clone();
+    with_another.feature_updates.extend(update("no.such", 1).feature_updates);
+    assert!(rejection(&mut cluster, &with_another).contains("no.such"));
+    assert_eq!(described(&mut cluster), (1, 0));
+
+    assert_eq!(cluster.call(NODE, 0, &raise).error_code, ErrorCode::NONE);
+    assert_eq!(described(&mut cluster), (2, 1));
+    for level in [1, 0, -1] {
+        assert!(rejection(&mut cluster, &update("chronik.level", level)).contains("cannot be downgraded"));
     }
 }
 

@@ -40,6 +40,9 @@ const OF_STATS: &[(&str, &str, &str)] = &[
 ];
 
 const BUILD: Metric = ("chronik_build_info", "Always 1; the version label holds the chronik version.");
+const LEVEL: Metric = ("chronik_cluster_level", "The cluster level at which this node runs.");
+const MAX_LEVEL: Metric =
+    ("chronik_max_supported_level", "The highest cluster level that this node supports.");
 const READY: Metric = ("chronik_ready", "1 if /readyz reports the node as ready, otherwise 0.");
 const RECOVERING: Metric = (
     "chronik_disk_rollback_recovering",
@@ -58,6 +61,8 @@ const SYNCS: Metric =
 
 pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
     out.add_with(BUILD, &[("version", env!("CARGO_PKG_VERSION"))], &1);
+    out.add(LEVEL, node.state().level().0);
+    out.add(MAX_LEVEL, node.state().config.max_level.0);
     out.add(READY, u8::from(health::not_ready(node.state()).is_none()));
     out.add(RECOVERING, u8::from(node.state().is_recovering_from_rollback()));
     let stats = node.stats();

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use chronik_log::{Disk, LogError, Members, NodeIdentity};
+use chronik_log::{Disk, LogError, Members, NodeIdentity, StoredLevels};
+use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::{DirectoryId, NodeId};
 
 use super::{NodeOptions, addresses_of};
@@ -111,6 +112,8 @@ pub(super) fn hello(from: NodeId, cluster_name: &str, address: String) -> Hello 
         incarnation: 0,
         address,
         removed: false,
+        support: LevelSupport::CURRENT,
+        levels: StoredLevels::at(Level::V1),
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod http;
 mod joining;
+mod levels;
 mod options;
 mod removal;
 mod space;
@@ -16,10 +17,12 @@ use chronik_broker::LocalFuture;
 use chronik_log::{Disk, MemDisk};
 use chronik_metadata::{Endpoint, config_catalogue};
 use chronik_replica::{GateMode, SyncMode};
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+pub use self::levels::{LevelClient, NodeRelease};
 pub use self::options::NodeOptions;
 pub use self::removal::{cancel_removal, remove_node};
 use self::space::Space;
@@ -333,6 +336,11 @@ impl NodeServer {
     /// This node.
     pub fn node(&self) -> NodeId {
         self.node
+    }
+
+    /// The cluster level at which this node runs.
+    pub fn level(&self) -> Level {
+        self.state.level()
     }
 
     /// The address that Metadata gives to clients.

@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use chronik_log::{Disk, DiskError, FileDisk};
+use chronik_log::{Disk, DiskError, FileDisk, LogError, ReadOnlyDisk, read_levels};
 use rustix::fs::FlockOperation;
 use rustix::io::Errno;
 
@@ -52,6 +52,10 @@ pub(crate) fn open_data_dir(folder: &Path) -> Result<(Arc<dyn Disk>, FolderLock)
     let failed_at = |action: &'static str, path: &Path, source: io::Error| {
         failed(DiskError::of_system(action, path, source).to_string())
     };
+    // Before anything is written. Other errors of the identity are reported when the node opens it.
+    if let Err(error @ LogError::UnsupportedLevel { .. }) = read_levels(&ReadOnlyDisk::new(folder)) {
+        return Err(failed(error.to_string()));
+    }
     fs::create_dir_all(folder).map_err(|source| match source.kind() {
         io::ErrorKind::AlreadyExists => {
             failed("not a directory; move the existing file, or choose another directory".to_owned())
@@ -105,6 +109,20 @@ mod tests {
         assert!(refused(&path).contains("not a directory; move the existing file"));
         let below = path.join("node-1");
         assert!(refused(&below).contains(&format!("cannot create {}: Not a directory", below.display())));
+    }
+
+    #[test]
+    fn the_directory_of_a_later_release_is_refused_before_anything_is_written() {
+        use chronik_wire::level::Level;
+        use chronik_wire::types::{DirectoryId, NodeId};
+
+        let folder = tempfile::tempdir().unwrap();
+        let disk = Arc::new(FileDisk::open(folder.path()).unwrap());
+        let mut identity = chronik_log::NodeIdentity::open(disk, DirectoryId(1), NodeId(1)).unwrap();
+        identity.raise_levels(chronik_log::StoredLevels::at(Level(99))).unwrap();
+        let error = open_data_dir(folder.path()).err().unwrap().to_string();
+        assert!(error.contains("the data requires cluster level 99"), "{error}");
+        assert!(!folder.path().join("lock").exists());
     }
 
     #[test]

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use chronik_broker::stored::metadata_on;
 use chronik_log::inspect::LogFiles;
-use chronik_log::{DATA_FORMAT, Disk, read_identity};
+use chronik_log::{Disk, LogError, read_identity, read_levels};
 use chronik_metadata::MetaImage;
+use chronik_wire::level::Level;
 
 use super::text::Align;
 use super::{Dump, DumpError, Replica, replicas, text};
@@ -34,13 +35,11 @@ impl Dump<'_> {
                 let initial = members.iter().find(|(_, disk)| **disk == directory).map(|(node, _)| *node);
                 let node = registered.map(|broker| broker.id).or(initial);
                 let node = node.map_or_else(|| "unknown node".to_owned(), |id| format!("node {id}"));
-                writeln!(
-                    self.out,
-                    "{node} of {}, disk {directory}, format {DATA_FORMAT}\n",
-                    cluster(&image)
-                )?;
+                let format = read_levels(&**disk)?.map_or(Level::V1, |levels| levels.required);
+                writeln!(self.out, "{node} of {}, disk {directory}, format {format}\n", cluster(&image))?;
             }
             Ok(None) => writeln!(self.out, "unknown node (no identity file) of {}\n", cluster(&image))?,
+            Err(error @ LogError::UnsupportedLevel { .. }) => return Err(error.into()),
             Err(error) => self.name_damage(&error)?,
         }
         let replicas = replicas(disk, &image)?;

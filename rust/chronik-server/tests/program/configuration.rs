@@ -91,7 +91,8 @@ fn help_and_version_go_to_standard_output() {
     assert_eq!(code, Some(0));
     assert!(help.contains("CHRONIK_CLUSTER_CONFIG") && help.contains("--node-id"));
     let (code, version, _) = outcome(&server().arg("--version").output().unwrap());
-    assert_eq!((code, version.trim()), (Some(0), concat!("chronik-server ", env!("CARGO_PKG_VERSION"))));
+    let expected = concat!("chronik-server ", env!("CARGO_PKG_VERSION"), "\nsupports cluster levels 1 to 2");
+    assert_eq!((code, version.trim()), (Some(0), expected));
     assert_eq!(outcome(&server().arg("--nonsense").output().unwrap()).0, Some(2));
 }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, planted};
-use chronik_wire::codec::DecodeError;
+use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::messages::group_records::GroupMetadataValue;
 use chronik_wire::types::Offset;
 
@@ -187,7 +187,7 @@ impl CoordinatorState for GroupsState {
     ) -> Result<(), DecodeError> {
         match GroupRecord::decode(record)? {
             Some(record) => self.apply_record(record, transaction),
-            None => Ok(()),
+            None => Err(DecodeError::unknown("group record", Reader::new(record.key.clone()).read_u16()?)),
         }
     }
 

@@ -8,6 +8,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use chronik_broker::{ControllerError, RemovalError};
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::addresses::Source;
@@ -75,7 +76,17 @@ pub(super) async fn answer(
 ) -> Result<(), HelloError> {
     let heard = tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, Question::receive(stream)).await;
     let Ok(question) = heard else { return Ok(()) };
-    let answer = match question? {
+    let question = question?;
+    if let Err(error) = peers.hello(asker.from).check_support(asker) {
+        let reason = match asker.from {
+            ANYBODY => format!("the cluster does not accept admin commands from {}", asker.support),
+            _ => error.to_string(),
+        };
+        tracing::warn!(error = reason, "peer connection rejected");
+        return Ok(Answer::No(reason).send(stream).await?);
+    }
+    let answer = match question {
+        Question::RaiseLevel(level) => raise_level(peers, level, shard).await,
         Question::Join => match check_id(peers, asker, shard) {
             Ok(()) => accept(peers),
             Err(error) => Answer::No(error.to_string()),
@@ -85,6 +96,17 @@ pub(super) async fn answer(
             .unwrap_or_else(|| Answer::No("this node is stopping".to_owned())),
     };
     Ok(answer.send(stream).await?)
+}
+
+async fn raise_level(peers: &Peers, level: Level, shard: &Weak<Shard>) -> Answer {
+    let running = shard
+        .upgrade()
+        .and_then(|shard| Some((Rc::clone(&shard.hosted(peers.plan.node)?.broker), shard.clock().now_ms())));
+    let Some((broker, now_ms)) = running else { return Answer::No("this node is stopping".to_owned()) };
+    match broker.raise_level(level, false, now_ms + limits::RAISE_LEVEL_TIMEOUT.as_millis() as u64).await {
+        Ok(()) => Answer::LevelRaised,
+        Err(error) => Answer::No(error.to_string()),
+    }
 }
 
 fn accept(peers: &Peers) -> Answer {
@@ -108,7 +130,7 @@ async fn handle_removal(peers: &Peers, question: Question, shard: &Weak<Shard>) 
     };
     let after = |limit: Duration| now_ms + limit.as_millis() as u64;
     let outcome = match question {
-        Question::Join => return None,
+        Question::Join | Question::RaiseLevel(_) => return None,
         Question::Remove(node) => match broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await {
             Ok(_) => {
                 broker.finish_removal(node, after(limits::DRAIN_TIMEOUT)).await.map(|()| Answer::Removed)

@@ -51,7 +51,7 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
                 peers.counters.peer_connects.add(1);
                 complained = false;
                 let begun = Instant::now();
-                let error = talk(outbound, peers, &mut stream, theirs.incarnation).await;
+                let error = talk(outbound, peers, &mut stream, &theirs).await;
                 // A peer that hangs up on every call is not called without a pause.
                 if begun.elapsed() >= limits::PEER_CONNECTION_STEADY {
                     pause = first_pause;
@@ -128,7 +128,8 @@ fn say_moved(peer: NodeId, moved: &Move, address: &str) {
 }
 
 /// Sends to the peer until the connection ends, or is known to lead nowhere.
-async fn talk(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream, incarnation: u64) -> io::Error {
+async fn talk(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream, theirs: &Hello) -> io::Error {
+    let incarnation = theirs.incarnation;
     dial::limit_retries(stream.socket(), peers.plan.silence_limit);
     dial::limit_unsent(stream.socket());
     outbound.incarnation.send_replace(incarnation);
@@ -136,6 +137,7 @@ async fn talk(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream, incar
     let heard = outbound.heard();
     tokio::select! {
         biased;
+        () = peers.outgrows(theirs) => io::Error::other("the peer does not support the new cluster level"),
         error = pump(outbound, peers, stream) => error,
         _ = called.wait_for(|called| *called != incarnation) => io::Error::other("the peer has restarted"),
         () = silence(peers.plan.silence_limit, || outbound.heard()) => {

@@ -3,7 +3,9 @@
 use std::io;
 
 use bytes::{BufMut, BytesMut};
+use chronik_log::StoredLevels;
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
@@ -11,10 +13,10 @@ use super::stream::send;
 use crate::limits;
 
 const MAGIC: u32 = 0x4348_524b;
-/// Version of the peer protocol. Nodes of different versions refuse each other.
+/// Version of the handshake. Nodes of different versions refuse each other, so releases differ in their levels instead.
 const PROTOCOL_VERSION: u16 = 2;
 /// Everything but the address.
-const HELLO_BYTES_MIN: usize = 4 + 2 + 1 + 16 + 16 + 4 + 4 + 8 + 2;
+const HELLO_BYTES_MIN: usize = 4 + 2 + 1 + 16 + 16 + 4 + 4 + 8 + 2 + LevelSupport::BYTES + 4;
 
 /// Whom a caller names who does not know yet who lives at the address: it has a question instead of messages.
 pub(crate) const ANYBODY: NodeId = NodeId(-1);
@@ -36,6 +38,10 @@ pub(crate) struct Hello {
     pub(crate) address: String,
     /// The listener was removed from the cluster and should end.
     pub(crate) removed: bool,
+    /// What the speaker's binary supports. This and `levels` follow the address, where release 0.1 stops reading.
+    pub(crate) support: LevelSupport,
+    /// The cluster level as the speaker's disk stores it.
+    pub(crate) levels: StoredLevels,
 }
 
 /// A number for a text: the same on every node for the same text, which is all it has to be (FNV-1a).
@@ -78,6 +84,24 @@ pub(crate) enum HelloError {
     Version {
         /// The peer's.
         theirs: u16,
+    },
+    /// The other side cannot run at this node's level.
+    #[error("the cluster requires level {required}, but node {from} runs {support}; upgrade node {from}")]
+    PeerOutdated {
+        /// The other side.
+        from: NodeId,
+        /// What it supports.
+        support: LevelSupport,
+        /// The level that this node requires.
+        required: Level,
+    },
+    /// This node cannot run at the other side's level.
+    #[error("the cluster requires level {required}, but this is {support}; upgrade this binary")]
+    Outdated {
+        /// What this node supports.
+        support: LevelSupport,
+        /// The level that the other side requires.
+        required: Level,
     },
     /// Another cluster.
     #[error(
@@ -164,6 +188,9 @@ impl Hello {
         bytes.put_u64(self.incarnation);
         bytes.put_u16(self.address.len() as u16);
         bytes.put_slice(self.address.as_bytes());
+        self.support.put(&mut bytes);
+        bytes.put_u16(self.levels.required.0);
+        bytes.put_u16(self.levels.active.0);
         send(stream, &bytes).await
     }
 
@@ -192,7 +219,7 @@ impl Hello {
         if theirs != PROTOCOL_VERSION {
             return Err(HelloError::Version { theirs });
         }
-        Ok(Hello {
+        let mut hello = Hello {
             removed: frame.read_u8()? != 0,
             cluster_key: frame.read_u128()?,
             cluster_id: frame.read_u128()?,
@@ -200,7 +227,15 @@ impl Hello {
             to: NodeId(frame.read_i32()?),
             incarnation: frame.read_u64()?,
             address: read_text(&mut frame)?,
-        })
+            support: LevelSupport::RELEASE_0_1,
+            levels: StoredLevels::at(Level::V1),
+        };
+        if frame.remaining() > 0 {
+            hello.support = LevelSupport::read(&mut frame)?;
+            hello.levels =
+                StoredLevels { required: Level(frame.read_u16()?), active: Level(frame.read_u16()?) };
+        }
+        Ok(hello)
     }
 
     /// Whether the other side is whom this one expects.
@@ -214,6 +249,19 @@ impl Hello {
         }
         if theirs.to != self.from && theirs.to != ANYBODY {
             return Err(HelloError::WrongNode { expected: theirs.to, theirs: self.from });
+        }
+        if theirs.levels.required > self.support.max {
+            return Err(HelloError::Outdated { support: self.support, required: theirs.levels.required });
+        }
+        // An admin request is rejected in its response instead, where release 0.1 shows the reason to the operator.
+        if theirs.to == ANYBODY { Ok(()) } else { self.check_support(theirs) }
+    }
+
+    /// Whether the other side supports the level that this one requires.
+    pub(super) fn check_support(&self, theirs: &Hello) -> Result<(), HelloError> {
+        let required = self.levels.required;
+        if theirs.support.max < required {
+            return Err(HelloError::PeerOutdated { from: theirs.from, support: theirs.support, required });
         }
         Ok(())
     }
@@ -238,6 +286,8 @@ mod tests {
             incarnation: 3,
             address: "host:5001".to_owned(),
             removed: false,
+            support: LevelSupport::CURRENT,
+            levels: StoredLevels::at(Level::V1),
         }
     }
 
@@ -264,9 +314,23 @@ mod tests {
     #[test]
     fn a_hello_keeps_its_bytes() {
         let said = said(&Hello { cluster_id: 8, removed: true, ..hello(1, 2) });
-        assert_eq!(said[..11], *b"\0\0\0\x42CHRK\0\x02\x01", "length, magic, version, removed");
+        assert_eq!(said[..11], *b"\0\0\0\x50CHRK\0\x02\x01", "length, magic, version, removed");
         assert_eq!(said[11..43], *[7_u128.to_be_bytes(), 8_u128.to_be_bytes()].as_flattened());
-        assert_eq!(said[43..], *b"\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\x09host:5001");
+        assert_eq!(said[43..70], *b"\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\x09host:5001");
+        assert_eq!(said[70 + LevelSupport::BYTES..], [0, 1, 0, 1], "required and active level");
+    }
+
+    #[test]
+    fn a_hello_without_levels_is_from_release_0_1_which_only_level_1_accepts() {
+        let mut bytes = said(&hello(2, 1))[..70].to_vec();
+        bytes[3] = 66;
+        let old = received(&bytes).unwrap();
+        assert_eq!(old, Hello { support: LevelSupport::RELEASE_0_1, ..hello(2, 1) });
+        assert!(hello(1, 2).check(&old).is_ok());
+        let raised = Hello { levels: StoredLevels::at(Level::V2), ..hello(1, 2) };
+        assert!(matches!(raised.check(&old), Err(HelloError::PeerOutdated { from: NodeId(2), .. })));
+        assert!(matches!(old.check(&raised), Err(HelloError::Outdated { .. })));
+        assert!(raised.check(&hello(2, 1)).is_ok(), "a node with an empty disk learns the level later");
     }
 
     #[test]
@@ -298,7 +362,7 @@ mod tests {
         newer[9] = 9;
         assert!(matches!(received(&newer), Err(HelloError::Version { theirs: 9 })));
         let mut longer = said(&hello(1, 2));
-        let at = longer.len() - "host:5001".len() - 1;
+        let at = 70 - "host:5001".len() - 1;
         longer[at] = 200;
         assert!(matches!(received(&longer), Err(HelloError::NotAPeer)));
     }

@@ -95,6 +95,7 @@ async fn serve(
         tokio::select! {
             // Also ends when the peer is parted from.
             _ = newest.wait_for(|newest| *newest != number) => {}
+            () = peers.outgrows(&hello) => {}
             () = silence(peers.plan.silence_limit, || outbound.heard()) => {
                 tracing::debug!(peer = from.0, "the peer says nothing; ending its connection");
             }
@@ -206,8 +207,11 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
 
+    use chronik_log::StoredLevels;
+    use chronik_wire::level::{Level, LevelSupport};
     use tokio::net::TcpListener;
 
+    use super::super::questions::{Answer, Question};
     use super::super::testing::{Listening, ME, NOWHERE, PEER, hello, is_closed, run, settled};
 
     #[test]
@@ -224,6 +228,28 @@ mod tests {
             assert_eq!(node.peers.inbound_open.get(), 1);
             node.peers.hang_up(PEER);
             assert!(is_closed(&mut left).await, "a dead peer is not heard");
+            node.scope.end().await;
+        });
+    }
+
+    #[test]
+    fn release_0_1_is_disconnected_and_stays_out_once_the_node_requires_level_2() {
+        run(async {
+            let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
+            let old = Hello { support: LevelSupport::RELEASE_0_1, ..hello(5) };
+            let (_, mut stream) = node.meet(old.clone()).await;
+            settled(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
+            node.levels.send_replace(StoredLevels { required: Level::V2, active: Level::V1 });
+            assert!(is_closed(&mut stream).await);
+            let (_, mut stream) = node.meet(old.clone()).await;
+            assert!(is_closed(&mut stream).await);
+            let (_, mut stream) = node.meet(Hello { to: ANYBODY, ..old }).await;
+            Question::Join.send(&mut stream).await.unwrap();
+            let answer = Answer::receive(&mut stream).await.unwrap();
+            assert!(
+                matches!(&answer, Answer::No(reason) if reason.contains("requires level 2")),
+                "{answer:?}"
+            );
             node.scope.end().await;
         });
     }

@@ -34,7 +34,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_broker::PeerMessage;
-use chronik_log::Members;
+use chronik_log::{Members, StoredLevels};
+use chronik_wire::level::LevelSupport;
 use chronik_wire::types::NodeId;
 use tokio::sync::watch;
 
@@ -95,6 +96,8 @@ pub(crate) struct Peers {
     /// What the metadata says: the cluster's id, and the disks it was bootstrapped with.
     cluster_id: Cell<u128>,
     initial_members: RefCell<Members>,
+    /// The cluster level as this node's disk stores it.
+    levels: watch::Receiver<StoredLevels>,
     inbound_open: Cell<usize>,
     next_inbound: Cell<u64>,
 }
@@ -104,6 +107,7 @@ impl Peers {
     pub(crate) fn start(
         plan: PeerPlan,
         listeners: Vec<OpenPort>,
+        levels: watch::Receiver<StoredLevels>,
         scope: &Rc<TaskScope>,
         counters: Arc<IoCounters>,
         shard: Weak<Shard>,
@@ -116,6 +120,7 @@ impl Peers {
             initial_members: RefCell::default(),
             inbound_open: Cell::new(0),
             next_inbound: Cell::new(1),
+            levels,
             plan,
             counters,
         });
@@ -201,6 +206,16 @@ impl Peers {
             incarnation: self.plan.incarnation,
             address: self.plan.own_address.clone(),
             removed: false,
+            support: LevelSupport::CURRENT,
+            levels: *self.levels.borrow(),
+        }
+    }
+
+    /// Completes when this node begins to require a level that a connected peer does not support.
+    async fn outgrows(&self, theirs: &Hello) {
+        if self.levels.clone().wait_for(|levels| levels.required > theirs.support.max).await.is_err() {
+            // The node is stopping, and its connections end with it.
+            std::future::pending::<()>().await;
         }
     }
 }

@@ -11,6 +11,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use chronik_log::Members;
 use chronik_log::limits::IDENTITY_MEMBERS_MAX;
 use chronik_wire::codec::Reader;
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
@@ -24,6 +25,8 @@ use crate::limits;
 pub(crate) enum Question {
     /// "Which disks was the cluster bootstrapped with, and where are its nodes?"
     Join,
+    /// "Raise the cluster level to this one." Release 0.1 closes the connection instead of responding.
+    RaiseLevel(Level),
     /// Removes a node in one request, as the command of release 0.1 does.
     Remove(NodeId),
     /// Starts to remove a node.
@@ -50,11 +53,15 @@ pub(crate) enum Answer {
     Accepted(Vec<String>),
     /// To `FinishRemoval`: what is left, and what the removal waits for.
     Pending(String),
+    /// To `RaiseLevel`: the cluster is at that level.
+    LevelRaised,
     /// The answer is no, now at least, for this reason.
     No(String),
 }
 
 const KIND_JOIN: u8 = 0;
+const KIND_RAISE_LEVEL: u8 = 8;
+const KIND_LEVEL_RAISED: u8 = 8;
 const KIND_REMOVE: u8 = 1;
 const KIND_START_REMOVAL: u8 = 2;
 const KIND_FINISH_REMOVAL: u8 = 3;
@@ -69,6 +76,7 @@ impl Question {
     /// How long the answer may take.
     pub(crate) fn patience(&self) -> Duration {
         match self {
+            Question::RaiseLevel(_) => limits::RAISE_LEVEL_TIMEOUT + limits::PEER_QUESTION_TIMEOUT,
             Question::Join => limits::PEER_QUESTION_TIMEOUT,
             Question::Remove(_) => limits::DRAIN_TIMEOUT + limits::PEER_QUESTION_TIMEOUT,
             Question::StartRemoval(_) | Question::FinishRemoval(_) | Question::CancelRemoval(_) => {
@@ -82,12 +90,16 @@ impl Question {
         let mut bytes = BytesMut::new();
         let (kind, node) = match *self {
             Question::Join => (KIND_JOIN, None),
+            Question::RaiseLevel(_) => (KIND_RAISE_LEVEL, None),
             Question::Remove(node) => (KIND_REMOVE, Some(node)),
             Question::StartRemoval(node) => (KIND_START_REMOVAL, Some(node)),
             Question::FinishRemoval(node) => (KIND_FINISH_REMOVAL, Some(node)),
             Question::CancelRemoval(node) => (KIND_CANCEL_REMOVAL, Some(node)),
         };
         bytes.put_u8(kind);
+        if let Question::RaiseLevel(level) = self {
+            bytes.put_u16(level.0);
+        }
         if let Some(node) = node {
             bytes.put_i32(node.0);
         }
@@ -98,6 +110,7 @@ impl Question {
     pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Question, HelloError> {
         let mut reader = Reader::new(receive_frame(stream).await?);
         match reader.read_u8()? {
+            KIND_RAISE_LEVEL => Ok(Question::RaiseLevel(Level(reader.read_u16()?))),
             KIND_JOIN => Ok(Question::Join),
             KIND_REMOVE => Ok(Question::Remove(NodeId(reader.read_i32()?))),
             KIND_START_REMOVAL => Ok(Question::StartRemoval(NodeId(reader.read_i32()?))),
@@ -136,6 +149,7 @@ impl Answer {
                 bytes.put_u8(KIND_PENDING);
                 put_text(&mut bytes, progress);
             }
+            Answer::LevelRaised => bytes.put_u8(KIND_LEVEL_RAISED),
             Answer::No(reason) => {
                 bytes.put_u8(KIND_NO);
                 put_text(&mut bytes, reason);
@@ -165,6 +179,11 @@ pub(crate) async fn ask(
     let late = |_| Err(HelloError::Socket(io::ErrorKind::TimedOut.into()));
     let answer = tokio::time::timeout(question.patience(), exchange).await.unwrap_or_else(late)?;
     Ok((theirs.from, answer))
+}
+
+/// Exchanges only hellos with the node at `address`, and returns that node's.
+pub(crate) async fn greet(address: &str, own: Hello, security: &PeerSecurity) -> Result<Hello, HelloError> {
+    Ok(dial::call(address, &own, security).await?.1)
 }
 
 async fn send_frame(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
@@ -223,6 +242,7 @@ fn decode(bytes: Bytes) -> Result<Answer, HelloError> {
             Ok(Answer::Accepted(warnings))
         }
         KIND_PENDING => Ok(Answer::Pending(read_text(&mut reader)?)),
+        KIND_LEVEL_RAISED => Ok(Answer::LevelRaised),
         KIND_NO => Ok(Answer::No(read_text(&mut reader)?)),
         _ => Err(HelloError::NotAPeer),
     }
@@ -250,6 +270,7 @@ mod tests {
             Just(Answer::Removed),
             prop::collection::vec(".{0,60}", 0..3).prop_map(Answer::Accepted),
             ".{0,60}".prop_map(Answer::Pending),
+            Just(Answer::LevelRaised),
             ".{0,60}".prop_map(Answer::No),
         ]
     }
@@ -260,8 +281,9 @@ mod tests {
             let mut bytes = Vec::new();
             run(answer.send(&mut bytes)).unwrap();
             prop_assert_eq!(run(Answer::receive(&mut &bytes[..])).unwrap(), answer);
+            let others = [Question::Join, Question::RaiseLevel(Level::V2)];
             let about = [Question::Remove, Question::StartRemoval, Question::FinishRemoval, Question::CancelRemoval];
-            for question in about.map(|about| about(NodeId(node))).into_iter().chain([Question::Join]) {
+            for question in about.map(|about| about(NodeId(node))).into_iter().chain(others) {
                 let mut bytes = Vec::new();
                 run(question.send(&mut bytes)).unwrap();
                 prop_assert_eq!(run(Question::receive(&mut &bytes[..])).unwrap(), question);

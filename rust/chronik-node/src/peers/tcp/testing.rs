@@ -5,6 +5,8 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_log::StoredLevels;
+use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::NodeId;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -34,6 +36,8 @@ pub(super) fn hello(incarnation: u64) -> Hello {
         incarnation,
         address: NOWHERE.to_owned(),
         removed: false,
+        support: LevelSupport::CURRENT,
+        levels: StoredLevels::at(Level::V1),
     }
 }
 
@@ -42,6 +46,7 @@ pub(super) struct Listening {
     pub(super) peers: Rc<Peers>,
     pub(super) scope: Rc<TaskScope>,
     pub(super) address: std::net::SocketAddr,
+    pub(super) levels: tokio::sync::watch::Sender<StoredLevels>,
 }
 
 impl Listening {
@@ -83,8 +88,10 @@ impl Listening {
             removed: tokio::sync::watch::Sender::new(false),
         };
         let counters = Arc::new(IoCounters::default());
-        let peers = Peers::start(plan, port.listen().unwrap(), &scope, counters, Weak::new());
-        Listening { peers, scope, address }
+        let levels = tokio::sync::watch::Sender::new(StoredLevels::at(Level::V1));
+        let peers =
+            Peers::start(plan, port.listen().unwrap(), levels.subscribe(), &scope, counters, Weak::new());
+        Listening { peers, scope, address, levels }
     }
 
     /// Calls with this hello; what the listener says of itself, and the connection, which it may end.

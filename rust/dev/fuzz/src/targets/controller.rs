@@ -14,8 +14,8 @@ use crate::input::Input;
 /// Records of one input, and so commands of one machine.
 const COMMANDS_MAX: usize = 64;
 
-/// `data` is a log of commands, each behind its length in 16 bits; bytes that are no command are skipped as every
-/// replica skips them. Then the same bytes are read as a reply and as a snapshot.
+/// `data` is a log of commands, each behind its length in 16 bits; bytes that are no command must change
+/// nothing. Then the same bytes are read as a reply and as a snapshot.
 pub fn run(data: &[u8]) -> Verdict {
     let mut controller = Controller::new();
     let mut input = Input::new(data);

@@ -1,0 +1,120 @@
+//! The client side of `chronik-server level`: reads each node's release and level from its handshake, and raises the
+//! level. The handshake also identifies release 0.1, so this works at every stage of an upgrade.
+
+use std::collections::BTreeMap;
+
+use chronik_log::StoredLevels;
+use chronik_wire::level::{Level, LevelSupport};
+use chronik_wire::types::NodeId;
+
+use super::joining::{hello, runtime};
+use crate::error::NodeError;
+use crate::network::address::HostPort;
+use crate::peers::tcp::questions::{self, Answer, Question};
+use crate::peers::tcp::{ANYBODY, Hello, PeerSecurity};
+
+/// One node of a cluster, as an operator's machine sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeRelease {
+    /// The node.
+    pub node: NodeId,
+    /// Its Raft address.
+    pub address: String,
+    /// What it supports and has stored, or why it is not reachable.
+    pub levels: Result<(LevelSupport, StoredLevels), String>,
+}
+
+/// Connects to the Raft listeners of a running cluster.
+pub struct LevelClient {
+    addresses: Vec<String>,
+    hello: Hello,
+    security: PeerSecurity,
+    runtime: tokio::runtime::Runtime,
+}
+
+impl LevelClient {
+    /// A client for the cluster that has a Raft listener at one of `addresses`.
+    ///
+    /// # Errors
+    /// The TLS or secret settings in `config` are invalid.
+    pub fn new(
+        addresses: &[HostPort],
+        cluster_name: &str,
+        config: &BTreeMap<String, String>,
+    ) -> Result<LevelClient, NodeError> {
+        Ok(LevelClient {
+            addresses: addresses.iter().map(HostPort::to_string).collect(),
+            hello: hello(ANYBODY, cluster_name, String::new()),
+            security: PeerSecurity::read(config).map_err(NodeError::InvalidOption)?,
+            runtime: runtime()?,
+        })
+    }
+
+    /// All nodes of the cluster, in order of their ids.
+    ///
+    /// # Errors
+    /// No node responds.
+    pub fn nodes(&self) -> Result<Vec<NodeRelease>, NodeError> {
+        let greet = |(node, address): (NodeId, String)| {
+            let greeted =
+                self.runtime.block_on(questions::greet(&address, self.hello.clone(), &self.security));
+            let levels = match greeted {
+                Ok(theirs) if theirs.from == node => Ok((theirs.support, theirs.levels)),
+                Ok(theirs) => Err(format!("node {} is at this address", theirs.from)),
+                Err(error) => Err(error.to_string()),
+            };
+            NodeRelease { node, address, levels }
+        };
+        Ok(self.members()?.into_iter().map(greet).collect())
+    }
+
+    /// Raises the cluster to the highest level that this binary supports.
+    ///
+    /// # Errors
+    /// No node responds, or the cluster rejects the request; the message then names the nodes that prevent it.
+    pub fn raise(&self) -> Result<(), NodeError> {
+        let level = Level::LATEST;
+        let is_capable =
+            |node: &NodeRelease| node.levels.as_ref().is_ok_and(|(support, _)| support.includes(level));
+        let Some(NodeRelease { address, .. }) = self.nodes()?.into_iter().find(is_capable) else {
+            return Err(NodeError::Level(format!(
+                "no reachable node supports level {level}; upgrade all nodes first"
+            )));
+        };
+        let problem = match self.ask(&address, Question::RaiseLevel(level)) {
+            Ok((_, Answer::LevelRaised)) => return Ok(()),
+            Ok(_) => format!("{address} sent an unexpected response"),
+            Err(problem) => problem,
+        };
+        Err(NodeError::Level(format!("cannot raise the level: {problem}")))
+    }
+
+    fn members(&self) -> Result<BTreeMap<NodeId, String>, NodeError> {
+        let mut problems = Vec::new();
+        for address in &self.addresses {
+            match self.ask(address, Question::Join) {
+                Ok((node, Answer::Members { mut nodes, .. })) => {
+                    nodes.insert(node, address.clone());
+                    return Ok(nodes);
+                }
+                Ok(_) => problems.push(format!("{address} sent an unexpected response")),
+                Err(problem) => problems.push(problem),
+            }
+        }
+        Err(NodeError::Level(format!("cannot reach the cluster: {}", problems.join("; "))))
+    }
+
+    fn ask(&self, address: &str, question: Question) -> Result<(NodeId, Answer), String> {
+        match self.runtime.block_on(questions::ask(address, self.hello.clone(), &self.security, &question)) {
+            Ok((_, Answer::No(reason))) => Err(format!("{address}: {reason}")),
+            Ok(answer) => Ok(answer),
+            Err(error) => Err(format!("{address}: {error}")),
+        }
+    }
+}
+
+impl std::fmt::Debug for LevelClient {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("LevelClient").field("addresses", &self.addresses).finish_non_exhaustive()
+    }
+}

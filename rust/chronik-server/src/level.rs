@@ -1,0 +1,138 @@
+//! `chronik-server level`: prints the release and level of every node, and raises the cluster level.
+//!
+//! It connects to the Raft listeners, like `remove`, so it needs the cluster's secret or node certificate and no user.
+//! A single node without a Raft listener is reached through its Kafka listener, like in `health`.
+
+use std::error::Error;
+
+use chronik_broker::CLUSTER_LEVEL_FEATURE;
+use chronik_node::{HostPort, LevelClient, NodeRelease};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
+use chronik_wire::messages::update_features::FeatureUpdateKey;
+use chronik_wire::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
+
+use crate::health::{self, HealthError};
+use crate::settings::Settings;
+use crate::{output, serve, table};
+
+/// The first version of ApiVersions that lists features.
+const API_VERSIONS_VERSION: i16 = 3;
+const UPDATE_FEATURES_VERSION: i16 = 1;
+
+/// Raises the level if `raise` is set, then prints the state of the cluster.
+pub(crate) fn run(settings: &Settings, raise: bool) -> Result<(), Box<dyn Error>> {
+    let options = serve::options(settings);
+    let mut addresses: Vec<HostPort> = options.join.iter().chain(options.peers.values()).cloned().collect();
+    // Only as a last resort: the default Raft address may belong to another cluster on this machine.
+    if addresses.is_empty() {
+        addresses.extend(options.raft_advertised.clone().or_else(|| options.raft.clone()));
+    }
+    let report = if addresses.is_empty() {
+        single_node(settings, raise)?
+    } else {
+        let client = LevelClient::new(&addresses, &options.cluster_name, &options.config)?;
+        if raise {
+            client.raise()?;
+        }
+        let nodes = client.nodes()?;
+        format!("{}\n{}\n", node_table(&nodes), summary(&nodes))
+    };
+    Ok(output::say(&report)?)
+}
+
+fn node_table(nodes: &[NodeRelease]) -> String {
+    let mut rows = vec![["node", "level", "release"].map(str::to_owned)];
+    for NodeRelease { node, address, levels } in nodes {
+        let (level, release) = match levels {
+            Ok((support, stored)) => (stored.active.to_string(), support.to_string()),
+            Err(error) => ("-".to_owned(), format!("not reachable at {address}: {error}")),
+        };
+        rows.push([node.to_string(), level, release]);
+    }
+    table::aligned(&rows)
+}
+
+/// The cluster's level, and what the operator can do next.
+fn summary(nodes: &[NodeRelease]) -> String {
+    let reachable = || nodes.iter().filter_map(|node| node.levels.as_ref().ok());
+    let Some(stored) = reachable().map(|(_, stored)| *stored).reduce(chronik_log::StoredLevels::merged)
+    else {
+        return "No node is reachable.".to_owned();
+    };
+    let (level, latest) = (stored.active, Level::LATEST);
+    let is_capable =
+        |node: &&NodeRelease| node.levels.as_ref().is_ok_and(|(support, _)| support.includes(latest));
+    let others: Vec<String> =
+        nodes.iter().filter(|node| !is_capable(node)).map(|node| node.node.to_string()).collect();
+    let next = if stored.required > level {
+        format!(" A rise to level {} has begun and completes when all nodes support it.", stored.required)
+    } else if level >= latest {
+        String::new()
+    } else if others.is_empty() {
+        format!(" All nodes support level {latest}; raise it with --raise.")
+    } else {
+        format!(" To reach level {latest}, upgrade or start these nodes: {}.", others.join(", "))
+    };
+    format!("The cluster is at level {level}.{next}")
+}
+
+fn single_node(settings: &Settings, raise: bool) -> Result<String, Box<dyn Error>> {
+    let failed = |error: HealthError| match error {
+        HealthError::Secured => format!(
+            "this node has neither a Raft listener nor a plaintext Kafka listener; use a Kafka admin client to \
+             describe or update the feature {CLUSTER_LEVEL_FEATURE}"
+        ),
+        other => other.to_string(),
+    };
+    if raise {
+        let feature = CLUSTER_LEVEL_FEATURE.to_owned();
+        let update = FeatureUpdateKey {
+            feature,
+            max_version_level: Level::LATEST.0.cast_signed(),
+            ..Default::default()
+        };
+        let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
+        let (_, response) = health::call(settings, UPDATE_FEATURES_VERSION, &request).map_err(failed)?;
+        if response.error_code != ErrorCode::NONE {
+            let reason = response.error_message.unwrap_or_else(|| response.error_code.to_string());
+            return Err(format!("cannot raise the level: {reason}").into());
+        }
+    }
+    let request = ApiVersionsRequest {
+        client_software_name: "chronik-server".to_owned(),
+        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        ..Default::default()
+    };
+    let (_, versions) = health::call(settings, API_VERSIONS_VERSION, &request).map_err(failed)?;
+    let feature = versions.finalized_features.iter().find(|feature| feature.name == CLUSTER_LEVEL_FEATURE);
+    Ok(match feature {
+        Some(feature) => format!("The cluster is at level {}.\n", feature.max_version_level),
+        None => {
+            "The node reports no level: it runs release 0.1, or presents an older Kafka release.\n".to_owned()
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_log::StoredLevels;
+    use chronik_node::NodeId;
+    use chronik_wire::level::LevelSupport;
+
+    use super::*;
+
+    #[test]
+    fn the_summary_names_the_nodes_that_prevent_a_rise() {
+        let node = |id, levels| NodeRelease { node: NodeId(id), address: "host:1".to_owned(), levels };
+        let level_1 = StoredLevels::at(Level::V1);
+        let nodes = [
+            node(1, Ok((LevelSupport::CURRENT, level_1))),
+            node(2, Ok((LevelSupport::RELEASE_0_1, level_1))),
+            node(3, Err("connection refused".to_owned())),
+        ];
+        assert!(summary(&nodes).ends_with("upgrade or start these nodes: 2, 3."));
+        assert!(summary(&nodes[..1]).ends_with("raise it with --raise."));
+        assert!(node_table(&nodes).contains("2     1      release 0.1.0, which supports only level 1\n"));
+    }
+}

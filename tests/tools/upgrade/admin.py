@@ -1,0 +1,163 @@
+"""Sends every kind of request to a node, and checks that all nodes agree on the resulting metadata."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+import chronik
+from chronik.testing import Connection, wait_for
+from tests.tools.parity.broker import Broker
+from tests.tools.parity.every_request import Requests
+from tests.tools.parity.secured import Operation, Resource, credential, right
+
+from .servers import NODES, SECONDS, Servers
+
+TOPIC, BROKER, GROUP = 2, 4, 32
+DYNAMIC_SOURCES = {1, 2, 3, 8}
+ELECTION_NOT_NEEDED, PREFERRED_LEADER_NOT_AVAILABLE = 84, 80
+TIMEOUT = {"timeout_ms": 60_000}
+ANY_ACL = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
+ANY_ACL |= dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
+
+
+class SecuredBroker(Broker):
+    """A connection with TLS and SASL."""
+
+    def connected(self) -> None:
+        self.close()
+        self._socket = Connection(self.address, timeout=SECONDS).socket
+
+
+def error_codes(response: Any) -> Iterator[int]:
+    """All error codes in a response, at any depth."""
+    if isinstance(response, dict):
+        yield from (value for name, value in response.items() if name == "error_code")
+        response = list(response.values())
+    if isinstance(response, list):
+        for part in response:
+            yield from error_codes(part)
+
+
+def succeed(connection: Connection, api: str, version: int, /, tolerated: tuple[int, ...] = (), **fields: Any) -> Any:
+    response = connection.ask(api, version, **fields)
+    assert set(error_codes(response)) <= {0, *tolerated}, f"{api} at {connection.address}: {response}"
+    return response
+
+
+class Admin:
+    """Remembers which settings were acknowledged, so that a change that a node skips or reverts is noticed."""
+
+    def __init__(self, servers: Servers) -> None:
+        self._servers = servers
+        self._retention: dict[str, str] = {}
+
+    def send_everything(self, id: int) -> None:
+        """Changes every kind of metadata through this node, then sends it one request of every other kind."""
+        name = f"admin-{len(self._retention)}"
+        with Connection(self._servers.addresses[id], timeout=SECONDS) as connection:
+            self._change_topics(connection, name)
+            self._change_settings(connection, name)
+            self._change_security(connection, name)
+            connection.create_topic(f"{name}-scratch", 1, 3, **TIMEOUT)
+            for api in ("ListGroups", "ListTransactions", "ListPartitionReassignments"):
+                succeed(connection, api, 0)
+        with SecuredBroker(self._servers.addresses[id]) as broker:
+            topics: dict[str, uuid.UUID] = {f"{name}-scratch": broker.topic_id(f"{name}-scratch")}
+            # Many of these name things that do not exist. They must get a response, and log no error.
+            for request in Requests(name, topics).all():
+                request.ask(broker)
+
+    def _change_topics(self, connection: Connection, name: str) -> None:
+        for topic in (name, f"{name}-deleted"):
+            connection.create_topic(topic, 1, 2, **TIMEOUT)
+        succeed(connection, "DeleteTopics", 3, topic_names=[f"{name}-deleted"], **TIMEOUT)
+        more = {"name": name, "count": 2, "assignments": None}
+        succeed(connection, "CreatePartitions", 1, topics=[more], **TIMEOUT)
+        move = {"name": name, "partitions": [{"partition_index": 0, "replicas": list(NODES)}]}
+        succeed(connection, "AlterPartitionReassignments", 0, topics=[move], **TIMEOUT)
+        tolerated = (ELECTION_NOT_NEEDED, PREFERRED_LEADER_NOT_AVAILABLE)
+        elected = [{"topic": name, "partitions": [1]}]
+        succeed(connection, "ElectLeaders", 1, tolerated, topic_partitions=elected, **TIMEOUT)
+
+    def _change_settings(self, connection: Connection, name: str) -> None:
+        def resource(kind: int, name: str, key: str, value: object) -> dict[str, Any]:
+            return {"resource_type": kind, "resource_name": name, "configs": [{"name": key, "value": str(value)}]}
+
+        count = len(self._retention)
+        succeed(connection, "AlterConfigs", 1, resources=[resource(TOPIC, name, "segment.ms", 600_000)])
+        changes = [
+            resource(TOPIC, name, "retention.ms", 10**9 + count),
+            resource(BROKER, "", "log.retention.ms", 10**9 + count),
+            resource(GROUP, "configured", "consumer.session.timeout.ms", 50_000 + count),
+        ]
+        succeed(connection, "IncrementalAlterConfigs", 1, resources=changes)
+        self._retention[name] = str(10**9 + count)
+        quota = {"entity": [{"entity_type": "user", "entity_name": name}]}
+        quota["ops"] = [{"key": "producer_byte_rate", "value": 1e6}]
+        succeed(connection, "AlterClientQuotas", 0, entries=[quota])
+
+    def _change_security(self, connection: Connection, name: str) -> None:
+        succeed(connection, "AlterUserScramCredentials", 0, upsertions=[credential(name)])
+        operations = (Operation.READ, Operation.WRITE)
+        acls = [right(operation, Resource.TOPIC, name, principal=f"User:{name}") for operation in operations]
+        succeed(connection, "CreateAcls", 1, creations=acls)
+        deleted = ANY_ACL | {"resource_name_filter": name, "operation": int(Operation.WRITE)}
+        succeed(connection, "DeleteAcls", 1, filters=[deleted])
+        renewed, expired = (succeed(connection, "CreateDelegationToken", 1)["hmac"] for _ in range(2))
+        succeed(connection, "RenewDelegationToken", 1, hmac=renewed, renew_period_ms=3_600_000)
+        succeed(connection, "ExpireDelegationToken", 1, hmac=expired, expiry_time_period_ms=-1)
+
+    def compare_metadata(self) -> None:
+        """Waits until all nodes report the same metadata, which must contain every acknowledged change."""
+        views: list[dict[str, Any]] = []
+
+        def agree() -> bool:
+            with suppress(chronik.ChronikError):
+                views[:] = [self._metadata_at(id) for id in NODES]
+                return all(view == views[0] for view in views)
+            return False
+
+        try:
+            wait_for(agree, SECONDS, "equal metadata on all nodes")
+        except chronik.ClusterTimeoutError as timeout:
+            differing = {part: [view[part] for view in views] for part in (views[0] if views else ())}
+            differing = {part: all for part, all in differing.items() if any(one != all[0] for one in all)}
+            raise AssertionError(f"the nodes differ in {differing}") from timeout
+        view, names = views[0], set(self._retention)
+        assert {name: view["settings"][TOPIC, name].get("retention.ms") for name in names} == self._retention
+        assert names <= {entry["entity"][0]["entity_name"] for entry in view["quotas"]}
+        assert names <= {user["user"] for user in view["users"]}
+        assert names <= {resource["resource_name"] for resource in view["acls"]}
+        assert len(view["tokens"]) == len(names)
+
+    def _metadata_at(self, id: int) -> dict[str, Any]:
+        with Connection(self._servers.addresses[id], timeout=SECONDS) as connection:
+            metadata = connection.ask("Metadata", 12, topics=None, allow_auto_topic_creation=False)
+            topics = {
+                topic["name"]: (topic["topic_id"], [partition["replica_nodes"] for partition in topic["partitions"]])
+                for topic in metadata["topics"]
+            }
+            resources = [(BROKER, ""), (GROUP, "configured"), *((TOPIC, name) for name in topics)]
+            asked = [
+                {"resource_type": kind, "resource_name": name, "configuration_keys": None} for kind, name in resources
+            ]
+            settings = {
+                (result["resource_type"], result["resource_name"]): {
+                    entry["name"]: entry["value"]
+                    for entry in result["configs"]
+                    if entry["config_source"] in DYNAMIC_SOURCES
+                }
+                for result in connection.ask("DescribeConfigs", 4, resources=asked)["results"]
+            }
+            return {
+                "cluster": (metadata["cluster_id"], metadata["brokers"]),
+                "topics": topics,
+                "settings": settings,
+                "quotas": connection.ask("DescribeClientQuotas", 0)["entries"],
+                "users": connection.ask("DescribeUserScramCredentials", 0, users=None)["results"],
+                "acls": connection.ask("DescribeAcls", 1, **ANY_ACL)["resources"],
+                "tokens": connection.ask("DescribeDelegationToken", 1, owners=None)["tokens"],
+            }

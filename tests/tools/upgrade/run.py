@@ -1,0 +1,120 @@
+"""The procedure: upgrade, roll back, upgrade again, raise the level, and try the old binary once more."""
+
+from __future__ import annotations
+
+import hashlib
+import subprocess
+from contextlib import closing
+from pathlib import Path
+
+from chronik.testing import wait_for
+
+from .admin import Admin
+from .load import Load
+from .servers import ENVIRONMENT, NODES, SECONDS, Servers
+
+
+def run(folder: Path, *, old: Path, new: Path) -> None:
+    with closing(Servers(folder)) as servers:
+        for id in NODES:
+            servers.start(id, old)
+        servers.wait_until_in_sync()
+        with closing(Load(servers)) as load:
+            Upgrade(servers, load, old, new).run()
+            print(load.finish())
+        for id in NODES:
+            servers.stop(id)
+        check_logs(servers)
+
+
+def check_logs(servers: Servers) -> None:
+    lines = [line for id in NODES for line in servers.log(id).splitlines()]
+    errors = [line for line in lines if any(word in line for word in ("ERROR", "panicked", "decode"))]
+    assert not errors, "\n".join(errors)
+
+
+def checksums(folder: Path) -> dict[Path, bytes]:
+    return {path: hashlib.sha256(path.read_bytes()).digest() if path.is_file() else b"" for path in folder.rglob("*")}
+
+
+class Upgrade:
+    """A cluster under load whose nodes all run the old binary at first."""
+
+    def __init__(self, servers: Servers, load: Load, old: Path, new: Path) -> None:
+        self._servers, self._load, self._old, self._new = servers, load, old, new
+        self._admin = Admin(servers)
+        self._binaries = dict.fromkeys(NODES, old)
+
+    def run(self) -> None:
+        self._exercise()
+        for id in NODES:
+            self._check_that_the_level_cannot_rise()
+            self._replace(id, self._new)
+        # Every node has announced level 2 by now.
+        wait_for(lambda: "all nodes support level 2" in self._servers.log(1), SECONDS, "the notice in the log")
+        for id in reversed(NODES):
+            self._replace(id, self._old)
+            self._check_that_the_level_cannot_rise()
+        for id in NODES:
+            self._replace(id, self._new)
+        status, output = self._servers.run(self._new, 1, "level", "--raise")
+        print(output, end="")
+        assert status == 0
+        assert "The cluster is at level 2." in output
+        self._exercise()
+        self._servers.stop(3)
+        self._check_that_the_old_binary_refuses_the_directory(3)
+        self._check_that_the_old_binary_cannot_join(3)
+        self._servers.start(3, self._new)
+        self._exercise()
+
+    def _replace(self, id: int, binary: Path) -> None:
+        self._servers.stop(id)
+        self._load.wait_for_progress()
+        self._servers.start(id, binary)
+        self._binaries[id] = binary
+        self._exercise()
+
+    def _exercise(self) -> None:
+        print("nodes run", *("old" if binary == self._old else "new" for binary in self._binaries.values()), flush=True)
+        self._servers.wait_until_in_sync()
+        for id in NODES:
+            self._admin.send_everything(id)
+        self._admin.compare_metadata()
+        self._servers.wait_until_in_sync()
+        self._load.wait_for_progress()
+        check_logs(self._servers)
+
+    def _check_that_the_level_cannot_rise(self) -> None:
+        outdated = [id for id in NODES if self._binaries[id] == self._old]
+        status, output = self._servers.run(self._new, 1, "level")
+        assert status == 0, output
+        assert f"upgrade or start these nodes: {', '.join(map(str, outdated))}." in output, output
+        status, output = self._servers.run(self._new, 1, "level", "--raise")
+        assert status == 1, output
+        if len(outdated) < len(NODES):
+            assert all(f"node {id} runs release 0.1.0" in output for id in outdated), output
+
+    def _check_that_the_old_binary_refuses_the_directory(self, id: int) -> None:
+        before = checksums(self._servers.data_dir(id))
+        status, output = self._servers.run(self._old, id)
+        print("old binary on its directory:", output.splitlines()[-1])
+        assert status == 1
+        assert "node/identity" in output
+        assert checksums(self._servers.data_dir(id)) == before
+
+    def _check_that_the_old_binary_cannot_join(self, id: int) -> None:
+        """With an empty disk, both as one of the initial nodes and with --join."""
+        servers = self._servers
+        reason = f"the cluster requires level 2, but node {id} runs release 0.1.0"
+        for name, arguments in {"rejoin": [], "join": ["--join", servers.raft_addresses[1]]}.items():
+            path, logged = servers.folder / f"{name}.log", servers.log(1).count(reason)
+            command = servers.command(self._old, id, "--data-dir", str(servers.folder / name), *arguments)
+            with path.open("wb") as log, subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log) as process:
+                try:
+                    wait_for(lambda logged=logged: servers.log(1).count(reason) >= logged + 3, SECONDS, reason)
+                finally:
+                    process.kill()
+            assert "is ready" not in path.read_text()
+            # Release 0.1 can show the reason only in response to --join.
+            assert not arguments or reason in path.read_text()
