@@ -318,6 +318,7 @@ mod tests {
             log: NodeLog::new("c", None),
             interceptions: Arc::default(),
             timeline: None,
+            ages_from_ms: None,
             producer_id_base: Arc::default(),
         };
         let keys = [
