@@ -233,6 +233,21 @@ fn a_directory_is_synced_while_no_descriptor_is_left() {
     println!("synced beside {} open files", others.len());
 }
 
+#[test]
+fn listing_a_directory_closes_an_idle_log_file_when_no_descriptor_is_left() {
+    let Some(root) = std::env::var_os(LIMITED_ROOT) else {
+        let test = "listing_a_directory_closes_an_idle_log_file_when_no_descriptor_is_left";
+        let output = run_limited(test, "-n 64");
+        return assert!(output.contains("listed with"), "the test did not run: {output}");
+    };
+    let disk = FileDisk::open(Path::new(&root)).unwrap();
+    disk.create_dir("p").unwrap();
+    let _idle = disk.create("p", "f").unwrap();
+    let others: Vec<_> = std::iter::from_fn(|| std::fs::File::open("/dev/null").ok()).collect();
+    assert_eq!(disk.list("p").unwrap(), ["f"]);
+    println!("listed with {} other open files", others.len());
+}
+
 /// Runs one of these tests in a process with a `ulimit` and a directory of its own; what it printed.
 fn run_limited(test: &str, limit: &str) -> String {
     let root = tempfile::tempdir().unwrap();

@@ -8,8 +8,8 @@ use chronik_wire::types::Offset;
 use crate::compaction::{CompactionPlan, CompactionProgress};
 use crate::testing::batch_entry;
 use crate::{
-    Disk, HardState, Index, LogConfig, LogError, MemDisk, PartitionLog, Salvage, Snapshot, Term,
-    UnsyncedPolicy,
+    Disk, DiskFault, FaultPlan, FileScope, HardState, Index, LogConfig, LogError, MemDisk, PartitionLog,
+    Salvage, Snapshot, Term, UnsyncedPolicy,
 };
 
 const DIR: &str = "p";
@@ -135,6 +135,18 @@ fn a_sync_that_ends_after_a_truncation_records_no_removed_segment() {
     in_flight.sync().unwrap();
     disk.crash(UnsyncedPolicy::Keep);
     assert_eq!(reopen(&disk).unwrap().last_index(), Index(2));
+}
+
+#[test]
+fn compacted_files_are_removed_only_after_the_removal_of_their_manifest_is_synced() {
+    let disk = compacted();
+    let mut log = reopen(&disk).unwrap();
+    log.set_log_start(log.segments()[0].base_offset).unwrap();
+    let mut expected = data_files(&disk);
+    expected.retain(|name| name != "compacted");
+    disk.inject(FaultPlan { fault: DiskFault::SyncDir, scope: FileScope::everywhere(), skip: 0, times: 1 });
+    assert!(log.drop_segments_below_log_start().is_err());
+    assert_eq!(data_files(&disk), expected);
 }
 
 #[test]

@@ -101,6 +101,8 @@ impl Segments {
         let position = dir.poisoning_unless_passing(appended)?;
 
         if let Some((segment, _)) = begun {
+            // An idle partition has one segment, and a first push would allocate four.
+            self.segments.reserve_exact(usize::from(self.segments.is_empty()));
             self.segments.push(segment);
             self.active = true;
             if config.fsync && !planted(Mutant::SegmentNamesNotSynced) {
