@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn a_state_above_256_mib_is_decoded() {
         const STATE_BYTES: usize = 300 << 20;
-        let empty = ReplicatedState::default().encode();
+        let empty = ReplicatedState::default().encode(Some(0));
         let mut head = BytesMut::from(&empty[..empty.len() - 1]);
         head.put_u8(1);
         put_unsigned_varlong(&mut head, STATE_BYTES as u64);
