@@ -6,20 +6,20 @@
 //! node's own knowledge.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::sync::Arc;
 
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
 use crate::assignment::{Assignment, Member};
-use crate::codec::coded_struct;
+use crate::codec::{Coded, coded_struct};
 use crate::command::{
     Acl, BrokerRegistration, DelegationToken, Endpoint, QuotaEntity, QuotaValue, ScramCredential,
     ScramMechanism,
 };
 use crate::limits;
 use crate::quorum::{self, QuorumMember, metadata_generation};
+use crate::shared_map::SharedMap;
 
 /// A registered broker.
 pub type Broker = BrokerRegistration;
@@ -49,6 +49,10 @@ impl Topic {
         self.partitions.get(usize::try_from(index.0).ok()?)
     }
 
+    fn config_bytes(&self) -> usize {
+        self.configs.iter().map(|(name, value)| 2 * String::BYTES_MIN + name.len() + value.len()).sum()
+    }
+
     /// The keys of all partitions with their assignments, by index.
     pub fn keyed_partitions(&self) -> impl Iterator<Item = (PartitionKey, &Assignment)> {
         (0..)
@@ -70,8 +74,8 @@ pub struct MetaImage {
     pub next_producer_id: i64,
     /// Registered brokers by id, alive or not.
     pub brokers: Arc<BTreeMap<NodeId, Arc<Broker>>>,
-    by_name: Arc<BTreeMap<Arc<str>, Arc<Topic>>>,
-    by_id: Arc<BTreeMap<TopicId, Arc<Topic>>>,
+    by_name: SharedMap<Arc<str>, Arc<Topic>>,
+    by_id: SharedMap<TopicId, Arc<Topic>>,
     broker_configs: Arc<BTreeMap<Option<NodeId>, BTreeMap<String, String>>>,
     group_configs: Arc<BTreeMap<String, BTreeMap<String, String>>>,
     /// Who belongs to the metadata group, by broker.
@@ -89,6 +93,7 @@ pub struct MetaImage {
     /// Addresses of the brokers' named listeners.
     listeners: Arc<BTreeMap<NodeId, BTreeMap<String, Endpoint>>>,
     partition_count: usize,
+    topic_config_bytes: usize,
 }
 
 impl Default for MetaImage {
@@ -99,8 +104,8 @@ impl Default for MetaImage {
             level: Level::V1,
             next_producer_id: 0,
             brokers: Arc::default(),
-            by_name: Arc::default(),
-            by_id: Arc::default(),
+            by_name: SharedMap::default(),
+            by_id: SharedMap::default(),
             broker_configs: Arc::default(),
             group_configs: Arc::default(),
             quorum: Arc::default(),
@@ -111,6 +116,7 @@ impl Default for MetaImage {
             delegation_tokens: Arc::default(),
             listeners: Arc::default(),
             partition_count: 0,
+            topic_config_bytes: 0,
         }
     }
 }
@@ -131,17 +137,40 @@ impl MetaImage {
 
     /// All topics, by name.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
-        self.by_name.values()
+        self.by_name.iter().map(|(_, topic)| topic)
     }
 
     /// The topics from `name` on, that name included, by name.
     pub fn topics_from(&self, name: &str) -> impl Iterator<Item = &Arc<Topic>> {
-        self.by_name.range::<str, _>((Bound::Included(name), Bound::Unbounded)).map(|(_, topic)| topic)
+        self.by_name.iter_from(name).map(|(_, topic)| topic)
     }
 
     /// Whether both images have the very same topics. May say no where nothing of meaning differs.
     pub fn shares_topics_with(&self, other: &MetaImage) -> bool {
-        Arc::ptr_eq(&self.by_id, &other.by_id)
+        self.by_id.is_copy_of(&other.by_id)
+    }
+
+    /// The topics that were created, changed or deleted since `earlier`. The cost depends on their number, unless one
+    /// of the images was restored from a snapshot in between, in which case all topics count as changed.
+    pub fn topics_changed_since(&self, earlier: &MetaImage) -> Vec<TopicId> {
+        self.by_id.differences(&earlier.by_id, Arc::ptr_eq)
+    }
+
+    /// The first other topic whose name differs from `name` only in `.` and `_`.
+    pub fn colliding_topic(&self, name: &str) -> Option<&Arc<Topic>> {
+        let is_in_use = |prefix: &String| {
+            self.topics_from(prefix).next().is_some_and(|topic| topic.name.starts_with(prefix))
+        };
+        let mut parts = name.split(['.', '_']);
+        // Only spellings with which an existing name begins are extended, so their number does not grow exponentially.
+        let mut spellings = vec![parts.next()?.to_owned()];
+        for part in parts {
+            let extended = spellings
+                .iter()
+                .flat_map(|start| ['.', '_'].map(|separator| format!("{start}{separator}{part}")));
+            spellings = extended.filter(is_in_use).collect();
+        }
+        spellings.iter().filter(|spelling| *spelling != name).find_map(|spelling| self.topic(spelling))
     }
 
     /// Number of topics.
@@ -152,6 +181,11 @@ impl MetaImage {
     /// Number of partitions over all topics.
     pub fn partition_count(&self) -> usize {
         self.partition_count
+    }
+
+    /// The encoded size of the configuration overrides of all topics.
+    pub(crate) fn topic_config_bytes(&self) -> usize {
+        self.topic_config_bytes
     }
 
     /// Where a partition lives.
@@ -207,7 +241,10 @@ impl MetaImage {
     /// The members that the metadata group shall consist of, and whether each has a vote. `initial_members` are the
     /// nodes that the cluster was bootstrapped with; they count before they have registered.
     pub fn target_quorum(&self, initial_members: &[NodeId]) -> Vec<(Member, bool)> {
-        quorum::target(&self.quorum, initial_members, |node| self.partitions_of(node).next().is_some())
+        // Brokers that have left stay on record, and hold nothing: they need no scan of all partitions.
+        let holds_replicas =
+            |node| self.brokers.contains_key(&node) && self.partitions_of(node).next().is_some();
+        quorum::target(&self.quorum, initial_members, holds_replicas)
     }
 
     /// The member of the metadata group that a broker was admitted as; `None` if it leaves or never registered.
@@ -312,19 +349,22 @@ impl MetaImage {
     pub fn put_topic(&mut self, topic: Topic) {
         let topic = Arc::new(topic);
         self.partition_count += topic.partitions.len();
-        let replaced = Arc::make_mut(&mut self.by_name).insert(topic.name.clone(), topic.clone());
+        self.topic_config_bytes += topic.config_bytes();
+        let replaced = self.by_name.insert(topic.name.clone(), topic.clone());
         if let Some(old) = replaced {
             assert_eq!(old.id, topic.id, "a topic is replaced only by a newer state of itself");
             self.partition_count -= old.partitions.len();
+            self.topic_config_bytes -= old.config_bytes();
         }
-        Arc::make_mut(&mut self.by_id).insert(topic.id, topic);
+        self.by_id.insert(topic.id, topic);
         assert_eq!(self.by_name.len(), self.by_id.len(), "every topic has one name and one id");
     }
 
     pub(crate) fn remove_topic(&mut self, name: &str) -> Option<Arc<Topic>> {
-        let topic = Arc::make_mut(&mut self.by_name).remove(name)?;
-        Arc::make_mut(&mut self.by_id).remove(&topic.id);
+        let topic = self.by_name.remove(name)?;
+        self.by_id.remove(&topic.id);
         self.partition_count -= topic.partitions.len();
+        self.topic_config_bytes -= topic.config_bytes();
         assert_eq!(self.by_name.len(), self.by_id.len(), "every topic has one name and one id");
         Some(topic)
     }
@@ -415,12 +455,24 @@ mod tests {
     }
 
     #[test]
+    fn names_collide_if_they_differ_only_in_separators() {
+        let mut image = MetaImage::default();
+        for (id, name) in (1..).zip(["a.b_c", "a_b_c.d", "x"]) {
+            image.put_topic(topic(name, id, 1));
+        }
+        let colliding = |name| image.colliding_topic(name).map(|topic| &*topic.name);
+        assert_eq!(["a_b.c", "a.b.c_d"].map(colliding), [Some("a.b_c"), Some("a_b_c.d")]);
+        assert_eq!(["a.b_c", "a_b", "a-b_c", "x", "x_"].map(colliding), [None; 5]);
+    }
+
+    #[test]
     fn a_kept_image_does_not_change_and_shares_what_stays() {
         let mut image = MetaImage::default();
         image.put_topic(topic("a", 1, 1));
         let kept = image.clone();
         image.put_topic(topic("b", 2, 1));
         assert_eq!(kept.topic_count(), 1);
+        assert_eq!(image.topics_changed_since(&kept), [TopicId(2)]);
         let (before, after) = (kept.topic("a").expect("a"), image.topic("a").expect("a"));
         assert!(Arc::ptr_eq(before, after), "an untouched topic is shared");
         assert!(Arc::ptr_eq(&kept.brokers, &image.brokers), "an untouched map is shared");

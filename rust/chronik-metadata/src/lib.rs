@@ -27,6 +27,7 @@ mod quorum;
 pub mod removal;
 mod reply;
 mod resolve;
+mod shared_map;
 mod size;
 mod snapshot;
 

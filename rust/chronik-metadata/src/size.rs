@@ -6,7 +6,7 @@
 use chronik_wire::error_code::ErrorCode;
 
 use crate::apply;
-use crate::codec::{Coded, encoded_bytes};
+use crate::codec::encoded_bytes;
 use crate::command::Action;
 use crate::controller::State;
 use crate::image::MetaImage;
@@ -48,8 +48,7 @@ fn may_add_settings(action: &Action) -> bool {
 }
 
 fn settings_bytes(image: &MetaImage) -> usize {
-    let overrides = image.topics().flat_map(|topic| &topic.configs);
-    overrides.map(|(name, value)| 2 * String::BYTES_MIN + name.len() + value.len()).sum::<usize>()
+    image.topic_config_bytes()
         + encoded_bytes(image.broker_configs())
         + encoded_bytes(image.group_configs())
         + encoded_bytes(&image.quotas)
@@ -64,6 +63,7 @@ mod tests {
     use chronik_wire::types::{NodeId, Offset};
 
     use super::*;
+    use crate::codec::Coded;
     use crate::command::{
         AlterScramCredentials, Command, CommandId, DeleteTopics, ScramCredential, TopicRef,
     };

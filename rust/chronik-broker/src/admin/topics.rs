@@ -33,14 +33,7 @@ const METADATA_LOG: &str = "__cluster_metadata";
 
 /// Refuses a name that differs from an existing topic's in nothing but `.` and `_`: metrics cannot tell the two apart.
 pub(crate) fn check_collision(image: &MetaImage, name: &str) -> Result<(), ItemError> {
-    let collides = |other: &str| {
-        let same = |(a, b): (u8, u8)| a == b || (matches!(a, b'.' | b'_') && matches!(b, b'.' | b'_'));
-        other.len() == name.len() && other != name && other.bytes().zip(name.bytes()).all(same)
-    };
-    if !name.contains(['.', '_']) {
-        return Ok(());
-    }
-    match image.topics().find(|topic| collides(&topic.name)) {
+    match image.colliding_topic(name) {
         Some(other) => {
             let message = format!(
                 "Topic '{name}' collides with existing topic: {}. Names must differ in more than '.' and '_'.",

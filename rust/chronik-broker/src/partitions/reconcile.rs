@@ -27,6 +27,10 @@ use crate::limits;
 #[derive(Default)]
 pub(crate) struct Reconciled {
     topics: BTreeMap<TopicId, Arc<Topic>>,
+    /// The image of the last pass. The next pass visits only the topics that differ from it.
+    image: Arc<MetaImage>,
+    /// Topics that the next pass visits even if they have not changed.
+    retries: BTreeSet<TopicId>,
     /// What brokers were told at run time, for all and for this one: topics take their defaults from it.
     overrides: [BTreeMap<String, String>; 2],
     /// Topics with a replica here whose opening is worth another try.
@@ -57,6 +61,7 @@ impl Partitions {
                 // From now on the image decides, also about what was opened by an older one.
                 done.is_current = true;
                 done.topics.clear();
+                done.image = Arc::default();
                 self.remove_unplaced(&image);
                 self.remove_unwanted().await;
                 self.remove_orphaned_data(&image, &done.openings).await;
@@ -84,10 +89,8 @@ impl Partitions {
                 self.on_log_read(&image, new, log, &mut done);
                 self.remove_unwanted().await;
             }
-            let again = [std::mem::take(&mut done.unopened), std::mem::take(&mut done.held_back)];
-            for id in again.into_iter().flatten() {
-                done.topics.remove(&id);
-            }
+            done.retries.append(&mut done.unopened);
+            done.retries.append(&mut done.held_back);
         }
     }
 
@@ -146,11 +149,12 @@ impl Partitions {
     }
 
     /// Removes and reconfigures replicas as `image` says, and returns those that are to be started.
-    fn reconcile(&self, image: &MetaImage, done: &mut Reconciled) -> Vec<NewReplica> {
-        let gone: Vec<TopicId> =
-            done.topics.keys().filter(|id| image.topic_by_id(**id).is_none()).copied().collect();
-        for id in gone {
-            if let Some(topic) = done.topics.remove(&id) {
+    fn reconcile(&self, image: &Arc<MetaImage>, done: &mut Reconciled) -> Vec<NewReplica> {
+        let mut changed = std::mem::take(&mut done.retries);
+        changed.extend(image.topics_changed_since(&done.image));
+        done.image = Arc::clone(image);
+        for id in changed.iter().filter(|id| image.topic_by_id(**id).is_none()) {
+            if let Some(topic) = done.topics.remove(id) {
                 self.remove_topic(&topic);
             }
         }
@@ -159,15 +163,15 @@ impl Partitions {
         }
         let node = self.node.config.node;
         let overrides = [None, Some(node)].map(|whose| image.broker_overrides(whose).clone());
-        let same_defaults = done.overrides == overrides;
+        if done.overrides != overrides {
+            changed.extend(done.topics.keys());
+        }
+        let mut topics: Vec<&Arc<Topic>> = changed.iter().filter_map(|id| image.topic_by_id(*id)).collect();
+        topics.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         done.overrides = overrides;
         let mut missing = Vec::new();
-        for topic in image.topics() {
-            let known = done.topics.get(&topic.id);
-            if same_defaults && known.is_some_and(|known| Arc::ptr_eq(known, topic)) {
-                continue;
-            }
-            if let Some(known) = known.filter(|_| done.is_current) {
+        for topic in topics {
+            if let Some(known) = done.topics.get(&topic.id).filter(|_| done.is_current) {
                 self.leave_partitions(known, topic);
             }
             missing.extend(self.place_topic(image, topic, done));
