@@ -51,7 +51,7 @@ impl Broker {
         hosts.own().borrow_mut().set_level(node.level());
         if shard == 0 {
             let disk = Arc::clone(hosts.own().borrow().disk());
-            data_directory::check_identity(&disk)?;
+            data_directory::check_identity(&disk).map_err(|source| ReplicaError::Identity { source })?;
             membership::open(&node, &hosts, DirectoryId(random_u128(&*runtime)))?;
             data_directory::open(&node, &disk)?;
             rollback::open(&node, &hosts)?;

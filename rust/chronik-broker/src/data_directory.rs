@@ -23,27 +23,25 @@ const ACCEPT_DATA_LOSS: (&str, &str) = ("node", "accept-data-loss");
 
 const METADATA: ReplicaId = (PartitionKey::META, 0);
 
-/// Rejects a used disk that has lost its identity, and prepares a new one. Runs before the identity is opened.
-pub(crate) fn check_identity(disk: &Arc<dyn Disk>) -> Result<(), ReplicaError> {
-    let check = || {
-        if read_identity(&**disk)?.is_some() {
-            return Ok(());
-        }
-        let mut replicas = replicas_with_directory(&**disk)?;
-        match ReplicaRegistry::open(Arc::clone(disk)) {
-            Ok(registry) => replicas.extend(registry.replicas()),
-            Err(error) if error.corrupt_file().is_some() => {}
-            Err(error) => return Err(error),
-        }
-        if !replicas.is_empty() {
-            return Err(missing(
-                "node/identity",
-                "the file is missing, but a node has used this data directory",
-            ));
-        }
-        ReplicaRegistry::new(Arc::clone(disk), replicas).store()
-    };
-    check().map_err(|source| ReplicaError::Identity { source })
+/// Rejects a used disk that has lost its identity, and prepares a new one. Runs before the identity is opened, which
+/// creates a missing one.
+///
+/// # Errors
+/// The identity is missing or corrupt, or the disk fails.
+pub fn check_identity(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
+    if read_identity(&**disk)?.is_some() {
+        return Ok(());
+    }
+    let mut replicas = replicas_with_directory(&**disk)?;
+    match ReplicaRegistry::open(Arc::clone(disk)) {
+        Ok(registry) => replicas.extend(registry.replicas()),
+        Err(error) if error.corrupt_file().is_some() => {}
+        Err(error) => return Err(error),
+    }
+    if !replicas.is_empty() {
+        return Err(missing("node/identity", "the file is missing, but a node has used this data directory"));
+    }
+    ReplicaRegistry::new(Arc::clone(disk), replicas).store()
 }
 
 /// Opens the registry and registers the metadata replica. Runs after the identity is opened and before any log is.

@@ -47,6 +47,7 @@ pub(super) fn find_company(
         (error, _) => NodeError::Start { node, problem: error.to_string() },
     };
     let fresh = DirectoryId((u128::from(os_random_u64()) << 64) | u128::from(os_random_u64()));
+    chronik_broker::check_identity(disk).map_err(unusable)?;
     let mut identity = NodeIdentity::open(Arc::clone(disk), fresh, node).map_err(unusable)?;
     if !identity.members().is_empty() {
         let initial_members = identity.members().keys().copied().collect();
