@@ -159,9 +159,11 @@ fn a_coordinator_stops_at_a_record_of_an_unknown_kind() {
 #[test]
 fn an_oversized_command_that_release_0_1_left_in_the_log_does_not_stop_the_upgrade() {
     let mut cluster = TestCluster::start_at_level_1(1, &Options::default());
-    let cluster_id = "x".repeat(chronik_metadata::limits::STRING_BYTES_MAX + 1);
     let id = CommandId { node: ONE, incarnation: 1, sequence: 1 };
-    let command = Command { id, action: Action::SetClusterId { cluster_id } }.encode().unwrap();
+    let empty = Command { id, action: Action::SetClusterId { cluster_id: String::new() } }.encode().unwrap();
+    // This release does not encode such a string, so replace the empty one at the end.
+    let string = vec![b'x'; chronik_metadata::limits::STRING_BYTES_MAX + 1];
+    let command = [&empty[..empty.len() - 4], &(string.len() as u32).to_be_bytes()[..], &string[..]].concat();
     append(&mut cluster, PartitionKey::META, None, &command);
     cluster.raise_level(ONE).unwrap();
     cluster.restart_with(ONE, Level::LATEST);

@@ -85,8 +85,6 @@ impl ControllerClient {
         let id = self.node.next_command_id();
         let bytes =
             Command { id, action }.encode().map_err(|error| ControllerError::TooLarge(error.to_string()))?;
-        // Every replica would stop at a command that does not decode, such as one with an oversized string.
-        Command::decode(&bytes).map_err(|error| ControllerError::TooLarge(error.to_string()))?;
         let mut view_changes = self.node.subscribe_view();
         for attempt in 0.. {
             let now_ms = self.runtime.now_ms();
