@@ -107,6 +107,11 @@ impl Auditor {
         self.promises.on_wiped(node);
     }
 
+    /// The disk of a node was replaced with an older copy, which lacks what the node has promised since.
+    pub(crate) fn on_restored(&mut self, node: NodeId) {
+        self.promises.forget(node);
+    }
+
     /// Checks every replica of a node. Returns what changed about leadership, for the story.
     pub(crate) fn look(
         &mut self,

@@ -70,6 +70,9 @@ paths! {
     preferred_replica_hints: "a consumer sent to another replica",
     fetch_sessions_created: "a fetch session",
     produces_forwarded: "a produce at a pinned address",
+    snapshot_chunks_sent: "a snapshot is sent in chunks",
+    snapshot_chunk_retries: "chunks of a snapshot are requested again",
+    disk_full_transfers: "a leader with a full disk transfers its leadership",
     member_changes: "the members of a group change",
 }
 
@@ -104,6 +107,12 @@ sights! {
     writes_refused: "a write without the right to it",
     writes_of_users_read: "what users wrote is held against what was refused",
     states_put_back: "the state of the cluster is put back",
+    disks_repaired: "a node recovers from deleted files or a restored disk",
+    histories_split: "a disk is restored while the only other copy of some records is unreachable",
+    removals_cancelled: "the removal of the wrong node is cancelled",
+    operator_actions_checked: "a full disk or a wrong removal is the only fault",
+    levels_raised: "the cluster level rises after a rolling upgrade",
+    rollbacks_rejected: "the previous release rejects a disk of a higher level",
 }
 
 /// How often rare paths came about that no node counts, by the name of their counter. All clones count together.

@@ -194,6 +194,8 @@ pub(crate) struct Start<'a> {
     /// Nodes that it has heard of.
     pub(crate) contacts: Vec<NodeId>,
     pub(crate) incarnation: Incarnation,
+    /// The highest level that its release supports.
+    pub(crate) max_level: Level,
     pub(crate) plan: &'a ClusterPlan,
     pub(crate) board: &'a Rc<Switchboard>,
     pub(crate) disk: &'a MemDisk,
@@ -212,6 +214,7 @@ impl Node {
         let Start { id, incarnation, plan, board, disk, clock, mut random, .. } = start;
         let timers = Timers::of(plan);
         let drawn = random.next_u64();
+        let defaults = HostConfig::for_test(id);
         let host = HostConfig {
             node: id,
             incarnation: drawn,
@@ -225,7 +228,10 @@ impl Node {
             disk_reserve_bytes: DISK_RESERVE_BYTES,
             tail_bytes_max: plan.tail_bytes.map_or(TAIL_BYTES_MAX, |bytes| bytes as usize),
             faults: Faults { gate: if plan.gate_off { GateMode::Off } else { GateMode::On } },
-            ..HostConfig::for_test(id)
+            snapshot_chunk_bytes: plan
+                .snapshot_chunk_bytes
+                .map_or(defaults.snapshot_chunk_bytes, |bytes| bytes as usize),
+            ..defaults
         };
         let gate_cap_ms = host.gate_cap_ms;
         let no_wake: Arc<dyn Fn() + Send + Sync> = Arc::new(|| ());
@@ -251,7 +257,7 @@ impl Node {
                 peer: None,
                 contacts: start.contacts,
                 asks_admission: false,
-                max_level: Level::LATEST,
+                max_level: start.max_level,
                 rack: Some(format!("rack-{id}")),
                 cluster_id_proposal: "simulated-cluster-id-0".to_owned(),
                 broker_config: broker_config(plan),
@@ -322,6 +328,7 @@ impl Node {
             self.forgive_silence(now_ms);
         }
         self.last_heartbeat_ms.set(now_ms);
+        self.host.borrow_mut().check_disk_space(now_ms);
         self.broker.on_heartbeat(now_ms);
     }
 

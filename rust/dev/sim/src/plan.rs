@@ -6,6 +6,7 @@
 
 mod conditions;
 mod draw;
+mod operators;
 
 use serde::{Deserialize, Serialize};
 
@@ -59,6 +60,12 @@ pub struct ClusterPlan {
     /// Budget of each node for the recent entries of its logs, in bytes, where it is less than usual.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail_bytes: Option<u64>,
+    /// Size of the chunks in which snapshots are sent, in bytes, where it is less than usual.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_chunk_bytes: Option<u64>,
+    /// The nodes start on a release that supports only level 1.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub previous_release: bool,
     /// The read gate is switched off: the checker must find stale reads in such a cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gate_off: bool,
@@ -342,6 +349,49 @@ pub enum FaultKind {
         /// The node that it shall not be on, if there are enough others.
         without: i32,
     },
+    /// An operator stops a node and deletes random files or directories. The node must repair itself.
+    Delete {
+        /// The node.
+        target: Target,
+        /// Whether whole directories are deleted.
+        directories: bool,
+        /// How many.
+        count: u64,
+    },
+    /// A node's disk is copied when the fault begins, and replaced with the copy when it ends.
+    RestoreDisk {
+        /// The node.
+        node: i32,
+        /// Whether the node keeps running while the copy is made.
+        running: bool,
+        /// Time until the node starts on the copy, in milliseconds. Zero restores the disk even if the other nodes
+        /// cannot make up for it; the schedule then only checks that no divergence goes unnoticed.
+        down_ms: u64,
+    },
+    /// A node is down, and an operator removes a live one by mistake. The removal is cancelled when the fault ends.
+    RemoveWrongNode {
+        /// The node that is down.
+        down: i32,
+        /// The node that the operator names.
+        removed: i32,
+    },
+    /// One disk of a healthy cluster is full. Its node must give up its leaderships.
+    FillDisk {
+        /// The node.
+        node: i32,
+    },
+    /// A node restarts on the current release.
+    Upgrade {
+        /// The node.
+        node: i32,
+    },
+    /// A node restarts on the previous release, or on the current one if the previous one rejects its disk.
+    RollBack {
+        /// The node.
+        node: i32,
+    },
+    /// An operator tries to raise the cluster level until that succeeds.
+    RaiseLevel,
 }
 
 /// What fails on a bad disk.
@@ -424,6 +474,14 @@ impl FaultKind {
             FaultKind::AddNode => "node joins",
             FaultKind::RemoveNode { .. } => "node leaves",
             FaultKind::Reassign { .. } => "partition moves",
+            FaultKind::Delete { directories: true, .. } => "deleted directory",
+            FaultKind::Delete { .. } => "deleted file",
+            FaultKind::RestoreDisk { .. } => "restored disk",
+            FaultKind::RemoveWrongNode { .. } => "wrong node removed",
+            FaultKind::FillDisk { .. } => "one full disk in a healthy cluster",
+            FaultKind::Upgrade { .. } => "upgrade",
+            FaultKind::RollBack { .. } => "rollback",
+            FaultKind::RaiseLevel => "level raised",
         }
     }
 }

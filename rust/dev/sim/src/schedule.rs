@@ -17,6 +17,8 @@ use crate::simulation::{Rewind, Simulation, Snapshot};
 const SETUP_US: u64 = 60_000_000;
 /// Simulated time in which everything pending must end once all is healed, in microseconds.
 const LIVENESS_US: u64 = 30_000_000;
+/// Simulated time between two checks of a condition that is expensive to evaluate, in microseconds.
+const POLL_US: u64 = 500_000;
 /// Simulated time for the reads of the last phase, in microseconds.
 const FINAL_READS_US: u64 = 60_000_000;
 
@@ -65,7 +67,7 @@ pub enum Story {
 /// Something that must not be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The rule that was broken: one of the checker's, or `invariant`, `liveness`, `panic`.
+    /// The rule that was broken: one of the checker's, or `invariant`, `liveness`, `divergence`, `panic`.
     pub rule: String,
     /// What was seen, and what should have been.
     pub text: String,
@@ -192,6 +194,9 @@ impl Schedule {
         self.simulation.board.tell(|| "all faults end; everything pending must end".to_owned());
         self.simulation.heal();
         self.crowd.close();
+        if self.simulation.are_guarantees_void() {
+            return self.check_divergence();
+        }
         let until_us = self.simulation.board.now_us() + LIVENESS_US;
         let crowd = Rc::clone(&self.crowd);
         if !self.simulation.run_until(until_us, |_| crowd.active() == 0) {
@@ -207,7 +212,28 @@ impl Schedule {
             self.findings
                 .push(Finding::new("liveness", format!("replicas are not equal after 30 s: {text}")));
         }
+        // Before the last reads, which would wake hibernating groups.
+        if let Some(text) = self.poll(Simulation::unfinished_work) {
+            self.findings.push(Finding::new("liveness", format!("30 s after all faults, {text}")));
+        }
         self.read_everything(topics);
+    }
+
+    /// Runs until `problem` reports none. Returns the problem that remains after [`LIVENESS_US`].
+    fn poll(&mut self, problem: fn(&Simulation) -> Option<String>) -> Option<String> {
+        let until_us = self.simulation.board.now_us() + LIVENESS_US;
+        while self.simulation.board.now_us() < until_us {
+            problem(&self.simulation)?;
+            self.simulation.run_until(self.simulation.board.now_us() + POLL_US, |_| false);
+        }
+        problem(&self.simulation)
+    }
+
+    /// A restored disk may have lost acknowledged records, but replicas that differ must stop serving.
+    fn check_divergence(&mut self) {
+        if let Some(text) = self.poll(Simulation::divergence) {
+            self.findings.push(Finding::new("divergence", format!("unnoticed after 30 s: {text}")));
+        }
     }
 
     /// A node that cannot start must have a damaged disk.
@@ -228,7 +254,7 @@ impl Schedule {
     fn check_members(&mut self) {
         let until_us = self.simulation.board.now_us() + LIVENESS_US;
         let settled = |simulation: &Simulation| simulation.unsettled_change().is_none();
-        if !self.simulation.run_until(until_us, settled) && !self.simulation.servers.is_anybody_damaged() {
+        if !self.simulation.run_until(until_us, settled) && !self.simulation.servers.is_any_disk_lost() {
             let text = self.simulation.unsettled_change().unwrap_or_default();
             let text = format!("a change of members has not come about 30 s after all faults: {text}");
             self.findings.push(Finding::new("liveness", text));
@@ -268,10 +294,7 @@ impl Schedule {
         }
     }
 
-    fn judge(mut self) -> Outcome {
-        if self.simulation.is_storm() {
-            self.findings.push(Finding::new("liveness", "the nodes never come to rest"));
-        }
+    fn check_guarantees(&mut self, history: &History) {
         let false_alarms = self.simulation.servers.false_alarms();
         for text in self.simulation.servers.auditor.violations().iter().chain(&false_alarms) {
             self.findings.push(Finding::new("invariant", text));
@@ -279,8 +302,17 @@ impl Schedule {
         for text in self.crowd.seen.take_complaints() {
             self.findings.push(Finding::new("complaint", text));
         }
+        self.accuse(history);
+    }
+
+    fn judge(mut self) -> Outcome {
+        if self.simulation.is_storm() {
+            self.findings.push(Finding::new("liveness", "the nodes never come to rest"));
+        }
         let history = self.crowd.seen.take_history();
-        self.accuse(&history);
+        if !self.simulation.are_guarantees_void() {
+            self.check_guarantees(&history);
+        }
         for finding in &self.findings {
             self.simulation.board.tell(|| format!("FOUND {}: {}", finding.rule, finding.text));
         }

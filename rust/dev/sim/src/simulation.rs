@@ -2,12 +2,14 @@
 //!
 //! [`Simulation`] puts parts together, each of which owns its state: [`servers`] are the nodes with the auditor that
 //! looks inside after every turn, [`links`] carries messages between them, [`faults`] is what the plan does to both,
-//! and [`membership`] asks for changes of members until they have come about. [`placement`], [`equality`] and
-//! [`report`] answer questions.
+//! and [`membership`] asks for changes of members until they have come about. [`placement`], [`equality`],
+//! [`liveness`], [`expectations`] and [`report`] inspect the cluster.
 
 mod equality;
+mod expectations;
 mod faults;
 mod links;
+mod liveness;
 mod membership;
 mod node_disk;
 mod placement;
@@ -145,6 +147,21 @@ impl Simulation {
         equality::difference(&self.servers)
     }
 
+    /// Whether an operator has done something that the guarantees exclude.
+    pub(crate) fn are_guarantees_void(&self) -> bool {
+        self.faults.are_guarantees_void()
+    }
+
+    /// Two replicas that serve although they have applied different entries.
+    pub(crate) fn divergence(&self) -> Option<String> {
+        equality::divergence(&self.servers)
+    }
+
+    /// Background work that should have finished: an incomplete ISR, a compaction backlog or a move.
+    pub(crate) fn unfinished_work(&self) -> Option<String> {
+        liveness::unfinished_work(&self.servers, self.board.now_us())
+    }
+
     /// The first change of members that is wanted and has not come about, for a report.
     pub(crate) fn unsettled_change(&self) -> Option<String> {
         self.changes.unsettled(&self.servers)
@@ -199,6 +216,7 @@ impl Simulation {
             }
             Event::FaultBegins(number) => faults::begin(self, number),
             Event::FaultEnds(number) => faults::end(self, number),
+            Event::Check(number) => faults::check(self, number),
             Event::Start(id) => self.servers.start(id),
             Event::Membership => self.changes.look(&mut self.servers),
             Event::Restart(id) => {
@@ -337,8 +355,11 @@ impl Simulation {
             return;
         }
         self.board.note(4, (from.0 as u64) << 32 | to.0 as u64, Trace::digest(&frame));
-        let Some(node) = self.servers.node(to) else { return };
         let message = PeerMessage::decode(frame).expect("what a node sends, a node can read");
+        if self.plan.cluster.previous_release && !faults::are_connected(&mut self.servers, link, &message) {
+            return;
+        }
+        let Some(node) = self.servers.node(to) else { return };
         // A connection ends with the process, and what is under way on it is lost. Without connections a message may
         // reach the next process. Raft must bear that; the other messages between nodes rely on connections.
         let outlives = !self.plan.network.ordered && matches!(message, PeerMessage::Replica(..));

@@ -48,6 +48,8 @@ pub(crate) enum Event {
     FaultBegins(usize),
     /// It ends.
     FaultEnds(usize),
+    /// The expectation that goes with a fault is checked.
+    Check(usize),
     /// A node that was down starts.
     Start(NodeId),
     /// Changes of members are looked at.

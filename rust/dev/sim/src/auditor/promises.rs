@@ -3,7 +3,7 @@
 //! a second fault follows.
 //!
 //! Three things may be forgotten: entries that a new leader replaced, topics that were deleted, and
-//! everything on a disk that was wiped.
+//! everything on a disk that was wiped or restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -167,6 +167,11 @@ impl Promises {
     pub(super) fn on_wiped(&mut self, node: NodeId) {
         let lost = self.held.iter().filter(|((_, of), _)| *of == node);
         self.wiped.extend(lost.filter_map(|((key, _), held)| Some((*key, held.member?))));
+        self.forget(node);
+    }
+
+    /// A node is no longer held to its promises.
+    pub(super) fn forget(&mut self, node: NodeId) {
         self.held.retain(|(_, of), _| *of != node);
     }
 

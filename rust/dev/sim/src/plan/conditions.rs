@@ -21,9 +21,10 @@ pub(super) fn lengthen(cluster: &mut ClusterPlan, workload: &mut WorkloadPlan, r
     workload.batch_records = random.between(1, 12);
 }
 
-/// In some schedules memory holds a few recent entries, or none.
+/// In some schedules memory holds a few recent entries, or none. In some, a snapshot takes many chunks.
 pub(super) fn tighten(cluster: &mut ClusterPlan, random: &mut Random) {
     cluster.tail_bytes = random.chance(200).then(|| random.below(2_000));
+    cluster.snapshot_chunk_bytes = random.chance(500).then(|| random.between(64, 512));
 }
 
 pub(super) fn with_conditions(
@@ -42,7 +43,7 @@ pub(super) fn with_conditions(
 }
 
 /// Times at which a condition begins, if the schedule has it at all.
-fn times(random: &mut Random, per_mille: u64, mean_ms: u64, duration_ms: u64) -> Vec<u64> {
+pub(super) fn times(random: &mut Random, per_mille: u64, mean_ms: u64, duration_ms: u64) -> Vec<u64> {
     let mut times = Vec::new();
     if random.chance(per_mille) {
         let mut at_ms = CALM_MS + random.below(mean_ms);
@@ -54,7 +55,7 @@ fn times(random: &mut Random, per_mille: u64, mean_ms: u64, duration_ms: u64) ->
     times
 }
 
-fn node(random: &mut Random, cluster: &ClusterPlan) -> Target {
+pub(super) fn node(random: &mut Random, cluster: &ClusterPlan) -> Target {
     Target::Node(random.between(1, cluster.nodes as u64) as i32)
 }
 

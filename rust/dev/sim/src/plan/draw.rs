@@ -3,7 +3,7 @@
 
 use super::{
     ClusterPlan, CutShape, DiskOperation, Fault, FaultKind, NetworkPlan, Noise, Plan, SyncPlan, Target,
-    Unsynced, WorkloadPlan, conditions,
+    Unsynced, WorkloadPlan, conditions, operators,
 };
 use crate::random::Random;
 
@@ -23,6 +23,7 @@ pub(super) fn plan(seed: u64, duration_ms: u64) -> Plan {
     let faults = conditions::with_conditions(faults, &mut random.fork(9), &cluster, duration_ms);
     workload.users = random.fork(10).chance(250);
     conditions::tighten(&mut cluster, &mut random.fork(11));
+    let faults = operators::with_operator_actions(faults, &mut random.fork(12), &mut cluster, duration_ms);
     Plan { seed, duration_ms, cluster, network, workload, faults }
 }
 
@@ -57,6 +58,8 @@ fn cluster(random: &mut Random) -> ClusterPlan {
         // Drawn later, in `age`: one draw more here would change the schedule of every seed.
         retention_ms: 0,
         tail_bytes: None,
+        snapshot_chunk_bytes: None,
+        previous_release: false,
         compacted: small_segments && segment_bytes.is_multiple_of(3),
         gate_off: false,
     }

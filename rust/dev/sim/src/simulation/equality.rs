@@ -24,6 +24,16 @@ pub(super) fn difference(servers: &Servers) -> Option<String> {
     })
 }
 
+/// Two running replicas that have applied different entries at one index, whatever has happened to their disks.
+pub(super) fn divergence(servers: &Servers) -> Option<String> {
+    servers.partitions().into_iter().chain([PartitionKey::META]).find_map(|key| {
+        let serving: Vec<NodeId> =
+            servers.ids().into_iter().filter(|id| end_of(servers, *id, key).is_ok()).collect();
+        let (first, rest) = serving.split_first()?;
+        rest.iter().find_map(|other| compare(servers, key, *first, *other))
+    })
+}
+
 fn difference_of_ends(servers: &Servers, key: PartitionKey) -> Option<String> {
     let mut ends = Vec::new();
     for id in servers.holders(key) {
@@ -58,9 +68,9 @@ fn end_of(servers: &Servers, id: NodeId, key: PartitionKey) -> Result<(Index, In
 fn compare(servers: &Servers, key: PartitionKey, one: NodeId, other: NodeId) -> Option<String> {
     let entries = |id: NodeId, low: Index| {
         let host = servers.node(id)?.host.borrow();
-        let log = host.replica(key)?.log();
-        let high = Index(log.last_index().0 + 1);
-        let entries = log.entries(low.max(log.first_index()), high, COMPARE_BYTES);
+        let replica = host.replica(key)?;
+        let (log, high) = (replica.log(), Index(replica.applied().0 + 1));
+        let entries = log.entries(low.max(log.first_index()).min(high), high, COMPARE_BYTES);
         Some(entries.unwrap_or_default())
     };
     let first = |id: NodeId| {

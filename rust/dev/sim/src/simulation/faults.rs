@@ -2,19 +2,25 @@
 
 mod crashes;
 mod disks;
+mod files;
+mod releases;
 mod silence;
 mod targets;
 
 use std::collections::BTreeMap;
 
+use chronik_log::{DiskImage, UnsyncedPolicy};
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::Simulation;
+use super::expectations::{CHECK_US, Expectation};
 use super::snapshots::Rewind;
 use crate::plan::{CutShape, Fault, FaultKind};
 use crate::switchboard::Event;
 
 pub(super) use disks::restart_if_stopped;
+pub(super) use releases::are_connected;
 
 /// The faults under way.
 #[derive(Default)]
@@ -25,6 +31,12 @@ pub(super) struct Faults {
     played: BTreeMap<&'static str, u64>,
     /// What is to be done with the state of the cluster.
     rewind: Option<Rewind>,
+    /// The copies of disks that faults will restore when they end.
+    copies: BTreeMap<usize, DiskImage>,
+    /// What must hold during the only active fault. Another fault ends it.
+    expectation: Option<(usize, Expectation)>,
+    /// A disk was restored while other nodes could not make up for it, so acknowledged records may be lost.
+    guarantees_void: bool,
     /// No fault begins any more.
     calm: bool,
 }
@@ -33,6 +45,11 @@ impl Faults {
     /// Whether no fault begins any more.
     pub(super) fn are_over(&self) -> bool {
         self.calm
+    }
+
+    /// Whether an operator has done something that the guarantees exclude.
+    pub(super) fn are_guarantees_void(&self) -> bool {
+        self.guarantees_void
     }
 
     /// How often each kind took effect.
@@ -58,10 +75,14 @@ pub(super) fn begin(simulation: &mut Simulation, number: usize) {
         return;
     }
     let victims = targets::victims_of(&simulation.servers, &fault.kind);
+    simulation.faults.expectation = None;
     if !take_effect(simulation, number, &fault, &victims) {
         return;
     }
     let board = &simulation.board;
+    if simulation.faults.expectation.is_some() {
+        board.after(CHECK_US, Event::Check(number));
+    }
     board.tell(|| {
         format!("FAULT {number}: {}, nodes {victims:?}, for {} ms", fault.kind.name(), fault.for_ms)
     });
@@ -77,6 +98,8 @@ pub(super) fn begin(simulation: &mut Simulation, number: usize) {
 /// False if the fault does nothing.
 fn take_effect(simulation: &mut Simulation, number: usize, fault: &Fault, victims: &[NodeId]) -> bool {
     let Simulation { servers, links, changes, faults, board, random, sights, .. } = simulation;
+    let is_healthy =
+        |servers: &_| faults.victims.is_empty() && changes.is_idle() && Expectation::can_hold(servers);
     match &fault.kind {
         FaultKind::Crash { after_changes: Some(changes), unsynced, .. } => {
             crashes::cut_power_after(servers, victims, *changes, *unsynced, random)
@@ -134,6 +157,42 @@ fn take_effect(simulation: &mut Simulation, number: usize, fault: &Fault, victim
         FaultKind::AddNode => changes.add_node(servers),
         FaultKind::RemoveNode { node } => changes.remove_node(servers, NodeId(*node)),
         FaultKind::Reassign { partition, without } => changes.reassign(servers, *partition, NodeId(*without)),
+        FaultKind::Delete { directories, count, .. } => {
+            victims.iter().any(|id| files::delete(servers, *id, (*directories, *count), random, board))
+        }
+        FaultKind::RestoreDisk { node, running, .. } => {
+            let id = NodeId(*node);
+            let copy = files::may_lose_data(servers, id).then(|| files::copy(servers, id, *running));
+            copy.flatten().map(|copy| faults.copies.insert(number, copy)).is_some()
+        }
+        FaultKind::RemoveWrongNode { down, removed } => {
+            let (down, until_us) = (NodeId(*down), board.now_us() + fault.for_ms * 1_000);
+            if !is_healthy(servers) || !changes.remove_by_mistake(servers, NodeId(*removed), until_us) {
+                return false;
+            }
+            faults.expectation = Some((number, Expectation::KeepsMajority { down }));
+            servers.stop(down, UnsyncedPolicy::Keep)
+        }
+        FaultKind::FillDisk { node } => {
+            if !is_healthy(servers) {
+                return false;
+            }
+            faults.expectation = Some((number, Expectation::hands_over(servers, NodeId(*node))));
+            servers.change(victims, |server| server.disk.fill())
+        }
+        FaultKind::Upgrade { node } => releases::install(servers, NodeId(*node), Level::LATEST),
+        FaultKind::RollBack { node } => releases::install(servers, NodeId(*node), Level::V1),
+        FaultKind::RaiseLevel => changes.raise_level(),
+    }
+}
+
+/// Checks the expectation of a fault, and schedules the next check.
+pub(super) fn check(simulation: &mut Simulation, number: usize) {
+    let Simulation { servers, faults, board, .. } = simulation;
+    let Some((_, expectation)) = faults.expectation.as_mut().filter(|(of, _)| *of == number) else { return };
+    match expectation.check(servers) {
+        Some(violation) => servers.auditor.violate(violation),
+        None => board.after(CHECK_US, Event::Check(number)),
     }
 }
 
@@ -148,8 +207,36 @@ pub(super) fn end(simulation: &mut Simulation, number: usize) {
         recording.end_fault(number, board.now_us());
     }
     let (sync_us, turn_us) = (servers.plan().sync_us, servers.plan().turn_us);
+    if let Some((_, expectation)) = faults.expectation.take_if(|(of, _)| *of == number) {
+        sights.saw("operator_actions_checked");
+        expectation.conclude().into_iter().for_each(|violation| servers.auditor.violate(violation));
+    }
     match fault.kind {
+        FaultKind::Delete { .. } => {
+            for id in victims {
+                crashes::restart(servers, id);
+                changes.await_repair(id);
+            }
+        }
+        FaultKind::RestoreDisk { node, down_ms, .. } => {
+            let id = NodeId(node);
+            let Some(copy) = faults.copies.remove(&number) else { return };
+            let is_healthy = faults.victims.is_empty() && changes.is_idle() && Expectation::can_hold(servers);
+            if down_ms == 0 {
+                faults.guarantees_void = true;
+                sights.saw("histories_split");
+            } else if !is_healthy || faults.calm {
+                return;
+            }
+            files::restore(servers, id, &copy);
+            board.after(down_ms * 1_000, Event::Start(id));
+            changes.await_repair(id);
+        }
+        FaultKind::Upgrade { node } | FaultKind::RollBack { node } => {
+            releases::start(servers, NodeId(node), sights);
+        }
         FaultKind::Crash { .. }
+        | FaultKind::RemoveWrongNode { .. }
         | FaultKind::BadIndexFiles { .. }
         | FaultKind::BitFlip { .. }
         | FaultKind::Wipe { .. } => {
@@ -181,7 +268,7 @@ pub(super) fn end(simulation: &mut Simulation, number: usize) {
         FaultKind::SlowNode { .. } => {
             servers.set_turn_us(&victims, turn_us);
         }
-        FaultKind::FullDisk { .. } => {
+        FaultKind::FullDisk { .. } | FaultKind::FillDisk { .. } => {
             servers.change(&victims, |server| server.disk.files().set_quota(None));
         }
         FaultKind::NoDescriptors { .. } => disks::end_shortage(servers, &victims, sights),
@@ -194,6 +281,7 @@ pub(super) fn end(simulation: &mut Simulation, number: usize) {
         FaultKind::ClockJump { .. }
         | FaultKind::Transfer { .. }
         | FaultKind::AddNode
+        | FaultKind::RaiseLevel
         | FaultKind::RemoveNode { .. }
         | FaultKind::Reassign { .. } => {}
     }
@@ -207,6 +295,9 @@ pub(super) fn heal(simulation: &mut Simulation) {
     }
     simulation.links.heal_all();
     let ids = simulation.servers.ids();
+    for id in &ids {
+        releases::install(&mut simulation.servers, *id, Level::LATEST);
+    }
     restart_if_stopped(&mut simulation.servers, &ids);
     ids.into_iter().for_each(|id| simulation.servers.start(id));
 }

@@ -1,16 +1,21 @@
 //! Changes of who belongs to the cluster: nodes that join, nodes that leave for good, replicas that move, wiped disks
-//! that are admitted again. Asked for as an administrator does it, again and again until it is so.
+//! that are admitted again, repairs and the cluster level. Asked for as an administrator does it, again and again until it is so.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
+use chronik_broker::Broker;
 use chronik_metadata::command::{AlterReassignment, AlterReassignments, DrainBroker};
 use chronik_metadata::{Action, MetaImage};
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use super::node_disk::Integrity;
+use super::server::Server;
 use super::servers::Servers;
 use crate::coverage::Sights;
 use crate::engine::Owner;
+use crate::node::Node;
 use crate::random::SharedRandom;
 use crate::switchboard::{Event, Switchboard};
 
@@ -18,6 +23,9 @@ use crate::switchboard::{Event, Switchboard};
 const LOOK_US: u64 = 100_000;
 /// Time that a node has for one attempt, in milliseconds of its clock.
 const ATTEMPT_MS: u64 = 2_000;
+/// Time after a node's crash at which an operator removes another one, in microseconds. The leaders have noticed the
+/// crash by then.
+const MISTAKE_US: u64 = 2_000_000;
 /// Nodes beyond those that the cluster was bootstrapped with, at most.
 const NEWCOMERS_MAX: usize = 2;
 
@@ -32,6 +40,20 @@ enum Wish {
     Readmitted(NodeId),
     /// The partition is on these nodes.
     Moved(PartitionKey, Vec<NodeId>),
+    /// The removal of the node is requested at the first time and cancelled at the second.
+    RemovedByMistake(NodeId, u64, u64),
+    /// The node is no longer being removed.
+    RemovalCancelled(NodeId),
+    /// The node has recovered from missing data.
+    Repaired(NodeId),
+    /// Every node is at the latest level.
+    LevelRaised,
+}
+
+impl Wish {
+    fn ends_when_rejected(&self) -> bool {
+        matches!(self, Wish::Joined(_) | Wish::Left(_) | Wish::Readmitted(_) | Wish::Moved(..))
+    }
 }
 
 /// How an attempt to have the controller do something came out.
@@ -95,6 +117,10 @@ impl Changes {
         ))
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.under_way.is_empty()
+    }
+
     fn wish(&mut self, wish: Wish) -> bool {
         if self.under_way.is_empty() {
             self.board.after(LOOK_US, Event::Membership);
@@ -147,7 +173,7 @@ impl Changes {
         let leaves = |id: &NodeId| self.under_way.iter().any(|change| change.wish == Wish::Left(*id));
         let mut target: Vec<NodeId> =
             image.brokers.keys().copied().filter(|id| !servers.has_left(*id) && !leaves(id)).collect();
-        let factor = image.assignment(key).map_or(0, |assignment| assignment.original().len());
+        let factor = image.assignment(key).map_or(0, |assignment| assignment.replication_factor());
         if target.len() > factor {
             target.retain(|id| *id != without);
         }
@@ -164,6 +190,23 @@ impl Changes {
         // An older wish was about a disk that is gone by now.
         self.under_way.retain(|change| change.wish != Wish::Readmitted(id));
         self.wish(Wish::Readmitted(id));
+    }
+
+    /// Removes a node that no other one can replace, and cancels that at `until_us`. False if it cannot be cancelled.
+    pub(super) fn remove_by_mistake(&mut self, servers: &Servers, id: NodeId, until_us: u64) -> bool {
+        let can_cancel = servers.newest_image().is_some_and(|image| image.level >= Level::V2);
+        let is_unchanged = servers.ids().len() == servers.plan().nodes as usize;
+        let wish = Wish::RemovedByMistake(id, self.board.now_us() + MISTAKE_US, until_us);
+        can_cancel && is_unchanged && self.wish(wish)
+    }
+
+    /// A node that has lost data must recover, with no more help than the manual prescribes.
+    pub(super) fn await_repair(&mut self, id: NodeId) {
+        self.wish(Wish::Repaired(id));
+    }
+
+    pub(super) fn raise_level(&mut self) -> bool {
+        self.wish(Wish::LevelRaised)
     }
 
     /// Looks how far each change is, and asks for its next step.
@@ -183,7 +226,7 @@ impl Changes {
 
     /// One look at one change; false if it is done.
     fn advance(&self, change: &mut Change, servers: &mut Servers, image: &MetaImage) -> bool {
-        if change.attempt.get() == Attempt::Refused {
+        if change.attempt.get() == Attempt::Refused && change.wish.ends_when_rejected() {
             // The metadata has changed since the change was asked for: a topic was deleted, a node left. Only the
             // removal of a node goes on: an attempt whose answer was lost may have done it.
             if !change.empty {
@@ -263,6 +306,64 @@ impl Changes {
                     })
                 });
             }
+            Wish::RemovedByMistake(id, from_us, until_us) => {
+                let now_us = self.board.now_us();
+                if now_us >= until_us {
+                    change.wish = Wish::RemovalCancelled(id);
+                    change.attempt = Rc::new(Cell::new(Attempt::None));
+                } else if now_us >= from_us && change.attempt.get() == Attempt::None && !image.is_draining(id)
+                {
+                    // The command skips the check of `start_removal`, as if the other node had failed just after it.
+                    let live = servers.ids();
+                    self.attempt(&change.attempt, servers, |_| Action::DrainBroker(DrainBroker { id, live }));
+                }
+            }
+            Wish::RemovalCancelled(id) => {
+                if image.is_draining(id) {
+                    self.attempt(&change.attempt, servers, |_| Action::CancelRemoval { id });
+                } else if servers.votes_everywhere(image, id) {
+                    self.sights.saw("removals_cancelled");
+                    return false;
+                }
+            }
+            Wish::Repaired(id) => return self.advance_repair(id, change, servers, image),
+            Wish::LevelRaised => {
+                let is_raised = |node: &Node| node.broker.node().level() == Level::LATEST;
+                if image.level == Level::LATEST && servers.running().all(|(_, node)| is_raised(node)) {
+                    self.sights.saw("levels_raised");
+                    return false;
+                }
+                self.call(&change.attempt, servers, |broker, deadline_ms| async move {
+                    let raised = broker.raise_level(Level::LATEST, false, deadline_ms).await;
+                    raised.map_or(Attempt::None, |()| Attempt::Accepted)
+                });
+            }
+        }
+        true
+    }
+
+    /// False when the node is repaired, or when its disk has had a worse fault since.
+    fn advance_repair(&self, id: NodeId, change: &Change, servers: &mut Servers, image: &MetaImage) -> bool {
+        let awaits_repair = |server: &Server| server.disk.integrity() == Integrity::AwaitingRepair;
+        if !servers.get(id).is_some_and(|server| awaits_repair(server) && !server.has_left()) {
+            return false;
+        }
+        if servers.get(id).is_some_and(Server::cannot_start) {
+            // Without its identity or its metadata, the node needs an empty disk.
+            servers.change(&[id], |server| server.disk.files().wipe());
+            servers.auditor.on_wiped(id);
+            servers.start(id);
+        }
+        if !servers.is_registered(image, id) {
+            return true;
+        }
+        if !image.has_vote(id) {
+            self.attempt(&change.attempt, servers, |_| Action::ReadmitBroker { id });
+        } else if servers.votes_everywhere(image, id) {
+            servers.change(&[id], |server| server.disk.set_damaged(false));
+            self.sights.saw("disks_repaired");
+            self.board.tell(|| format!("node {id} is repaired"));
+            return false;
         }
         true
     }
@@ -274,6 +375,25 @@ impl Changes {
         servers: &Servers,
         action: impl FnOnce(Vec<NodeId>) -> Action,
     ) {
+        self.call(attempt, servers, |broker, deadline_ms| {
+            let action = action(broker.node().view(|view| view.live()));
+            async move {
+                match broker.controller_call(action, deadline_ms).await {
+                    Ok(reply) if is_refused(&reply.body) => Attempt::Refused,
+                    Ok(_) => Attempt::Accepted,
+                    Err(_) => Attempt::None,
+                }
+            }
+        });
+    }
+
+    /// Runs a call with a deadline at some node, unless an attempt is in flight.
+    fn call<F: Future<Output = Attempt> + 'static>(
+        &self,
+        attempt: &Rc<Cell<Attempt>>,
+        servers: &Servers,
+        call: impl FnOnce(Rc<Broker>, u64) -> F,
+    ) {
         let now_us = self.board.now_us();
         if matches!(attempt.get(), Attempt::UnderWay { until_us } if until_us > now_us) {
             return;
@@ -284,18 +404,9 @@ impl Changes {
         let Some(node) = servers.node(id) else { return };
         let until_us = now_us + 2 * node.clock.span_us(ATTEMPT_MS);
         attempt.set(Attempt::UnderWay { until_us });
-        let action = action(node.broker.node().view(|view| view.live()));
-        let deadline_ms = node.clock.now_ms(now_us) + ATTEMPT_MS;
-        let (broker, outcome) = (Rc::clone(&node.broker), Rc::clone(attempt));
-        let asking = async move {
-            let reply = broker.controller_call(action, deadline_ms).await;
-            outcome.set(match reply {
-                Ok(reply) if is_refused(&reply.body) => Attempt::Refused,
-                Ok(_) => Attempt::Accepted,
-                Err(_) => Attempt::None,
-            });
-        };
-        self.board.tasks.borrow().spawn(Owner::Node(id), Box::pin(asking));
+        let call = call(Rc::clone(&node.broker), node.clock.now_ms(now_us) + ATTEMPT_MS);
+        let outcome = Rc::clone(attempt);
+        self.board.tasks.borrow().spawn(Owner::Node(id), Box::pin(async move { outcome.set(call.await) }));
     }
 }
 

@@ -1,11 +1,21 @@
 //! The disk of a node: what faults do to it, and what they excuse the node from.
 
-use chronik_log::{DiskFault, FaultPlan, FileScope, MemDisk, UnsyncedPolicy};
+use chronik_log::{Disk, DiskFault, FaultPlan, FileScope, MemDisk, UnsyncedPolicy};
 
 use crate::node::DISK_RESERVE_BYTES;
 
 /// Reads that a slow disk does not answer from memory.
 const COLD_READS: u32 = 50;
+
+/// Whether a disk still holds what was synced to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Integrity {
+    Intact,
+    /// Data is missing in a way that the node must notice and repair.
+    AwaitingRepair,
+    /// The disk was wiped, or has corruption that may never be read. Its node may stay out of its groups.
+    Lost,
+}
 
 /// A disk, which outlives the processes that run on it.
 pub(super) struct NodeDisk {
@@ -14,8 +24,7 @@ pub(super) struct NodeDisk {
     sync_us: u64,
     /// Its power is about to go: what becomes of unsynced bytes then.
     dying: Option<UnsyncedPolicy>,
-    /// It lost or damaged synced bytes: its node may stay out of its groups for ever.
-    damaged: bool,
+    integrity: Integrity,
     /// An operation has failed for good, or may have: replicas may stop.
     failed: bool,
 }
@@ -23,7 +32,7 @@ pub(super) struct NodeDisk {
 impl NodeDisk {
     /// A new disk.
     pub(super) fn new(sync_us: u64) -> NodeDisk {
-        NodeDisk { files: MemDisk::new(), sync_us, dying: None, damaged: false, failed: false }
+        NodeDisk { files: MemDisk::new(), sync_us, dying: None, integrity: Integrity::Intact, failed: false }
     }
 
     pub(super) fn files(&self) -> &MemDisk {
@@ -41,11 +50,23 @@ impl NodeDisk {
 
     /// Whether it lost or damaged synced bytes.
     pub(super) fn is_damaged(&self) -> bool {
-        self.damaged
+        self.integrity != Integrity::Intact
+    }
+
+    pub(super) fn integrity(&self) -> Integrity {
+        self.integrity
     }
 
     pub(super) fn set_damaged(&mut self, damaged: bool) {
-        self.damaged = damaged;
+        self.integrity = if damaged { Integrity::Lost } else { Integrity::Intact };
+    }
+
+    /// An operator has removed data.
+    pub(super) fn await_repair(&mut self) {
+        if self.integrity == Integrity::Intact {
+            self.integrity = Integrity::AwaitingRepair;
+        }
+        self.failed = true;
     }
 
     /// Whether replicas may have stopped because of it.
@@ -87,11 +108,21 @@ impl NodeDisk {
         self.files.set_quota(Some(self.files.used_bytes() + DISK_RESERVE_BYTES + room_bytes));
     }
 
+    /// Only a part of the reserve is left, so that every produce request is rejected.
+    pub(super) fn fill(&self) {
+        self.files.set_quota(Some(self.files.used_bytes() + DISK_RESERVE_BYTES * 3 / 4));
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.files.available_bytes().ok().flatten().is_some_and(|bytes| bytes < DISK_RESERVE_BYTES)
+    }
+
     /// Synced bytes go or change while the node is down. `harm` returns whether any did.
     pub(super) fn damage(&mut self, harm: impl FnOnce(&MemDisk) -> bool) {
-        let done = harm(&self.files);
-        self.damaged |= done;
-        self.failed |= done;
+        if harm(&self.files) {
+            self.integrity = Integrity::Lost;
+            self.failed = true;
+        }
     }
 
     /// The power goes after so many more changes.

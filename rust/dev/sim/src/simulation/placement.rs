@@ -5,6 +5,7 @@ use std::sync::Arc;
 use chronik_metadata::MetaImage;
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use super::node_disk::Integrity;
 use super::server::Server;
 use super::servers::Servers;
 
@@ -98,6 +99,25 @@ impl Servers {
     /// Whether a disk has lost or damaged what was synced to it.
     pub(crate) fn is_anybody_damaged(&self) -> bool {
         self.iter().any(|(_, server)| server.disk.is_damaged())
+    }
+
+    /// Whether a disk is wiped or corrupt, and may stay so.
+    pub(crate) fn is_any_disk_lost(&self) -> bool {
+        self.iter().any(|(_, server)| server.disk.integrity() == Integrity::Lost)
+    }
+
+    /// Whether a node runs a voting replica of the metadata and of every partition that is assigned to it.
+    pub(super) fn votes_everywhere(&self, image: &MetaImage, id: NodeId) -> bool {
+        let Some(host) = self.node(id).map(|node| node.host.borrow()) else { return false };
+        image.partitions_of(id).map(|(key, ..)| key).chain([PartitionKey::META]).all(|key| {
+            let replica = host.replica(key).filter(|replica| replica.stop_reason().is_none());
+            let leader = self.leader(key).and_then(|leader| self.node(leader));
+            let voters =
+                leader.and_then(|leader| Some(leader.host.borrow().replica(key)?.membership().voters));
+            let votes =
+                replica.zip(voters).is_some_and(|(replica, voters)| voters.contains(&replica.member()));
+            votes && self.is_settled(key)
+        })
     }
 
     /// The metadata of the node that is furthest with it.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use chronik_broker::{BrokerCounters, NodeStatus};
 use chronik_log::UnsyncedPolicy;
 use chronik_replica::ReplicaCounters;
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::node_disk::NodeDisk;
@@ -22,6 +23,8 @@ const RESTART_US: u64 = 500_000;
 /// A node, whether it runs or not.
 pub(super) struct Server {
     pub(super) disk: NodeDisk,
+    /// The highest level of the installed release.
+    pub(super) max_level: Level,
     clock: Rc<NodeClock>,
     replica_counters: Arc<ReplicaCounters>,
     broker_counters: Arc<BrokerCounters>,
@@ -43,6 +46,7 @@ impl Server {
     pub(super) fn new(clock_per_mille: u64, sync_us: u64, random: &SharedRandom) -> Server {
         Server {
             disk: NodeDisk::new(sync_us),
+            max_level: Level::LATEST,
             clock: Rc::new(NodeClock::new(clock_per_mille, random)),
             replica_counters: Arc::default(),
             broker_counters: Arc::default(),
@@ -90,6 +94,11 @@ impl Server {
         self.dead.clone().unwrap_or_default()
     }
 
+    /// Whether its last start failed.
+    pub(super) fn cannot_start(&self) -> bool {
+        self.dead.is_some()
+    }
+
     /// Whether it runs, though it was refused descriptors, and no replica has stopped.
     pub(super) fn goes_on(&self) -> bool {
         let is_whole = |node: &Node| {
@@ -130,6 +139,7 @@ impl Server {
             id,
             contacts,
             incarnation,
+            max_level: self.max_level,
             plan,
             board,
             disk: self.disk.files(),
@@ -147,6 +157,7 @@ impl Server {
                     board.after(offset_us, Event::Timer(id, incarnation, kind));
                 }
                 self.running = Some(node);
+                self.dead = None;
             }
             Err(error) => {
                 board.tell(|| format!("node {id} cannot start: {error}"));
@@ -158,6 +169,12 @@ impl Server {
                 }
             }
         }
+    }
+
+    /// Whether the installed release can open the disk.
+    pub(super) fn supports_its_disk(&self) -> bool {
+        let levels = chronik_log::read_levels(self.disk.files()).ok().flatten();
+        levels.is_none_or(|levels| levels.required <= self.max_level)
     }
 
     /// The time for another attempt to start it has come.

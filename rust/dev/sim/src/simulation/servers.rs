@@ -6,6 +6,7 @@ use std::rc::Rc;
 use chronik_broker::NodeStatus;
 use chronik_log::UnsyncedPolicy;
 use chronik_replica::TurnOutput;
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::server::Server;
@@ -33,7 +34,11 @@ impl Servers {
         let mut by_id = BTreeMap::new();
         for (place, id) in (1..=plan.nodes).map(NodeId).enumerate() {
             let per_mille = plan.clock_per_mille.get(place).copied().unwrap_or(1_000);
-            by_id.insert(id, Server::new(per_mille, plan.sync_us, random));
+            let mut server = Server::new(per_mille, plan.sync_us, random);
+            if plan.previous_release {
+                server.max_level = Level::V1;
+            }
+            by_id.insert(id, server);
         }
         Servers {
             by_id,

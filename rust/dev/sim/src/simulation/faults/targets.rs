@@ -21,6 +21,7 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
         | FaultKind::BadDisk { target, .. }
         | FaultKind::BitFlip { target }
         | FaultKind::Wipe { target, .. }
+        | FaultKind::Delete { target, .. }
         | FaultKind::ClockJump { target, .. } => Some(*target),
         FaultKind::Cut { shape } => match shape {
             CutShape::Isolate(target) | CutShape::Deaf(target) | CutShape::Mute(target) => Some(*target),
@@ -31,11 +32,17 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
             CutShape::Ring => return servers.ids(),
         },
         FaultKind::PowerCut { .. } => return servers.running().map(|(id, _)| id).collect(),
-        FaultKind::RemoveNode { node } => Some(Target::Node(*node)),
+        FaultKind::RemoveNode { node }
+        | FaultKind::RestoreDisk { node, .. }
+        | FaultKind::RemoveWrongNode { down: node, .. }
+        | FaultKind::FillDisk { node }
+        | FaultKind::Upgrade { node }
+        | FaultKind::RollBack { node } => Some(Target::Node(*node)),
         FaultKind::Noise(_)
         | FaultKind::Transfer { .. }
         | FaultKind::Rewind
         | FaultKind::AddNode
+        | FaultKind::RaiseLevel
         | FaultKind::Reassign { .. } => None,
     };
     target.and_then(|target| resolve(servers, target)).into_iter().collect()

@@ -1,0 +1,60 @@
+//! Nodes that run different releases. The previous release is the current broker, limited to level 1.
+
+use chronik_broker::PeerMessage;
+use chronik_log::UnsyncedPolicy;
+use chronik_wire::level::Level;
+use chronik_wire::types::NodeId;
+
+use super::crashes;
+use crate::coverage::Sights;
+use crate::simulation::servers::Servers;
+
+/// Stops a node and installs the release that supports up to `max_level`. False if that release is installed.
+pub(super) fn install(servers: &mut Servers, id: NodeId, max_level: Level) -> bool {
+    if servers.get(id).is_none_or(|server| server.max_level == max_level) {
+        return false;
+    }
+    servers.stop(id, UnsyncedPolicy::Keep);
+    servers.change(&[id], |server| server.max_level = max_level)
+}
+
+/// Starts the installed release. If it rejects the disk, the operator returns to the current release.
+pub(super) fn start(servers: &mut Servers, id: NodeId, sights: &Sights) {
+    crashes::restart(servers, id);
+    if servers.get(id).is_some_and(|server| !server.supports_its_disk()) {
+        sights.saw("rollbacks_rejected");
+        if servers.node(id).is_some() {
+            servers
+                .auditor
+                .violate(format!("node {id} runs the previous release on a disk of a higher level"));
+        }
+        install(servers, id, Level::LATEST);
+        servers.start(id);
+    }
+}
+
+/// Whether the peer handshake would connect two nodes. Also checks that the receiver's release can read the message.
+pub(in crate::simulation) fn are_connected(
+    servers: &mut Servers,
+    (from, to): (NodeId, NodeId),
+    message: &PeerMessage,
+) -> bool {
+    let is_previous = |id: &NodeId| servers.get(*id).is_some_and(|server| server.max_level < Level::LATEST);
+    let Some((previous, other)) = [(from, to), (to, from)].into_iter().find(|(id, _)| is_previous(id)) else {
+        return true;
+    };
+    let Some(levels) = servers.node(other).map(|node| *node.broker.node().subscribe_levels().borrow()) else {
+        return true;
+    };
+    // A node that has lost its disk has also lost the level that it required.
+    let ran_all_along = servers.node(previous).is_some()
+        && servers.get(previous).is_some_and(|server| !server.disk.has_failed());
+    if levels.active > Level::V1 && ran_all_along {
+        servers.auditor.violate(format!("the level rose although node {previous} runs the previous release"));
+    }
+    let connected = levels.required == Level::V1;
+    if connected && previous == to && message.level() > Level::V1 {
+        servers.auditor.violate(format!("node {from} sent {message:?} to the previous release at node {to}"));
+    }
+    connected
+}

@@ -1,0 +1,43 @@
+//! Background work that must finish by itself once the faults are over, without any request from a client.
+
+use chronik_wire::types::PartitionKey;
+
+use super::report::everybody_at;
+use super::servers::Servers;
+
+/// The first piece of work that has not finished; `None` if there is none.
+pub(super) fn unfinished_work(servers: &Servers, now_us: u64) -> Option<String> {
+    let image = servers.newest_image()?;
+    for (key, assignment) in image.topics().flat_map(|topic| topic.keyed_partitions()) {
+        let unfinished = if assignment.is_moving() {
+            // A move to a node that has lost its disk waits for an operator.
+            (!servers.is_any_disk_lost()).then(|| format!("the move {assignment:?} has not finished"))
+        } else {
+            incomplete_isr(servers, key).or_else(|| compaction_backlog(servers, key, now_us))
+        };
+        if let Some(text) = unfinished {
+            return Some(format!("{key:?}: {text}; {}", everybody_at(servers, key)));
+        }
+    }
+    None
+}
+
+/// Every healthy replica must be in the ISR that each of their nodes reports in Metadata.
+fn incomplete_isr(servers: &Servers, key: PartitionKey) -> Option<String> {
+    let holders = servers.holders(key);
+    holders.iter().find_map(|id| {
+        let isr =
+            servers.node(*id)?.broker.node().view(|view| view.leadership(key).map(|known| known.isr.clone()));
+        let isr = isr.unwrap_or_default();
+        let missing = holders.iter().find(|holder| !isr.contains(holder))?;
+        Some(format!("node {id} reports the ISR {isr:?}, without node {missing}"))
+    })
+}
+
+fn compaction_backlog(servers: &Servers, key: PartitionKey, now_us: u64) -> Option<String> {
+    servers.holders(key).into_iter().find_map(|id| {
+        let node = servers.node(id)?;
+        let is_behind = !node.host.borrow().replica(key)?.is_compaction_caught_up(node.wall_ms(now_us));
+        is_behind.then(|| format!("compaction has not caught up at node {id}"))
+    })
+}
