@@ -212,6 +212,9 @@ impl ClusterView {
         let entry = self.peers.entry(peer).or_default();
         if from_version <= entry.version + 1 && to_version > entry.version {
             entry.version = to_version;
+        } else if news {
+            // A late announcement may have replaced a newer ISR. The next heartbeat then requests the current state.
+            entry.version = entry.version.min(to_version);
         }
         news
     }
@@ -282,6 +285,18 @@ mod tests {
         assert!(view.on_announcement(NodeId(3), 1, 1, &[change(Some(3), 5)]));
         assert!(!view.on_announcement(NodeId(2), 1, 1, &[change(Some(2), 4)]));
         assert_eq!(view.leader(key), Some((NodeId(3), LeaderEpoch(5))));
+    }
+
+    #[test]
+    fn a_late_announcement_that_changes_the_isr_makes_the_view_stale() {
+        let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
+        let shrunk = change(Some(2), 1);
+        let complete = LeaderChange { isr: vec![NodeId(1), NodeId(2)], ..shrunk.clone() };
+        view.on_heartbeat(NodeId(2), 1, 0, 0);
+        view.on_announcement(NodeId(2), 0, 2, &[complete]);
+        assert!(!view.on_heartbeat(NodeId(2), 1, 2, 1).stale);
+        view.on_announcement(NodeId(2), 1, 1, &[shrunk]);
+        assert!(view.on_heartbeat(NodeId(2), 1, 2, 2).stale);
     }
 
     #[test]
