@@ -22,6 +22,7 @@ class ClientFiles:
         """A file that holds this text."""
         path = self._folder / hashlib.sha256(text.encode()).hexdigest()
         if not path.exists():
+            path.touch(mode=0o600)
             path.write_text(text, encoding="utf-8")
         return path
 

@@ -4,10 +4,10 @@
 //! when to sync, and what an error means for the replica, is the business of the log and the I/O layer.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, ErrorKind, IoSlice};
 use std::ops::RangeInclusive;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -82,7 +82,7 @@ impl Disk for FileDisk {
 
     fn create_dir(&self, dir: &str) -> Result<(), DiskError> {
         let path = self.root.join(dir);
-        match fs::create_dir(&path) {
+        match DirBuilder::new().mode(0o700).create(&path) {
             Ok(()) => {
                 let mut unsynced = self.unsynced_dirs.lock().unwrap_or_else(PoisonError::into_inner);
                 unsynced.insert(dir.to_string());
@@ -107,7 +107,7 @@ impl Disk for FileDisk {
 
     fn create(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         self.open_path(
-            OpenOptions::new().read(true).write(true).create_new(true),
+            OpenOptions::new().read(true).write(true).create_new(true).mode(0o600),
             self.root.join(dir).join(name),
         )
     }

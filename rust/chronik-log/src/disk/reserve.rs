@@ -3,7 +3,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use super::DiskError;
@@ -32,7 +32,7 @@ impl Reserve {
             fs::remove_file(&self.path)
                 .map_err(|source| DiskError::of_system("remove", &self.path, source))?;
         }
-        let file = OpenOptions::new().write(true).create(true).truncate(false).open(&self.path);
+        let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&self.path);
         let filled = file.and_then(|file| allocate(&file, bytes).or_else(|_| write_up_to(&file, bytes)));
         filled.map_err(|source| DiskError::of_system("reserve space in", &self.path, source))
     }

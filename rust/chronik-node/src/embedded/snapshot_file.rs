@@ -81,7 +81,7 @@ impl Snapshot {
 
 fn write(snapshot: &Snapshot, path: &Path) -> io::Result<()> {
     let content = encode(snapshot).map_err(io::Error::other)?;
-    let mut file = File::create(path)?;
+    let mut file = crate::system::permissions::create_private_file(path)?;
     file.write_all(&[MAGIC, &[VERSION]].concat())?;
     let mut packer = zstd::Encoder::new(file, zstd::DEFAULT_COMPRESSION_LEVEL)?;
     packer.set_pledged_src_size(Some(content.len() as u64))?;

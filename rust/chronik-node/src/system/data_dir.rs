@@ -1,7 +1,7 @@
 //! A node's data directory: creating it, locking it against other nodes, and the durability of writes to it.
 
 use std::fmt;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use rustix::fs::FlockOperation;
 use rustix::io::Errno;
 
 use super::fork::FolderClaim;
+use super::permissions::{create_private_directory, create_private_file};
 use crate::error::NodeError;
 
 /// When an acknowledged record is safe.
@@ -56,7 +57,7 @@ pub(crate) fn open_data_dir(folder: &Path) -> Result<(Arc<dyn Disk>, FolderLock)
     if let Err(error @ LogError::UnsupportedLevel { .. }) = read_levels(&ReadOnlyDisk::new(folder)) {
         return Err(failed(error.to_string()));
     }
-    fs::create_dir_all(folder).map_err(|source| match source.kind() {
+    create_private_directory(folder).map_err(|source| match source.kind() {
         io::ErrorKind::AlreadyExists => {
             failed("not a directory; move the existing file, or choose another directory".to_owned())
         }
@@ -64,7 +65,7 @@ pub(crate) fn open_data_dir(folder: &Path) -> Result<(Arc<dyn Disk>, FolderLock)
     })?;
     let claim = FolderClaim::of(folder).map_err(|source| failed_at("open", folder, source))?;
     let path = folder.join("lock");
-    let lock = File::create(&path).map_err(|source| failed_at("write", &path, source))?;
+    let lock = create_private_file(&path).map_err(|source| failed_at("write", &path, source))?;
     match rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => {}
         Err(Errno::WOULDBLOCK) => {
@@ -87,6 +88,8 @@ pub(crate) fn open_data_dir(folder: &Path) -> Result<(Arc<dyn Disk>, FolderLock)
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -6,4 +6,5 @@ pub(crate) mod data_dir;
 pub(crate) mod descriptors;
 pub mod fork;
 pub(crate) mod memory;
+pub(crate) mod permissions;
 pub(crate) mod random;
