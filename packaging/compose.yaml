@@ -1,10 +1,11 @@
 # Three nodes on one machine. Run from the repository root:
 #
+#   echo "CHRONIK_RAFT_SECRET=$(openssl rand -hex 32)" > packaging/.env
 #   docker compose --file packaging/compose.yaml up --build --wait
 #
 # Clients on this machine bootstrap at 127.0.0.1:9092. Each broker advertises a single address, and inside another
 # container 127.0.0.1 refers to that container. To serve other containers and machines too, set HOST_ADDRESS to this
-# machine's network address. Authentication is disabled.
+# machine's network address. The nodes authenticate each other; clients are not authenticated.
 name: chronik
 
 x-node: &node
@@ -21,6 +22,7 @@ x-environment: &environment
   # Each entry is host:kafka_port:raft_port. Node ids are assigned in order from 1.
   CHRONIK_CLUSTER_PEERS: node1:9092:5001,node2:9092:5001,node3:9092:5001
   CHRONIK_RAFT_ADDR: 0.0.0.0:5001
+  CHRONIK_RAFT_SECRET: ${CHRONIK_RAFT_SECRET:?set it in packaging/.env to the output of openssl rand -hex 32}
 
 services:
   node1:

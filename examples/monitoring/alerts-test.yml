@@ -215,3 +215,16 @@ tests:
       - expr: count(ALERTS{alertname="ChronikGroupFallsBehind", alertstate="firing"})
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikCertificateExpiresSoon
+    interval: 1m
+    input_series:
+      # 14 days and 30 minutes after the start of the test.
+      - series: chronik_certificate_expiry_timestamp_seconds{job="chronik", listener="CLIENTS", store="keystore"}
+        values: 1211400x70
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikCertificateExpiresSoon, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikCertificateExpiresSoon", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]

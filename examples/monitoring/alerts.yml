@@ -129,3 +129,11 @@ groups:
         annotations:
           summary: "Group {{ $labels.consumergroup }} is {{ $value }} records behind and is not catching up."
           description: Check that the group's consumers are running and committing offsets, or add consumers.
+
+      - alert: ChronikCertificateExpiresSoon
+        expr: chronik_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate in the {{ $labels.store }} of listener {{ $labels.listener }} on node {{ $labels.node_id }} expires within 14 days."
+          description: Replace the certificate, which the node's log names. The node reloads the file without a restart.

@@ -268,6 +268,9 @@ class KafkaContainer:
                 warnings.warn(text, ChronikWarning, stacklevel=3)
             elif name.startswith(given_prefix):
                 config[own_prefix + name.removeprefix(given_prefix)] = value
+            elif name.startswith(("listener.name.broker.", "listener.name.controller.")):
+                text = f"{variable} has no effect; the broker has no listener for other brokers or controllers"
+                warnings.warn(text, ChronikWarning, stacklevel=3)
             elif name != "listener.security.protocol.map":
                 config[variable] = value
         return config

@@ -23,6 +23,13 @@ def settings(cluster: chronik.Cluster) -> dict[str, str]:
     return {row["name"]: row["value"] for row in data(cluster, "configs --all")}
 
 
+def described(cluster: chronik.Cluster) -> dict[str, str]:
+    with Connection(cluster.bootstrap_servers) as connection:
+        resource = {"resource_type": 4, "resource_name": "1", "configuration_keys": None}
+        [result] = connection.ask("DescribeConfigs", 4, resources=[resource])["results"]
+    return {config["name"]: config["value"] for config in result["configs"]}
+
+
 @pytest.mark.filterwarnings("error")
 def test_variables_take_effect_and_the_last_spelling_wins():
     config = {"num.partitions": 2, "KAFKA_NUM_PARTITIONS": 3, "KAFKA_CFG_AUTO_CREATE_TOPICS_ENABLE": False}
@@ -91,6 +98,22 @@ def test_a_listener_variable_that_requires_authentication_keeps_requiring_it():
         assert listens(port)
         with pytest.raises(chronik.ChronikError):
             brokers(f"127.0.0.1:{port}")
+
+
+def test_settings_of_a_listener_follow_it_or_are_ignored_with_it():
+    (port,) = free_ports(1)
+    config = {
+        "KAFKA_ADVERTISED_LISTENERS": f"INSIDE://kafka:29092,HOST://localhost:{port}",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "INSIDE:SASL_SSL,HOST:SASL_PLAINTEXT",
+        "KAFKA_LISTENER_NAME_INSIDE_SSL_CLIENT_AUTH": "required",
+        "KAFKA_LISTENER_NAME_HOST_SASL_ENABLED_MECHANISMS": "PLAIN",
+    }
+    with (
+        pytest.warns(chronik.ChronikWarning) as caught,
+        chronik.Cluster(1, security="SASL_PLAINTEXT", config=config) as cluster,
+    ):
+        assert described(cluster)["listener.name.sasl_plaintext.sasl.enabled.mechanisms"] == "PLAIN"
+    assert any("the listener INSIDE is not used" in str(warning.message) for warning in caught)
 
 
 def test_advertised_listeners_alone_describes_the_default_listener():

@@ -167,7 +167,7 @@ def test_client_config_needs_a_user_with_authentication(chronik_cluster):
 
 
 def test_client_config_without_a_user_has_no_client_certificate(chronik_cluster_factory):
-    settings = chronik_cluster_factory(1, security="SSL").client_config()
+    settings = chronik_cluster_factory(1, security="SSL", config={"ssl.client.auth": "requested"}).client_config()
     assert set(settings) == {"bootstrap.servers", "security.protocol", "ssl.ca.pem"}
     with pytest.raises(chronik.InvalidValueError, match="user is required"):
-        chronik_cluster_factory(1, security="SSL", config={"ssl.client.auth": "required"}).client_config()
+        chronik_cluster_factory(1, security="SSL").client_config()

@@ -36,7 +36,7 @@ from tests.support.ports import free_ports, listens
 BIN = Path(sys.executable).parent
 README = ROOT / "README.md"
 PAGES = [README, *sorted(DOCS.glob("*.md"))]
-DEVELOPER_PAGES = ["CONTRIBUTING.md", "rust/README.md", "tests/README.md"]
+DEVELOPER_PAGES = ["CONTRIBUTING.md", "SECURITY.md", "rust/README.md", "tests/README.md"]
 EXAMPLES = sorted((ROOT / "examples").glob("*.py"))
 CHECKED_ELSEWHERE = ("frameworks.md", "api.md")
 NEEDS_OPENSSL = pytest.mark.extended(reason="needs openssl")
@@ -200,6 +200,7 @@ CHECKS = {
     "chronik-server": check_server,
     "docker": check_docker,
     "echo": lambda words: None,
+    "keytool": lambda words: None,  # tests/server/test_key_stores.py runs these commands
     "make": check_make,
     "openssl": check_openssl,
     "packaging/build-server": check_script,

@@ -225,6 +225,7 @@ class Service(NamedTuple):
 
 def services() -> dict[int, Service]:
     text = re.sub(r"\$\{\w+:-([^}]*)\}", r"\1", (PACKAGING / "compose.yaml").read_text())
+    text = re.sub(r"\$\{CHRONIK_RAFT_SECRET:\?[^}]*\}", "0123456789abcdef" * 4, text)
     common = dict(re.findall(r"^  (CHRONIK_\w+): (.+)$", text, re.MULTILINE))
     found = {}
     for id, service in re.findall(r"^  node(\d):\n((?:    .*\n)+)", text, re.MULTILINE):
@@ -236,6 +237,7 @@ def services() -> dict[int, Service]:
 def test_the_nodes_of_the_compose_file_become_healthy_together(program: Path, tmp_path: Path):
     nodes = services()
     assert list(nodes) == [1, 2, 3]
+    assert all("CHRONIK_RAFT_SECRET" in service.environment for service in nodes.values())
     kafka, raft = (dict(zip(nodes, free_ports(len(nodes)), strict=True)) for _ in range(2))
     published = {service.published: kafka[id] for id, service in nodes.items()}
 

@@ -80,7 +80,7 @@ def test_nodes_hear_only_whom_their_authority_stands_for(processes, authority, t
 
 
 def test_large_batches_pass_between_nodes_with_tls_and_a_secret(authority):
-    config = between_nodes(authority, authority.store("node")) | {"chronik.raft.secret": PASSWORD}
+    config = between_nodes(authority, authority.store("node")) | {"chronik.raft.secret": PASSWORD * 2}
     value = os.urandom(900_000)
     with chronik.Cluster(3, transport="tcp", config={name: str(text) for name, text in config.items()}) as cluster:
         cluster.create_topic("orders")
@@ -139,9 +139,9 @@ def listener(store):
     return {"listeners": "SSL://127.0.0.1:9093", "ssl.keystore.location": store}
 
 
-@pytest.mark.parametrize("cipher", ["aes256", "des3"])
+@pytest.mark.parametrize("cipher", ["-v2 aes256", "-v2 des3", "-v1 PBE-SHA1-3DES"])
 def test_an_encrypted_key_needs_its_password(authority, cipher):
-    store = authority.store("node", convert=f"{ENCRYPT} -v2 {cipher}")
+    store = authority.store("node", convert=f"{ENCRYPT} {cipher}")
     assert "the key is encrypted; set ssl.key.password" in check(listener(store))
     assert "cannot decrypt" in check(listener(store) | {"ssl.key.password": f"not-{PASSWORD}"})
     assert check(listener(store) | {"ssl.key.password": PASSWORD}) == ""
@@ -152,7 +152,7 @@ def test_an_encrypted_key_needs_its_password(authority, cipher):
 def test_each_mistake_is_one_line(authority, tmp_path):
     store, mismatched = authority.store("node"), tmp_path / "mismatched.pem"
     mismatched.write_text(authority.certificate.read_text() + store.read_text())
-    old = authority.store("old", convert=f"{ENCRYPT} -v1 PBE-SHA1-3DES")
+    old = authority.store("old", convert=f"ec -aes256 -passout pass:{PASSWORD}")
     plain = {"listeners": "SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms": "PLAIN"}
     users = f'PlainLoginModule required user_alice="{PASSWORD}" user_bob="";'
     for config, says in [

@@ -25,13 +25,21 @@ class Authority:
     def __init__(self, folder: Path) -> None:
         folder.mkdir()
         self.folder, self.certificate = folder, folder / "ca.pem"
-        openssl(folder, f"req -x509 {NEW_KEY} -subj /CN={folder.name} -keyout ca.key -out ca.pem")
+        openssl(folder, f"req -x509 {NEW_KEY} -subj /CN={folder.name} -days 365 -keyout ca.key -out ca.pem")
 
-    def store(self, name: str, hosts: str = "IP:127.0.0.1,DNS:localhost", convert: str = "pkey") -> Path:
+    def store(
+        self,
+        name: str,
+        hosts: str = "IP:127.0.0.1,DNS:localhost",
+        convert: str = "pkey",
+        *,
+        days: int = 365,
+        extension: str = "",
+    ) -> Path:
         """A file with a key, as the command `convert` writes it, and its certificate."""
         request = openssl(self.folder, f"req {NEW_KEY} -subj /CN={name} -keyout {name}.key")
-        (self.folder / "extensions").write_text(f"subjectAltName={hosts}")
-        sign = "x509 -req -CA ca.pem -CAkey ca.key -CAcreateserial -extfile extensions"
+        (self.folder / "extensions").write_text(f"subjectAltName={hosts}\n{extension}")
+        sign = f"x509 -req -days {days} -CA ca.pem -CAkey ca.key -CAcreateserial -extfile extensions"
         store = self.folder / f"{name}.pem"
         store.write_bytes(openssl(self.folder, f"{convert} -in {name}.key") + openssl(self.folder, sign, request))
         return store

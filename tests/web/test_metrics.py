@@ -41,7 +41,8 @@ def commit(cluster, group, topic, offsets):
 
 def test_metrics_count_what_clients_did_once_and_are_all_in_the_manual(tmp_path):
     batch = encode_batch([b"v"] * 10)
-    with chronik.Cluster(3, http=True, data_dir=tmp_path) as cluster:
+    tls = {"listeners": "SSL://127.0.0.1:0"}
+    with chronik.Cluster(3, http=True, data_dir=tmp_path, security="PLAINTEXT", config=tls) as cluster:
         cluster.create_topic("orders")
         follower = cluster.followers("orders")[0]
         with Connection(follower.pinned_bootstrap_servers) as connection:

@@ -60,7 +60,8 @@ def names_in(query: str, caption: str) -> tuple[set[str], set[str]]:
 
 
 def test_a_running_cluster_has_every_metric_and_label(chronik_cluster_factory, tmp_path):
-    cluster = chronik_cluster_factory(1, http=True, data_dir=tmp_path)
+    tls = {"listeners": "SSL://127.0.0.1:0"}
+    cluster = chronik_cluster_factory(1, http=True, data_dir=tmp_path, security="PLAINTEXT", config=tls)
     cluster.create_topic("orders")
     # Series of errors and of groups appear with the first of each.
     with Connection(cluster.bootstrap_servers) as connection:

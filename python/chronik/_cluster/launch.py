@@ -95,7 +95,9 @@ def parse_settings(origin: str, entries: Iterable[str]) -> dict[str, str]:
     for entry in entries:
         name, equals, value = (part.strip() for part in entry.partition("="))
         if not (name and equals):
-            raise InvalidValueError(f"{origin}: {entry!r} is not a setting; expected NAME=VALUE")
+            # After a wrong separator, the rest may be a secret.
+            shown = re.sub(r"(?s)([\w.-])[^\w.-].+", r"\1...", entry, count=1)
+            raise InvalidValueError(f"{origin}: {shown!r} is not a setting; expected NAME=VALUE")
         # A setting has two spellings, so the order of the names decides which value is used.
         settings.pop(name, None)
         settings[name] = value

@@ -45,7 +45,7 @@ class Security(ClusterBase):
 
         Args:
             user: The user to authenticate as. Required with SASL, unless ``token`` is given. With ``security="SSL"``
-                the client gets a certificate for this user; without a user it is ``ANONYMOUS``.
+                the client gets a certificate for this user, which is required unless ``ssl.client.auth`` is changed.
             client: The library whose setting names to use. The default is ``"confluent-kafka"``.
             mechanism: The SASL mechanism. With ``"OAUTHBEARER"`` the client gets a new token whenever it requests one.
             certificate: The kind of client certificate, for ``security="SSL"``.
@@ -114,7 +114,9 @@ class Security(ClusterBase):
         return _DEFAULT_CLIENT
 
     def _requires_certificate(self) -> bool:
-        return self._options.security == "SSL" and self._options.config.get("ssl.client.auth") == "required"
+        config = self._options.config
+        client_auth = config.get("listener.name.ssl.ssl.client.auth", config.get("ssl.client.auth", "required"))
+        return self._options.security == "SSL" and client_auth == "required"
 
     def _client_file(self, text: str) -> Path:
         with self._lock:

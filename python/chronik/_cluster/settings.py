@@ -127,6 +127,10 @@ def _select_host_listener(
     protocols = dict(re.findall(r"([\w-]+)\s*:\s*(\w+)", config.pop(_PROTOCOL_MAP, "").upper()))
     for name in LISTENER_SETTINGS:
         config.pop(name, None)
+    for unused in (*ignored, *controllers):
+        for name in _settings_of_listener(config, unused):
+            del config[name]
+            warnings.append(f"{spellings[name]} has no effect because the listener {unused} is not used")
     if selected is None:
         return
     host = options.host if selected.host in ("", "0.0.0.0") else selected.host
@@ -136,12 +140,22 @@ def _select_host_listener(
         config["listeners"] = f"{selected.name}://{options.host}:{selected.port}"
         config["advertised.listeners"] = f"{selected.name}://{host}:{selected.port}"
         config[_PROTOCOL_MAP] = f"{selected.name}:{protocol}"
-    elif options.ports is None:
+        return
+    # The default listener is named after its security protocol.
+    for name, key in _settings_of_listener(config, selected.name).items():
+        config[f"listener.name.{(options.security or 'PLAINTEXT').lower()}.{key}"] = config.pop(name)
+    if options.ports is None:
         config["advertised.listeners"] = f"PLAINTEXT://{host}:{selected.port}"
     else:
         config["advertised.listeners"] = f"PLAINTEXT://{host}"
         if options.ports[0] != selected.port:
             warnings.append(f"{variable}: ignoring port {selected.port}, because the cluster's ports are already set")
+
+
+def _settings_of_listener(config: Mapping[str, str], listener: str) -> dict[str, str]:
+    """Returns the names of the settings with a listener's prefix, each mapped to the name without it."""
+    prefix = f"listener.name.{listener.lower()}."
+    return {name: name.removeprefix(prefix) for name in config if name.startswith(prefix)}
 
 
 def _parse_listeners(variable: str, text: str) -> list[_Listener]:

@@ -64,6 +64,8 @@ pub struct NodeState {
     pub(crate) authorizer: Authorizer,
     /// Passwords that were right, for clients that come back.
     pub(crate) known_passwords: Arc<KnownPasswords>,
+    /// Held while a delegation token is created, so that concurrent requests cannot exceed the limit per user.
+    pub(crate) token_creation: tokio::sync::Mutex<()>,
     wake: Arc<dyn Fn() + Send + Sync>,
 }
 
@@ -87,6 +89,7 @@ impl NodeState {
         Arc::new(NodeState {
             authorizer: Authorizer::new(&config),
             known_passwords: Arc::default(),
+            token_creation: tokio::sync::Mutex::default(),
             release: Release::configured(&config.broker_config),
             config,
             counters,

@@ -5,6 +5,7 @@
 use std::future::Future;
 use std::pin::Pin;
 
+use chronik_security::SecretRandom;
 use tokio::sync::oneshot;
 
 /// A future that lives on one shard.
@@ -31,8 +32,10 @@ pub trait Runtime {
     }
     /// Completes when `now_ms` has reached `at_ms`.
     fn sleep_until(&self, at_ms: u64) -> LocalFuture<()>;
-    /// A random number.
+    /// A random number, for IDs and jitter.
     fn random_u64(&self) -> u64;
+    /// A value that clients must not be able to predict.
+    fn secret_random(&self) -> SecretRandom;
     /// Runs a future on this shard.
     fn spawn(&self, future: LocalFuture<()>);
     /// Runs work that waits for the disk, away from the shard where there are threads for it.

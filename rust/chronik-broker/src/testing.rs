@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use chronik_metadata::Endpoint;
-use chronik_security::SecurityProtocol;
+use chronik_security::{SecretRandom, SecurityProtocol};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
@@ -84,6 +84,12 @@ impl Runtime for SteppedRuntime {
         let next = self.time.random.get().wrapping_mul(6_364_136_223_846_793_005).wrapping_add(0x9e37_79b9);
         self.time.random.set(next);
         next ^ (next >> 29)
+    }
+
+    fn secret_random(&self) -> SecretRandom {
+        SecretRandom::predictable_for_tests(
+            (u128::from(self.random_u64()) << 64) | u128::from(self.random_u64()),
+        )
     }
 
     fn spawn(&self, future: LocalFuture<()>) {

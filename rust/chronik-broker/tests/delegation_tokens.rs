@@ -17,6 +17,7 @@ fn cluster() -> TestCluster {
     let config = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("delegation.token.secret.key", "tiger"),
+        ("chronik.delegation.token.max.per.user", "3"),
         ("delegation.token.expiry.time.ms", "2000"),
         ("delegation.token.expiry.check.interval.ms", "1000"),
     ];
@@ -123,4 +124,20 @@ fn tokens_need_a_login_and_a_key() {
     let mut create = |client| ask(&mut cluster, &client, &CreateDelegationTokenRequest::default()).error_code;
     assert_eq!(create(connection(false)), ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     assert_eq!(create(user("alice")), ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED);
+}
+
+#[test]
+fn concurrent_requests_do_not_exceed_the_limit_of_one_user() {
+    let mut cluster = cluster();
+    let request = CreateDelegationTokenRequest::default();
+    let [a, b, c, d, e] = [(); 5].map(|()| cluster.ask_on(&user("alice"), NodeId(3), 3, &request));
+    let responses: [_; 5] = cluster.run(async { tokio::join!(a, b, c, d, e) }).into();
+    let all = responses.into_iter().map(|response| response.expect("open").expect("a response"));
+    let (created, rejected): (Vec<_>, Vec<_>) = all.partition(|token| token.error_code == ErrorCode::NONE);
+    assert_eq!(created.len(), 3);
+    assert!(rejected.iter().all(|token| token.error_code == ErrorCode::POLICY_VIOLATION));
+    assert_eq!(ask(&mut cluster, &user("bob"), &request).error_code, ErrorCode::NONE);
+    let expire = ExpireDelegationTokenRequest { hmac: created[0].hmac.clone(), expiry_time_period_ms: -1 };
+    assert_eq!(ask(&mut cluster, &user("alice"), &expire).error_code, ErrorCode::NONE);
+    assert_eq!(ask(&mut cluster, &user("alice"), &request).error_code, ErrorCode::NONE);
 }

@@ -23,6 +23,10 @@ pub trait LocalNode {
     fn stats(&self) -> BTreeMap<String, u64>;
     /// How long its disk takes to sync.
     fn sync_timings(&self) -> &Histogram;
+    /// By listener and kind of store: when the first certificate expires, in seconds since the Unix epoch.
+    fn certificate_expiries(&self) -> BTreeMap<(String, &'static str), u64> {
+        BTreeMap::new()
+    }
     /// Its broker clock, in milliseconds since the Unix epoch.
     fn wall_ms(&self) -> i64;
     /// Hands work to its first shard, which drops it if the node does not run there.

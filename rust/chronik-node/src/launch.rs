@@ -18,6 +18,7 @@ use crate::network::admission::Admission;
 use crate::network::kafka_listeners::ListenerKind;
 use crate::network::ports::BoundPort;
 use crate::peers::tcp::{PeerPlan, Peers, directory};
+use crate::security_review::anonymous_is_super_user;
 use crate::shard::Shard;
 use crate::shard::hosted::{HostedNode, NodePlan};
 use crate::shard::port::ShardPort;
@@ -96,13 +97,6 @@ impl NodeSetup {
         self
     }
 
-    /// Whether whoever has no name may do everything. Where nobody can have one, entries that were made before this
-    /// release must not lock everybody out.
-    fn anonymous_is_super_user(&self) -> bool {
-        let said = self.config.get("chronik.anonymous.super.user");
-        said.map_or(!self.security.authenticates(), |text| text.eq_ignore_ascii_case("true"))
-    }
-
     /// A plan for one start of the node.
     pub(crate) fn plan(&self, shards: &Arc<[Arc<ShardPort>]>) -> NodePlan {
         let incarnation = os_random_u64();
@@ -112,7 +106,7 @@ impl NodeSetup {
             voters: self.voters.clone(),
             designated: self.voters.first().copied().unwrap_or(self.node),
             advertised: self.advertised.clone(),
-            anonymous_is_super_user: self.anonymous_is_super_user(),
+            anonymous_is_super_user: anonymous_is_super_user(&self.config, self.security.is_enabled()),
             protocol: self.security.protocol(),
             listeners: self.listeners.clone(),
             pinned: self.pinned.clone(),

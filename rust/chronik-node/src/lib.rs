@@ -10,7 +10,7 @@
 //! - [`NodeServer`] (`server`): one node per process, for `chronik-server`.
 //!
 //! Both start a node through `launch`, which places it on its `shard`s, connects its `peers` and opens its `listeners`.
-//! Below those are `client_security`, `tls`, `network`, `system` and `telemetry`.
+//! Below those are `security_review`, `client_security`, `tls`, `network`, `system` and `telemetry`.
 
 mod client_security;
 mod embedded;
@@ -20,6 +20,7 @@ pub mod limits;
 mod listeners;
 mod network;
 mod peers;
+mod security_review;
 mod server;
 mod shard;
 mod system;
@@ -43,13 +44,13 @@ pub use self::embedded::{
 pub use self::error::NodeError;
 pub use self::network::address::{self, HostPort};
 pub use self::network::kafka_listeners::{KafkaListener, advertised_alone, kafka_listeners};
-pub use self::server::{
-    LevelClient, NodeOptions, NodeRelease, NodeServer, cancel_removal, check_security, remove_node,
-};
+pub use self::security_review::{PortSecurity, SecuritySummary, check_security, review_security};
+pub use self::server::{LevelClient, NodeOptions, NodeRelease, NodeServer, cancel_removal, remove_node};
 pub use self::shard::profile::{Profile, ProfileError};
 pub use self::system::data_dir::Durability;
 pub use self::system::fork;
 pub use self::telemetry::logs::{LogLine, NodeLogLayer, log_lines_dropped, subscribe_logs, unsubscribe_logs};
+pub use self::tls::shown_path;
 
 /// Everything that is shipped is built on this crate.
 const _: () =

@@ -233,5 +233,15 @@ pub const PROGRESS_NOTICE: Duration = Duration::from_secs(10);
 pub const HTTP_CONNECTIONS_MAX: usize = 64;
 /// How long such a connection is served before it has to.
 pub const HTTP_CONNECTION_TIME_MIN: Duration = Duration::from_millis(500);
+/// Size of a key store, a trust store or a file of revocation lists.
+pub const STORE_BYTES_MAX: u64 = 64 << 20;
+/// Iterations of a password-based key derivation; Java has the same limit.
+pub const KEY_DERIVATION_ITERATIONS_MAX: i64 = 5_000_000;
+/// How long before its expiry a certificate causes a warning.
+pub const CERTIFICATE_EXPIRY_NOTICE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// How often that warning is repeated.
+pub const CERTIFICATE_WARNING_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+/// Length of the shortest peer secret. Any caller can obtain an HMAC made with it and test guesses offline.
+pub const PEER_SECRET_BYTES_MIN: usize = 16;
 /// Bytes that all nodes of a snapshot file hold together; all of it is in memory when the file is opened.
 pub const SNAPSHOT_FILE_BYTES_MAX: u64 = 4 << 30;

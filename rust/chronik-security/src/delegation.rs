@@ -10,6 +10,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use chronik_metadata::{DelegationToken, ScramCredential, ScramMechanism};
 use ring::{digest, hmac};
 
+use crate::random::SecretRandom;
 use crate::sasl::Mechanism;
 use crate::sasl::scram::{ITERATIONS, credential_of};
 
@@ -50,9 +51,9 @@ pub fn hmac_digest(hmac: &[u8]) -> Vec<u8> {
 }
 
 /// A random number as the id of a token.
-pub fn token_id(random: u128) -> String {
+pub fn token_id(random: SecretRandom) -> String {
     // Without the first bit no id begins with a dash, which tools would take for a flag.
-    URL_SAFE_NO_PAD.encode((random >> 1).to_be_bytes())
+    URL_SAFE_NO_PAD.encode((u128::from_be_bytes(random.into_bytes()) >> 1).to_be_bytes())
 }
 
 #[cfg(test)]

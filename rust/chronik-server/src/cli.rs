@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use chronik_node::config_catalogue::{SettingName, broker_key, shown_name};
 use chronik_wire::level::LevelSupport;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -157,7 +158,12 @@ pub(crate) struct Invocation {
 /// Parses the arguments, the program's name first. `Err` carries what to print, `--help` and `--version` included.
 pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Invocation, clap::Error> {
     let mut command = CommandLine::command().long_version(VERSION.as_str()).after_help(env::help());
-    let parsed = CommandLine::from_arg_matches(&command.try_get_matches_from_mut(args)?)?;
+    let args: Vec<_> = args.into_iter().collect();
+    let matches = command.try_get_matches_from_mut(&args).map_err(|error| {
+        let is_stray = matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
+        if is_stray && sets_secret(&args) { command.error(error.kind(), STRAY_ARGUMENT) } else { error }
+    })?;
+    let parsed = CommandLine::from_arg_matches(&matches)?;
     let action = match parsed.command {
         Some(Command::Version) => return parse(["chronik-server", "--version"].map(Into::into)),
         Some(Command::Cluster { .. }) => {
@@ -171,6 +177,17 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         Some(Command::Level { raise }) => Action::Level { raise },
     };
     Ok(Invocation { action, ..Invocation::from(parsed.options) })
+}
+
+/// Replaces clap's message, which repeats the argument: without quotes, a shell splits a secret into several.
+const STRAY_ARGUMENT: &str = "unexpected argument, not shown because it may be part of a secret; check the \
+     flags, and quote each setting as in --set 'name=value'";
+
+fn sets_secret(args: &[std::ffi::OsString]) -> bool {
+    args.iter().filter_map(|arg| arg.to_str()).any(|arg| {
+        let name = shown_name(arg.strip_prefix("--set=").unwrap_or(arg));
+        broker_key(SettingName::parse(name).key).is_some_and(|key| key.sensitive)
+    })
 }
 
 impl From<Options> for Invocation {

@@ -49,6 +49,8 @@ variables! {
         "Raft listener of this node, host:port (default: its peer entry, or 127.0.0.1:5001)";
     /// The others' Raft listeners.
     RAFT_PEERS = "CHRONIK_RAFT_PEERS", "Raft listeners of the other nodes, 2@host:port,...";
+    /// The secret of the Raft port.
+    RAFT_SECRET = "CHRONIK_RAFT_SECRET", "shared secret with which nodes authenticate each other (default: none)";
     /// A cluster to join.
     JOIN = "CHRONIK_JOIN", "Raft listeners of a running cluster to join, host:port,...";
     /// Replicas of new topics.

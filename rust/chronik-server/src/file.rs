@@ -11,6 +11,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::findings::Findings;
+use crate::misplaced;
 
 /// Keys with a meaning, tables written with dots.
 const KEYS: &[&str] = &[
@@ -88,6 +89,7 @@ impl ConfigFile {
         let mut file = ConfigFile::default();
         if errors.is_empty() {
             reader.table("", table.get_ref(), &mut file, findings);
+            reader.misplaced_guards("", table.get_ref(), findings);
         }
         for (key, other) in &file.respelt {
             if let Some(own) = file.values.get(key) {
@@ -151,6 +153,29 @@ impl Reader<'_> {
                     findings.mistake(place, "peers must be [[peers]] tables, one per node");
                 }
                 written => self.value(full, place, written, file, findings),
+            }
+        }
+    }
+
+    /// Rejects security settings anywhere outside `[config]`, where they would leave a protection off.
+    fn misplaced_guards(&self, prefix: &str, table: &DeTable<'_>, findings: &mut Findings) {
+        for (key, value) in table {
+            let (path, value) = (format!("{prefix}{}", key.get_ref()), value.get_ref());
+            if let Some(text) = scalar(value).or_else(|| list(value)) {
+                if let Some(name) = misplaced::guard_in(&path, &text) {
+                    let place = self.place(key.span().start);
+                    findings.warnings.retain(|warning| warning.place != place);
+                    findings.mistake(
+                        place,
+                        format!("{name} is a security setting; move it to the [config] table"),
+                    );
+                }
+            } else if path.trim_start_matches("cluster.") != "config" {
+                let elements =
+                    value.as_array().into_iter().flat_map(|array| array.iter().map(Spanned::get_ref));
+                for inner in elements.chain([value]).filter_map(DeValue::as_table) {
+                    self.misplaced_guards(&format!("{path}."), inner, findings);
+                }
             }
         }
     }

@@ -21,8 +21,10 @@ mod health;
 mod layers;
 mod level;
 mod logging;
+mod misplaced;
 mod notify;
 mod output;
+mod security;
 mod serve;
 pub mod settings;
 pub mod size;
@@ -66,7 +68,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     }
     // Whoever runs health checks knows two answers; Docker reserves the 2.
     let exit_wrong = if invocation.action == Action::Health { EXIT_FAILED } else { EXIT_USAGE };
-    let Some((settings, findings)) = resolve_or_say(&invocation.flags) else { return exit_wrong };
+    let Some((settings, mut findings)) = resolve_or_say(&invocation.flags) else { return exit_wrong };
     if invocation.action == Action::Health && !invocation.check {
         return report_health(&settings);
     }
@@ -81,19 +83,26 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
             |()| EXIT_OK,
         );
     }
-    if invocation.check {
-        let config = settings.kafka_config.iter().map(|(name, set)| (name.clone(), set.value.clone()));
-        if let Err(mistake) = chronik_node::check_security(&config.collect()) {
-            output::complain(format_args!("chronik-server: {mistake}"));
+    if invocation.action == Action::Start || invocation.check {
+        security::review(&settings, &mut findings);
+        if !findings.mistakes.is_empty() {
+            output::complain(settings::mistake_lines(&findings).trim_end());
             return exit_wrong;
         }
     }
+    let summary = match invocation.check.then(|| security::check(&settings, &mut findings)).transpose() {
+        Ok(summary) => summary,
+        Err(mistake) => {
+            output::complain(format_args!("chronik-server: {mistake}"));
+            return exit_wrong;
+        }
+    };
     let shown = output::say(&table::table(&settings));
-    if invocation.check {
+    if let Some(summary) = summary {
         for finding in findings.warnings.iter().chain(&findings.notes) {
             output::complain(finding);
         }
-        return match shown {
+        return match shown.and_then(|()| output::say(&format!("\n{summary}"))) {
             Ok(()) => EXIT_OK,
             Err(error) => {
                 output::complain(format_args!(

@@ -73,16 +73,20 @@ pub fn table(settings: &Settings) -> String {
         let (mut value, from) = shown(sourced);
         if is_secret(name) {
             HIDDEN.clone_into(&mut value);
+        } else if name.ends_with(".location") && !value.is_empty() {
+            value = chronik_node::shown_path(value.as_ref());
         }
         row(name, value, from);
     }
     aligned(&rows)
 }
 
-pub(crate) fn aligned(rows: &[[String; 3]]) -> String {
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let (name_width, value_width) = (width(0), width(1));
-    rows.iter()
-        .map(|[name, value, from]| format!("{name:<name_width$}  {value:<value_width$}  {from}\n"))
-        .collect()
+pub(crate) fn aligned<const N: usize>(rows: &[[String; N]]) -> String {
+    let widths: [usize; N] =
+        std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
+    let line = |row: &[String; N]| {
+        let cells: String = row.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}  ")).collect();
+        format!("{}\n", cells.trim_end())
+    };
+    rows.iter().map(line).collect()
 }

@@ -9,7 +9,7 @@ use chronik_wire::error_code::ErrorCode;
 use crate::admin::change_everywhere;
 use crate::metadata::view::MetadataView;
 use crate::request::Context;
-use crate::runtime::random_u128;
+use crate::runtime::until;
 
 /// The cluster's tokens as one request finds them.
 pub(crate) struct DelegationTokens<'a> {
@@ -57,7 +57,12 @@ impl<'a> DelegationTokens<'a> {
         renewers: Vec<String>,
         max_lifetime_ms: i64,
     ) -> Result<(String, DelegationToken), ErrorCode> {
-        let id = token_id(random_u128(&*self.context.broker.runtime));
+        let broker = &self.context.broker;
+        let turn =
+            until(&*broker.runtime, self.context.admin_deadline_ms(), broker.node.token_creation.lock());
+        let _turn = turn.await.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
+        self.check_limit(&owner)?;
+        let id = token_id(broker.runtime.secret_random());
         let max_at_ms = self.after(max_lifetime_ms, "delegation.token.max.lifetime.ms");
         let token = DelegationToken {
             owner,
@@ -73,6 +78,27 @@ impl<'a> DelegationTokens<'a> {
         let create = CreateDelegationToken { id: id.clone(), token: token.clone(), forget_before_ms };
         self.change(Action::CreateDelegationToken(create)).await?;
         Ok((id, token))
+    }
+
+    /// Keeps one user from filling the cluster's token table.
+    ///
+    /// The controller cannot enforce this limit, because it must apply a command as release 0.1 does. Requests that
+    /// race on different nodes can therefore exceed it by one token per node.
+    fn check_limit(&self, owner: &str) -> Result<(), ErrorCode> {
+        const LIMIT: &str = "chronik.delegation.token.max.per.user";
+        let (limit, forget_before_ms) = (self.setting(LIMIT), self.forget_before_ms());
+        // Unlike `self.image`, the current image has the tokens that were created while this request waited.
+        let image = self.context.broker.node.image();
+        let stored = image.delegation_tokens.values().filter(|token| token.expires_at_ms >= forget_before_ms);
+        if (stored.filter(|token| token.owner == owner).count() as i64) < limit {
+            return Ok(());
+        }
+        tracing::info!(
+            owner,
+            limit,
+            "the user has too many delegation tokens; expire some, or raise {LIMIT}"
+        );
+        Err(ErrorCode::POLICY_VIOLATION)
     }
 
     /// Lets a token count for another period; until when that is.

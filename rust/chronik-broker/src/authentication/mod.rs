@@ -17,11 +17,11 @@ pub(crate) use self::login::{Login, Refusal};
 use crate::connection::{CloseReason, Connection};
 use crate::parts::BrokerParts;
 use crate::request::Outcome;
-use crate::runtime::{Runtime, random_u128};
+use crate::runtime::Runtime;
 
 /// A text that nobody can foresee, for one login.
 pub(crate) fn nonce(runtime: &dyn Runtime) -> String {
-    format!("{:032x}", random_u128(runtime))
+    format!("{:032x}", u128::from_be_bytes(runtime.secret_random().into_bytes()))
 }
 
 /// Lets a client that was refused wait for the answer, so that it cannot try passwords quickly.

@@ -58,6 +58,10 @@ const ERRORS: Metric =
 const GATE_WAITS: Metric = ("chronik_read_gate_wait_seconds", "Time that fetches wait at the read gate.");
 const SYNCS: Metric =
     ("chronik_disk_sync_seconds", "Time to sync all writes since the previous sync to disk.");
+const CERTIFICATE_EXPIRY: Metric = (
+    "chronik_certificate_expiry_timestamp_seconds",
+    "Unix time at which the first certificate in a listener's key store or trust store expires.",
+);
 
 pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
     out.add_with(BUILD, &[("version", env!("CARGO_PKG_VERSION"))], &1);
@@ -65,6 +69,9 @@ pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
     out.add(MAX_LEVEL, node.state().config.max_level.0);
     out.add(READY, u8::from(health::not_ready(node.state()).is_none()));
     out.add(RECOVERING, u8::from(node.state().is_recovering_from_rollback()));
+    for ((listener, store), seconds) in node.certificate_expiries() {
+        out.add_with(CERTIFICATE_EXPIRY, &[("listener", &listener), ("store", store)], &seconds);
+    }
     let stats = node.stats();
     for (counter, name, help) in OF_STATS {
         out.add((name, help), stats[*counter]);

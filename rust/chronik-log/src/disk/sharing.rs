@@ -3,7 +3,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Seek};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use super::open_files::{Descriptor, open_directory, with_descriptor};
@@ -81,7 +81,9 @@ pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File) -> Result<
 fn write_copy(mut original: &File, path: &Path) -> io::Result<File> {
     // The leftover of an interrupted copy may have other links itself.
     let _ = fs::remove_file(path);
-    let mut copy = with_descriptor(|| OpenOptions::new().read(true).write(true).create_new(true).open(path))?;
+    let mut copy = with_descriptor(|| {
+        OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path)
+    })?;
     original.rewind()?;
     io::copy(&mut original, &mut copy)?;
     copy.sync_data()?;

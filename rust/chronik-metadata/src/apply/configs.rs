@@ -168,9 +168,8 @@ fn find_key(resource: &ConfigResource, name: &str) -> Result<&'static ConfigKey,
         ConfigResource::Topic(_) => {
             config_catalogue::topic_key(name).ok_or_else(|| config_catalogue::unknown_topic_key(name))
         }
-        ConfigResource::Broker(_) => {
-            config_catalogue::broker_key(name).ok_or_else(|| config_catalogue::unknown_broker_key(name))
-        }
+        ConfigResource::Broker(_) => config_catalogue::controller_broker_key(name)
+            .ok_or_else(|| config_catalogue::unknown_broker_key(name)),
         ConfigResource::Group(_) => {
             config_catalogue::group_key(name).ok_or_else(|| config_catalogue::unknown_group_key(name))
         }

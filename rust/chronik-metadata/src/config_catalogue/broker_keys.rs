@@ -27,6 +27,7 @@ pub(super) static BROKER_KEYS: &[&[ConfigKey]] = &[
 
 static CHRONIK: &[ConfigKey] = &[
     unset("chronik.anonymous.super.user", ConfigKind::Boolean).works(),
+    int("chronik.delegation.token.max.per.user", "1000").at_least(1).unknown_to_controller().works(),
     boolean("chronik.fetch.from.followers", "true").works(),
     int("chronik.fetch.follower.max.wait.ms", "5000").between(1, 600_000).works(),
     string("chronik.kafka.version", "4.3").one_of(words::KAFKA_RELEASES).works(),
@@ -36,8 +37,10 @@ static CHRONIK: &[ConfigKey] = &[
     unset("chronik.raft.ssl.crl.location", ConfigKind::String).works(),
     unset("chronik.raft.ssl.key.password", ConfigKind::Password).works(),
     unset("chronik.raft.ssl.keystore.location", ConfigKind::String).works(),
+    unset("chronik.raft.ssl.keystore.password", ConfigKind::Password).unknown_to_controller().works(),
     boolean("chronik.raft.ssl.required", "true").works(),
     unset("chronik.raft.ssl.truststore.location", ConfigKind::String).works(),
+    unset("chronik.raft.ssl.truststore.password", ConfigKind::Password).unknown_to_controller().works(),
     string("chronik.read.consistency", "linearizable").one_of(words::READ_CONSISTENCY).cluster_wide().works(),
     boolean("chronik.sasl.oauthbearer.unsecured", "false").works(),
     unset("chronik.ssl.crl", ConfigKind::Password).works(),
@@ -411,8 +414,8 @@ static SSL: &[ConfigKey] = &[
     unset("ssl.keystore.certificate.chain", ConfigKind::Password).works(),
     unset("ssl.keystore.key", ConfigKind::Password).works(),
     unset("ssl.keystore.location", ConfigKind::String).works(),
-    unset("ssl.keystore.password", ConfigKind::Password),
-    string("ssl.keystore.type", "JKS"),
+    unset("ssl.keystore.password", ConfigKind::Password).works(),
+    string("ssl.keystore.type", "JKS").works(),
     string("ssl.principal.mapping.rules", "DEFAULT").works(),
     string("ssl.protocol", "TLSv1.3"),
     unset("ssl.provider", ConfigKind::String),
@@ -420,8 +423,8 @@ static SSL: &[ConfigKey] = &[
     string("ssl.trustmanager.algorithm", "PKIX"),
     unset("ssl.truststore.certificates", ConfigKind::Password).works(),
     unset("ssl.truststore.location", ConfigKind::String).works(),
-    unset("ssl.truststore.password", ConfigKind::Password),
-    string("ssl.truststore.type", "JKS"),
+    unset("ssl.truststore.password", ConfigKind::Password).works(),
+    string("ssl.truststore.type", "JKS").works(),
 ];
 
 static SASL: &[ConfigKey] = &[

@@ -6,8 +6,8 @@ use chronik_wire::error_code::ErrorCode;
 
 use super::key::{ConfigKey, ConfigKind, Effect, Rule, Scope};
 use super::{
-    AutoOffsetReset, broker_key, group_key, topic_key, unknown_broker_key, unknown_group_key,
-    unknown_topic_key,
+    AutoOffsetReset, SettingName, broker_key, controller_broker_key, group_key, security, shown_name,
+    topic_key, unknown_broker_key, unknown_group_key, unknown_topic_key,
 };
 use crate::command::ConfigRules;
 use crate::limits;
@@ -24,15 +24,25 @@ pub type Accepted = (BTreeMap<String, String>, Vec<String>);
 pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Accepted, Vec<String>> {
     let (mut accepted, mut warnings, mut mistakes) = (BTreeMap::new(), Vec::new(), Vec::new());
     for (name, value) in config {
-        match broker_key(strip_listener(name)) {
+        match broker_key(SettingName::parse(name).key) {
+            None if shown_name(name) != name => mistakes.push(format!(
+                "invalid setting name that begins with {:?}; expected name=value",
+                shown_name(name)
+            )),
             None => mistakes.push(unknown_broker_key(name).message),
             Some(_) if name.ends_with("jwks.endpoint.url") && has_user(value) => {
                 mistakes.push(format!(
                     "{name}: the URL contains credentials, which DescribeConfigs would reveal; use a URL without them"
                 ));
             }
-            Some(key) => match check_value(key, value) {
-                Err(broken) if key.sensitive => mistakes.push(format!("{name}: {broken}")),
+            Some(key) if !key.sensitive && security::contains_secret(value) => mistakes.push(format!(
+                "{name}: the value contains PEM text, a JAAS entry or another setting's secret; {}",
+                security::remedy_for_secret(key)
+            )),
+            Some(key) => match check_value(key, value).and_then(|()| security::check(key, value.trim())) {
+                Err(broken) if key.sensitive || name.contains("secret") => {
+                    mistakes.push(format!("{name}: {broken}"))
+                }
                 Err(broken) => mistakes.push(format!("{name}={value}: {broken}")),
                 Ok(()) => {
                     if key.effect == Effect::None {
@@ -52,19 +62,7 @@ fn has_user(url: &str) -> bool {
 
 /// Whether what a broker is started with by this name must not be shown; that of an unknown name may be a secret.
 pub fn is_secret(name: &str) -> bool {
-    broker_key(strip_listener(name)).is_none_or(|key| key.sensitive)
-}
-
-/// SASL mechanisms, as they stand in front of keys of a listener.
-const MECHANISMS: [&str; 4] = ["plain.", "scram-sha-256.", "scram-sha-512.", "oauthbearer."];
-
-/// Kafka lets a listener override keys by a prefix, and some of them for one mechanism:
-/// `listener.name.internal.ssl.keystore.type`, `listener.name.internal.plain.sasl.jaas.config`.
-fn strip_listener(name: &str) -> &str {
-    let Some((_, key)) = name.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')) else {
-        return name;
-    };
-    MECHANISMS.iter().find_map(|mechanism| key.strip_prefix(mechanism)).unwrap_or(key)
+    broker_key(SettingName::parse(name).key).is_none_or(|key| key.sensitive)
 }
 
 /// Checks one override of a topic.
@@ -95,7 +93,7 @@ pub fn check_dynamic_broker_config(
     one_broker: bool,
     rules: ConfigRules,
 ) -> Result<(), ItemError> {
-    let key = broker_key(name).ok_or_else(|| unknown_broker_key(name))?;
+    let key = controller_broker_key(name).ok_or_else(|| unknown_broker_key(name))?;
     let refuse = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     if key.scope == Scope::ReadOnly || rules < key.live_since {
         return refuse(format!(
@@ -276,6 +274,14 @@ mod tests {
         assert!(connections(ConfigRules::Connections).is_ok());
         assert!(connections(ConfigRules::First).is_err(), "as it was when there were no other rules");
         assert!(check_dynamic_broker_config("nothing", "x", false, ConfigRules::CURRENT).is_err());
+    }
+
+    #[test]
+    fn the_controller_does_not_know_keys_that_were_added_after_the_first_release() {
+        let name = "chronik.delegation.token.max.per.user";
+        let error = check_dynamic_broker_config(name, "1", true, ConfigRules::CURRENT).expect_err("unknown");
+        assert_eq!(error.message, format!("unknown configuration {name:?}"));
+        assert!(check_broker_config(&config(&[(name, "1")])).is_ok());
     }
 
     #[test]

@@ -173,7 +173,8 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "authorizer.class.name",
-        "Any non-empty value enables chronik's built-in ACL authorizer. No Java class is loaded.",
+        "`org.apache.kafka.metadata.authorizer.StandardAuthorizer`, or one of its predecessors in Apache Kafka, \
+         enables the built-in ACL authorizer. Any other class is an error.",
     ),
     (
         "auto.create.topics.enable",
@@ -187,9 +188,10 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "chronik.anonymous.super.user",
-        "Whether unauthenticated clients bypass ACLs. By default they do if no listener authenticates \
-         clients.",
+        "Whether unauthenticated clients bypass ACLs. By default they do only if no listener uses TLS or \
+         SASL and `super.users` is not set.",
     ),
+    ("chronik.delegation.token.max.per.user", "The number of delegation tokens that one user can own."),
     (
         "chronik.fetch.follower.max.wait.ms",
         "How long a read waits for the leader to confirm the end of the log before it fails with a retriable \
@@ -207,8 +209,8 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "chronik.raft.secret",
-        "A shared secret with which nodes authenticate each other. It must be the same on all nodes, and it \
-         does not encrypt traffic.",
+        "A shared secret with which nodes authenticate each other. It must have at least 16 characters and be \
+         the same on all nodes. It does not encrypt traffic.",
     ),
     (
         "chronik.raft.secret.required",
@@ -225,7 +227,11 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "chronik.raft.ssl.keystore.location",
-        "A PEM file with the node's private key and certificate chain for mutual TLS between nodes.",
+        "A PEM or PKCS #12 file with the node's private key and certificate chain for mutual TLS between nodes.",
+    ),
+    (
+        "chronik.raft.ssl.keystore.password",
+        "The password of a PKCS #12 `chronik.raft.ssl.keystore.location`.",
     ),
     (
         "chronik.raft.ssl.required",
@@ -233,7 +239,11 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "chronik.raft.ssl.truststore.location",
-        "A PEM file with the certificate authorities that sign the nodes' certificates.",
+        "A PEM or PKCS #12 file with the certificate authorities that sign the nodes' certificates.",
+    ),
+    (
+        "chronik.raft.ssl.truststore.password",
+        "The password of a PKCS #12 `chronik.raft.ssl.truststore.location`.",
     ),
     (
         "chronik.sasl.oauthbearer.unsecured",
@@ -471,7 +481,10 @@ static BROKERS: &[(&str, &str)] = &[
         "ssl.enabled.protocols",
         "The TLS versions that a listener accepts. chronik supports TLSv1.2 and TLSv1.3.",
     ),
-    ("ssl.key.password", "The password of an encrypted PKCS #8 private key."),
+    (
+        "ssl.key.password",
+        "The password of an encrypted private key. In a PKCS #12 store it defaults to `ssl.keystore.password`.",
+    ),
     (
         "ssl.keystore.certificate.chain",
         "The listener's certificate chain as PEM text, as an alternative to `ssl.keystore.location`.",
@@ -482,8 +495,13 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "ssl.keystore.location",
-        "A PEM file with the listener's private key and certificate chain. The file is reloaded when it \
-         changes.",
+        "A PEM or PKCS #12 file with the listener's private key and certificate chain. The file is reloaded \
+         when it changes.",
+    ),
+    ("ssl.keystore.password", "The password of a PKCS #12 key store."),
+    (
+        "ssl.keystore.type",
+        "`PEM`, `PKCS12` or `JKS`. The format is detected from the file, which must not be JKS.",
     ),
     (
         "ssl.principal.mapping.rules",
@@ -494,7 +512,16 @@ static BROKERS: &[(&str, &str)] = &[
         "The certificate authorities of client certificates as PEM text, as an alternative to \
          `ssl.truststore.location`.",
     ),
-    ("ssl.truststore.location", "A PEM file with the certificate authorities that sign client certificates."),
+    (
+        "ssl.truststore.location",
+        "A PEM or PKCS #12 file with the certificate authorities that sign client certificates, or with \
+         self-signed client certificates.",
+    ),
+    ("ssl.truststore.password", "The password of a PKCS #12 trust store."),
+    (
+        "ssl.truststore.type",
+        "`PEM`, `PKCS12` or `JKS`. The format is detected from the file, which must not be JKS.",
+    ),
     (
         "super.users",
         "The principals that bypass ACLs, separated by semicolons, such as `User:admin;User:ops`.",

@@ -91,6 +91,8 @@ pub struct ConfigKey {
     pub effect: Effect,
     /// The first rules by which it may change while a broker runs, if it may.
     pub(crate) live_since: ConfigRules,
+    /// Whether the controller knows the key. See [`super::controller_broker_keys`].
+    pub(super) is_known_to_controller: bool,
 }
 
 impl ConfigKey {
@@ -105,6 +107,7 @@ impl ConfigKey {
             sensitive,
             effect: Effect::None,
             live_since: ConfigRules::First,
+            is_known_to_controller: true,
         }
     }
 
@@ -187,6 +190,11 @@ impl ConfigKey {
 
     pub(super) const fn live_since(mut self, rules: ConfigRules) -> Self {
         self.live_since = rules;
+        self
+    }
+
+    pub(super) const fn unknown_to_controller(mut self) -> Self {
+        self.is_known_to_controller = false;
         self
     }
 

@@ -9,10 +9,12 @@ mod check;
 mod descriptions;
 mod group_keys;
 mod key;
+mod listener_prefix;
 mod nearest;
 mod offset_reset;
 #[cfg(test)]
 mod page;
+mod security;
 mod strict;
 mod topic_keys;
 mod unknown;
@@ -26,8 +28,10 @@ pub use check::{
 };
 pub(crate) use group_keys::{SESSIONS, bounds as group_bounds};
 pub use key::{ConfigKey, ConfigKind, Effect, Rule, Scope};
+pub use listener_prefix::SettingName;
 pub use nearest::{did_you_mean, nearest_among};
 pub use offset_reset::AutoOffsetReset;
+pub use security::{is_guard, shown_name};
 pub use strict::check_new_topic_settings;
 pub(crate) use topic_keys::{Conversion, synonyms};
 pub(crate) use unknown::{unknown_broker_key, unknown_group_key, unknown_topic_key};
@@ -40,6 +44,18 @@ pub fn broker_keys() -> &'static [ConfigKey] {
         keys.sort_by_key(|key| key.name);
         keys
     })
+}
+
+/// The broker keys that applying a metadata command may depend on: those of release 0.1. A command that names a later
+/// key, even to delete it, must fail on every node, because both releases can be in one cluster.
+fn controller_broker_keys() -> &'static [ConfigKey] {
+    static KNOWN: OnceLock<Vec<ConfigKey>> = OnceLock::new();
+    KNOWN.get_or_init(|| broker_keys().iter().filter(|key| key.is_known_to_controller).copied().collect())
+}
+
+/// The broker key of that name, if the controller knows it.
+pub(crate) fn controller_broker_key(name: &str) -> Option<&'static ConfigKey> {
+    find(controller_broker_keys(), name)
 }
 
 /// All topic keys, by name.

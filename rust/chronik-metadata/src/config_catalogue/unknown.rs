@@ -6,8 +6,8 @@
 use chronik_wire::error_code::ErrorCode;
 
 use super::{
-    ConfigKey, broker_key, broker_keys, broker_synonyms, did_you_mean, group_bounds, group_key, group_keys,
-    nearest_among, topic_key, topic_keys,
+    ConfigKey, broker_synonyms, controller_broker_key, controller_broker_keys, did_you_mean, group_bounds,
+    group_key, group_keys, nearest_among, topic_key, topic_keys,
 };
 use crate::reply::ItemError;
 
@@ -32,13 +32,14 @@ pub(crate) fn unknown_group_key(name: &str) -> ItemError {
 /// The error for a name that is not a broker setting. Kafka accepts any name here, so it has no such message.
 pub(crate) fn unknown_broker_key(name: &str) -> ItemError {
     let counterpart = broker_synonyms(name).next().or_else(|| Some(group_bounds(name)?.broker));
-    let hint = hint(name, "broker", broker_keys(), counterpart);
+    let hint = hint(name, "broker", controller_broker_keys(), counterpart);
     invalid(format!("unknown configuration \"{}\"{hint}", shown(name)))
 }
 
 /// The remedy for a name that is not among `keys`, the settings of a `resource`.
 fn hint(name: &str, resource: &str, keys: &[ConfigKey], counterpart: Option<&str>) -> String {
-    let owners = [("topic", topic_key(name)), ("group", group_key(name)), ("broker", broker_key(name))];
+    let owners =
+        [("topic", topic_key(name)), ("group", group_key(name)), ("broker", controller_broker_key(name))];
     match (owners.into_iter().find(|(_, key)| key.is_some()), counterpart) {
         (Some((owner, _)), Some(other)) => {
             format!("; this is a {owner} setting, and the {resource} setting is {other:?}")

@@ -13,8 +13,9 @@ use chronik_broker::security::{SaslSettings, SecurityProtocol, TokenRules, UNSEC
 pub(crate) use self::certificates::TestAuthority;
 pub use self::certificates::{Certified, Flaw};
 use self::tls::Tls;
-pub(crate) use self::tls::TlsError;
+pub(crate) use self::tls::{TlsError, client_auth_of};
 use crate::network::kafka_listeners::{KafkaListener, ListenerKind};
+use crate::tls::TlsContext;
 
 /// One listener's demands.
 #[derive(Default)]
@@ -49,11 +50,6 @@ impl ListenerSecurity {
             );
         }
         Ok(ListenerSecurity { tls, sasl, is_pinned: false })
-    }
-
-    /// Whether clients can prove who they are.
-    fn authenticates(&self) -> bool {
-        self.sasl.is_some() || self.tls.as_ref().is_some_and(Tls::knows_clients)
     }
 
     /// Whether clients get in who do not.
@@ -115,9 +111,18 @@ impl ClientSecurity {
         Ok(ClientSecurity { ordinary, named: all })
     }
 
-    /// Whether a client can prove who it is at any of them.
-    pub(crate) fn authenticates(&self) -> bool {
-        self.ordinary.authenticates() || self.named.values().any(|listener| listener.authenticates())
+    /// Whether any listener uses TLS or SASL.
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.all().any(|listener| listener.protocol() != SecurityProtocol::Plaintext)
+    }
+
+    /// The TLS state of each listener. That of the ordinary listener can occur twice.
+    pub(crate) fn tls_contexts(&self) -> impl Iterator<Item = Arc<TlsContext>> {
+        self.all().filter_map(|listener| Some(Arc::clone(&listener.tls.as_ref()?.context)))
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Arc<ListenerSecurity>> {
+        std::iter::once(&self.ordinary).chain(self.named.values())
     }
 
     /// The demands of one listener.

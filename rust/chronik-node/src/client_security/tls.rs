@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::sync::Arc;
 
-use chronik_broker::security::{PrincipalRules, Secret, SecurityProtocol, option_of, own_option_of};
-use rustls::ServerConfig;
+use chronik_broker::security::{PrincipalRules, SecurityProtocol, option_of, own_option_of};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -12,14 +12,13 @@ use x509_cert::Certificate;
 use x509_cert::der::Decode;
 
 use crate::limits;
-use crate::tls::renewed::Renewed;
-use crate::tls::{ClientAuth, KeyPassword, Pem, Settings};
+use crate::tls::{ClientAuth, Password, Role, Settings, Store, TlsContext, explain_handshake_error};
 
 /// Why a client could not be talked to.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TlsError {
     /// The handshake failed: mostly a client that does not trust this node, or is not trusted.
-    #[error("TLS handshake failed: {0}")]
+    #[error("TLS handshake failed: {}", explain_handshake_error(.0))]
     Handshake(#[source] std::io::Error),
     /// Somebody looked whether the port is open, or gave up.
     #[error("the client disconnected during the TLS handshake")]
@@ -40,9 +39,8 @@ pub(crate) enum TlsError {
 
 /// TLS of one listener. Files that change are read again, so that certificates are renewed without a restart.
 pub(crate) struct Tls {
-    settings: Settings,
     rules: PrincipalRules,
-    current: Renewed<ServerConfig>,
+    pub(super) context: Arc<TlsContext>,
 }
 
 impl Tls {
@@ -59,24 +57,16 @@ impl Tls {
         let rules = option_of(config, listener, "ssl.principal.mapping.rules").unwrap_or("DEFAULT");
         let rules = PrincipalRules::read(rules)
             .map_err(|mistake| format!("ssl.principal.mapping.rules of listener {listener}: {mistake}"))?;
-        let current = Renewed::read(listener, settings.files(), || settings.server())?;
-        Ok(Tls { settings, rules, current })
-    }
-
-    /// Whether clients may show certificates.
-    pub(super) fn knows_clients(&self) -> bool {
-        self.settings.client_auth != ClientAuth::None
+        Ok(Tls { rules, context: Arc::new(TlsContext::read(settings)?) })
     }
 
     pub(super) fn requires_certificates(&self) -> bool {
-        self.settings.client_auth == ClientAuth::Required
+        self.context.client_auth() == ClientAuth::Required
     }
 
     /// Serves another certificate from now on, as a test wants.
-    pub(crate) fn serve(&self, chain: String, key: String) -> Result<(), String> {
-        let settings = Settings { chain: Pem::Text(chain), key: Pem::Text(key), ..self.settings.clone() };
-        self.current.set(settings.server()?);
-        Ok(())
+    pub(crate) fn serve(&self, chain: &str, key: &str) -> Result<(), String> {
+        self.context.present(&inline_key_store(chain, key))
     }
 
     /// Does the handshake. Also says who the client is by its certificate, as `User:name`, if it has shown one.
@@ -84,7 +74,7 @@ impl Tls {
         &self,
         stream: TcpStream,
     ) -> Result<(TlsStream<TcpStream>, Option<String>), TlsError> {
-        let acceptor = TlsAcceptor::from(self.current.get(|| self.settings.server()));
+        let acceptor = TlsAcceptor::from(self.context.server());
         let handshake = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, acceptor.accept(stream));
         let stream = handshake.await.map_err(|_| TlsError::Slow)?.map_err(|error| match error.kind() {
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => TlsError::Left,
@@ -101,6 +91,28 @@ impl Tls {
     }
 }
 
+/// Whether a TLS listener asks for client certificates. With SASL, only the listener's own setting counts (KIP-684).
+pub(crate) fn client_auth_of(
+    config: &BTreeMap<String, String>,
+    listener: &str,
+    protocol: SecurityProtocol,
+) -> ClientAuth {
+    let value = match protocol {
+        SecurityProtocol::Ssl => option_of(config, listener, "ssl.client.auth"),
+        SecurityProtocol::SaslSsl => own_option_of(config, listener, "ssl.client.auth"),
+        SecurityProtocol::Plaintext | SecurityProtocol::SaslPlaintext => None,
+    };
+    match value {
+        Some("required") => ClientAuth::Required,
+        Some("requested") => ClientAuth::Requested,
+        _ => ClientAuth::None,
+    }
+}
+
+fn inline_key_store(chain: &str, key: &str) -> Store {
+    Store::text("ssl.keystore.key and ssl.keystore.certificate.chain", &format!("{chain}\n{key}"))
+}
+
 /// What the configuration says of a listener.
 fn settings_of(
     config: &BTreeMap<String, String>,
@@ -108,19 +120,25 @@ fn settings_of(
     protocol: SecurityProtocol,
 ) -> Result<Settings, String> {
     let option = |key: &str| option_of(config, listener, key).filter(|value| !value.is_empty());
-    let file = |key: &str| option(key).map(|path| Pem::File(path.into()));
-    let text = |key: &str| option(key).map(|text| Pem::Text(text.to_owned()));
+    let file = |key: &'static str| option(key).map(|path| Store::file(key, path));
+    let text = |key: &'static str| option(key).map(|text| Store::text(key, text));
+    let password = |key: &'static str| Password::new(key, option(key));
+    for key in ["ssl.keystore.type", "ssl.truststore.type"] {
+        let is_known = |kind: &str| ["JKS", "PEM", "PKCS12"].contains(&kind.to_uppercase().as_str());
+        if let Some(kind) = option(key).filter(|kind| !is_known(kind)) {
+            return Err(format!("{key}={kind} of listener {listener} is not supported; use PKCS12 or PEM"));
+        }
+    }
     let missing = || {
         format!(
-            "listener {listener} uses TLS but has no certificate; set ssl.keystore.location to a PEM file \
-             with its private key and certificate chain"
+            "listener {listener} uses TLS but has no certificate; set ssl.keystore.location to a PEM or \
+             PKCS #12 file with its private key and certificate chain"
         )
     };
-    let (chain, key) = match (text("ssl.keystore.certificate.chain"), text("ssl.keystore.key")) {
-        (Some(chain), Some(key)) => (chain, key),
+    let key_store = match (option("ssl.keystore.certificate.chain"), option("ssl.keystore.key")) {
+        (Some(chain), Some(key)) => inline_key_store(chain, key),
         (None, None) => {
-            let store = file("ssl.keystore.location").ok_or_else(missing)?;
-            (store.clone(), store)
+            file("ssl.keystore.location").ok_or_else(missing)?.or_pkcs12(password("ssl.keystore.password"))
         }
         (Some(_), None) => {
             return Err(format!("listener {listener} has a certificate but no ssl.keystore.key; set both"));
@@ -131,22 +149,15 @@ fn settings_of(
             ));
         }
     };
-    // Where clients log in, only a setting of the listener itself asks for a certificate, too: KIP-684.
-    let client_auth = match protocol {
-        SecurityProtocol::SaslSsl => own_option_of(config, listener, "ssl.client.auth"),
-        _ => option("ssl.client.auth"),
-    };
-    let client_auth = match client_auth {
-        Some("required") => ClientAuth::Required,
-        Some("requested") => ClientAuth::Requested,
-        _ => ClientAuth::None,
-    };
-    let trusted: Vec<Pem> =
-        text("ssl.truststore.certificates").into_iter().chain(file("ssl.truststore.location")).collect();
-    if client_auth != ClientAuth::None && trusted.is_empty() {
+    let client_auth = client_auth_of(config, listener, protocol);
+    let trust_file =
+        file("ssl.truststore.location").map(|store| store.or_pkcs12(password("ssl.truststore.password")));
+    let trust_stores: Vec<Store> =
+        text("ssl.truststore.certificates").into_iter().chain(trust_file).collect();
+    if client_auth != ClientAuth::None && trust_stores.is_empty() {
         return Err(format!(
             "listener {listener} requests client certificates but has no truststore; set \
-             ssl.truststore.location to a PEM file with the CA certificates"
+             ssl.truststore.location to a PEM or PKCS #12 file with the CA certificates"
         ));
     }
     let enabled = option("ssl.enabled.protocols").unwrap_or("TLSv1.2,TLSv1.3");
@@ -159,17 +170,15 @@ fn settings_of(
             "ssl.enabled.protocols of listener {listener} has no supported protocol; use TLSv1.2 or TLSv1.3"
         ));
     }
-    let setting = "ssl.key.password";
-    let password = KeyPassword { setting, value: option(setting).map(Secret::new) };
-    let revoked: Vec<Pem> =
-        file("chronik.ssl.crl.location").into_iter().chain(text("chronik.ssl.crl")).collect();
     Ok(Settings {
-        owner: format!("listener {listener}"),
-        chain,
-        key,
-        password,
-        trusted,
-        revoked,
+        role: Role::Listener(listener.to_owned()),
+        key_store,
+        key_password: password("ssl.key.password"),
+        trust_stores,
+        revocation_lists: file("chronik.ssl.crl.location")
+            .into_iter()
+            .chain(text("chronik.ssl.crl"))
+            .collect(),
         client_auth,
         versions,
     })

@@ -20,7 +20,7 @@ use super::requests::{kafka_error, request};
 use super::shards::Shards;
 use crate::client_security::{Certified, ClientSecurity, Flaw, TestAuthority};
 use crate::network::kafka_listeners::kafka_listeners;
-use crate::system::random::os_random_u64;
+use crate::system::random::secret_random;
 
 const ACLS_VERSION: i16 = 3;
 const LITERAL: i8 = 3;
@@ -105,7 +105,7 @@ impl Access {
                 let mut default = |name: &str, value: &str| {
                     config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
                 };
-                default("ssl.client.auth", "requested");
+                default("ssl.client.auth", "required");
                 default("ssl.principal.mapping.rules", COMMON_NAME);
             }
             Some(authority)
@@ -158,7 +158,7 @@ impl Access {
     /// Has all nodes show another certificate to whoever comes from now on.
     pub(super) fn show(&self, flaw: Flaw) -> Result<(), ClusterError> {
         let shown = self.authority()?.of_node(&self.host, flaw).map_err(|error| uncertified(&error))?;
-        let tls = self.security.tls().map(|tls| tls.serve(shown.certificate, shown.key));
+        let tls = self.security.tls().map(|tls| tls.serve(&shown.certificate, &shown.key));
         tls.transpose().map(drop).map_err(ClusterError::InvalidOption)
     }
 }
@@ -189,8 +189,7 @@ fn uncertified(error: &dyn std::fmt::Display) -> ClusterError {
 /// Gives a user a password, or takes the user away. Every node knows it then.
 pub(super) fn set_password(shards: &Shards, user: &str, password: Option<&str>) -> Result<(), ClusterError> {
     let number = |mechanism: Mechanism| mechanism.scram_number().unwrap_or_default();
-    let salt: Vec<u8> =
-        [os_random_u64(), os_random_u64()].iter().flat_map(|part| part.to_be_bytes()).collect();
+    let salt = secret_random().into_bytes().to_vec();
     let upsertion = |mechanism: Mechanism, password: &str| ScramCredentialUpsertion {
         name: user.to_owned(),
         mechanism: number(mechanism),

@@ -22,7 +22,8 @@ pub(super) fn listen(
     let awake = move || {
         let running = nodes.all().into_iter().filter_map(|record| {
             let (counters, port) = (record.setup.counters.clone(), Arc::clone(&first_shard));
-            Some(Box::new(RunningNode { state: record.awake()?, counters, clock: clock.clone(), port })
+            let tls = record.setup.security.tls_contexts().collect();
+            Some(Box::new(RunningNode { state: record.awake()?, counters, clock: clock.clone(), port, tls })
                 as Box<dyn LocalNode>)
         });
         running.collect()

@@ -54,6 +54,7 @@ use crate::error::NodeError;
 use crate::limits;
 use crate::listeners::http::HttpListener;
 use crate::network::admission::{Admission, Clients};
+use crate::security_review::review_test_cluster;
 use crate::shard::{Carrier, ShardConfig, ShardThread};
 use crate::system::clock::Clock;
 use crate::system::random::os_random_u64;
@@ -95,8 +96,9 @@ impl Cluster {
         if let Some(snapshot) = options.snapshot.clone() {
             snapshot.fill_in(&mut options);
         }
-        let (config, warnings) =
+        let (config, mut warnings) =
             config_catalogue::check_broker_config(&options.config).map_err(NodeError::InvalidConfig)?;
+        warnings.extend(review_test_cluster(&config, options.security).map_err(NodeError::InvalidConfig)?);
         let mut config = options::with_in_process_defaults(config);
         let access = Access::prepare(&options, &mut config)?;
         logs::install_capture();

@@ -23,6 +23,7 @@ use crate::network::ports::{BoundPort, OpenPort};
 use crate::shard::port::{Event, ShardPort};
 use crate::system::clock::Clock;
 use crate::telemetry::stats::NodeCounters;
+use crate::tls::TlsContext;
 
 /// A node that runs in this process.
 #[derive(Clone)]
@@ -32,6 +33,7 @@ pub(crate) struct RunningNode {
     pub(crate) clock: Clock,
     /// Its first shard.
     pub(crate) port: Arc<ShardPort>,
+    pub(crate) tls: Vec<Arc<TlsContext>>,
 }
 
 impl LocalNode for RunningNode {
@@ -45,6 +47,10 @@ impl LocalNode for RunningNode {
 
     fn sync_timings(&self) -> &Histogram {
         &self.counters.io.sync_timings
+    }
+
+    fn certificate_expiries(&self) -> BTreeMap<(String, &'static str), u64> {
+        self.tls.iter().flat_map(|context| context.expiries()).collect()
     }
 
     fn wall_ms(&self) -> i64 {

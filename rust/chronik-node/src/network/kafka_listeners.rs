@@ -119,7 +119,7 @@ fn protocol_of(config: &BTreeMap<String, String>, name: &str) -> Result<Security
 }
 
 /// The names of listeners that only Kafka's controllers have.
-fn controllers(config: &BTreeMap<String, String>) -> BTreeSet<String> {
+pub(crate) fn controllers(config: &BTreeMap<String, String>) -> BTreeSet<String> {
     names(config, "controller.listener.names")
 }
 

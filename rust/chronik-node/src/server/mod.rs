@@ -36,6 +36,7 @@ use crate::network::admission::{Admission, Clients};
 use crate::network::kafka_listeners::{KafkaListener, kafka_listeners};
 use crate::network::ports::BoundPort;
 use crate::peers::tcp::{PeerPlan, PeerSecurity, key_of};
+use crate::security_review::review_security;
 use crate::shard::port::ShardPort;
 use crate::shard::{Carrier, Shard, ShardConfig, ShardThread, shutdown};
 use crate::system::clock::Clock;
@@ -67,17 +68,6 @@ impl std::fmt::Debug for NodeServer {
     }
 }
 
-/// Reads the certificates, keys and users that a configuration names, as a start would.
-///
-/// # Errors
-/// The first mistake, in one line without a secret.
-pub fn check_security(config: &BTreeMap<String, String>) -> Result<(), String> {
-    let (config, _) =
-        config_catalogue::check_broker_config(config).map_err(|mistakes| mistakes.join("; "))?;
-    ClientSecurity::read(&config, None, &kafka_listeners(&config)?)?;
-    PeerSecurity::read(&config).map(drop)
-}
-
 /// What is bound before anything is started.
 struct Bound {
     listeners: BoundListeners,
@@ -94,6 +84,7 @@ impl NodeServer {
         let (config, warnings) =
             config_catalogue::check_broker_config(&options.config).map_err(NodeError::InvalidConfig)?;
         let named = kafka_listeners(&config).map_err(NodeError::InvalidOption)?;
+        review_security(&config, options.raft.is_some()).map_err(NodeError::InvalidConfig)?;
         let security = ClientSecurity::read(&config, None, &named).map_err(NodeError::InvalidOption)?;
         let peer_security = PeerSecurity::read(&config).map_err(NodeError::InvalidOption)?;
         let (bound, mut listeners) = bind_all(&options, named)?;
@@ -153,6 +144,7 @@ impl NodeServer {
         let ports: Arc<[Arc<ShardPort>]> = (0..shards).map(|_| ShardPort::new()).collect();
         let plan = setup.plan(&ports);
         let removed = watch::Sender::new(false);
+        let tls = setup.security.tls_contexts().chain(peer_security.tls_context()).collect();
         let peer_plan = PeerPlan {
             security: peer_security,
             cluster_key: key_of(&options.cluster_name),
@@ -171,6 +163,7 @@ impl NodeServer {
             counters: setup.counters.clone(),
             clock: clock.clone(),
             port: Arc::clone(&ports[0]),
+            tls,
         };
         let server = NodeServer {
             node: options.node,

@@ -2,11 +2,12 @@
 
 use std::rc::Rc;
 
+use chronik_broker::security::SecretRandom;
 use chronik_broker::{LocalFuture, Runtime};
 
 use crate::shard::task_scope::TaskScope;
 use crate::system::clock::Clock;
-use crate::system::random::os_random_u64;
+use crate::system::random::{os_random_u64, secret_random};
 
 /// The runtime of one node on one shard.
 pub(crate) struct BrokerRuntime {
@@ -54,6 +55,10 @@ impl Runtime for BrokerRuntime {
 
     fn random_u64(&self) -> u64 {
         os_random_u64()
+    }
+
+    fn secret_random(&self) -> SecretRandom {
+        secret_random()
     }
 
     fn spawn(&self, future: LocalFuture<()>) {

@@ -1,16 +1,21 @@
-//! Randomness: from the operating system where identities are made, from a seed where a test wants the same again.
+//! Randomness: from the operating system's cryptographic generator, or from a seed where a test must be repeatable.
 
-use std::collections::hash_map::RandomState;
-use std::hash::{BuildHasher, Hasher};
+use chronik_broker::security::SecretRandom;
+use ring::rand::{Random, SystemRandom};
 
-/// A number nobody can foresee. The standard library seeds each `RandomState` from the operating system.
+/// A value for a nonce, a salt or a token ID.
+pub(crate) fn secret_random() -> SecretRandom {
+    system_random::<16>().into()
+}
+
+/// A number for an ID or a seed.
 pub(crate) fn os_random_u64() -> u64 {
-    let mut hasher = RandomState::new().build_hasher();
-    // The keys of two states of one thread differ by a counter only; the clock makes the inputs differ as well.
-    if let Ok(elapsed) = std::time::UNIX_EPOCH.elapsed() {
-        hasher.write_u128(elapsed.as_nanos());
-    }
-    hasher.finish()
+    u64::from_ne_bytes(system_random().expose())
+}
+
+/// There is no safe fallback if the generator fails. The standard library's hash maps panic in that case too.
+fn system_random<const N: usize>() -> Random<[u8; N]> {
+    ring::rand::generate(&SystemRandom::new()).expect("the operating system's random number generator failed")
 }
 
 /// SplitMix64: small, fast, the same everywhere for the same seed. For faults and jitter, never for secrets.
@@ -64,5 +69,6 @@ mod tests {
     #[test]
     fn operating_system_numbers_differ() {
         assert_ne!(os_random_u64(), os_random_u64());
+        assert_ne!(secret_random().into_bytes(), secret_random().into_bytes());
     }
 }

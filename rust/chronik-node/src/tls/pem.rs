@@ -1,101 +1,107 @@
-//! Certificates and keys in PEM. No message shows any of the text.
+//! PEM text (RFC 7468), with or without line breaks: a value that is continued over several lines of a
+//! `server.properties` file arrives as one line.
 
-use std::path::{Path, PathBuf};
-
-use chronik_broker::security::Secret;
-use pkcs8::{EncryptedPrivateKeyInfo, SecretDocument};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use pkcs12::pbe_params::EncryptedPrivateKeyInfo;
 use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::pem::PemObject;
+use x509_cert::der::Decode;
 
-const BEGIN: &str = "-----BEGIN";
-const ENCRYPTED_BEGIN: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----";
-const ENCRYPTED_END: &str = "-----END ENCRYPTED PRIVATE KEY-----";
-/// How OpenSSL marks an encrypted key that is not in the form of PKCS #8.
-const ENCRYPTED_OTHERWISE: &str = "Proc-Type: 4,ENCRYPTED";
-const UNKNOWN_SCHEME: &str =
-    "the key is not encrypted with PBES2; convert it with: openssl pkcs8 -topk8 -v2 aes256 -in KEY -out FILE";
+use super::decryption::{DecryptError, Password};
 
-/// Where something in PEM stands.
-#[derive(Clone)]
-pub(crate) enum Pem {
-    /// In the configuration.
-    Text(String),
-    /// In a file.
-    File(PathBuf),
-}
+pub(super) const BEGIN: &str = "-----BEGIN ";
+const DASHES: &str = "-----";
+/// The header of a key in OpenSSL's traditional encrypted format.
+const TRADITIONAL_ENCRYPTION: &str = "Proc-Type:";
+const CORRUPT: &str = "a PEM section is truncated or corrupt; copy it again";
+const UNSUPPORTED_ENCRYPTION: &str = "the key is encrypted in an unsupported format; convert it with: openssl \
+     pkcs8 -topk8 -v2 aes256 -in KEY -out FILE";
+
+/// The sections of a text, each with its label and its undecoded body.
+pub(super) struct Pem(Vec<(String, String)>);
 
 impl Pem {
-    pub(super) fn path(&self) -> Option<&Path> {
-        match self {
-            Pem::Text(_) => None,
-            Pem::File(path) => Some(path),
-        }
-    }
-
-    /// All sections of one kind, of which there must be some.
-    pub(super) fn all<T: PemObject>(&self, kind: &str) -> Result<Vec<T>, String> {
-        let all: Result<Vec<T>, _> = T::pem_slice_iter(self.text()?.as_bytes()).collect();
-        let all = all.map_err(|_| self.mistake("a PEM section is truncated or corrupt; copy it again"))?;
-        if all.is_empty() { Err(self.mistake(&format!("contains no {kind}; add one"))) } else { Ok(all) }
-    }
-
-    /// The private key, which `password` decrypts if need be.
-    pub(super) fn key(&self, password: &KeyPassword) -> Result<PrivateKeyDer<'static>, String> {
-        let text = self.text()?;
-        if let Some(begin) = text.find(ENCRYPTED_BEGIN) {
-            let section = text[begin..].split_inclusive(ENCRYPTED_END).next().unwrap_or_default();
-            return password.decrypt(section).map_err(|what| self.mistake(&what));
-        }
-        if text.contains(ENCRYPTED_OTHERWISE) {
-            return Err(self.mistake(UNKNOWN_SCHEME));
-        }
-        PrivateKeyDer::from_pem_slice(text.as_bytes())
-            .map_err(|_| self.mistake("contains no private key; add one"))
-    }
-
-    fn text(&self) -> Result<String, String> {
-        let text = match self {
-            Pem::Text(text) => text.clone(),
-            Pem::File(path) => {
-                let bytes = std::fs::read(path).map_err(|error| self.mistake(&error.to_string()))?;
-                // Editors put a byte order mark in front, and `cat` then into the middle.
-                String::from_utf8_lossy(&bytes).replace('\u{feff}', "")
-            }
+    pub(super) fn parse(text: &str) -> Result<Pem, String> {
+        // Editors put a byte order mark at the start of a file, and `cat` moves it to the middle. Environment files
+        // spell a line break as `\n`.
+        let text = text.replace('\u{feff}', "").replace("\\n", "\n");
+        // A certificate that is commented out must not be trusted.
+        let text: String =
+            text.split_inclusive('\n').filter(|line| !line.trim_start().starts_with('#')).collect();
+        let section = |text: &str| {
+            let (label, rest) = text.split_once(DASHES)?;
+            let (body, _) = rest.split_once(&format!("{DASHES}END {label}{DASHES}"))?;
+            Some((label.to_owned(), body.to_owned()))
         };
-        if !text.contains(BEGIN) {
-            return Err(self.mistake(
-                "not in PEM format; convert a PKCS #12 store with: openssl pkcs12 -in STORE -nodes -out FILE",
-            ));
-        }
-        Ok(text)
+        text.split(BEGIN)
+            .skip(1)
+            .map(section)
+            .collect::<Option<_>>()
+            .map(Pem)
+            .ok_or_else(|| CORRUPT.to_owned())
     }
 
-    fn mistake(&self, what: &str) -> String {
-        match self.path() {
-            Some(path) => format!("{}: {what}", path.display()),
-            None => format!("inline PEM in the configuration: {what}"),
+    /// Decodes every section with this label.
+    pub(super) fn all<T: From<Vec<u8>>>(&self, label: &str) -> Result<Vec<T>, String> {
+        self.0.iter().filter(|(found, _)| found == label).map(|(_, body)| decode(body).map(T::from)).collect()
+    }
+
+    /// Returns the first private key, decrypted if necessary.
+    pub(super) fn key(&self, password: &Password) -> Result<PrivateKeyDer<'static>, String> {
+        let found = self.0.iter().find(|(label, _)| label.ends_with("PRIVATE KEY"));
+        let (label, body) = found.ok_or("contains no private key; add one")?;
+        if body.contains(TRADITIONAL_ENCRYPTION) {
+            return Err(UNSUPPORTED_ENCRYPTION.to_owned());
+        }
+        let der = decode(body)?;
+        match label.as_str() {
+            "RSA PRIVATE KEY" => Ok(PrivateKeyDer::Pkcs1(der.into())),
+            "EC PRIVATE KEY" => Ok(PrivateKeyDer::Sec1(der.into())),
+            "ENCRYPTED PRIVATE KEY" => {
+                let encrypted = EncryptedPrivateKeyInfo::from_der(&der).map_err(|_| CORRUPT)?;
+                password.decrypt_key(&encrypted).map_err(|error| match error {
+                    DecryptError::WrongPassword => password.rejection("key"),
+                    DecryptError::Unsupported => UNSUPPORTED_ENCRYPTION.to_owned(),
+                })
+            }
+            _ => Ok(PrivateKeyDer::Pkcs8(der.into())),
         }
     }
 }
 
-/// The password of a private key, and the setting that gives it.
-#[derive(Clone)]
-pub(crate) struct KeyPassword {
-    pub(crate) setting: &'static str,
-    pub(crate) value: Option<Secret>,
+fn decode(body: &str) -> Result<Vec<u8>, String> {
+    let digits: Vec<u8> = body.bytes().filter(|byte| !byte.is_ascii_whitespace() && *byte != b'\\').collect();
+    STANDARD.decode(digits).map_err(|_| CORRUPT.to_owned())
 }
 
-impl KeyPassword {
-    fn decrypt(&self, section: &str) -> Result<PrivateKeyDer<'static>, String> {
-        let setting = self.setting;
-        let password = self.value.as_ref().ok_or_else(|| format!("the key is encrypted; set {setting}"))?;
-        let (_, document) = SecretDocument::from_pem(section)
-            .map_err(|_| "the key is truncated or corrupt; copy it again")?;
-        let encrypted = EncryptedPrivateKeyInfo::try_from(document.as_bytes()).ok();
-        let encrypted =
-            encrypted.filter(|key| key.encryption_algorithm.pbes2().is_some()).ok_or(UNKNOWN_SCHEME)?;
-        let key = encrypted.decrypt(password.reveal());
-        let key = key.map_err(|_| format!("cannot decrypt the key with this password; check {setting}"))?;
-        Ok(PrivateKeyDer::Pkcs8(key.as_bytes().to_vec().into()))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn certificates(text: &str) -> Result<Vec<Vec<u8>>, String> {
+        Pem::parse(text)?.all("CERTIFICATE")
+    }
+
+    #[test]
+    fn line_breaks_are_optional() {
+        for separator in ["\n", "\r\n", " ", "", "\\n", " \\\n  "] {
+            let one = ["-----BEGIN CERTIFICATE-----", "AQID", "BA==", "-----END CERTIFICATE-----", ""];
+            assert_eq!(
+                certificates(&one.join(separator).repeat(2)),
+                Ok(vec![vec![1, 2, 3, 4]; 2]),
+                "{separator:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_commented_section_is_skipped_and_a_truncated_one_is_an_error() {
+        assert_eq!(
+            certificates("# -----BEGIN CERTIFICATE-----\nAQID\n-----END CERTIFICATE-----"),
+            Ok(vec![])
+        );
+        let truncated = "-----BEGIN CERTIFICATE-----\nAQID\n";
+        assert_eq!(certificates(truncated), Err(CORRUPT.to_owned()));
+        assert!(certificates(&format!("{truncated}{truncated}-----END CERTIFICATE-----")).is_err());
     }
 }

@@ -69,6 +69,11 @@ impl<T> Renewed<T> {
         Arc::clone(&current.value)
     }
 
+    /// The current value, without checking the files.
+    pub(super) fn last(&self) -> Arc<T> {
+        Arc::clone(&self.current.lock().value)
+    }
+
     /// Uses something else from now on.
     pub(crate) fn set(&self, value: T) {
         self.current.lock().value = Arc::new(value);

@@ -9,6 +9,7 @@ use super::CheckKafkaKey;
 use crate::cli::REPEATED;
 use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Source, Sourced};
+use crate::{env, misplaced};
 
 /// The names and values given, each checked by the catalogue.
 pub(super) struct KafkaConfig(BTreeMap<String, Sourced<String>>);
@@ -21,13 +22,19 @@ impl KafkaConfig {
             let source = Source::File(written.place.clone());
             config.insert(name.clone(), Sourced { value: written.text.clone(), source });
         }
+        // Unlike other variables, an empty one counts as set: it is an error, not a cluster without a secret.
+        if let Some(secret) = layers.environment.get(env::RAFT_SECRET.name) {
+            let (value, source) =
+                (env::unquoted(secret).to_owned(), Source::Environment(env::RAFT_SECRET.name));
+            config.insert("chronik.raft.secret".to_owned(), Sourced { value, source });
+        }
         for line in layers.flags.get("--set").iter().flat_map(|text| text.split(REPEATED)) {
             match line.split_once('=') {
                 Some((name, value)) => {
                     let value = value.trim().to_owned();
                     config.insert(name.trim().to_owned(), Sourced { value, source: Source::Flag("--set") });
                 }
-                None => findings.mistake("--set", format!("{line:?} has no value; expected name=value")),
+                None => findings.mistake("--set", misplaced::argument_without_value(line)),
             }
         }
         for (name, value) in &config {

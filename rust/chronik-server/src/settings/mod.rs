@@ -21,7 +21,7 @@ use crate::env::{self, Effect};
 use crate::file::ConfigFile;
 use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Sourced, number, switch};
-use crate::logging;
+use crate::{logging, misplaced};
 
 pub use http::Http;
 use kafka_config::KafkaConfig;
@@ -212,6 +212,15 @@ pub fn config_path(
 
 /// Variables without effect give a note, unknown ones of our name space a warning.
 fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Findings) {
+    // Kafka's images read these. Client applications in the same shell use such names too, so they are not errors.
+    for (name, value) in environment.iter().filter(|(name, _)| name.starts_with("KAFKA_")) {
+        if let Some(guard) = misplaced::guard_in(name, value) {
+            findings.warn(
+                name,
+                format!("this variable is ignored; set {guard} in the [config] table or with --set"),
+            );
+        }
+    }
     for (name, value) in environment.iter().filter(|(name, _)| name.starts_with(OWN_PREFIX)) {
         if env::is_service_link(value) {
             findings.note(
@@ -232,9 +241,15 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
                 prefixed.map(|(_, reason)| *reason)
             }
         };
-        match reason {
-            Some(reason) => findings.note(name, format!("no effect: {reason}")),
-            None => {
+        match (reason, misplaced::guard_in(name, value)) {
+            (Some(reason), _) => findings.note(name, format!("no effect: {reason}")),
+            (None, Some(guard)) => {
+                findings.mistake(
+                    name,
+                    format!("unknown variable; set {guard} in the [config] table or with --set"),
+                );
+            }
+            (None, None) => {
                 let text = match meant_variables(name).as_slice() {
                     [] => "unknown variable is ignored".to_owned(),
                     meant => format!("unknown variable is ignored; did you mean {}?", meant.join(" or ")),

@@ -385,7 +385,7 @@ fn kafka_configuration_is_checked_and_flags_win_over_the_file() {
     assert_eq!(findings.warnings[0].to_string(), "node.toml:4: zookeeper.connect has no effect");
     assert_eq!(
         mistakes(&[("--set", "verbose")], &[], ""),
-        ["--set: \"verbose\" has no value; expected name=value"]
+        ["--set: an argument has no value; expected name=value"]
     );
 }
 

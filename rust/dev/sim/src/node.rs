@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use chronik_broker::security::{Mechanism, SaslSettings, SecurityProtocol};
+use chronik_broker::security::{Mechanism, SaslSettings, SecretRandom, SecurityProtocol};
 use chronik_broker::{
     Broker, BrokerConfig, BrokerCounters, Connection, Hosts, LocalFuture, NodeState, PeerMessage, Runtime,
 };
@@ -110,6 +110,12 @@ impl Runtime for SimRuntime {
 
     fn random_u64(&self) -> u64 {
         self.random.borrow_mut().next_u64()
+    }
+
+    fn secret_random(&self) -> SecretRandom {
+        SecretRandom::predictable_for_tests(
+            (u128::from(self.random_u64()) << 64) | u128::from(self.random_u64()),
+        )
     }
 
     fn spawn(&self, future: LocalFuture<()>) {

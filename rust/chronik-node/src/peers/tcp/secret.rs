@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
 use super::HelloError;
 use super::stream::send;
-use crate::system::random::os_random_u64;
+use crate::system::random::secret_random;
 
 /// What a proof begins with; as the length of a hello it is absurd, so that older nodes hang up.
 const MAGIC: u32 = 0x4348_5253;
@@ -76,7 +76,7 @@ impl PeerSecret {
 
 fn nonce() -> [u8; NONCE_BYTES] {
     let mut nonce = [0; NONCE_BYTES];
-    nonce.chunks_exact_mut(8).for_each(|part| part.copy_from_slice(&os_random_u64().to_be_bytes()));
+    nonce.chunks_exact_mut(16).for_each(|part| part.copy_from_slice(&secret_random().into_bytes()));
     nonce
 }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_broker::security::{Secret, SharedSecret};
+use chronik_broker::security::SharedSecret;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -14,12 +14,15 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::hello::HelloError;
 use super::secret::PeerSecret;
 use super::stream::PeerStream;
-use crate::tls::renewed::Renewed;
-use crate::tls::{ClientAuth, KeyPassword, Pem, Settings};
+use crate::limits::PEER_SECRET_BYTES_MIN;
+use crate::tls::{ClientAuth, Password, Role, Settings, Store, TlsContext};
 
 const KEYSTORE: &str = "chronik.raft.ssl.keystore.location";
 const TRUSTSTORE: &str = "chronik.raft.ssl.truststore.location";
 const KEY_PASSWORD: &str = "chronik.raft.ssl.key.password";
+const KEYSTORE_PASSWORD: &str = "chronik.raft.ssl.keystore.password";
+const TRUSTSTORE_PASSWORD: &str = "chronik.raft.ssl.truststore.password";
+const CRL: &str = "chronik.raft.ssl.crl.location";
 const TLS_REQUIRED: &str = "chronik.raft.ssl.required";
 const SECRET: &str = "chronik.raft.secret";
 const SECRET_REQUIRED: &str = "chronik.raft.secret.required";
@@ -42,11 +45,23 @@ impl PeerSecurity {
         // Trimmed, as nodes have it whose configuration went through the catalogue.
         let option = |name: &str| config.get(name).map(|text| text.trim()).filter(|text| !text.is_empty());
         let flag = |name: &str| option(name).map(|text| text.eq_ignore_ascii_case("true"));
-        let file = |name: &str| option(name).map(|path| Pem::File(path.into()));
+        let file = |name: &'static str| option(name).map(|path| Store::file(name, path));
+        let password = |name: &'static str| Password::new(name, option(name));
         for (required, needed) in [(TLS_REQUIRED, KEYSTORE), (SECRET_REQUIRED, SECRET)] {
             if flag(required) == Some(true) && option(needed).is_none() {
                 return Err(format!("{required} is true but {needed} is not set; set it"));
             }
+        }
+        if option(KEYSTORE).is_none()
+            && let Some(unused) =
+                [CRL, KEY_PASSWORD, KEYSTORE_PASSWORD].into_iter().find(|name| option(name).is_some())
+        {
+            return Err(format!("{unused} is set but {KEYSTORE} is not, so nodes would not use TLS; set it"));
+        }
+        if option(SECRET).is_some_and(|text| text.len() < PEER_SECRET_BYTES_MIN) {
+            return Err(format!(
+                "{SECRET} is shorter than {PEER_SECRET_BYTES_MIN} characters; generate one with: openssl rand -hex 32"
+            ));
         }
         let secret = option(SECRET).map(|text| PeerSecret {
             secret: SharedSecret::new(text),
@@ -58,43 +73,29 @@ impl PeerSecurity {
             _ => return Err(format!("TLS between nodes requires {KEYSTORE} and {TRUSTSTORE}; set both")),
         };
         let settings = Settings {
-            owner: "the Raft listener".to_owned(),
-            chain: store.clone(),
-            key: store,
-            password: KeyPassword { setting: KEY_PASSWORD, value: option(KEY_PASSWORD).map(Secret::new) },
-            trusted: vec![trusted],
-            revoked: file("chronik.raft.ssl.crl.location").into_iter().collect(),
+            role: Role::Peer,
+            key_store: store.or_pkcs12(password(KEYSTORE_PASSWORD)),
+            key_password: password(KEY_PASSWORD),
+            trust_stores: vec![trusted.or_pkcs12(password(TRUSTSTORE_PASSWORD))],
+            revocation_lists: file(CRL).into_iter().collect(),
             client_auth: ClientAuth::Required,
             versions: vec![&rustls::version::TLS13],
         };
-        let sides = Renewed::read("Raft", settings.files(), || Sides::read(&settings))?;
-        let tls = PeerTls { settings, sides, is_required: flag(TLS_REQUIRED).unwrap_or(true) };
+        let context = Arc::new(TlsContext::read(settings)?);
+        let tls = PeerTls { context, is_required: flag(TLS_REQUIRED).unwrap_or(true) };
         Ok(PeerSecurity { secret, tls: Some(Arc::new(tls)) })
+    }
+
+    pub(crate) fn tls_context(&self) -> Option<Arc<TlsContext>> {
+        self.tls.as_ref().map(|tls| Arc::clone(&tls.context))
     }
 }
 
 /// Mutual TLS. Files that change are read again.
 pub(super) struct PeerTls {
-    settings: Settings,
-    sides: Renewed<Sides>,
+    context: Arc<TlsContext>,
     /// False while a cluster is moved to it: nodes that do not have it yet are called, and heard, in the clear.
     pub(super) is_required: bool,
-}
-
-struct Sides {
-    acceptor: TlsAcceptor,
-    connector: TlsConnector,
-}
-
-impl Sides {
-    fn read(settings: &Settings) -> Result<Sides, String> {
-        let mut client = settings.client()?;
-        // A resumed session would outlive the certificates that it began with.
-        client.resumption = rustls::client::Resumption::disabled();
-        let mut server = settings.server()?;
-        server.send_tls13_tickets = 0;
-        Ok(Sides { acceptor: Arc::new(server).into(), connector: Arc::new(client).into() })
-    }
 }
 
 impl PeerTls {
@@ -103,7 +104,8 @@ impl PeerTls {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
         let name =
             ServerName::try_from(host.to_owned()).map_err(|error| HelloError::Tls(error.to_string()))?;
-        let stream = self.sides().connector.connect(name, socket).await?;
+        let connector = TlsConnector::from(self.context.client().map_err(HelloError::Tls)?);
+        let stream = connector.connect(name, socket).await?;
         Ok(PeerStream::Tls(Box::new(stream.into())))
     }
 
@@ -114,11 +116,7 @@ impl PeerTls {
         if first != [HANDSHAKE_RECORD] {
             return if self.is_required { Err(HelloError::NoTls) } else { Ok(PeerStream::Plain(socket)) };
         }
-        let stream = self.sides().acceptor.accept(socket).await?;
+        let stream = TlsAcceptor::from(self.context.server()).accept(socket).await?;
         Ok(PeerStream::Tls(Box::new(stream.into())))
-    }
-
-    fn sides(&self) -> Arc<Sides> {
-        self.sides.get(|| Sides::read(&self.settings))
     }
 }

@@ -1,0 +1,159 @@
+//! What the catalogue knows about security settings: which of them protect something, which values would leave that
+//! protection off, and which values must not be shown.
+//!
+//! These rules apply at startup only. The controller does not use them.
+
+use super::key::{ConfigKey, Effect};
+use super::{SettingName, broker_key, broker_keys};
+
+/// Prefixes of the settings that control encryption, authentication or authorization.
+const SECURITY_PREFIXES: [&str; 9] = [
+    "allow.everyone.",
+    "authorizer.",
+    "chronik.anonymous.",
+    "chronik.raft.",
+    "chronik.ssl.",
+    "connections.max.reauth.",
+    "sasl.",
+    "ssl.",
+    "super.users",
+];
+
+/// Apache Kafka's authorizers, past and present. They decide as the built-in one does.
+const AUTHORIZERS: [&str; 4] = [
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "kafka.security.authorizer.AclAuthorizer",
+    "kafka.security.auth.SimpleAclAuthorizer",
+    "StandardAuthorizer",
+];
+
+/// Settings that name a Java class which decides who a client is.
+const AUTHENTICATING_CLASSES: [&str; 4] = [
+    "principal.builder.class",
+    "sasl.oauthbearer.jwt.validator.class",
+    "sasl.server.callback.handler.class",
+    "ssl.engine.factory.class",
+];
+
+/// Settings that switch a check on by being set. An empty value usually comes from an unset variable.
+const NEVER_EMPTY: [&str; 7] = [
+    "chronik.raft.secret",
+    "chronik.raft.ssl.crl.location",
+    "chronik.raft.ssl.keystore.location",
+    "chronik.ssl.crl",
+    "chronik.ssl.crl.location",
+    "sasl.oauthbearer.expected.audience",
+    "sasl.oauthbearer.expected.issuer",
+];
+
+/// Whether ignoring this broker setting could leave encryption, authentication or authorization off.
+pub fn is_guard(name: &str, value: &str) -> bool {
+    let Some(key) = broker_key(SettingName::parse(name).key) else { return false };
+    if ["listeners", "listener.security.protocol.map"].contains(&key.name) {
+        let value = value.to_uppercase();
+        return value.contains("SSL") || value.contains("SASL");
+    }
+    let is_security = SECURITY_PREFIXES.iter().any(|prefix| key.name.starts_with(prefix));
+    // The type of a store is only checked, and a default value changes nothing.
+    is_security
+        && key.effect == Effect::Works
+        && !key.name.ends_with("store.type")
+        && key.default != Some(value.trim())
+}
+
+/// Rejects a value with which the node would be less protected than the configuration says.
+pub(super) fn check(key: &ConfigKey, value: &str) -> Result<(), String> {
+    let problem = match key.name {
+        name if value.is_empty() && NEVER_EMPTY.contains(&name) => {
+            "the value is empty, which would switch this check off; set a value, or remove the setting"
+        }
+        _ if value.is_empty() => return Ok(()),
+        "authorizer.class.name" if !AUTHORIZERS.contains(&value) => {
+            return Err(format!(
+                "chronik cannot load Java classes, so this authorizer's rules would not apply; use {} and ACLs",
+                AUTHORIZERS[0]
+            ));
+        }
+        name if AUTHENTICATING_CLASSES.contains(&name) && !value.starts_with("org.apache.kafka.") => {
+            "chronik cannot load Java classes, so this class would not check clients; remove the setting to use \
+             the built-in authentication"
+        }
+        _ => return Ok(()),
+    };
+    Err(problem.to_owned())
+}
+
+/// Whether the value of a setting that is shown in logs and by DescribeConfigs looks like a misplaced secret.
+pub(super) fn contains_secret(value: &str) -> bool {
+    let sets = |key: &ConfigKey| {
+        value.split(key.name).skip(1).any(|rest| rest.trim_start_matches([' ', '"']).starts_with(['=', ':']))
+    };
+    value.contains("-----BEGIN")
+        || value.contains("LoginModule ")
+        || broker_keys().iter().filter(|key| key.sensitive).any(sets)
+}
+
+pub(super) fn remedy_for_secret(key: &ConfigKey) -> &'static str {
+    match key.name {
+        "ssl.keystore.location" => "give a path, or use ssl.keystore.key and ssl.keystore.certificate.chain",
+        "ssl.truststore.location" => "give a path, or use ssl.truststore.certificates",
+        name if name.ends_with(".location") => "give the path of a file",
+        _ => "move it to its own setting",
+    }
+}
+
+/// The part of a setting's name that a message may repeat. After a wrong separator, the rest is the value.
+pub fn shown_name(name: &str) -> &str {
+    let is_of_name = |letter: char| letter.is_alphanumeric() || "._-".contains(letter);
+    name.split(|letter| !is_of_name(letter)).next().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::check_broker_config;
+    use super::*;
+
+    fn error(name: &str, value: &str) -> String {
+        check_broker_config(&[(name.to_owned(), value.to_owned())].into()).err().unwrap_or_default().concat()
+    }
+
+    #[test]
+    fn values_that_would_leave_a_check_off_are_rejected() {
+        for name in NEVER_EMPTY {
+            assert!(error(name, " ").contains("the value is empty"), "{name}");
+        }
+        for name in AUTHENTICATING_CLASSES.into_iter().chain(["authorizer.class.name"]) {
+            assert!(error(name, "com.example.Custom").contains("cannot load Java classes"), "{name}");
+            assert_eq!(error(name, ""), "");
+        }
+        assert!(AUTHORIZERS.iter().all(|class| error("authorizer.class.name", class).is_empty()));
+    }
+
+    #[test]
+    fn a_misplaced_secret_is_rejected_and_not_shown() {
+        for (name, value) in [
+            ("ssl.keystore.location", "-----BEGIN PRIVATE KEY----- tiger"),
+            ("sasl.enabled.mechanisms", "PlainLoginModule required user_a=tiger;"),
+            ("super.users", "User:a ssl.key.password=tiger"),
+            ("chronik.raft.secret.required", "tiger"),
+            ("chronik.raft.secret: tiger", "="),
+        ] {
+            let error = error(name, value);
+            assert!(error.contains(shown_name(name)) && !error.contains("tiger"), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_settings_that_protect_something_are_guards() {
+        assert!(is_guard("listener.name.x.ssl.client.auth", "required"));
+        assert!(is_guard("listeners", "sasl_ssl://:9092"));
+        for (name, value) in [
+            ("ssl.client.auth", "none"),
+            ("listeners", "PLAINTEXT://:9092"),
+            ("ssl.protocol", "TLS"),
+            ("x", ""),
+        ] {
+            assert!(!is_guard(name, value), "{name}");
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Checks that a configuration is as secure as it looks.
+//!
+//! The catalogue checks each setting alone. Here the settings are compared with the listeners: a setting that nothing
+//! reads is an error if ignoring it would leave encryption, authentication or authorization off, and a warning
+//! otherwise. `summary` reports what protects each port.
+//! Tests: tests/server/test_security_review.py.
+
+mod prefixes;
+mod review;
+mod server;
+mod summary;
+
+use std::collections::BTreeMap;
+
+use chronik_broker::security::SecurityProtocol;
+
+use self::review::Review;
+pub(crate) use self::review::anonymous_is_super_user;
+pub use self::summary::{PortSecurity, SecuritySummary, check_security};
+
+/// Reviews the configuration of a server, without reading files. Returns the warnings.
+///
+/// # Errors
+/// One line for each setting that would leave a protection off.
+pub fn review_security(
+    config: &BTreeMap<String, String>,
+    has_raft_listener: bool,
+) -> Result<Vec<String>, Vec<String>> {
+    let mut review = Review::new(config, None).map_err(|error| vec![error])?;
+    review.check_prefixes();
+    review.check_anonymous();
+    review.check_server(has_raft_listener);
+    review.finish()
+}
+
+/// Reviews the configuration of an in-process cluster whose own listener uses `protocol`. Tests share settings between
+/// clusters with different protocols, so an unused setting without a listener prefix is accepted.
+pub(crate) fn review_test_cluster(
+    config: &BTreeMap<String, String>,
+    protocol: Option<SecurityProtocol>,
+) -> Result<Vec<String>, Vec<String>> {
+    // The caller reports invalid listeners.
+    let Ok(mut review) = Review::new(config, protocol) else { return Ok(Vec::new()) };
+    review.check_prefixes();
+    review.check_anonymous();
+    review.finish()
+}

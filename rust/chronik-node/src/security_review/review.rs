@@ -1,0 +1,115 @@
+//! A configuration under review, and the findings so far.
+
+use std::collections::BTreeMap;
+
+use chronik_broker::security::{ANONYMOUS, SecurityProtocol};
+
+use crate::client_security::client_auth_of;
+use crate::network::kafka_listeners::kafka_listeners;
+use crate::tls::ClientAuth;
+
+pub(super) const AUTHORIZER: &str = "authorizer.class.name";
+pub(super) const SUPER_USERS: &str = "super.users";
+pub(super) const ANONYMOUS_SUPER_USER: &str = "chronik.anonymous.super.user";
+
+/// Whether unauthenticated clients bypass ACLs. By default they do only in a configuration without any other security,
+/// where ACLs that an early release stored but did not enforce would otherwise lock every client out.
+pub(crate) fn anonymous_is_super_user(config: &BTreeMap<String, String>, uses_tls_or_sasl: bool) -> bool {
+    let is_allowed = config.get(ANONYMOUS_SUPER_USER).is_none_or(|text| text.eq_ignore_ascii_case("true"));
+    is_allowed && !uses_tls_or_sasl && config.get(SUPER_USERS).is_none_or(|users| users.trim().is_empty())
+}
+
+/// A Kafka listener, reduced to what its security depends on.
+pub(super) struct Listener {
+    pub(super) name: String,
+    pub(super) protocol: SecurityProtocol,
+    pub(super) client_auth: ClientAuth,
+}
+
+impl Listener {
+    pub(super) fn requires_authentication(&self) -> bool {
+        self.protocol.has_sasl() || self.client_auth == ClientAuth::Required
+    }
+}
+
+pub(super) struct Review<'a> {
+    pub(super) config: &'a BTreeMap<String, String>,
+    /// Never empty. A listener without a name is named after its protocol.
+    pub(super) listeners: Vec<Listener>,
+    pub(super) errors: Vec<String>,
+    pub(super) warnings: Vec<String>,
+}
+
+impl<'a> Review<'a> {
+    /// `unnamed` is the protocol of a listener that exists in addition to those in `listeners`.
+    pub(super) fn new(
+        config: &'a BTreeMap<String, String>,
+        unnamed: Option<SecurityProtocol>,
+    ) -> Result<Review<'a>, String> {
+        let named = kafka_listeners(config)?;
+        let unnamed = unnamed.or(named.is_empty().then_some(SecurityProtocol::Plaintext));
+        let unnamed = unnamed.map(|protocol| (protocol.to_string(), protocol));
+        let all =
+            unnamed.into_iter().chain(named.into_iter().map(|listener| (listener.name, listener.protocol)));
+        let listener = |(name, protocol): (String, _)| Listener {
+            client_auth: client_auth_of(config, &name, protocol),
+            name,
+            protocol,
+        };
+        Ok(Review {
+            config,
+            listeners: all.map(listener).collect(),
+            errors: Vec::new(),
+            warnings: Vec::new(),
+        })
+    }
+
+    /// The value of a setting, unless it is unset or empty.
+    pub(super) fn value(&self, name: &str) -> Option<&'a str> {
+        self.config.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    pub(super) fn flag(&self, name: &str) -> Option<bool> {
+        self.value(name).map(|text| text.eq_ignore_ascii_case("true"))
+    }
+
+    /// Whether a way of authenticating peers is required, or `None` if it is not configured.
+    pub(super) fn peer_secret(&self) -> Option<bool> {
+        self.value("chronik.raft.secret").map(|_| self.flag("chronik.raft.secret.required").unwrap_or(true))
+    }
+
+    /// As [`Review::peer_secret`], for mutual TLS.
+    pub(super) fn peer_tls(&self) -> Option<bool> {
+        let is_required = self.flag("chronik.raft.ssl.required").unwrap_or(true);
+        self.value("chronik.raft.ssl.keystore.location").map(|_| is_required)
+    }
+
+    pub(super) fn anonymous_is_implicit_super_user(&self) -> bool {
+        let is_secured =
+            self.listeners.iter().any(|listener| listener.protocol != SecurityProtocol::Plaintext);
+        anonymous_is_super_user(self.config, is_secured)
+    }
+
+    /// Rejects the switch where it cannot take effect, because the clients that rely on it would be locked out.
+    pub(super) fn check_anonymous(&mut self) {
+        if self.flag(ANONYMOUS_SUPER_USER) == Some(true) && !self.anonymous_is_implicit_super_user() {
+            self.errors.push(format!(
+                "{ANONYMOUS_SUPER_USER}=true cannot be combined with TLS, SASL or {SUPER_USERS}; remove it, and \
+                 add {ANONYMOUS} to {SUPER_USERS} if unauthenticated clients must bypass ACLs"
+            ));
+        }
+    }
+
+    /// Records that nothing reads a setting.
+    pub(super) fn unused(&mut self, name: &str, is_guard: bool, reason: &str) {
+        if is_guard {
+            self.errors.push(format!("{name} would have no effect: {reason}"));
+        } else {
+            self.warnings.push(format!("{name} has no effect: {reason}"));
+        }
+    }
+
+    pub(super) fn finish(self) -> Result<Vec<String>, Vec<String>> {
+        if self.errors.is_empty() { Ok(self.warnings) } else { Err(self.errors) }
+    }
+}

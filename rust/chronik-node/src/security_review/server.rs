@@ -1,0 +1,103 @@
+//! The checks that apply only to a server: settings for a feature that no listener uses, and open ports.
+
+use chronik_broker::security::{SecurityProtocol, own_option_of};
+use chronik_metadata::config_catalogue::is_guard;
+
+use super::review::{ANONYMOUS_SUPER_USER, AUTHORIZER, Listener, Review, SUPER_USERS};
+use crate::tls::ClientAuth;
+
+const CLIENT_AUTH: &str = "ssl.client.auth";
+/// The settings with which an administrator asks for TLS or SASL. Others, such as a trust store, only refine them.
+const SWITCHES: [&str; 4] =
+    [CLIENT_AUTH, "ssl.keystore.key", "ssl.keystore.location", "sasl.enabled.mechanisms"];
+
+impl Review<'_> {
+    pub(super) fn check_server(&mut self, has_raft_listener: bool) {
+        self.check_unused_features();
+        self.check_client_auth();
+        self.check_authorizer();
+        if has_raft_listener {
+            self.check_peers();
+        }
+        const TOKEN_KEY: &str = "delegation.token.secret.key";
+        if self.config.contains_key(TOKEN_KEY) && self.value(TOKEN_KEY).is_none() {
+            self.warnings
+                .push(format!("{TOKEN_KEY} is empty, so delegation tokens are disabled; set a value"));
+        }
+    }
+
+    fn check_unused_features(&mut self) {
+        let has_tls = self.listeners.iter().any(|listener| listener.protocol.has_tls());
+        let has_sasl = self.listeners.iter().any(|listener| listener.protocol.has_sasl());
+        let checks_certificates =
+            self.listeners.iter().any(|listener| listener.client_auth != ClientAuth::None);
+        let config = self.config;
+        for (name, _) in config.iter().filter(|(name, value)| !value.is_empty() && is_guard(name, value)) {
+            let general = name.strip_prefix("chronik.").unwrap_or(name);
+            let reason = if general.starts_with("ssl.") && !has_tls {
+                "no listener uses TLS; add an SSL or SASL_SSL listener to listeners, or remove the setting"
+            } else if general.starts_with("sasl.") && !has_sasl {
+                "no listener uses SASL; add a SASL_SSL or SASL_PLAINTEXT listener to listeners, or remove the setting"
+            } else if general.starts_with("ssl.crl") && !checks_certificates {
+                "no listener asks for client certificates; set ssl.client.auth=required"
+            } else {
+                continue;
+            };
+            self.unused(name, SWITCHES.contains(&name.as_str()), reason);
+        }
+    }
+
+    /// A SASL_SSL listener ignores `ssl.client.auth` without its prefix (KIP-684).
+    fn check_client_auth(&mut self) {
+        if self.value(CLIENT_AUTH).is_none_or(|value| value == "none") {
+            return;
+        }
+        let inheriting = |protocol: SecurityProtocol| {
+            let has_own =
+                |listener: &Listener| own_option_of(self.config, &listener.name, CLIENT_AUTH).is_some();
+            self.listeners.iter().find(|listener| listener.protocol == protocol && !has_own(listener))
+        };
+        let Some(Listener { name, .. }) = inheriting(SecurityProtocol::SaslSsl) else { return };
+        let is_used_elsewhere = inheriting(SecurityProtocol::Ssl).is_some();
+        let reason = format!(
+            "a SASL_SSL listener reads only its own setting; set listener.name.{}.{CLIENT_AUTH} to required or none",
+            name.to_lowercase()
+        );
+        self.unused(&format!("{CLIENT_AUTH} on listener {name}"), !is_used_elsewhere, &reason);
+    }
+
+    fn check_authorizer(&mut self) {
+        if self.value(AUTHORIZER).is_none() {
+            for name in [SUPER_USERS, "allow.everyone.if.no.acl.found", ANONYMOUS_SUPER_USER] {
+                if self.value(name).is_some() {
+                    let reason =
+                        format!("without an authorizer every client may do everything; set {AUTHORIZER}");
+                    self.unused(name, false, &reason);
+                }
+            }
+        } else if self.anonymous_is_implicit_super_user() && self.flag(ANONYMOUS_SUPER_USER).is_none() {
+            self.warnings.push(format!(
+                "ACLs are stored but not enforced, because no listener uses TLS or SASL and {SUPER_USERS} is not \
+                 set; set {ANONYMOUS_SUPER_USER}=false to enforce them, or to true to confirm this"
+            ));
+        }
+    }
+
+    fn check_peers(&mut self) {
+        let configured = [self.peer_secret(), self.peer_tls()];
+        if configured.contains(&Some(true)) {
+            return;
+        }
+        let remedy = if configured.contains(&Some(false)) {
+            "remove the required=false setting once every node has the secret or TLS"
+        } else if self.listeners.iter().any(Listener::requires_authentication) {
+            "set chronik.raft.secret or chronik.raft.ssl.keystore.location on all nodes"
+        } else {
+            return;
+        };
+        self.warnings.push(format!(
+            "the Raft port does not require authentication, so anyone who can reach it can read and change all \
+             data and remove nodes; {remedy}"
+        ));
+    }
+}

@@ -1,0 +1,119 @@
+//! What protects each port of a server, for `--check`.
+
+use std::collections::BTreeMap;
+
+use chronik_broker::security::{ANONYMOUS, TokenRules};
+use chronik_metadata::config_catalogue::check_broker_config;
+
+use super::review::{AUTHORIZER, Listener, Review, SUPER_USERS};
+use crate::client_security::{ClientSecurity, ListenerSecurity};
+use crate::network::kafka_listeners::{ListenerKind, kafka_listeners};
+use crate::peers::tcp::PeerSecurity;
+use crate::tls::ClientAuth;
+
+const NONE: &str = "none";
+
+/// The protection of one port, in words.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PortSecurity {
+    /// How traffic is encrypted.
+    pub encryption: String,
+    /// How callers prove who they are.
+    pub authentication: String,
+    /// What limits their requests.
+    pub authorization: String,
+}
+
+/// The protection of a server's ports.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SecuritySummary {
+    /// The Kafka listeners with their names, in the order of `listeners`. There is at least one.
+    pub listeners: Vec<(String, PortSecurity)>,
+    /// The Raft listener.
+    pub raft: PortSecurity,
+    /// Warnings about certificates that have expired or expire soon.
+    pub warnings: Vec<String>,
+}
+
+/// Reads the certificates, keys and users that a configuration names, as a start would.
+///
+/// # Errors
+/// The first error, in one line without a secret.
+pub fn check_security(config: &BTreeMap<String, String>) -> Result<SecuritySummary, String> {
+    let (config, _) = check_broker_config(config).map_err(|errors| errors.join("; "))?;
+    let clients = ClientSecurity::read(&config, None, &kafka_listeners(&config)?)?;
+    let peers = PeerSecurity::read(&config)?;
+    let review = Review::new(&config, None)?;
+    let describe = |listener: &Listener| {
+        let security = clients.of(&ListenerKind::Named(listener.name.as_str().into()));
+        (listener.name.clone(), review.describe_listener(listener, &security))
+    };
+    let contexts = clients.tls_contexts().chain(peers.tls_context());
+    let mut warnings: Vec<String> = contexts.flat_map(|context| context.expiry_warnings()).collect();
+    warnings.sort();
+    warnings.dedup();
+    let listeners = review.listeners.iter().map(describe).collect();
+    Ok(SecuritySummary { listeners, raft: review.describe_raft(), warnings })
+}
+
+impl Review<'_> {
+    fn describe_listener(&self, listener: &Listener, security: &ListenerSecurity) -> PortSecurity {
+        let sasl = security.sasl.as_ref().map(|sasl| {
+            let names: Vec<&str> = sasl.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
+            let is_unsecured = sasl.token_rules.as_ref().is_some_and(TokenRules::takes_unsecured);
+            format!(
+                "SASL {}{}",
+                names.join(","),
+                if is_unsecured { " (accepts unsigned tokens)" } else { "" }
+            )
+        });
+        let certificate = (listener.client_auth != ClientAuth::None)
+            .then_some(listener.client_auth == ClientAuth::Required);
+        PortSecurity {
+            encryption: joined([describe("TLS", listener.protocol.has_tls().then_some(true))]),
+            authentication: joined([sasl, describe("client certificate", certificate)]),
+            authorization: self.describe_authorization(listener),
+        }
+    }
+
+    fn describe_authorization(&self, listener: &Listener) -> String {
+        if self.value(AUTHORIZER).is_none() {
+            return NONE.to_owned();
+        }
+        let is_listed =
+            self.value(SUPER_USERS).unwrap_or_default().split(';').any(|user| user.trim() == ANONYMOUS);
+        let mut text = "ACLs".to_owned();
+        if self.flag("allow.everyone.if.no.acl.found") == Some(true) {
+            text.push_str(", open where none is defined");
+        }
+        if !listener.requires_authentication() && (is_listed || self.anonymous_is_implicit_super_user()) {
+            let applies_to_some = listener.client_auth == ClientAuth::Requested;
+            text = format!("{} ({ANONYMOUS} is a super user)", if applies_to_some { &text } else { NONE });
+        }
+        text
+    }
+
+    fn describe_raft(&self) -> PortSecurity {
+        let (tls, secret) = (self.peer_tls(), self.peer_secret());
+        PortSecurity {
+            encryption: joined([describe("TLS", tls)]),
+            authentication: joined([describe("node certificate", tls), describe("shared secret", secret)]),
+            authorization: "none (peers have full access)".to_owned(),
+        }
+    }
+}
+
+/// `is_required` is `None` for a protection that is not configured.
+fn describe(protection: &str, is_required: Option<bool>) -> Option<String> {
+    is_required.map(
+        |is_required| if is_required { protection.to_owned() } else { format!("{protection} (optional)") },
+    )
+}
+
+fn joined<const N: usize>(parts: [Option<String>; N]) -> String {
+    parts
+        .into_iter()
+        .flatten()
+        .reduce(|all, part| format!("{all} and {part}"))
+        .unwrap_or_else(|| NONE.to_owned())
+}

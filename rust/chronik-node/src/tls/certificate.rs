@@ -1,0 +1,111 @@
+//! The fields of an X.509 certificate that chronik checks itself. Signatures and chains are verified by rustls.
+
+use std::time::Duration;
+
+use x509_cert::der::Decode;
+use x509_cert::der::oid::ObjectIdentifier;
+use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage};
+use x509_cert::spki::SubjectPublicKeyInfoOwned;
+use x509_cert::time::{Time, Validity};
+use x509_cert::{TbsCertificate, Version};
+
+use crate::limits;
+
+pub(super) const SERVER_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.1");
+pub(super) const CLIENT_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.2");
+
+const DAY_SECONDS: u64 = 24 * 60 * 60;
+
+/// A parsed certificate.
+#[derive(Debug, Clone)]
+pub(super) struct Certificate(TbsCertificate);
+
+impl Certificate {
+    /// Returns `None` if the encoding violates RFC 5280. rustls tolerates more, so callers leave the decision to it.
+    pub(super) fn parse(der: &[u8]) -> Option<Certificate> {
+        x509_cert::Certificate::from_der(der).ok().map(|parsed| Certificate(parsed.tbs_certificate))
+    }
+
+    /// The subject, quoted and escaped for a message.
+    pub(super) fn subject(&self) -> String {
+        format!("{:?}", self.0.subject.to_string())
+    }
+
+    pub(super) fn public_key(&self) -> &SubjectPublicKeyInfoOwned {
+        &self.0.subject_public_key_info
+    }
+
+    pub(super) fn validity(&self) -> Validity {
+        self.0.validity
+    }
+
+    /// Compares names only.
+    pub(super) fn is_issued_by(&self, other: &Certificate) -> bool {
+        self.0.issuer == other.0.subject
+    }
+
+    pub(super) fn is_self_issued(&self) -> bool {
+        self.is_issued_by(self)
+    }
+
+    pub(super) fn has_ca_flag(&self) -> bool {
+        matches!(self.0.get::<BasicConstraints>(), Ok(Some((_, constraints))) if constraints.ca)
+    }
+
+    /// Certificates before version 3 have no extensions, so they cannot carry the CA flag.
+    pub(super) fn may_issue(&self) -> bool {
+        self.has_ca_flag() || self.0.version != Version::V3
+    }
+
+    /// A certificate without the extended key usage extension serves any purpose (RFC 5280, section 4.2.1.12).
+    pub(super) fn allows(&self, purpose: ObjectIdentifier) -> bool {
+        let usage = self.0.get::<ExtendedKeyUsage>();
+        usage.is_ok_and(|usage| usage.is_none_or(|(_, purposes)| purposes.0.contains(&purpose)))
+    }
+
+    /// rustls accepts only version 3 for servers and clients.
+    pub(super) fn check_version(&self) -> Result<(), String> {
+        if self.0.version == Version::V3 {
+            return Ok(());
+        }
+        Err(format!(
+            "the certificate {} is X.509 version {}, and only version 3 is supported; write a line such as \
+             subjectAltName=DNS:HOST to a file EXTENSIONS and sign its request again with: openssl x509 -req \
+             -in REQUEST -CA CA_CERT -CAkey CA_KEY -CAcreateserial -days 365 -extfile EXTENSIONS -out FILE",
+            self.subject(),
+            self.0.version as u8 + 1
+        ))
+    }
+}
+
+/// The certificate of a store that expires first.
+#[derive(Debug, Clone)]
+pub(super) struct Expiry {
+    subject: String,
+    not_after: Time,
+}
+
+impl Expiry {
+    pub(super) fn earliest(certificates: &[impl AsRef<[u8]>]) -> Option<Expiry> {
+        let parsed = certificates.iter().filter_map(|der| Certificate::parse(der.as_ref()));
+        let first = parsed.min_by_key(|certificate| certificate.validity().not_after.to_unix_duration())?;
+        Some(Expiry { subject: first.subject(), not_after: first.validity().not_after })
+    }
+
+    pub(super) fn unix_seconds(&self) -> u64 {
+        self.not_after.to_unix_duration().as_secs()
+    }
+
+    /// Returns a warning if the certificate has expired or expires soon. `now` counts from the Unix epoch.
+    pub(super) fn warning(&self, store: &str, now: Duration) -> Option<String> {
+        let Expiry { subject, not_after } = self;
+        let state = match not_after.to_unix_duration().checked_sub(now) {
+            None => format!("expired on {not_after}"),
+            Some(left) if left <= limits::CERTIFICATE_EXPIRY_NOTICE => {
+                format!("expires on {not_after}, within {} day(s)", left.as_secs().div_ceil(DAY_SECONDS))
+            }
+            Some(_) => return None,
+        };
+        Some(format!("the certificate {subject} in the {store} {state}; replace it"))
+    }
+}

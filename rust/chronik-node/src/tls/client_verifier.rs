@@ -1,0 +1,153 @@
+//! Verification of client certificates: chains by rustls, and self-signed certificates that are in the trust store.
+
+use std::io;
+use std::sync::Arc;
+
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
+};
+
+use super::certificate::{CLIENT_AUTH, Certificate};
+use super::provider;
+use super::trust::{RevocationLists, Trust};
+
+/// A rejection with its remedy. rustls would show it in debug format, so [`explain_handshake_error`] unwraps it.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Rejection(String);
+
+#[derive(Debug)]
+pub(super) struct ClientVerifier {
+    trust: Arc<Trust>,
+    /// `None` if the trust store holds no CA certificate.
+    chains: Option<Arc<dyn ClientCertVerifier>>,
+    subjects: Vec<DistinguishedName>,
+    is_mandatory: bool,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ClientVerifier {
+    pub(super) fn new(
+        trust: &Arc<Trust>,
+        revoked: &RevocationLists,
+        is_mandatory: bool,
+    ) -> Result<ClientVerifier, VerifierBuilderError> {
+        let chains = (!trust.issuers.is_empty()).then(|| {
+            WebPkiClientVerifier::builder_with_provider(Arc::clone(&trust.issuers), provider())
+                .with_crls(revoked.clone())
+                .allow_unknown_revocation_status()
+                .build()
+        });
+        Ok(ClientVerifier {
+            trust: Arc::clone(trust),
+            chains: chains.transpose()?,
+            subjects: trust.subjects(),
+            is_mandatory,
+            algorithms: provider().signature_verification_algorithms,
+        })
+    }
+}
+
+impl ClientCertVerifier for ClientVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.is_mandatory
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &self.subjects
+    }
+
+    fn verify_client_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let by_chain = match &self.chains {
+            Some(chains) => chains.verify_client_cert(end_entity, intermediates, now),
+            None => Err(CertificateError::UnknownIssuer.into()),
+        };
+        let Err(error) = by_chain else { return by_chain };
+        let Some(certificate) = Certificate::parse(end_entity) else { return Err(error) };
+        certificate.check_version().map_err(reject)?;
+        if error == CertificateError::Revoked.into() || !certificate.is_self_issued() {
+            return Err(error);
+        }
+        if !self.trust.has_self_signed(end_entity) {
+            let subject = certificate.subject();
+            return Err(reject(format!(
+                "the self-signed certificate {subject} is not in the trust store (UnknownIssuer); add it there"
+            )));
+        }
+        // The client proves possession of the key by its handshake signature, which is verified next.
+        verify_self_signed(&certificate, now).map(|()| ClientCertVerified::assertion()).map_err(Error::from)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+fn verify_self_signed(certificate: &Certificate, now: UnixTime) -> Result<(), CertificateError> {
+    let validity = certificate.validity();
+    if now.as_secs() < validity.not_before.to_unix_duration().as_secs() {
+        Err(CertificateError::NotValidYet)
+    } else if now.as_secs() > validity.not_after.to_unix_duration().as_secs() {
+        Err(CertificateError::Expired)
+    } else if !certificate.allows(CLIENT_AUTH) {
+        Err(CertificateError::InvalidPurpose)
+    } else {
+        Ok(())
+    }
+}
+
+fn reject(text: String) -> Error {
+    CertificateError::Other(OtherError(Arc::new(Rejection(text)))).into()
+}
+
+/// Describes a failed handshake, with the remedy where the cause is a certificate that Java would accept.
+pub(crate) fn explain_handshake_error(error: &io::Error) -> String {
+    match error.get_ref().and_then(|cause| cause.downcast_ref::<Error>()) {
+        Some(Error::InvalidCertificate(CertificateError::Other(other))) if other.0.is::<Rejection>() => {
+            other.0.to_string()
+        }
+        Some(Error::InvalidCertificate(
+            CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+        )) => {
+            "the client certificate is signed with an unsupported algorithm, such as SHA-1 or P-521; reissue \
+               it with SHA-256 or SHA-384 and an RSA, P-256, P-384 or Ed25519 key"
+                .to_owned()
+        }
+        // A client also sends none if it cannot sign with an algorithm that the node offers.
+        Some(Error::NoCertificatesPresented) => {
+            "the client sent no certificate; it needs one from a trusted \
+             CA, with an RSA, P-256, P-384 or Ed25519 key (P-521 and DSA are not supported)"
+                .to_owned()
+        }
+        _ => error.to_string(),
+    }
+}

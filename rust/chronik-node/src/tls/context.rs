@@ -1,0 +1,185 @@
+//! The current TLS configuration of one port.
+//!
+//! The key store, the trust stores and the revocation lists are reloaded independently, so that a broken key store does
+//! not delay a revocation.
+
+use std::sync::Arc;
+use std::time::{Instant, UNIX_EPOCH};
+
+use parking_lot::{Mutex, MutexGuard};
+use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::{ClientConfig, ServerConfig};
+
+use super::certificate::Expiry;
+use super::client_verifier::ClientVerifier;
+use super::identity::Identity;
+use super::provider;
+use super::renewed::Renewed;
+use super::settings::{ClientAuth, Role, Settings};
+use super::store::Store;
+use super::trust::{RevocationLists, Trust};
+use crate::limits;
+
+/// The TLS state of one port.
+pub(crate) struct TlsContext {
+    settings: Settings,
+    identity: Renewed<Identity>,
+    trust: Renewed<Trust>,
+    revoked: Renewed<RevocationLists>,
+    current: Mutex<Current>,
+}
+
+/// A server configuration, and the parts from which it was built.
+struct Current {
+    parts: Parts,
+    server: Arc<ServerConfig>,
+    expiry_checked_at: Instant,
+}
+
+struct Parts {
+    identity: Arc<Identity>,
+    trust: Arc<Trust>,
+    revoked: Arc<RevocationLists>,
+}
+
+impl TlsContext {
+    /// Reads the stores, and logs a warning for a certificate that expires soon.
+    pub(crate) fn read(mut settings: Settings) -> Result<TlsContext, String> {
+        if settings.client_auth == ClientAuth::None {
+            // Kafka brokers have a trust store for their own connections, which chronik does not need to be able to read.
+            settings.trust_stores.clear();
+            settings.revocation_lists.clear();
+        }
+        let label = settings.role.label();
+        let named = |text: String| settings.role.message(&text);
+        let paths = |stores: &[Store]| stores.iter().filter_map(Store::path).collect();
+        let read_identity = || Identity::read(&settings.key_store, &settings).map_err(named);
+        let identity = Renewed::read(label, Vec::from_iter(settings.key_store.path()), read_identity)?;
+        let trust =
+            Renewed::read(label, paths(&settings.trust_stores), || Trust::read(&settings).map_err(named))?;
+        let read_lists = || trust.last().read_revocation_lists(&settings).map_err(named);
+        let revoked = Renewed::read(label, paths(&settings.revocation_lists), read_lists)?;
+        let parts = Parts { identity: identity.last(), trust: trust.last(), revoked: revoked.last() };
+        let server = parts.server(&settings).map_err(named)?;
+        parts.log_expiry(&settings.role);
+        let current = Mutex::new(Current { parts, server, expiry_checked_at: Instant::now() });
+        Ok(TlsContext { settings, identity, trust, revoked, current })
+    }
+
+    pub(crate) fn client_auth(&self) -> ClientAuth {
+        self.settings.client_auth
+    }
+
+    /// The configuration for an incoming connection.
+    pub(crate) fn server(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.current().server)
+    }
+
+    /// The configuration for a connection to another node.
+    pub(crate) fn client(&self) -> Result<Arc<ClientConfig>, String> {
+        let current = self.current();
+        let Parts { identity, trust, revoked } = &current.parts;
+        let verifier = WebPkiServerVerifier::builder_with_provider(Arc::clone(&trust.issuers), provider())
+            .with_crls(revoked.iter().cloned())
+            .allow_unknown_revocation_status()
+            .build()
+            .map_err(|error| error.to_string())?;
+        let mut client = ClientConfig::builder_with_provider(provider())
+            .with_protocol_versions(&self.settings.versions)
+            .map_err(|error| error.to_string())?
+            .with_webpki_verifier(verifier)
+            .with_client_cert_resolver(identity.resolver.clone());
+        // A resumed session would outlive the certificates that it began with.
+        client.resumption = Resumption::disabled();
+        Ok(Arc::new(client))
+    }
+
+    /// Presents the key and the chain of another store from now on.
+    pub(crate) fn present(&self, store: &Store) -> Result<(), String> {
+        Identity::read(store, &self.settings).map(|identity| self.identity.set(identity))
+    }
+
+    /// For each store: the port's label, the kind of store, and the earliest expiry in seconds since the Unix epoch.
+    pub(crate) fn expiries(&self) -> Vec<((String, &'static str), u64)> {
+        let label = self.settings.role.label();
+        let current = self.current();
+        current
+            .parts
+            .expiries()
+            .map(|(store, expiry)| ((label.to_owned(), store), expiry.unix_seconds()))
+            .collect()
+    }
+
+    /// One warning for each store with a certificate that has expired or expires soon.
+    pub(crate) fn expiry_warnings(&self) -> Vec<String> {
+        self.current().parts.expiry_warnings(&self.settings.role)
+    }
+
+    /// Reloads changed files. A new server configuration has an empty session cache, so a client cannot resume a
+    /// session after its certificate was revoked.
+    fn current(&self) -> MutexGuard<'_, Current> {
+        let settings = &self.settings;
+        let named = |text: String| settings.role.message(&text);
+        let mut current = self.current.lock();
+        let identity = self.identity.get(|| Identity::read(&settings.key_store, settings).map_err(named));
+        let trust = self.trust.get(|| Trust::read(settings).map_err(named));
+        let revoked = self.revoked.get(|| trust.read_revocation_lists(settings).map_err(named));
+        let parts = Parts { identity, trust, revoked };
+        let has_changed = !parts.is_same(&current.parts);
+        if has_changed {
+            match parts.server(settings) {
+                Ok(server) => current.server = server,
+                Err(error) => tracing::error!("{}", named(error)),
+            }
+            current.parts = parts;
+        }
+        if has_changed || current.expiry_checked_at.elapsed() >= limits::CERTIFICATE_WARNING_INTERVAL {
+            current.expiry_checked_at = Instant::now();
+            current.parts.log_expiry(&settings.role);
+        }
+        current
+    }
+}
+
+impl Parts {
+    fn is_same(&self, other: &Parts) -> bool {
+        Arc::ptr_eq(&self.identity, &other.identity)
+            && Arc::ptr_eq(&self.trust, &other.trust)
+            && Arc::ptr_eq(&self.revoked, &other.revoked)
+    }
+
+    fn server(&self, settings: &Settings) -> Result<Arc<ServerConfig>, String> {
+        let builder = ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(&settings.versions)
+            .map_err(|error| error.to_string())?;
+        let builder = match settings.client_auth {
+            ClientAuth::None => builder.with_no_client_auth(),
+            auth => {
+                let verifier = ClientVerifier::new(&self.trust, &self.revoked, auth == ClientAuth::Required);
+                builder.with_client_cert_verifier(Arc::new(verifier.map_err(|error| error.to_string())?))
+            }
+        };
+        let mut server = builder.with_cert_resolver(self.identity.resolver.clone());
+        if settings.role == Role::Peer {
+            server.send_tls13_tickets = 0;
+        }
+        Ok(Arc::new(server))
+    }
+
+    fn expiries(&self) -> impl Iterator<Item = (&'static str, &Expiry)> {
+        let stores = [("keystore", &self.identity.expiry), ("truststore", &self.trust.expiry)];
+        stores.into_iter().filter_map(|(store, expiry)| Some((store, expiry.as_ref()?)))
+    }
+
+    fn expiry_warnings(&self, role: &Role) -> Vec<String> {
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+        let warnings = self.expiries().filter_map(|(store, expiry)| expiry.warning(store, now));
+        warnings.map(|text| role.message(&text)).collect()
+    }
+
+    fn log_expiry(&self, role: &Role) {
+        for warning in self.expiry_warnings(role) {
+            tracing::warn!("{warning}");
+        }
+    }
+}

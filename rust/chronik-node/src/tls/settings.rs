@@ -1,0 +1,53 @@
+//! The TLS settings of one port.
+
+use rustls::SupportedProtocolVersion;
+
+use super::decryption::Password;
+use super::store::Store;
+
+/// Whether clients must present a certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ClientAuth {
+    None,
+    Requested,
+    Required,
+}
+
+/// What a port is for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// The Kafka listener of this name.
+    Listener(String),
+    /// The Raft listener. Its certificate is also the node's client certificate.
+    Peer,
+}
+
+impl Role {
+    /// The name in log fields and metric labels. Names of Kafka listeners are uppercase, so they differ from `raft`.
+    pub(super) fn label(&self) -> &str {
+        match self {
+            Role::Listener(name) => name,
+            Role::Peer => "raft",
+        }
+    }
+
+    /// Prefixes a message with the port that it concerns.
+    pub(super) fn message(&self, text: &str) -> String {
+        match self {
+            Role::Listener(name) => format!("TLS configuration of listener {name}: {text}"),
+            Role::Peer => format!("TLS configuration of the Raft listener: {text}"),
+        }
+    }
+}
+
+/// What one port presents, and what it trusts.
+pub(crate) struct Settings {
+    pub(crate) role: Role,
+    pub(crate) key_store: Store,
+    pub(crate) key_password: Password,
+    pub(crate) trust_stores: Vec<Store>,
+    /// A CA without a list is treated as having revoked nothing.
+    pub(crate) revocation_lists: Vec<Store>,
+    pub(crate) client_auth: ClientAuth,
+    pub(crate) versions: Vec<&'static SupportedProtocolVersion>,
+}

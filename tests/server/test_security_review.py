@@ -1,0 +1,197 @@
+"""A configuration that is less secure than it looks does not start, and no error shows a secret."""
+
+import os
+import re
+import signal
+import ssl
+import stat
+import subprocess
+
+import pytest
+
+import chronik
+from chronik.testing import Connection, wait_for
+from tests.support.processes import SERVER
+
+SECRET = "tiger-lily-tiger-lily"
+AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+JAAS = f'org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="{SECRET}";'
+SASL = {
+    "listeners": "CLIENTS://127.0.0.1:9093",
+    "listener.security.protocol.map": "CLIENTS:SASL_PLAINTEXT",
+    "sasl.enabled.mechanisms": "PLAIN",
+    "listener.name.clients.plain.sasl.jaas.config": JAAS,
+}
+TLS = {"listeners": "SSL://127.0.0.1:9093"}
+RAFT = "--raft-addr=127.0.0.1:5001"
+TOPIC_AUTHORIZATION_FAILED = 29
+
+
+def check(config, *arguments, **environment):
+    settings = [f"--set={name}={value}" for name, value in config.items()]
+    command = [SERVER, "--check", *settings, *arguments]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert SECRET not in done.stdout + done.stderr
+    return done
+
+
+@pytest.mark.parametrize(
+    ("config", "error"),
+    [
+        (TLS | {"listener.name.SSL.ssl.client.auth": "required"}, "write listener.name.ssl"),
+        (TLS | {"listener.name.tls.ssl.client.auth": "required"}, "no listener named tls; use one of ssl"),
+        (SASL | {"listener.name.clients.ssl.client.auth": "required"}, "which has no TLS"),
+        (SASL | {"listener.name.clients.super.users": "User:admin"}, "remove the prefix"),
+        (SASL | {"listener.name.clients.plain.sasl.enabled.mechanisms": "PLAIN"}, "not a setting of plain"),
+        ({"listeners": "SASL_SSL://127.0.0.1:9093", "ssl.client.auth": "required"}, "reads only its own setting"),
+        ({"ssl.keystore.location": "node.pem"}, "no listener uses TLS"),
+        ({"sasl.enabled.mechanisms": "PLAIN"}, "no listener uses SASL"),
+        (SASL | {"chronik.anonymous.super.user": "true"}, "add User:ANONYMOUS to super.users"),
+        ({"authorizer.class.name": "org.openpolicyagent.kafka.OpaAuthorizer"}, "cannot load Java classes"),
+        ({"chronik.raft.secret": ""}, "the value is empty"),
+        ({"chronik.raft.secret": "x"}, "shorter than 16 characters"),
+        (TLS | {"ssl.keystore.location": f"-----BEGIN PRIVATE KEY-----\n{SECRET}"}, "use ssl.keystore.key"),
+        (TLS | {"ssl.keystore.location": SECRET}, "ssl.keystore.location=[hidden]: No such file"),
+    ],
+)
+def test_a_setting_that_would_leave_a_protection_off_is_an_error(config, error):
+    done = check(config)
+    assert (done.returncode, done.stdout) == (2, "")
+    assert error in done.stderr
+
+
+def test_a_start_fails_like_the_check(tmp_path):
+    command = [SERVER, "--data-dir", tmp_path / "data", "--kafka-port=0", "--set=sasl.enabled.mechanisms=PLAIN"]
+    assert subprocess.run(command, capture_output=True, timeout=60, check=False).returncode == 2
+    assert not (tmp_path / "data").exists()
+
+
+def test_a_security_setting_outside_the_config_table_is_an_error(tmp_path):
+    file = tmp_path / "node.toml"
+    file.write_text(
+        f'raft_secret = "{SECRET}"\n"num.partitions" = 3\n[security]\nauthorizer.class.name = "StandardAuthorizer"\n'
+        '[[peers]]\nid = 1\naddr = "localhost:9092"\nraft_port = 5001\n"listener.name.a.ssl.client.auth" = "required"\n'
+    )
+    done = check({}, "--config", file, "--node-id=1", CHRONIK_SUPER_USERS="User:a", CHRONIK_RAFT_SECRET="")
+    assert done.returncode == 2
+    assert sorted(re.findall(r"toml:(\d): \S+ is a security setting", done.stderr)) == ["1", "4", "9"]
+    assert "CHRONIK_SUPER_USERS: unknown variable; set super.users" in done.stderr
+    assert "CHRONIK_RAFT_SECRET: chronik.raft.secret: the value is empty" in done.stderr
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [[f"chronik.raft.secret: {SECRET}"], [f"chronik.raft.secret: {SECRET}=="], [SECRET], ["ssl.key.password", SECRET]],
+)
+def test_a_mistyped_secret_is_not_repeated(arguments):
+    assert check({}, "--set", *arguments).returncode == 2
+
+
+@pytest.mark.parametrize(
+    ("config", "warning"),
+    [
+        (SASL, "the Raft port does not require authentication"),
+        ({"chronik.raft.secret": SECRET, "chronik.raft.secret.required": "false"}, "remove the required=false"),
+        (SASL | {"sasl.jaas.config": JAAS}, "define PLAIN users in listener.name.NAME.plain"),
+        ({"listener.name.other.max.connections": "5"}, "no listener named other"),
+        ({"super.users": "User:admin"}, "without an authorizer"),
+        (AUTHORIZER, "ACLs are stored but not enforced"),
+    ],
+)
+def test_other_doubtful_settings_are_warnings(config, warning):
+    done = check(config, RAFT)
+    assert done.returncode == 0
+    assert warning in done.stderr
+
+
+def test_the_check_ends_with_a_summary_of_each_port():
+    config = SASL | AUTHORIZER | {"super.users": "User:ANONYMOUS"}
+    config["listeners"] += ",HEALTH://127.0.0.1:9099"
+    config["listener.security.protocol.map"] += ",HEALTH:PLAINTEXT"
+    done = check(config, RAFT, "--http=8080", CHRONIK_RAFT_SECRET=SECRET)
+    assert done.stderr == ""
+    assert [re.split(r"  +", line) for line in done.stdout.rpartition("\n\n")[2].splitlines()] == [
+        ["port", "address", "encryption", "authentication", "authorization"],
+        ["CLIENTS", "127.0.0.1:9093", "none", "SASL PLAIN", "ACLs"],
+        ["HEALTH", "127.0.0.1:9099", "none", "none", "none (User:ANONYMOUS is a super user)"],
+        ["http", "127.0.0.1:8080", "none", "SASL PLAIN", "ACLs"],
+        ["raft", "127.0.0.1:5001", "none", "shared secret", "none (peers have full access)"],
+    ]
+
+
+@pytest.mark.parametrize(
+    ("config", "error_code"),
+    [
+        ({}, 0),
+        ({"super.users": "User:admin"}, TOPIC_AUTHORIZATION_FAILED),
+        ({"listeners": "SSL://127.0.0.1:0"}, TOPIC_AUTHORIZATION_FAILED),
+    ],
+)
+def test_anonymous_is_a_super_user_only_without_any_other_security(config, error_code):
+    with (
+        chronik.Cluster(1, security="PLAINTEXT", config=AUTHORIZER | config) as cluster,
+        Connection(cluster.bootstrap_servers) as connection,
+    ):
+        topic = {"name": "orders", "num_partitions": 1, "replication_factor": 1}
+        response = connection.ask("CreateTopics", 5, topics=[topic], timeout_ms=60_000)
+        assert response["topics"][0]["error_code"] == error_code
+
+
+def test_a_test_cluster_rejects_a_prefix_that_names_no_listener():
+    with pytest.raises(chronik.InvalidValueError, match="no listener named clients"):
+        chronik.Cluster(1, security="SSL", config={"listener.name.clients.ssl.client.auth": "required"}).start()
+
+
+def test_an_ssl_test_cluster_requires_a_client_certificate():
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    with chronik.Cluster(1, security="SSL") as cluster, Connection(f"localhost:{cluster.nodes[0].port}") as connection:
+        connection.socket = context.wrap_socket(connection.socket)
+        with pytest.raises(chronik.ChronikError):
+            connection.metadata()
+        cluster.wait_for(lambda: "the client sent no certificate" in str(cluster.nodes[0].logs()))
+
+
+def mode(path):
+    return stat.S_IMODE(path.stat().st_mode)
+
+
+def serve_once(data, log):
+    with log.open("w") as file:
+        command = [SERVER, "--data-dir", data, "--kafka-port=0"]
+        with subprocess.Popen(command, stdout=file, stderr=file, umask=0o022) as server:
+            try:
+                wait_for(lambda: "is ready" in log.read_text(), 60)
+            finally:
+                server.send_signal(signal.SIGTERM)
+    return log.read_text()
+
+
+@pytest.mark.parametrize("exists", [False, True])
+def test_a_new_data_directory_is_private(tmp_path, exists):
+    data = tmp_path / "data"
+    if exists:
+        data.mkdir()
+        data.chmod(0o755)
+    assert "chmod" not in serve_once(data, tmp_path / "log")
+    assert {(path.is_dir(), mode(path)) for path in [data, *data.rglob("*")]} == {(True, 0o700), (False, 0o600)}
+
+
+def test_a_readable_data_directory_still_works_with_a_warning(tmp_path):
+    data = tmp_path / "data"
+    serve_once(data, tmp_path / "log")
+    subprocess.run(["chmod", "-R", "go+rX", data], check=True)
+    [remedy] = re.findall(r"run: (chmod -R go-rwx \S+)", serve_once(data, tmp_path / "log"))
+    assert mode(data) == 0o755
+    subprocess.run(remedy.split(), check=True)
+    assert mode(data) == 0o700
+
+
+def test_a_snapshot_file_is_private(tmp_path):
+    umask = os.umask(0o022)
+    try:
+        with chronik.Cluster(1) as cluster:
+            cluster.snapshot().save(tmp_path / "file")
+    finally:
+        os.umask(umask)
+    assert mode(tmp_path / "file") == 0o600
