@@ -46,6 +46,9 @@ fn cluster() -> TestCluster {
     let config = BTreeMap::from([
         ("log.retention.hours".to_owned(), "2".to_owned()),
         ("ssl.key.password".to_owned(), "secret".to_owned()),
+        ("super.users".to_owned(), "User:admin".to_owned()),
+        ("listener.name.a.ssl.client.auth".to_owned(), "required".to_owned()),
+        ("listener.name.a.plain.sasl.jaas.config".to_owned(), "secret".to_owned()),
     ]);
     let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
     cluster.create_topic("t", 1, &[("segment.ms", "60000")]);
@@ -98,9 +101,17 @@ fn a_broker_shows_what_it_was_started_with_and_keeps_its_secrets() {
     assert_eq!(entry(&result, "broker.rack").value.as_deref(), Some("rack-2"));
     assert_eq!(entry(&result, "auto.create.topics.enable").value.as_deref(), Some("true"));
     assert!(!entry(&result, "log.retention.ms").read_only, "it may change at run time");
-    let secret = entry(&result, "ssl.key.password");
-    assert_eq!((secret.value.as_deref(), secret.is_sensitive, secret.config_source), (None, true, STATIC));
-    assert!(secret.synonyms.iter().all(|synonym| synonym.value.is_none()));
+    for name in ["ssl.key.password", "super.users", "listener.name.a.plain.sasl.jaas.config"] {
+        let secret = entry(&result, name);
+        assert_eq!(
+            (secret.value.as_deref(), secret.is_sensitive, secret.config_source),
+            (None, true, STATIC)
+        );
+        assert!(secret.synonyms.iter().all(|synonym| synonym.value.is_none()));
+    }
+    let of_listener = entry(&result, "listener.name.a.ssl.client.auth");
+    assert_eq!((of_listener.value.as_deref(), of_listener.config_source), (Some("required"), STATIC));
+    assert_eq!(of_listener.synonyms[1].name, "ssl.client.auth");
 }
 
 #[test]

@@ -2,15 +2,16 @@
 //!
 //! Behaviour: passes the gate of the metadata group; every key that Kafka 4 knows for a topic, a broker or a group,
 //! with the value in force here and where it comes from; a group need not exist. A broker's configuration is answered
-//! by that broker alone; the empty name asks for the cluster-wide overrides. Secrets have no value. Each resource fails
-//! on its own; LEADER_NOT_AVAILABLE if the gate fails.
+//! by that broker alone; the empty name asks for the cluster-wide overrides. Secrets and, as in Kafka, `super.users` have
+//! no value. Settings with a listener prefix are listed where they are set. Each resource fails on its own;
+//! LEADER_NOT_AVAILABLE if the gate fails.
 //! Versions: 3 types, documentation · 4 flexible.
 //! Not done: broker loggers, client metrics (INVALID_REQUEST).
 //! Tests: tests/configs.rs.
 
 use std::collections::BTreeMap;
 
-use chronik_metadata::config_catalogue::{self, ConfigKey, Scope};
+use chronik_metadata::config_catalogue::{self, ConfigKey, Scope, SettingName};
 use chronik_metadata::{ConfigSource, ConfigSynonym, ItemError, ResolvedConfig};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_configs::{
@@ -57,9 +58,21 @@ pub(crate) async fn handle(
 
 /// A key with its value in force.
 struct Entry {
+    /// The key's name with a listener prefix, if it has one.
+    prefixed_name: Option<String>,
     key: &'static ConfigKey,
     resolved: ResolvedConfig,
     read_only: bool,
+}
+
+impl Entry {
+    fn new(key: &'static ConfigKey, resolved: ResolvedConfig, read_only: bool) -> Entry {
+        Entry { prefixed_name: None, key, resolved, read_only }
+    }
+
+    fn name(&self) -> &str {
+        self.prefixed_name.as_deref().unwrap_or(self.key.name)
+    }
 }
 
 fn describe(
@@ -83,7 +96,7 @@ fn describe(
     };
     let wanted = resource.configuration_keys.as_ref().filter(|names| !names.is_empty());
     let is_wanted = |entry: &Entry| match wanted {
-        Some(names) => names.iter().any(|name| name == entry.key.name),
+        Some(names) => names.iter().any(|name| name == entry.name()),
         None => !entry.key.is_internal() || entry.resolved.is_set(),
     };
     Ok(entries.into_iter().filter(is_wanted).collect())
@@ -104,7 +117,7 @@ fn topic_entries(
     })?;
     let entry = |key: &'static ConfigKey| {
         let resolved = metadata.image.topic_config(topic, key.name, node, statics)?;
-        Some(Entry { key, resolved, read_only: false })
+        Some(Entry::new(key, resolved, false))
     };
     Ok(config_catalogue::topic_keys().iter().filter_map(entry).collect())
 }
@@ -127,9 +140,19 @@ fn broker_entries(
     }
     let entry = |key: &'static ConfigKey| {
         let resolved = metadata.image.broker_config(key.name, node, statics)?;
-        Some(Entry { key, resolved, read_only: key.scope == Scope::ReadOnly })
+        Some(Entry::new(key, resolved, key.scope == Scope::ReadOnly))
     };
-    Ok(config_catalogue::broker_keys().iter().filter_map(entry).collect())
+    let of_listener = |(name, value): (&String, &String)| {
+        let parsed = Some(SettingName::parse(name)).filter(|parsed| parsed.listener.is_some())?;
+        let general = entry(config_catalogue::broker_key(parsed.key)?)?;
+        let (value, source) = (Some(value.clone()), ConfigSource::StaticBroker);
+        let own = ConfigSynonym { name: name.clone(), value: value.clone(), source };
+        let synonyms = std::iter::once(own).chain(general.resolved.synonyms).collect();
+        let resolved = ResolvedConfig { value, source, synonyms };
+        Some(Entry { prefixed_name: Some(name.clone()), key: general.key, resolved, read_only: true })
+    };
+    let general = config_catalogue::broker_keys().iter().filter_map(entry);
+    Ok(general.chain(statics.iter().filter_map(of_listener)).collect())
 }
 
 fn group_entries(
@@ -144,7 +167,7 @@ fn group_entries(
     let node = context.broker.node.config.node;
     let entry = |key: &'static ConfigKey| {
         let resolved = metadata.image.group_config(name, key.name, node, statics)?;
-        Some(Entry { key, resolved, read_only: false })
+        Some(Entry::new(key, resolved, false))
     };
     Ok(config_catalogue::group_keys().iter().filter_map(entry).collect())
 }
@@ -157,7 +180,7 @@ fn cluster_entries(metadata: &MetadataView) -> Vec<Entry> {
             let source = ConfigSource::DynamicDefaultBroker;
             let synonym = ConfigSynonym { name: name.clone(), value: Some(value.clone()), source };
             let resolved = ResolvedConfig { value: Some(value.clone()), source, synonyms: vec![synonym] };
-            Some(Entry { key: config_catalogue::broker_key(name)?, resolved, read_only: false })
+            Some(Entry::new(config_catalogue::broker_key(name)?, resolved, false))
         })
         .collect()
 }
@@ -184,8 +207,10 @@ fn shown_statics(config: &BrokerConfig) -> BTreeMap<String, String> {
 }
 
 fn show(request: &DescribeConfigsRequest, entry: Entry) -> DescribeConfigsResourceResult {
-    let Entry { key, resolved, read_only } = entry;
-    let shown = |value: Option<String>| if key.sensitive { None } else { value };
+    let name = entry.name().to_owned();
+    let Entry { key, resolved, read_only, .. } = entry;
+    let is_sensitive = key.sensitive || key.name == "super.users";
+    let shown = |value: Option<String>| if is_sensitive { None } else { value };
     let synonyms = if request.include_synonyms { resolved.synonyms } else { Vec::new() };
     let synonym = |synonym: ConfigSynonym| DescribeConfigsSynonym {
         name: synonym.name,
@@ -193,11 +218,11 @@ fn show(request: &DescribeConfigsRequest, entry: Entry) -> DescribeConfigsResour
         source: synonym.source as i8,
     };
     DescribeConfigsResourceResult {
-        name: key.name.to_owned(),
+        name,
         value: shown(resolved.value),
         read_only,
         config_source: resolved.source as i8,
-        is_sensitive: key.sensitive,
+        is_sensitive,
         synonyms: synonyms.into_iter().map(synonym).collect(),
         config_type: key.kind as i8,
         documentation: request.include_documentation.then(|| key.documentation()),
