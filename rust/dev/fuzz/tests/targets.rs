@@ -152,6 +152,7 @@ tests! {
     requests: 2_000,
     samples: 500,
     shares: 1_000,
+    snapshot_files: 200,
     snapshots: 1_000,
     transactions: 1_000,
 }

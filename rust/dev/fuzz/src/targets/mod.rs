@@ -18,6 +18,7 @@ pub mod peers;
 pub mod requests;
 pub mod samples;
 pub mod shares;
+pub mod snapshot_files;
 pub mod snapshots;
 pub mod transactions;
 
@@ -50,6 +51,7 @@ targets! {
     requests
     samples
     shares
+    snapshot_files
     snapshots
     transactions
 }

@@ -1,0 +1,60 @@
+//! The file that `snapshot.save()` writes. Any bytes give a snapshot or an error that names the file, and a snapshot
+//! that was read can be saved and read again.
+
+use std::fs;
+
+use chronik_node::Snapshot;
+
+use crate::Verdict;
+use crate::input::Input;
+use crate::memory::within;
+
+const RELEASED: &[u8] = include_bytes!("../../../../../tests/data/format-1/snapshot.chronik");
+/// The magic bytes and the version.
+const HEADER_BYTES: usize = 18;
+/// The first byte of an input that is the file itself.
+const RAW: u8 = 0;
+/// The first byte of an input that is compressed here. Mutations of compressed bytes rarely pass the checksum.
+const CONTENT: u8 = 1;
+/// Memory per decompressed byte: a file of a few bytes needs a directory entry and a chunk.
+const BYTES_PER_CONTENT_BYTE: usize = 256;
+const SLACK_BYTES: usize = 4 << 20;
+
+/// The input is one byte for the mode, then the file or its uncompressed content.
+pub fn run(data: &[u8]) -> Verdict {
+    let mut input = Input::new(data);
+    let is_raw = input.byte() % 2 == RAW;
+    let rest = input.rest();
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let path = directory.path().join("snapshot");
+    let read = if is_raw {
+        fs::write(&path, rest).expect("the file is written");
+        // The documented bound on the decompressed size applies; it is too large to assert here.
+        Snapshot::read(&path)
+    } else {
+        let packed = zstd::encode_all(rest, 1).expect("compression in memory");
+        fs::write(&path, [&RELEASED[..HEADER_BYTES], &packed].concat()).expect("the file is written");
+        within("reading a snapshot file", BYTES_PER_CONTENT_BYTE * rest.len() + SLACK_BYTES, || {
+            Snapshot::read(&path)
+        })
+    };
+    match read {
+        Ok(snapshot) => {
+            snapshot.save(&path).expect("a snapshot that was read can be saved");
+            let saved = fs::read(&path).expect("the file is there");
+            Snapshot::read(&path).expect("a saved snapshot can be read").save(&path).expect("and saved");
+            assert!(saved == fs::read(&path).expect("the file is there"), "saving again changes the file");
+            Verdict::Accepted
+        }
+        Err(error) => {
+            assert!(error.to_string().contains(&*path.to_string_lossy()), "{error}");
+            Verdict::Refused
+        }
+    }
+}
+
+/// The file of release 0.1, in both modes.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let content = zstd::decode_all(&RELEASED[HEADER_BYTES..]).expect("the released file is intact");
+    vec![[&[RAW], RELEASED].concat(), [&[CONTENT], content.as_slice()].concat()]
+}
