@@ -113,6 +113,7 @@ compat: install clients ## every client and the suites of three of them, against
 .PHONY: parity
 parity: install ## Apache Kafka and chronik, asked the same over the wire; PARITY_ARGS="--only produce --recorded"
 	$(BIN)/python -m tests.tools.parity $(PARITY_ARGS)
+	$(CARGO) test --locked --quiet -p chronik-security --test parity
 
 .PHONY: scale
 scale: install ## gigabytes, segments and partitions by the thousand, beside Apache Kafka; SCALE_ARGS="--only starts --gigabytes 2"

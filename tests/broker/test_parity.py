@@ -7,7 +7,7 @@ import copy
 import pytest
 
 from tests.support.paths import ROOT
-from tests.tools.parity import recording
+from tests.tools.parity import identities, recording
 from tests.tools.parity.compare import Known, differences, table
 from tests.tools.parity.questions import AREAS, ask, questions, settings
 from tests.tools.parity.subject import chronik_broker
@@ -21,6 +21,12 @@ def test_answers_are_those_of_kafka(area):
         answers = recording.as_json(ask(area, address))
     problems = Known.read().problems(area, differences(area, kafka, answers))
     assert not problems, "\n".join(problems)
+
+
+@pytest.mark.parametrize("kind", identities.KINDS)
+def test_the_recorded_identities_are_those_of_the_current_cases(kind):
+    recorded = [{name: value for name, value in case.items() if name != "kafka"} for case in identities.recorded(kind)]
+    assert recorded == list(identities.KINDS[kind]()), 'run make parity PARITY_ARGS="--only identities --record"'
 
 
 def test_the_list_names_areas():

@@ -35,9 +35,10 @@ class Authority:
         *,
         days: int = 365,
         extension: str = "",
+        subject: str = "",
     ) -> Path:
         """A file with a key, as the command `convert` writes it, and its certificate."""
-        request = openssl(self.folder, f"req {NEW_KEY} -subj /CN={name} -keyout {name}.key")
+        request = openssl(self.folder, f"req {NEW_KEY} -subj {subject or '/CN=' + name} -keyout {name}.key")
         (self.folder / "extensions").write_text(f"subjectAltName={hosts}\n{extension}")
         sign = f"x509 -req -days {days} -CA ca.pem -CAkey ca.key -CAcreateserial -extfile extensions"
         store = self.folder / f"{name}.pem"

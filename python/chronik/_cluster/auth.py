@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import importlib
 import os
+import re
 import ssl
 import tempfile
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -268,6 +269,8 @@ def _java(login: ClientIdentity) -> dict[str, Any]:
 
 # The user that this process is at its own clusters.
 OWN_USER: Final = "chronik"
+# A quoted string, a comment, or the semicolon that ends a JAAS entry.
+_JAAS_TOKEN: Final = re.compile(r"""(["'])(?:\\.|[^\\\r\n])*?(?:\1|[\r\n])|/\*.*?\*/|/[^\r\n]*|;""", re.DOTALL)
 
 
 def with_own_user(config: dict[str, str], protocol: str, password: str) -> dict[str, str]:
@@ -277,7 +280,9 @@ def with_own_user(config: dict[str, str], protocol: str, password: str) -> dict[
     if protocol.startswith("SASL_"):
         name = f"listener.name.{protocol.lower()}.plain.sasl.jaas.config"
         default = "org.apache.kafka.common.security.plain.PlainLoginModule required;"
-        changed[name] = f'{config.get(name, default).rstrip().rstrip(";")} user_{OWN_USER}="{password}";'
+        entry = config.get(name, default)
+        end = next((token.start() for token in _JAAS_TOKEN.finditer(entry) if token[0] == ";"), len(entry))
+        changed[name] = f'{entry[:end]}\nuser_{OWN_USER}="{password}";{entry[end + 1 :]}'
     return changed
 
 

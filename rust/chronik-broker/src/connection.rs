@@ -70,7 +70,7 @@ impl Connection {
 
     /// A connection whose client has shown by a certificate that it is `principal`.
     pub fn of_principal(self, principal: &str) -> Connection {
-        Connection { login: Arc::new(Login::known(principal)), ..self }
+        Connection { login: Arc::new(Login::known(principal, true)), ..self }
     }
 
     /// Whether the client may ask for more than its login.
@@ -92,7 +92,8 @@ impl Connection {
     /// What a request comes over that another node passes on.
     pub(crate) fn between_nodes(client: Option<ForwardedClient>) -> Connection {
         let connection = client.map_or_else(Connection::of_the_process, |client| {
-            Connection::new(0, SocketAddr::new(client.address, 0), false).of_principal(&client.principal)
+            let login = Arc::new(Login::known(&client.principal, false));
+            Connection { login, ..Connection::new(0, SocketAddr::new(client.address, 0), false) }
         });
         Connection { between_nodes: true, ..connection }
     }

@@ -25,8 +25,12 @@ pub const REQUEST_PARTITIONS_MAX: usize = 10_000;
 pub const QUORUM_WAIT_MS_MIN: i32 = 100;
 /// Records of a refused batch that are told why; the others are only named.
 pub const RECORD_ERROR_MESSAGES_MAX: usize = 100;
-/// Refusals of the authorizer that are logged once; then it begins anew.
-pub const REFUSALS_REMEMBERED_MAX: usize = 1_000;
+/// Distinct denials and warnings whose repetitions are counted. Beyond that, all counts restart.
+pub const AUDIT_EVENTS_MAX: usize = 10_000;
+/// Identical denials that are each logged.
+pub const DENIALS_ALWAYS_LOGGED: u64 = 10;
+/// Identical denials per log line after those.
+pub const DENIALS_PER_LINE: u64 = 100;
 /// Topics one Metadata request may name.
 pub const METADATA_TOPICS_MAX: usize = 10_000;
 /// Longest time a produce or admin request may wait for its outcome.

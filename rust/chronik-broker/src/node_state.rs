@@ -14,7 +14,7 @@ use chronik_wire::types::{NodeId, Offset};
 use tokio::sync::watch;
 
 use crate::admin::quotas::Buckets;
-use crate::authorization::Authorizer;
+use crate::authorization::{AuditLog, Authorizer};
 use crate::cluster::bootstrap::Bootstrap;
 use crate::cluster::disk_history::HistoryKeeper;
 use crate::cluster::start::Start;
@@ -61,6 +61,7 @@ pub struct NodeState {
     pub(crate) levels: watch::Sender<StoredLevels>,
     registry: OnceLock<Arc<ReplicaRegistry>>,
     buckets: Mutex<Buckets>,
+    pub(crate) audit: AuditLog,
     pub(crate) authorizer: Authorizer,
     /// Passwords that were right, for clients that come back.
     pub(crate) known_passwords: Arc<KnownPasswords>,
@@ -87,6 +88,7 @@ impl NodeState {
         );
         let placed = Mutex::new(vec![Offset::UNKNOWN; config.shards.max(1)]);
         Arc::new(NodeState {
+            audit: AuditLog::default(),
             authorizer: Authorizer::new(&config),
             known_passwords: Arc::default(),
             token_creation: tokio::sync::Mutex::default(),

@@ -39,12 +39,22 @@ fn mallory() -> Connection {
 }
 
 /// Adds an entry for everything of a kind, as somebody who may.
-fn enter(cluster: &mut TestCluster, (operation, kind): Right, name: &str, permission_type: i8) {
+fn enter(cluster: &mut TestCluster, right: Right, name: &str, permission_type: i8) {
+    enter_for(cluster, "User:mallory", right, name, permission_type);
+}
+
+fn enter_for(
+    cluster: &mut TestCluster,
+    principal: &str,
+    (operation, kind): Right,
+    name: &str,
+    permission_type: i8,
+) {
     let creation = create_acls::AclCreation {
         resource_type: kind as i8,
         resource_name: if kind == Cluster { CLUSTER_NAME } else { name }.to_owned(),
         resource_pattern_type: LITERAL,
-        principal: "User:mallory".to_owned(),
+        principal: principal.to_owned(),
         host: "*".to_owned(),
         operation: operation as i8,
         permission_type,
@@ -116,7 +126,8 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     }
     // First the resources that the requests of the harness do not name: those delete the topic.
     let (name, id) = (|| "orders".to_owned(), || Some("x".to_owned()));
-    let mut transactional = produce_request("orders", 0, one("v"), -1, 1_000);
+    let mut transactional =
+        produce_request("orders", 0, one("v").producer(1, 0, 0).transactional(), -1, 1_000);
     (transactional.transactional_id, transactional.topic_data[0].topic_id) = (id(), topic_id);
     act!(transactional);
     act!(InitProducerIdRequest { transactional_id: id(), ..Default::default() });
@@ -209,6 +220,98 @@ fn a_request_about_several_topics_loses_those_that_are_refused() {
     }
     let stored = cluster.call(leaders[1], 12, &fetch_request("plans", 0, 0));
     assert!(stored.responses[0].partitions[0].records.is_empty(), "a refused batch was stored");
+}
+
+#[test]
+fn a_transactional_id_is_not_authorized_without_a_transactional_batch() {
+    let mut cluster = cluster(&[]);
+    enter(&mut cluster, (Write, Topic), "orders", ALLOW);
+    let mut request = produce_request("orders", 0, one("v"), -1, 1_000);
+    request.transactional_id = Some("not mine".to_owned());
+    assert!(!is_refusal(ask(&mut cluster, &mallory(), 12, &request)));
+}
+
+#[test]
+fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
+    use streams_common::{Subtopology, TopicInfo, Topology};
+    let mut cluster = cluster(&[("offsets.topic.num.partitions", "1")]);
+    enter(&mut cluster, (Read, Group), "*", ALLOW);
+    enter(&mut cluster, (Describe, Topic), "orders", ALLOW);
+    let joining = |part: Subtopology| StreamsGroupHeartbeatRequest {
+        group_id: "app".to_owned(),
+        member_id: "member".to_owned(),
+        rebalance_timeout_ms: 60_000,
+        topology: Some(Topology {
+            epoch: 0,
+            subtopologies: vec![Subtopology { source_topics: vec!["orders".to_owned()], ..part }],
+        }),
+        active_tasks: Some(Vec::new()),
+        standby_tasks: Some(Vec::new()),
+        warmup_tasks: Some(Vec::new()),
+        process_id: Some("p".to_owned()),
+        ..Default::default()
+    };
+    let changelog = vec![TopicInfo { name: "changelog".to_owned(), ..Default::default() }];
+    let join = joining(Subtopology { state_changelog_topics: changelog, ..Default::default() });
+    let with_sink =
+        joining(Subtopology { repartition_sink_topics: vec!["plans".to_owned()], ..Default::default() });
+    assert!(is_refused(&mut cluster, &with_sink) && is_refused(&mut cluster, &join));
+
+    // On a pinned address, requests are forwarded to the coordinator.
+    let client = connection(true).of_principal("User:mallory");
+    let find = FindCoordinatorRequest { coordinator_keys: vec!["app".to_owned()], ..Default::default() };
+    cluster.call(NODE, 4, &find);
+    enter(&mut cluster, (Describe, Topic), "changelog", ALLOW);
+    let joined = ask(&mut cluster, &client, 0, &join);
+    assert_eq!(joined.error_code, ErrorCode::NONE);
+    assert!(
+        format!("{:?}", joined.status).contains("Unauthorized to CREATE on topics changelog."),
+        "{joined:?}"
+    );
+    let exists =
+        |cluster: &TestCluster| cluster.node(NODE).broker.node().image().topic("changelog").is_some();
+    assert!(!exists(&cluster));
+
+    enter(&mut cluster, (Create, Topic), "changelog", ALLOW);
+    let heartbeat = StreamsGroupHeartbeatRequest {
+        group_id: join.group_id,
+        member_id: join.member_id,
+        member_epoch: joined.member_epoch,
+        ..Default::default()
+    };
+    assert_eq!(ask(&mut cluster, &client, 0, &heartbeat).error_code, ErrorCode::NONE);
+    let describe = StreamsGroupDescribeRequest { group_ids: vec!["app".to_owned()], ..Default::default() };
+    assert!(!is_refusal(ask(&mut cluster, &client, 0, &describe)));
+    enter(&mut cluster, (Describe, Topic), "changelog", DENY);
+    assert!(exists(&cluster) && is_refusal(ask(&mut cluster, &client, 0, &describe)));
+}
+
+#[test]
+fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
+    let mut cluster = cluster(&[("offsets.topic.num.partitions", "1"), ("super.users", "User:OU=a=b")]);
+    let find = FindCoordinatorRequest { coordinator_keys: vec!["g".to_owned()], ..Default::default() };
+    cluster.call(NODE, 4, &find);
+    // Two of the three nodes forward the request to the coordinator.
+    let denials = |cluster: &mut TestCluster, principal: &str, group: &str| {
+        let request = HeartbeatRequest { group_id: group.to_owned(), ..Default::default() };
+        [1, 2, 3].map(|node| {
+            let answer = cluster.ask_on(&connection(true).of_principal(principal), NodeId(node), 4, &request);
+            is_refusal(cluster.run(answer).expect("open").expect("an answer"))
+        })
+    };
+    assert_eq!(denials(&mut cluster, r"User:OU=a\=b", "g"), [false; 3]);
+    assert_eq!(denials(&mut cluster, r"User:OU\=a\=b", "g"), [true; 3]);
+    for (principal, legacy) in
+        [("User:2.5.4.5=#13023432", "User:SERIALNUMBER=42"), (r"User:team\#1", "User:team#1")]
+    {
+        assert_eq!(denials(&mut cluster, principal, "g"), [true; 3]);
+        enter_for(&mut cluster, legacy, (Read, Group), "g", ALLOW);
+        assert_eq!(denials(&mut cluster, principal, "g"), [false; 3]);
+        enter_for(&mut cluster, principal, (Read, Group), "*", ALLOW);
+        enter_for(&mut cluster, legacy, (Read, Group), "g", DENY);
+        assert_eq!(denials(&mut cluster, principal, "g"), [true; 3]);
+        assert_eq!(denials(&mut cluster, principal, "other"), [false; 3]);
+    }
 }
 
 #[test]

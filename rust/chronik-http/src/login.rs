@@ -50,7 +50,7 @@ fn sasl_token(header: &str, enabled: &[Mechanism]) -> Option<(Mechanism, Vec<u8>
             format!("n,,\x01auth=Bearer {}\x01\x01", credentials.trim()).into(),
         ));
     }
-    // Browsers have no SCRAM; PLAIN checks a password against the same credentials.
+    // Browsers have no SCRAM; PLAIN checks a password against the credentials of the enabled mechanisms.
     if !scheme.eq_ignore_ascii_case("basic") || enabled.iter().all(|one| *one == Mechanism::OauthBearer) {
         return None;
     }

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use chronik_broker::ForwardedClient;
+use chronik_broker::inspection::certificate_principal;
 use chronik_broker::security::{ANONYMOUS, SaslSettings};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Mutex;
@@ -102,7 +103,8 @@ impl Site {
         }
         let principal = match &self.sasl {
             Some(settings) => login::principal(request, address, node, settings).await?,
-            None => certified.unwrap_or_else(|| ANONYMOUS.to_owned()),
+            None => certified
+                .map_or_else(|| ANONYMOUS.to_owned(), |name| certificate_principal(node.state(), &name)),
         };
         if let Some(file) = assets::at(&request.path) {
             return Ok(file);

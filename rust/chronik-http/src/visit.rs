@@ -57,7 +57,7 @@ impl<'a> Visit<'a> {
 
     /// One of them. Who has no right does not learn whether it exists.
     pub(crate) fn topic(&self, name: &str) -> Result<&Topic, Refusal> {
-        let found = if self.visibility.of_topic(name) {
+        let found = if self.visibility.authorize_topic(name) {
             self.image.topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
         } else {
             Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED)

@@ -68,6 +68,8 @@ pub const KEY_SET_TIMEOUT: Duration = Duration::from_secs(10);
 pub const KEY_SET_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// Size of a key set that is downloaded, in bytes.
 pub const KEY_SET_BYTES_MAX: u64 = 1 << 20;
+/// Certificate subjects that a listener remembers, in order to warn about each only once.
+pub(crate) const SUBJECTS_REMEMBERED_MAX: usize = 1_000;
 /// How long the end of an encrypted connection may take to be told to its client.
 pub const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longest time a frame may take from its first byte to its last.

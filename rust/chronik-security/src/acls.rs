@@ -3,14 +3,16 @@
 //! The rules are those of Kafka's StandardAuthorizer: an entry that denies wins over any that allows, and what no entry
 //! allows is refused. Where a resource has no entry at all, the caller decides.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
+use std::net::IpAddr;
 
 use chronik_metadata::Acl;
 use chronik_metadata::acl_kinds::{PREFIXED, WILDCARD};
 
 use crate::USER;
 use crate::operation::{Operation, ResourceType};
+use crate::principal::LegacyPrincipal;
 
 /// Kafka's number for "every operation" in an entry.
 const ALL_OPERATIONS: u8 = 2;
@@ -22,17 +24,31 @@ const DENY: u8 = 2;
 pub struct Asker<'a> {
     /// The user, as `User:name`.
     pub principal: &'a str,
+    /// What release 0.1 called it, if that differs.
+    pub legacy: Option<&'a LegacyPrincipal>,
     /// The address it calls from.
-    pub host: &'a str,
+    pub host: IpAddr,
 }
 
 /// An entry as far as it decides.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rule(Acl);
+pub struct Rule {
+    acl: Acl,
+    /// The host, if it is an IP address. An IPv6 address has many spellings, and Java's differs from Rust's.
+    address: Option<IpAddr>,
+}
+
+impl Rule {
+    fn new(acl: &Acl) -> Rule {
+        // Java appends the interface to a link-local address, as in `fe80:0:0:0:0:0:0:1%2`.
+        let host = acl.host.trim_matches(['[', ']']).split('%').next().unwrap_or_default();
+        Rule { acl: acl.clone(), address: host.parse().ok().map(|address: IpAddr| address.to_canonical()) }
+    }
+}
 
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Acl { resource_name, principal, host, operation, permission, pattern_type, .. } = &self.0;
+        let Acl { resource_name, principal, host, operation, permission, pattern_type, .. } = &self.acl;
         let verb = if *permission == DENY { "denies" } else { "allows" };
         let kind = if *pattern_type == PREFIXED { "prefix " } else { "" };
         let what = Operation::ALL.iter().find(|known| **known as u8 == *operation);
@@ -93,6 +109,7 @@ impl OfType {
 #[derive(Debug, Default)]
 pub struct Acls {
     types: HashMap<u8, OfType>,
+    principals: HashSet<String>,
 }
 
 impl Acls {
@@ -108,9 +125,15 @@ impl Acls {
                 &mut of_type.literal
             };
             let by_principal = names.entry(acl.resource_name.clone()).or_default();
-            by_principal.entry(acl.principal.clone()).or_default().push(Rule(acl.clone()));
+            by_principal.entry(acl.principal.clone()).or_default().push(Rule::new(acl));
+            acls.principals.insert(acl.principal.clone());
         }
         acls
+    }
+
+    /// Whether any ACL names this principal.
+    pub fn mention(&self, principal: &str) -> bool {
+        self.principals.contains(principal)
     }
 
     /// What the entries say of one wish.
@@ -127,7 +150,7 @@ impl Acls {
             has_entries = true;
             for rule in rules_for(by_principal, asker) {
                 if concerns(rule, operation) {
-                    if rule.0.permission == DENY {
+                    if rule.acl.permission == DENY {
                         return Verdict::Denied(rule);
                     }
                     allowed = allowed.or(Some(rule));
@@ -151,7 +174,7 @@ impl Acls {
         let of_type = self.types.get(&(kind as u8))?;
         let wanted = |by_principal: &ByPrincipal, deny: bool| {
             rules_for(by_principal, asker)
-                .any(|rule| concerns(rule, operation) && (rule.0.permission == DENY) == deny)
+                .any(|rule| concerns(rule, operation) && (rule.acl.permission == DENY) == deny)
         };
         // What is denied for a pattern is denied for every narrower one.
         let is_denied = |name: &str, literally: bool| {
@@ -172,16 +195,21 @@ fn rules_for<'a>(by_principal: &'a ByPrincipal, asker: Asker<'_>) -> impl Iterat
     debug_assert!(EVERYBODY.starts_with(USER));
     let named = by_principal.get(asker.principal);
     let everybody = by_principal.get(EVERYBODY).filter(|_| asker.principal != EVERYBODY);
-    let here = move |rule: &&Rule| rule.0.host == WILDCARD || rule.0.host == asker.host;
-    named.into_iter().chain(everybody).flatten().filter(here)
+    let legacy = asker.legacy.into_iter().flat_map(|legacy| {
+        let rules = by_principal.get(&legacy.name).into_iter().flatten();
+        rules.filter(|rule| legacy.grants || rule.acl.permission == DENY)
+    });
+    let address = asker.host.to_canonical();
+    let here = move |rule: &&Rule| rule.acl.host == WILDCARD || rule.address == Some(address);
+    named.into_iter().chain(everybody).flatten().chain(legacy).filter(here)
 }
 
 /// Whether an entry is about an operation. Only what allows implies more than it says.
 fn concerns(rule: &Rule, operation: Operation) -> bool {
-    let stated = rule.0.operation;
+    let stated = rule.acl.operation;
     stated == ALL_OPERATIONS
         || stated == operation as u8
-        || (rule.0.permission != DENY && operation.is_implied_by(stated))
+        || (rule.acl.permission != DENY && operation.is_implied_by(stated))
 }
 
 #[cfg(test)]
@@ -189,9 +217,11 @@ mod tests {
     use super::*;
     use chronik_metadata::acl_kinds::LITERAL;
     use proptest::prelude::*;
+    use std::net::Ipv4Addr;
 
     const ALLOW: u8 = 3;
-    const ALICE: Asker<'static> = Asker { principal: "User:alice", host: "10.0.0.1" };
+    const ALICE: Asker<'static> =
+        Asker { principal: "User:alice", legacy: None, host: IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)) };
 
     fn entry(pattern: u8, name: &str, principal: &str, operation: u8, permission: u8) -> Acl {
         Acl {
@@ -238,9 +268,43 @@ mod tests {
         let here = Acl { host: "10.0.0.1".to_owned(), ..entry(LITERAL, "*", "User:alice", 2, ALLOW) };
         let acls = Acls::new(&[here]);
         assert_eq!(may(&acls, Operation::Delete, "t"), Some(true));
-        let elsewhere = Asker { host: "10.0.0.2", ..ALICE };
+        let elsewhere = Asker { host: [10, 0, 0, 2].into(), ..ALICE };
         let verdict = acls.judge(elsewhere, Operation::Delete, ResourceType::Topic, "t");
         assert_eq!(verdict, Verdict::NotAllowed);
+    }
+
+    #[test]
+    fn a_host_matches_in_every_spelling_of_its_address() {
+        let asker = Asker { host: "fe80::a".parse().unwrap(), ..ALICE };
+        for (host, matches) in [
+            ("fe80::a", true),
+            ("FE80:0:0:0:0:0:0:A%2", true),
+            ("[fe80::a]", true),
+            ("fe80::b", false),
+            ("a", false),
+        ] {
+            let acls = Acls::new(&[Acl { host: host.to_owned(), ..entry(LITERAL, "*", "User:*", 2, DENY) }]);
+            let verdict = acls.judge(asker, Operation::Read, ResourceType::Topic, "t");
+            assert_eq!(matches!(verdict, Verdict::Denied(_)), matches, "{host}");
+        }
+    }
+
+    #[test]
+    fn a_legacy_name_always_denies_and_allows_only_if_it_grants() {
+        let acls = Acls::new(&[
+            entry(PREFIXED, "a", "User:alice", 2, ALLOW),
+            entry(LITERAL, "a-secret", "User:old", 2, DENY),
+            entry(PREFIXED, "b", "User:old", 2, ALLOW),
+            entry(LITERAL, "b-secret", "User:alice", 2, DENY),
+        ]);
+        for grants in [true, false] {
+            let legacy = LegacyPrincipal { name: "User:old".to_owned(), grants };
+            let allowed = ["a", "a-secret", "b", "b-secret"].map(|topic| {
+                let asker = Asker { legacy: Some(&legacy), ..ALICE };
+                matches!(acls.judge(asker, Operation::Read, ResourceType::Topic, topic), Verdict::Allowed(_))
+            });
+            assert_eq!(allowed, [true, false, grants, false]);
+        }
     }
 
     #[test]
@@ -282,7 +346,7 @@ mod tests {
                 .iter()
                 .copied()
                 .filter(|acl| ["User:alice", "User:*"].contains(&acl.principal.as_str()))
-                .filter(|acl| concerns(&Rule((*acl).clone()), operation))
+                .filter(|acl| concerns(&Rule::new(acl), operation))
                 .collect();
             let expected = if covering.is_empty() {
                 None

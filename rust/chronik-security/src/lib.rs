@@ -10,8 +10,10 @@
 mod acls;
 mod delegation;
 mod jaas;
+mod limits;
 mod operation;
 mod principal;
+mod printable;
 mod protocol;
 mod random;
 mod sasl;
@@ -23,14 +25,18 @@ pub use acls::{Acls, Asker, Rule, Verdict};
 pub use delegation::{DelegationKey, hmac_digest, token_id};
 pub use jaas::plain_users;
 pub use operation::{CLUSTER_NAME, Operation, ResourceType};
-pub use principal::PrincipalRules;
+pub use principal::{DistinguishedName, LegacyPrincipal, MappingError, PrincipalRules};
+pub use printable::Printable;
 pub use protocol::{SaslSettings, SecurityProtocol, mechanism_option_of, option_of, own_option_of};
 pub use random::SecretRandom;
-pub use sasl::scram::{ITERATIONS, credential_of, credential_of_salted, salt_of, salted_password};
+pub use sasl::scram::{ITERATIONS, credential_of, credential_of_salted, decoy_credential, salted_password};
 pub use sasl::{Credentials, Exchange, KnownPasswords, LoginError, Mechanism, Step};
 pub use secret::Secret;
 pub use shared::SharedSecret;
-pub use token::{KEY_SET_URL, KeySet, KeySource, OpenKeys, TokenIssuer, TokenRules, UNSECURED_TOKENS};
+pub use token::{
+    Bearer, EXPECTED_AUDIENCE, KEY_SET_URL, KeySet, KeySource, OpenKeys, TokenIssuer, TokenRules,
+    UNSECURED_TOKENS,
+};
 
 /// The type in front of the name of every user, as in `User:alice`.
 pub const USER: &str = "User:";

@@ -14,7 +14,7 @@ from contextlib import ExitStack
 from itertools import groupby
 from typing import Any
 
-from . import recording
+from . import identities, recording
 from .compare import Known, differences
 from .questions import AREAS, SETTINGS, ask, settings
 from .reference import apache_kafka, missing_tool
@@ -23,7 +23,8 @@ from .subject import chronik_broker
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.parity", description="chronik beside Apache Kafka.")
-    parser.add_argument("--only", nargs="*", choices=AREAS, default=AREAS, metavar="AREA", help=", ".join(AREAS))
+    areas = (*AREAS, identities.NAME)
+    parser.add_argument("--only", nargs="*", choices=areas, default=areas, metavar="AREA", help=", ".join(areas))
     parser.add_argument("--record", action="store_true", help="write Kafka's answers into the recording")
     parser.add_argument("--recorded", action="store_true", help="compare with the recording, without a JVM")
     parser.add_argument("--kafka", metavar="HOST:PORT", help="ask this Kafka instead of starting one")
@@ -32,6 +33,8 @@ def main() -> int:
         print(f"parity: skipped, because {tool} is not installed; install a JDK 17 or newer and Maven")
         return 0
     known, problems, count = Known.read(), [], 0
+    if identities.NAME in options.only and not (options.recorded or options.kafka):
+        problems += identities.problems(record=options.record)
     for area, kafka, chronik in answers(options):
         found = list(differences(area, kafka, chronik))
         count += len(found)
@@ -46,7 +49,9 @@ def main() -> int:
 
 def answers(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any], dict[str, Any]]]:
     """Both brokers' answers, area by area; those with equal settings have the same brokers."""
-    for of_brokers, areas in groupby(sorted(options.only, key=_settings), _settings):
+    for of_brokers, areas in groupby(
+        sorted((area for area in options.only if area in AREAS), key=_settings), _settings
+    ):
         with ExitStack() as brokers:
             chosen = dict(of_brokers)
             reference = options.kafka if chosen == SETTINGS else None

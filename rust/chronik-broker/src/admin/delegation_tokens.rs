@@ -115,7 +115,7 @@ impl<'a> DelegationTokens<'a> {
         let digest = hmac_digest(hmac);
         let found = self.matching(|_, token| token.hmac_digest == digest).next();
         let (id, token) = found.ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
-        if !token.is_renewed_by(self.context.connection.login.principal()) {
+        if !self.context.connection.login.names().any(|name| token.is_renewed_by(name)) {
             return Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH);
         }
         if at_ms.is_some() && token.expires_at_ms <= self.now_ms {

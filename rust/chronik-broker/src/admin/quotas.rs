@@ -80,16 +80,17 @@ impl Quota {
         image: &MetaImage,
         config: &BrokerConfig,
         direction: Direction,
-        user: &str,
+        (user, legacy_user): (&str, Option<&str>),
         client_id: &str,
     ) -> Option<Quota> {
         if image.quotas.is_empty() {
             return None;
         }
-        let (users, clients) = ([Some(user), None], [Some(client_id), None]);
-        let by_user = users.iter().flat_map(|user| {
-            let with_client = clients.iter().map(move |client| (Some(*user), Some(*client)));
-            with_client.chain([(Some(*user), None)])
+        let clients = [Some(client_id), None];
+        let users = [user].into_iter().chain(legacy_user).map(Some).chain([None]);
+        let by_user = users.flat_map(|user| {
+            let with_client = clients.iter().map(move |client| (Some(user), Some(*client)));
+            with_client.chain([(Some(user), None)])
         });
         let by_client = clients.iter().map(|client| (None, Some(*client)));
         by_user.chain(by_client).find_map(|(of_user, client)| {

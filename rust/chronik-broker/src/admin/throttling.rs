@@ -13,8 +13,9 @@ pub(crate) fn quota_of(context: &Context, direction: Direction) -> Option<Quota>
         return None;
     }
     let client_id = context.client_id.as_deref().unwrap_or_default();
-    let principal = context.connection.login.principal();
-    let user = principal.split_once(':').map_or(principal, |(_, name)| name);
+    let mut users =
+        context.connection.login.names().map(|name| name.split_once(':').map_or(name, |(_, user)| user));
+    let user = (users.next().unwrap_or_default(), users.next());
     Quota::find(&context.broker.node.image(), &context.broker.node.config, direction, user, client_id)
 }
 

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use chronik_metadata::{DelegationToken, MetaImage, ScramCredential};
 use chronik_security::{
-    Credentials, DelegationKey, KnownPasswords, Mechanism, SaslSettings, Secret, TokenRules, salt_of,
+    Credentials, DelegationKey, KnownPasswords, Mechanism, SaslSettings, Secret, TokenRules, decoy_credential,
 };
 
 use crate::node_state::NodeState;
 
-/// The credentials that count on one listener at this moment.
+/// The credentials that count on one listener at this moment: those of its mechanisms. The web UI receives passwords in
+/// the clear whichever mechanisms are enabled, and relies on that restriction.
 pub(crate) struct ClusterCredentials {
     settings: Option<Arc<SaslSettings>>,
     image: Arc<MetaImage>,
@@ -32,14 +33,22 @@ impl ClusterCredentials {
             wall_ms,
         }
     }
+
+    fn is_enabled(&self, mechanism: Mechanism) -> bool {
+        self.settings.as_ref().is_some_and(|settings| settings.mechanisms.contains(&mechanism))
+    }
 }
 
 impl Credentials for ClusterCredentials {
     fn password(&self, user: &str) -> Option<&Secret> {
-        self.settings.as_ref()?.plain_users.get(user)
+        self.settings.as_ref()?.plain_users.get(user).filter(|_| self.is_enabled(Mechanism::Plain))
     }
 
     fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
+        // PLAIN also accepts the password of a SCRAM credential.
+        if !self.is_enabled(mechanism) && !self.is_enabled(Mechanism::Plain) {
+            return None;
+        }
         let number = u8::try_from(mechanism.scram_number()?).ok()?;
         self.image.scram_credentials.get(&(user.to_owned(), number)).cloned()
     }
@@ -61,9 +70,9 @@ impl Credentials for ClusterCredentials {
         self.wall_ms
     }
 
-    fn salt_of_nobody(&self, user: &str) -> Vec<u8> {
-        // Something that every node knows and no client.
-        let secret = self.image.scram_credentials.values().next();
-        salt_of(secret.map_or(&[], |credential| &credential.server_key), user)
+    fn decoy_credential(&self, user: &str, mechanism: Mechanism) -> ScramCredential {
+        let number = mechanism.scram_number().map(i8::unsigned_abs);
+        let existing = self.image.scram_credentials.iter().filter(|((_, of), _)| Some(*of) == number);
+        decoy_credential(&existing.map(|(_, credential)| credential).collect::<Vec<_>>(), user)
     }
 }

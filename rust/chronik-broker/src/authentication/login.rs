@@ -1,9 +1,12 @@
 //! How far a client has come with its login.
 
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use chronik_security::{ANONYMOUS, Credentials, Exchange, LoginError, Mechanism, SaslSettings, Step, USER};
+use chronik_security::{
+    ANONYMOUS, Asker, Credentials, Exchange, LegacyPrincipal, LoginError, Mechanism, SaslSettings, Step, USER,
+};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 
@@ -26,6 +29,9 @@ pub(crate) struct Login {
     settings: Option<Arc<SaslSettings>>,
     /// `User:name`, once it is known.
     principal: OnceLock<Arc<str>>,
+    /// The form that release 0.1 gave to the principal, if that differs.
+    legacy: OnceLock<Option<LegacyPrincipal>>,
+    is_legacy_checked: AtomicBool,
     /// That of the first login, and so of all.
     mechanism: OnceLock<Mechanism>,
     /// ApiVersions was answered, which it is once before a login.
@@ -47,12 +53,10 @@ struct UnderWay {
 }
 
 impl Login {
-    /// The login of a client that is known already, by its certificate.
-    pub(crate) fn known(principal: &str) -> Login {
-        let login = Login::default();
-        // Nobody else has it yet.
-        let _ = login.principal.set(principal.into());
-        login
+    /// The login of a client that is known already, by its certificate or because another node authenticated it.
+    pub(crate) fn known(principal: &str, is_from_certificate: bool) -> Login {
+        let legacy = LegacyPrincipal::of(principal, is_from_certificate).into();
+        Login { principal: Arc::<str>::from(principal).into(), legacy, ..Login::default() }
     }
 
     /// The login of a client that has to say who it is.
@@ -63,6 +67,30 @@ impl Login {
     /// Who speaks, as `User:name`.
     pub(crate) fn principal(&self) -> &str {
         self.principal.get().map_or(ANONYMOUS, |principal| principal)
+    }
+
+    fn legacy(&self) -> Option<&LegacyPrincipal> {
+        self.legacy.get()?.as_ref()
+    }
+
+    /// The legacy principal, if the client gets what is granted to it.
+    pub(crate) fn granted_legacy_name(&self) -> Option<&str> {
+        self.legacy().filter(|legacy| legacy.grants).map(|legacy| legacy.name.as_str())
+    }
+
+    /// Returns true once.
+    pub(crate) fn is_first_legacy_check(&self) -> bool {
+        !self.is_legacy_checked.swap(true, Ordering::Relaxed)
+    }
+
+    /// Every principal whose grants the client gets, starting with its own.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(self.principal()).chain(self.granted_legacy_name())
+    }
+
+    /// The client as ACLs see it.
+    pub(crate) fn asker(&self, host: IpAddr) -> Asker<'_> {
+        Asker { principal: self.principal(), legacy: self.legacy(), host }
     }
 
     /// Whether the client has proved who it is, and not by a delegation token: no token begets another.
@@ -171,6 +199,8 @@ impl Login {
             let error = LoginError::Malformed("Cannot change principals during re-authentication");
             return Err(self.refuse(Refusal::Login(error)));
         }
+        // The owner of a delegation token can be the subject of a certificate.
+        self.legacy.get_or_init(|| LegacyPrincipal::of(&principal, false));
         let allowed_ms = self
             .settings()
             .and_then(|settings| settings.reauthentication_ms.get(self.mechanism.get()?).copied());

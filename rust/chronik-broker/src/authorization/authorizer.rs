@@ -7,7 +7,6 @@ use chronik_metadata::Acl;
 use chronik_security::{ANONYMOUS, Acls, Verdict};
 
 use crate::config::BrokerConfig;
-use crate::limits;
 
 /// Decides for all shards of a node.
 pub(crate) struct Authorizer {
@@ -16,7 +15,6 @@ pub(crate) struct Authorizer {
     /// What is said of a resource without any entry.
     allows_without_entries: bool,
     arranged: Mutex<Arranged>,
-    refusals_told: Mutex<BTreeSet<String>>,
 }
 
 /// Entries as the metadata has them, and the same arranged.
@@ -39,7 +37,6 @@ impl Authorizer {
             super_users,
             allows_without_entries: text("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true"),
             arranged: Mutex::default(),
-            refusals_told: Mutex::default(),
         }
     }
 
@@ -79,15 +76,6 @@ impl Authorizer {
                  unauthenticated clients"
             )
         })
-    }
-
-    /// Whether a refusal is new: clients ask again and again for what they do not get, and logs are finite.
-    pub(super) fn is_news(&self, refusal: &str) -> bool {
-        let mut told = lock(&self.refusals_told);
-        if told.len() >= limits::REFUSALS_REMEMBERED_MAX {
-            told.clear();
-        }
-        told.insert(refusal.to_owned())
     }
 }
 

@@ -6,13 +6,16 @@
 //! A request about several things loses only those that are refused. Fetches check partition by partition in their
 //! handlers, since a session goes on with partitions that were asked for when the client still had the right.
 
+mod audit;
 mod authorizer;
+mod legacy_names;
 mod operations;
 mod requests;
 mod rights;
 mod screen;
 mod table;
 
+pub(crate) use self::audit::AuditLog;
 pub(crate) use self::authorizer::Authorizer;
 pub(crate) use self::operations::{cluster_operations, group_operations, topic_operations};
 pub(crate) use self::rights::Rights;

@@ -1,5 +1,6 @@
 //! What one client may do at one moment.
 
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
 
 use super::table::needed_rights;
+use crate::authentication::Login;
 use crate::connection::Connection;
 use crate::metadata::topics::find_topic;
 use crate::node_state::NodeState;
@@ -25,8 +27,8 @@ struct Limited {
     node: Arc<NodeState>,
     image: Arc<MetaImage>,
     acls: Arc<Acls>,
-    principal: String,
-    host: String,
+    login: Arc<Login>,
+    host: IpAddr,
 }
 
 /// What no topic is called.
@@ -38,6 +40,7 @@ pub(crate) type Allowed = Result<(), ErrorCode>;
 impl Rights {
     /// The rights of whoever speaks on a connection. Other nodes may do everything, unless they say whom they ask for.
     pub(crate) fn of(node: &Arc<NodeState>, connection: &Connection, api: ApiKey) -> Rights {
+        node.warn_of_legacy_name(&connection.login);
         if Rights::are_full_on(node, connection) {
             return Rights(None);
         }
@@ -47,14 +50,14 @@ impl Rights {
             acls: node.authorizer.acls(&image.acls),
             node: Arc::clone(node),
             image,
-            principal: connection.login.principal().to_owned(),
-            host: connection.peer.ip().to_canonical().to_string(),
+            login: Arc::clone(&connection.login),
+            host: connection.peer.ip().to_canonical(),
         })))
     }
 
     /// Whether whoever speaks on a connection may do everything, whatever entries there are.
     pub(crate) fn are_full_on(node: &NodeState, connection: &Connection) -> bool {
-        connection.is_trusted || node.authorizer.is_free(connection.login.principal())
+        connection.is_trusted || connection.login.names().any(|name| node.authorizer.is_free(name))
     }
 
     /// Whether there is nothing that the client may not do.
@@ -67,11 +70,11 @@ impl Rights {
         self.0.as_ref().is_none_or(|limited| limited.judge(operation, kind, name).is_ok())
     }
 
-    /// Something that the client wants done.
-    fn demand(&self, operation: Operation, kind: ResourceType, name: &str) -> Allowed {
+    /// Something that the client wants done. A denial is logged.
+    pub(crate) fn demand(&self, operation: Operation, kind: ResourceType, name: &str) -> Allowed {
         let Some(limited) = &self.0 else { return Ok(()) };
         limited.judge(operation, kind, name).map_err(|rule| {
-            limited.tell(operation, kind, name, rule);
+            limited.node.audit.denied(limited.asker(), (operation, kind, name), rule);
             refusal(kind)
         })
     }
@@ -126,11 +129,9 @@ impl Rights {
     /// The same for whenever it is asked, by the entries of that time.
     pub(crate) fn topic_filter(&self) -> TopicFilter {
         let Some(limited) = &self.0 else { return TopicFilter::default() };
-        let (node, principal, host) =
-            (Arc::clone(&limited.node), limited.principal.clone(), limited.host.clone());
+        let (node, login, host) = (Arc::clone(&limited.node), Arc::clone(&limited.login), limited.host);
         TopicFilter::new(move |name| {
-            let (acls, asker) =
-                (node.authorizer.acls(&node.image().acls), Asker { principal: &principal, host: &host });
+            let (acls, asker) = (node.authorizer.acls(&node.image().acls), login.asker(host));
             node.authorizer.allows(acls.judge(asker, Operation::Describe, ResourceType::Topic, name))
         })
     }
@@ -146,14 +147,9 @@ impl Rights {
         }
     }
 
-    /// A topic that is described if it is there, and else created.
-    pub(crate) fn use_or_create_topic(&self, name: &str) -> Allowed {
-        let is_there = self.0.as_ref().is_none_or(|limited| limited.image.topic(name).is_some());
-        if is_there {
-            self.demand(Operation::Describe, ResourceType::Topic, name)
-        } else {
-            self.create_topic(name)
-        }
+    /// Like `see_topic`, where a denial fails the request and is therefore logged.
+    pub(crate) fn describe_topic(&self, name: &str) -> Allowed {
+        self.demand(Operation::Describe, ResourceType::Topic, name)
     }
 
     /// Whether the client has a right to the cluster that stands for rights to its parts.
@@ -205,7 +201,7 @@ fn refusal(kind: ResourceType) -> ErrorCode {
 
 impl Limited {
     fn asker(&self) -> Asker<'_> {
-        Asker { principal: &self.principal, host: &self.host }
+        self.login.asker(self.host)
     }
 
     /// Allowed, or why not.
@@ -217,13 +213,5 @@ impl Limited {
     ) -> Result<(), Verdict<'a>> {
         let verdict = self.acls.judge(self.asker(), operation, kind, name);
         if self.node.authorizer.allows(verdict) { Ok(()) } else { Err(verdict) }
-    }
-
-    fn tell(&self, operation: Operation, kind: ResourceType, name: &str, rule: Verdict<'_>) {
-        let Limited { principal, host, .. } = self;
-        let refusal = format!("{principal} {host} {operation:?} {kind:?} {name}");
-        if self.node.authorizer.is_news(&refusal) {
-            tracing::info!(%principal, %host, ?operation, resource = ?kind, %name, %rule, "authorization denied");
-        }
     }
 }

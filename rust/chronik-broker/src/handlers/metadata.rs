@@ -133,10 +133,13 @@ fn asked(request: &MetadataRequest, version: i16) -> Option<Vec<Asked>> {
 /// Takes out of the answer what the client may not know of. Of topics that it named itself it learns that, and not
 /// whether they are there.
 fn withhold(rights: &Rights, topics: &mut Vec<MetadataResponseTopic>, asked_by_id: Option<&[TopicId]>) {
-    let is_seen =
-        |topic: &MetadataResponseTopic| topic.name.as_deref().is_none_or(|name| rights.see_topic(name));
-    let Some(asked_by_id) = asked_by_id else { return topics.retain(is_seen) };
-    for topic in topics.iter_mut().filter(|topic| !is_seen(topic)) {
+    let Some(asked_by_id) = asked_by_id else {
+        return topics.retain(|topic| topic.name.as_deref().is_none_or(|name| rights.see_topic(name)));
+    };
+    let is_denied = |topic: &MetadataResponseTopic| {
+        topic.name.as_deref().is_some_and(|name| rights.describe_topic(name).is_err())
+    };
+    for topic in topics.iter_mut().filter(|topic| is_denied(topic)) {
         let by_id = asked_by_id.contains(&topic.topic_id);
         *topic = MetadataResponseTopic {
             error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,

@@ -2,7 +2,7 @@
 //!
 //! Behaviour: joins, keeps alive and leaves a streams group; the answer leaves when its records are committed. Internal
 //! topics that the application lacks are created first, within the same heartbeat, so that a member gets its tasks at
-//! once.
+//! once. That requires CREATE on the cluster or on all of them; otherwise the status reports them as missing.
 //! Tests: tests/streams_groups.rs.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
@@ -59,8 +59,15 @@ async fn create_internal(context: &Context, topics: Vec<TopicInfo>) -> String {
     let deadline_ms = context.arrived_ms + limits::INTERNAL_CALL_TIMEOUT_MS;
     let broker = &context.broker;
     let image = broker.node.image();
+    let missing: Vec<NewTopic> =
+        topics.into_iter().map(new_topic).filter(|topic| image.topic(&topic.name).is_none()).collect();
+    let names = missing.iter().map(|topic| topic.name.as_str());
+    let denied: Vec<&str> = names.filter(|name| context.rights.create_topic(name).is_err()).collect();
+    if !denied.is_empty() {
+        return format!("Unauthorized to CREATE on topics {}.", denied.join(", "));
+    }
     let (mut problems, mut possible) = (Vec::new(), Vec::new());
-    for topic in topics.into_iter().map(new_topic).filter(|topic| image.topic(&topic.name).is_none()) {
+    for topic in missing {
         match check_new_topic(&image, &topic) {
             Ok(()) => possible.push(topic),
             Err(error) => problems.push((topic.name, error)),

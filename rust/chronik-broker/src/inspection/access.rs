@@ -7,7 +7,7 @@ use chronik_security::{
 };
 use chronik_wire::api::ApiKey;
 
-use crate::authentication::ClusterCredentials;
+use crate::authentication::{ClusterCredentials, Login};
 use crate::authorization::Rights;
 use crate::connection::Connection;
 use crate::internal_rpc::message::ForwardedClient;
@@ -33,6 +33,13 @@ pub fn log_in(
     }
 }
 
+/// The principal under which to serve the HTTP requests of a client whose certificate maps to `principal`.
+pub fn certificate_principal(node: &NodeState, principal: &str) -> String {
+    let login = Login::known(principal, true);
+    node.warn_of_legacy_name(&login);
+    node.forwarded_principal(&login).to_owned()
+}
+
 /// What one client may know of.
 pub struct Visibility(Rights);
 
@@ -51,5 +58,15 @@ impl Visibility {
     /// Whether it may describe the cluster.
     pub fn of_cluster(&self) -> bool {
         self.0.include(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME)
+    }
+
+    /// Like `of_topic`, for a request that fails otherwise: a denial is logged.
+    pub fn authorize_topic(&self, name: &str) -> bool {
+        self.0.describe_topic(name).is_ok()
+    }
+
+    /// Like `of_cluster`, for a request that fails otherwise: a denial is logged.
+    pub fn authorize_cluster(&self) -> bool {
+        self.0.demand(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME).is_ok()
     }
 }

@@ -17,7 +17,7 @@ use crate::response::{Refusal, Response};
 use crate::visit::Visit;
 
 pub(crate) async fn scrape(visit: &Visit<'_>, nodes: &[Box<dyn LocalNode>]) -> Result<Response, Refusal> {
-    if !visit.visibility.of_cluster() {
+    if !visit.visibility.authorize_cluster() {
         return Err(visit.refusal(
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
             "metrics, which require DESCRIBE on the cluster",

@@ -438,7 +438,8 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "sasl.oauthbearer.expected.audience",
-        "The audiences of which a token's `aud` claim must contain at least one.",
+        "The audiences of which a token's `aud` claim must contain at least one. If unset, tokens with an \
+         `aud` claim are rejected.",
     ),
     ("sasl.oauthbearer.expected.issuer", "The value that a token's `iss` claim must have."),
     ("sasl.oauthbearer.jwks.endpoint.refresh.ms", "How often the JSON Web Key Set is downloaded."),

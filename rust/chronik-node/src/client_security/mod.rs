@@ -2,6 +2,7 @@
 
 mod certificates;
 mod key_sets;
+mod principals;
 mod tls;
 
 use std::collections::BTreeMap;

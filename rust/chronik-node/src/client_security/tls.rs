@@ -8,9 +8,8 @@ use chronik_broker::security::{PrincipalRules, SecurityProtocol, option_of, own_
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-use x509_cert::Certificate;
-use x509_cert::der::Decode;
 
+use super::principals::{PrincipalError, Principals};
 use crate::limits;
 use crate::tls::{ClientAuth, Password, Role, Settings, Store, TlsContext, explain_handshake_error};
 
@@ -26,20 +25,14 @@ pub(crate) enum TlsError {
     /// The client did not finish.
     #[error("the TLS handshake timed out after {} s", limits::HANDSHAKE_TIMEOUT.as_secs())]
     Slow,
-    /// Its certificate is trusted and makes it nobody.
-    #[error(
-        "no rule in ssl.principal.mapping.rules matches {0:?}; add DEFAULT to use distinguished names \
-         unchanged"
-    )]
-    Unmapped(String),
-    /// Its certificate is trusted and cannot be read.
-    #[error("cannot read the subject of the client certificate: {0}")]
-    Name(String),
+    /// Its certificate is trusted, but has no principal.
+    #[error(transparent)]
+    Principal(#[from] PrincipalError),
 }
 
 /// TLS of one listener. Files that change are read again, so that certificates are renewed without a restart.
 pub(crate) struct Tls {
-    rules: PrincipalRules,
+    rules: Principals,
     pub(super) context: Arc<TlsContext>,
 }
 
@@ -56,6 +49,7 @@ impl Tls {
         let settings = settings_of(config, listener, protocol)?;
         let rules = option_of(config, listener, "ssl.principal.mapping.rules").unwrap_or("DEFAULT");
         let rules = PrincipalRules::read(rules)
+            .map(Principals::new)
             .map_err(|mistake| format!("ssl.principal.mapping.rules of listener {listener}: {mistake}"))?;
         Ok(Tls { rules, context: Arc::new(TlsContext::read(settings)?) })
     }
@@ -81,12 +75,7 @@ impl Tls {
             _ => TlsError::Handshake(error),
         })?;
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let principal = shown.map(|certificate| {
-            let certificate =
-                Certificate::from_der(certificate).map_err(|error| TlsError::Name(error.to_string()))?;
-            let name = certificate.tbs_certificate.subject.to_string();
-            self.rules.principal(&name).ok_or(TlsError::Unmapped(name))
-        });
+        let principal = shown.map(|certificate| self.rules.of(certificate));
         Ok((stream, principal.transpose()?))
     }
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_broker::security::{
-    ITERATIONS, KEY_SET_URL, Mechanism, SecurityProtocol, TokenIssuer, option_of, salted_password,
+    EXPECTED_AUDIENCE, ITERATIONS, KEY_SET_URL, Mechanism, SecurityProtocol, TokenIssuer, option_of,
+    salted_password,
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_user_scram_credentials::{
@@ -81,7 +82,10 @@ impl Access {
         let issuer = if protocols.iter().any(|protocol| protocol.has_sasl()) && !has_keys {
             let issuer = TokenIssuer::new().ok_or_else(|| uncertified(&NO_RANDOMNESS))?;
             config.insert(KEY_SET_URL.to_owned(), format!("data:,{}", issuer.key_set()));
-            Some(issuer)
+            // A listener that expects no audience rejects tokens that name one.
+            let expects_audience =
+                config.iter().any(|(name, value)| name.ends_with(EXPECTED_AUDIENCE) && !value.is_empty());
+            Some(if expects_audience { issuer.with_audience("kafka") } else { issuer })
         } else {
             None
         };

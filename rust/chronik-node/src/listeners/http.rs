@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tokio::task::{self, LocalSet};
 use tokio::time::{Instant, timeout_at};
 
-use crate::client_security::{ClientSecurity, ListenerSecurity};
+use crate::client_security::{ClientSecurity, ListenerSecurity, TlsError};
 use crate::limits;
 use crate::network::address::HostPort;
 use crate::network::kafka_listeners::ListenerKind;
@@ -165,6 +165,9 @@ async fn serve(mut stream: TcpStream, client: SocketAddr, site: &Site, security:
     let Some(tls) = &security.tls else { return site.serve(&mut stream, client.ip(), None).await };
     match tls.accept(stream).await {
         Ok((mut stream, certified)) => site.serve(&mut stream, client.ip(), certified).await,
-        Err(error) => tracing::debug!(%client, %error, "HTTP connection closed"),
+        Err(error @ (TlsError::Left | TlsError::Slow)) => {
+            tracing::debug!(%client, %error, "HTTP connection closed")
+        }
+        Err(error) => tracing::info!(%client, %error, "HTTP connection closed"),
     }
 }

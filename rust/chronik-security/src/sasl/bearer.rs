@@ -10,15 +10,15 @@ const INVALID_TOKEN: &[u8] = br#"{"status":"invalid_token"}"#;
 /// One login by a token.
 #[derive(Debug, Default)]
 pub(super) struct BearerExchange {
-    refusal: Option<&'static str>,
+    refusal: Option<String>,
     /// Until when the token counts, by the wall clock.
     pub(super) expires_at_ms: Option<i64>,
 }
 
 impl BearerExchange {
     pub(super) fn step(&mut self, message: &[u8], credentials: &dyn Credentials) -> Result<Step, LoginError> {
-        if let Some(reason) = self.refusal {
-            return Err(LoginError::Token(reason));
+        if let Some(reason) = &self.refusal {
+            return Err(LoginError::Token(reason.clone()));
         }
         let (other, token) = parts(message).ok_or(LoginError::Malformed(
             "Authentication failed: invalid OAUTHBEARER client first message",
@@ -34,7 +34,7 @@ impl BearerExchange {
                  token's principal name",
             )),
             Err(reason) => {
-                self.refusal = Some(reason);
+                self.refusal = Some(reason.clone());
                 Ok(Step::ErrorChallenge(INVALID_TOKEN.to_vec(), LoginError::Token(reason)))
             }
         }
@@ -75,12 +75,13 @@ mod tests {
         assert_eq!(good.expires_at_ms, Some(5_000));
         assert_eq!(BearerExchange::default().step(&message("a=alice", 5_000), &users), done);
         assert!(BearerExchange::default().step(&message("a=bob", 5_000), &users).is_err());
+        let expired = LoginError::Token("the token has expired (60 s ago); request a new one".to_owned());
         let mut late = BearerExchange::default();
         assert_eq!(
             late.step(&message("", -60_000), &users),
-            Ok(Step::ErrorChallenge(INVALID_TOKEN.to_vec(), LoginError::Token("the token has expired")))
+            Ok(Step::ErrorChallenge(INVALID_TOKEN.to_vec(), expired.clone()))
         );
-        assert_eq!(late.step(b"\x01", &users), Err(LoginError::Token("the token has expired")));
+        assert_eq!(late.step(b"\x01", &users), Err(expired));
         for broken in [
             &b""[..],
             b"n,,",

@@ -76,8 +76,8 @@ pub trait Credentials {
     fn token_rules(&self) -> Option<&TokenRules>;
     /// The time by the clock on the wall, in milliseconds since 1970.
     fn wall_ms(&self) -> i64;
-    /// A salt for a user that does not exist, the same each time, so that nobody learns who does.
-    fn salt_of_nobody(&self, user: &str) -> Vec<u8>;
+    /// The [`decoy_credential`](crate::decoy_credential) of a user that does not exist.
+    fn decoy_credential(&self, user: &str, mechanism: Mechanism) -> ScramCredential;
 }
 
 /// Why a client is not let in. The text is for the client; it does not say which part was wrong.
@@ -94,7 +94,7 @@ pub enum LoginError {
     WrongProof(&'static str),
     /// The token does not count.
     #[error("Authentication failed: invalid token: {0}")]
-    Token(&'static str),
+    Token(String),
 }
 
 /// Where a login stands after a token.
@@ -196,8 +196,8 @@ pub(crate) mod tests {
             0
         }
 
-        fn salt_of_nobody(&self, user: &str) -> Vec<u8> {
-            format!("salt of {user}").into_bytes()
+        fn decoy_credential(&self, user: &str, _: Mechanism) -> ScramCredential {
+            scram::decoy_credential(&self.keys.values().collect::<Vec<_>>(), user)
         }
     }
 

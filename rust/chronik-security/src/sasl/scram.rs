@@ -14,8 +14,6 @@ use crate::USER;
 
 /// How often a password may be hashed, as in Kafka.
 pub const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
-/// Length of a salt in bytes, half of a SHA-256 hash.
-const SALT_BYTES: usize = 16;
 /// What every GS2 header of a client without channel binding begins with.
 const NO_BINDING: &str = "n,";
 /// The extension by which a client says that its name is the id of a delegation token.
@@ -43,9 +41,39 @@ pub fn credential_of_salted(
     }
 }
 
-/// A salt that depends on a secret and a user, for users that do not exist.
-pub fn salt_of(secret: &[u8], user: &str) -> Vec<u8> {
-    Hash::of(Mechanism::ScramSha256).hmac(secret, user.as_bytes()).split_off(SALT_BYTES)
+/// The salt and iteration count to show for a user that does not exist; the keys are empty.
+///
+/// Tools differ in the salts that they choose, so the decoy imitates one of the `existing` credentials of the mechanism.
+/// It is the same on every node and at every attempt.
+pub fn decoy_credential(existing: &[&ScramCredential], user: &str) -> ScramCredential {
+    // Every node knows this key, and no unauthenticated client does.
+    let secret = existing.first().map_or(&[][..], |credential| &credential.server_key);
+    let block =
+        |index: usize| Hash::of(Mechanism::ScramSha512).hmac(secret, format!("{index} {user}").as_bytes());
+    let mut bytes = (0..).flat_map(block);
+    let mut number = || bytes.by_ref().take(16).fold(0_u128, |number, byte| (number << 8) | u128::from(byte));
+    let model = existing.get((number() % existing.len().max(1) as u128) as usize);
+    let is_base_36 = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'z');
+    let salt = match model.filter(|model| !model.salt.iter().all(is_base_36)) {
+        Some(model) => bytes.take(model.salt.len()).collect(),
+        None => {
+            // Kafka's tools write a 130-bit number in base 36. Its last digit is drawn separately, to fit in a `u128`.
+            let (mut rest, last) = (number() % (u128::MAX / 9), number() % 36);
+            let mut digits = vec![last];
+            while rest > 0 {
+                digits.push(rest % 36);
+                rest /= 36;
+            }
+            digits
+                .iter()
+                .rev()
+                .filter_map(|digit| char::from_digit(*digit as u32, 36))
+                .map(|c| c as u8)
+                .collect()
+        }
+    };
+    let iterations = model.map_or(*ITERATIONS.start(), |model| model.iterations);
+    ScramCredential { salt, iterations, stored_key: Vec::new(), server_key: Vec::new() }
 }
 
 /// Whether this is what is kept of a password.
@@ -156,9 +184,9 @@ impl ScramExchange {
             ));
         }
         let by_token = fields.any(|extension| extension.eq_ignore_ascii_case(BY_TOKEN));
-        let (salt, iterations) = match self.account(&user, by_token, credentials) {
-            Some(Account { keys, .. }) => (keys.salt, keys.iterations),
-            None => (credentials.salt_of_nobody(&user), *ITERATIONS.start()),
+        let ScramCredential { salt, iterations, .. } = match self.account(&user, by_token, credentials) {
+            Some(account) => account.keys,
+            None => credentials.decoy_credential(&user, self.mechanism),
         };
         let nonce = format!("{nonce}{}", self.nonce);
         let answer = format!("r={nonce},s={},i={iterations}", BASE64.encode(salt));
@@ -266,6 +294,24 @@ mod tests {
             let refused = exchange.step(last.as_bytes(), &users).unwrap_err();
             assert_eq!(refused, LoginError::WrongProof("SCRAM-SHA-512"));
         }
+    }
+
+    #[test]
+    fn the_decoy_of_an_unknown_user_looks_like_an_existing_credential() {
+        let by_java = credential_of(Mechanism::ScramSha256, "tiger", b"1h4kz0c9x7w2m5qj8r3t6v0bna", 2);
+        let binary = credential_of(Mechanism::ScramSha256, "tiger", &[0xff; 100], 3);
+        let users = (0..200).map(|number| format!("user-{number}"));
+        let mut lengths = std::collections::BTreeSet::new();
+        for user in users {
+            let decoy = decoy_credential(&[&by_java, &binary], &user);
+            assert_eq!(decoy, decoy_credential(&[&by_java, &binary], &user));
+            assert_ne!(decoy.salt, decoy_credential(&[&binary, &by_java], &user).salt, "depends on a secret");
+            let is_text = decoy.salt.iter().all(u8::is_ascii_alphanumeric);
+            assert_eq!(decoy.iterations, if is_text { 2 } else { 3 });
+            assert!(decoy.salt.len() != 26 || decoy.salt[0] == b'1', "more than 130 bits");
+            lengths.insert(decoy.salt.len());
+        }
+        assert_eq!(lengths.range(25..).copied().collect::<Vec<_>>(), [25, 26, 100]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
-use serde_json::json;
+use serde_json::{Value, json};
 
 const KEY_ID: &str = "chronik";
 /// Bytes of a coordinate on P-256.
@@ -14,6 +14,7 @@ const COORDINATE_BYTES: usize = 32;
 pub struct TokenIssuer {
     key: EcdsaKeyPair,
     random: SystemRandom,
+    audience: Option<String>,
 }
 
 impl TokenIssuer {
@@ -23,7 +24,12 @@ impl TokenIssuer {
         let document = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).ok()?;
         let key =
             EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, document.as_ref(), &random).ok()?;
-        Some(TokenIssuer { key, random })
+        Some(TokenIssuer { key, random, audience: None })
+    }
+
+    /// Adds an `aud` claim to its tokens. A listener that expects no audience rejects such tokens.
+    pub fn with_audience(self, audience: &str) -> TokenIssuer {
+        TokenIssuer { audience: Some(audience.to_owned()), ..self }
     }
 
     /// Its JSON Web Key Set.
@@ -37,12 +43,17 @@ impl TokenIssuer {
 
     /// A token for a user, by the wall clock; `None` if the system gives no random bytes.
     pub fn token(&self, user: &str, issued_at_ms: i64, expires_at_ms: i64) -> Option<String> {
-        let header = json!({"alg": "ES256", "typ": "JWT", "kid": KEY_ID}).to_string();
         let seconds = |ms: i64| ms.div_euclid(1_000);
-        let claims = json!({
-            "sub": user, "iss": "chronik", "aud": "kafka", "iat": seconds(issued_at_ms), "exp": seconds(expires_at_ms),
-        });
-        let signed = format!("{}.{}", BASE64.encode(header), BASE64.encode(claims.to_string()));
+        let mut claims = json!({"sub": user, "iss": "chronik", "iat": seconds(issued_at_ms), "exp": seconds(expires_at_ms)});
+        if let Some(audience) = &self.audience {
+            claims["aud"] = audience.as_str().into();
+        }
+        self.sign(&json!({"alg": "ES256", "typ": "JWT", "kid": KEY_ID}), &claims)
+    }
+
+    /// A token with any header and claims, signed with ES256; `None` if the system gives no random bytes.
+    pub fn sign(&self, header: &Value, claims: &Value) -> Option<String> {
+        let signed = format!("{}.{}", BASE64.encode(header.to_string()), BASE64.encode(claims.to_string()));
         let signature = self.key.sign(&self.random, signed.as_bytes()).ok()?;
         Some(format!("{signed}.{}", BASE64.encode(signature)))
     }

@@ -1,15 +1,27 @@
 //! The keys that tokens are signed with, as their issuer publishes them (JWKS, RFC 7517).
 
 use std::fmt::Debug;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use ring::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey};
+use ring::signature::{
+    self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
+};
 use serde::Deserialize;
+use serde_json::Value;
+
+use crate::limits::KEYS_MAX;
+use crate::printable::Printable;
 
 /// The first byte of a point on a curve that has both coordinates.
 const UNCOMPRESSED: u8 = 4;
+/// RFC 7518, section 3.3, sets the minimum, and `ring` the maximum.
+const RSA_BITS: RangeInclusive<usize> = 2_048..=8_192;
+/// The signature algorithms of RFC 7518 and RFC 8037 that `ring` implements. It lacks ES512.
+const ALGORITHMS: [&str; 10] =
+    ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA", "Ed25519"];
 
 /// Where a listener's keys come from. It is asked at every login: a connection outlives the keys that it began with.
 pub trait KeySource: Debug + Send + Sync {
@@ -22,26 +34,86 @@ pub trait KeySource: Debug + Send + Sync {
 
 /// The keys of one issuer; by default none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct KeySet(Arc<[SigningKey]>);
+pub struct KeySet(Arc<[Entry]>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Entry {
+    id: Option<String>,
+    /// The key, or why it cannot verify tokens. Such a key does not invalidate the set (RFC 7517, section 5).
+    key: Result<SigningKey, String>,
+}
 
 impl KeySet {
-    /// Reads a JSON Web Key Set.
+    /// Reads a JSON Web Key Set. It may contain no usable key: that is how an issuer withdraws its last one.
     ///
     /// # Errors
-    /// It is none, or has no key that can be used.
+    /// The text is not a key set.
     pub fn read(text: &str) -> Result<KeySet, String> {
-        read_key_set(text.trim_start_matches('\u{feff}')).map(|keys| KeySet(keys.into()))
+        #[derive(Deserialize)]
+        struct PublishedSet {
+            keys: Vec<Value>,
+        }
+        let set: PublishedSet = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+            .map_err(|error| format!("is not a valid JSON Web Key Set: {error}"))?;
+        if set.keys.len() > KEYS_MAX {
+            return Err(format!("has {} keys; at most {KEYS_MAX} are supported", set.keys.len()));
+        }
+        let entry = |key: Value| Entry {
+            id: key.get("kid").and_then(Value::as_str).map(str::to_owned),
+            key: serde_json::from_value::<Published>(key)
+                .map_err(|_| "it has a missing or mistyped parameter".to_owned())
+                .and_then(Published::read),
+        };
+        Ok(KeySet(set.keys.into_iter().map(entry).collect()))
     }
 
-    /// Whether one of them has made a signature.
-    pub(super) fn has_signed(
+    /// Checks that the set can verify any token at all.
+    ///
+    /// # Errors
+    /// It has no usable key.
+    pub fn check_usable(&self) -> Result<(), String> {
+        if self.0.iter().any(|entry| entry.key.is_ok()) {
+            return Ok(());
+        }
+        let first = self.0.first().and_then(|entry| entry.key.as_ref().err());
+        let detail = first.map(|reason| format!("; the first key is ignored because {reason}"));
+        Err(format!("has no RSA, P-256, P-384 or Ed25519 signing key{}", detail.unwrap_or_default()))
+    }
+
+    /// Verifies a signature with the key `id`, or with every key if the token names none.
+    pub(super) fn verify(
         &self,
         id: Option<&str>,
         algorithm: &str,
         text: &[u8],
         signature: &[u8],
-    ) -> bool {
-        self.0.iter().any(|key| key.may_be(id) && key.has_signed(algorithm, text, signature))
+    ) -> Result<(), String> {
+        if !ALGORITHMS.contains(&algorithm) {
+            return Err(format!(
+                "signature algorithm \"{}\" is not supported; use one of {}",
+                Printable(algorithm),
+                ALGORITHMS.join(", ")
+            ));
+        }
+        let candidates =
+            self.0.iter().filter(|entry| id.is_none() || entry.id.is_none() || entry.id.as_deref() == id);
+        let mut keys = candidates.filter_map(|entry| entry.key.as_ref().ok());
+        if keys.any(|key| key.has_signed(algorithm, text, signature)) {
+            return Ok(());
+        }
+        let Some(id) = id else { return Err("the signature does not match any key in the JWKS".to_owned()) };
+        let named = self.0.iter().find(|entry| entry.id.as_deref() == Some(id));
+        let id = Printable(id);
+        Err(match named.map(|entry| &entry.key) {
+            None => {
+                format!("the JWKS has no key \"{id}\"; check that the token comes from the configured issuer")
+            }
+            Some(Err(reason)) => format!("key \"{id}\" of the JWKS is ignored because {reason}"),
+            Some(Ok(SigningKey { algorithm: Some(own), .. })) if own != algorithm => {
+                format!("the token is signed with {algorithm}, but key \"{id}\" of the JWKS is for {own}")
+            }
+            Some(Ok(_)) => format!("the signature does not match any key in the JWKS (key id \"{id}\")"),
+        })
     }
 }
 
@@ -54,7 +126,8 @@ impl KeySource for KeySet {
 /// A key by which signatures are checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct SigningKey {
-    id: Option<String>,
+    /// The only algorithm that the issuer uses it with, if stated.
+    algorithm: Option<String>,
     numbers: Numbers,
 }
 
@@ -63,20 +136,17 @@ enum Numbers {
     Rsa { n: Vec<u8>, e: Vec<u8> },
     P256(Vec<u8>),
     P384(Vec<u8>),
-}
-
-#[derive(Deserialize)]
-struct PublishedSet {
-    keys: Vec<Published>,
+    Ed25519(Vec<u8>),
 }
 
 /// A key as it is published; what it has depends on its type.
 #[derive(Deserialize)]
 struct Published {
     kty: String,
-    kid: Option<String>,
     #[serde(rename = "use")]
     purpose: Option<String>,
+    key_ops: Option<Vec<String>>,
+    alg: Option<String>,
     crv: Option<String>,
     n: Option<String>,
     e: Option<String>,
@@ -84,55 +154,75 @@ struct Published {
     y: Option<String>,
 }
 
-/// The keys of a set that sign tokens. Others are left out, as issuers publish what they like.
-fn read_key_set(text: &str) -> Result<Vec<SigningKey>, String> {
-    let set: PublishedSet =
-        serde_json::from_str(text).map_err(|error| format!("is not a valid JSON Web Key Set: {error}"))?;
-    let signs = |key: &Published| key.purpose.as_deref().is_none_or(|purpose| purpose == "sig");
-    let keys: Vec<SigningKey> = set.keys.into_iter().filter(signs).filter_map(Published::read).collect();
-    if keys.is_empty() {
-        return Err("has no RSA, P-256 or P-384 signing key".to_owned());
+impl Published {
+    fn read(self) -> Result<SigningKey, String> {
+        if let Some(purpose) = self.purpose.as_deref().filter(|purpose| *purpose != "sig") {
+            return Err(format!("its use is \"{}\" instead of \"sig\"", Printable(purpose)));
+        }
+        if self.key_ops.as_ref().is_some_and(|operations| !operations.iter().any(|one| one == "verify")) {
+            return Err("its key_ops do not include \"verify\"".to_owned());
+        }
+        if let Some(algorithm) = self.alg.as_deref().filter(|algorithm| !ALGORITHMS.contains(algorithm)) {
+            return Err(format!("its algorithm \"{}\" is not supported", Printable(algorithm)));
+        }
+        let numbers = match (self.kty.as_str(), self.crv.as_deref()) {
+            ("RSA", _) => {
+                let (n, e) = (integer("n", self.n.as_deref())?, integer("e", self.e.as_deref())?);
+                let bits = n.len() * 8 - n.first().map_or(0, |first| first.leading_zeros() as usize);
+                // Like `ring`, count whole bytes: some generators produce a modulus of 2,047 bits.
+                if !RSA_BITS.contains(&(n.len() * 8)) {
+                    return Err(format!("its modulus has {bits} bits instead of 2048 to 8192"));
+                }
+                Numbers::Rsa { n, e }
+            }
+            ("EC", Some("P-256")) => Numbers::P256(self.point(32)?),
+            ("EC", Some("P-384")) => Numbers::P384(self.point(48)?),
+            ("OKP", Some("Ed25519")) => Numbers::Ed25519(fixed_width("x", self.x.as_deref(), 32)?),
+            (kind, curve) => {
+                return Err(format!("its type \"{}\" is not supported", Printable(curve.unwrap_or(kind))));
+            }
+        };
+        Ok(SigningKey { algorithm: self.alg, numbers })
     }
-    Ok(keys)
+
+    fn point(&self, width: usize) -> Result<Vec<u8>, String> {
+        let (x, y) =
+            (fixed_width("x", self.x.as_deref(), width)?, fixed_width("y", self.y.as_deref(), width)?);
+        Ok([vec![UNCOMPRESSED], x, y].concat())
+    }
 }
 
-impl Published {
-    fn read(self) -> Option<SigningKey> {
-        let number = |text: &Option<String>| BASE64.decode(text.as_deref()?).ok();
-        let point = || Some([vec![UNCOMPRESSED], number(&self.x)?, number(&self.y)?].concat());
-        let numbers = match (self.kty.as_str(), self.crv.as_deref()) {
-            ("RSA", _) => Numbers::Rsa { n: number(&self.n)?, e: number(&self.e)? },
-            ("EC", Some("P-256")) => Numbers::P256(point()?),
-            ("EC", Some("P-384")) => Numbers::P384(point()?),
-            _ => return None,
-        };
-        Some(SigningKey { id: self.kid, numbers })
-    }
+/// A big-endian number without leading zeros. Contrary to RFC 7518, issuers publish numbers with base64 padding, in the
+/// standard alphabet, or with a sign byte; Kafka accepts all of these.
+fn integer(name: &str, text: Option<&str>) -> Result<Vec<u8>, String> {
+    let text = text.map(|text| text.trim_end_matches('=').replace('+', "-").replace('/', "_"));
+    let bytes = text.and_then(|text| BASE64.decode(text).ok());
+    let bytes = bytes.ok_or_else(|| format!("its parameter {name} is missing or not base64url"))?;
+    Ok(bytes.into_iter().skip_while(|byte| *byte == 0).collect())
+}
+
+fn fixed_width(name: &str, text: Option<&str>, width: usize) -> Result<Vec<u8>, String> {
+    let number = integer(name, text)?;
+    let zeros = width.checked_sub(number.len()).ok_or_else(|| format!("its parameter {name} is too long"))?;
+    Ok([vec![0; zeros], number].concat())
 }
 
 impl SigningKey {
-    /// Whether a token that names this key, or none, may be signed with it.
-    fn may_be(&self, id: Option<&str>) -> bool {
-        id.is_none() || self.id.is_none() || self.id.as_deref() == id
-    }
-
     /// Whether this key has made a signature, by an algorithm that goes with it.
     fn has_signed(&self, algorithm: &str, text: &[u8], signature: &[u8]) -> bool {
-        match &self.numbers {
-            Numbers::Rsa { n, e } => rsa(algorithm).is_some_and(|parameters| {
+        let verify = |parameters: &'static dyn VerificationAlgorithm, key: &[u8]| {
+            UnparsedPublicKey::new(parameters, key).verify(text, signature).is_ok()
+        };
+        match (&self.numbers, algorithm) {
+            // Both names denote the same algorithm for this key.
+            (Numbers::Ed25519(key), "EdDSA" | "Ed25519") => verify(&signature::ED25519, key),
+            _ if self.algorithm.as_ref().is_some_and(|own| own != algorithm) => false,
+            (Numbers::Rsa { n, e }, _) => rsa(algorithm).is_some_and(|parameters| {
                 RsaPublicKeyComponents { n, e }.verify(parameters, text, signature).is_ok()
             }),
-            Numbers::P256(point) if algorithm == "ES256" => {
-                UnparsedPublicKey::new(&signature::ECDSA_P256_SHA256_FIXED, point)
-                    .verify(text, signature)
-                    .is_ok()
-            }
-            Numbers::P384(point) if algorithm == "ES384" => {
-                UnparsedPublicKey::new(&signature::ECDSA_P384_SHA384_FIXED, point)
-                    .verify(text, signature)
-                    .is_ok()
-            }
-            Numbers::P256(_) | Numbers::P384(_) => false,
+            (Numbers::P256(point), "ES256") => verify(&signature::ECDSA_P256_SHA256_FIXED, point),
+            (Numbers::P384(point), "ES384") => verify(&signature::ECDSA_P384_SHA384_FIXED, point),
+            _ => false,
         }
     }
 }
@@ -151,6 +241,10 @@ fn rsa(algorithm: &str) -> Option<&'static RsaParameters> {
 
 #[cfg(test)]
 mod tests {
+    use base64::engine::general_purpose::{STANDARD, URL_SAFE};
+    use ring::signature::{Ed25519KeyPair, KeyPair};
+    use serde_json::json;
+
     use super::*;
 
     /// The example of RFC 7515, appendix A.2.
@@ -158,15 +252,58 @@ mod tests {
     const SIGNED: &str = "eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJqb2UiLA0KICJleHAiOjEzMDA4MTkzODAsDQogImh0dHA6Ly9leGFtcGxlLmNvbS9pc19yb290Ijp0cnVlfQ";
     const SIGNATURE: &str = "cC4hiUPoj9Eetdgtv3hF80EGrhuB__dzERat0XF9g2VtQgr9PJbu3XOiZj5RZmh7AAuHIm4Bh-0Qc_lF5YKt_O8W2Fp5jujGbds9uJdbF9CUAr7t1dnZcAcQjbKBYNX4BAynRFdiuB--f_nZLgrnbyTyWzO75vRK5h6xBArLIARNPvkSjtQBMHlb1L07Qe7K0GarZRmB_eSN9383LcOLn6_dO--xi12jzDwusC-eOkHWEsqtFZESc6BfI7noOPqvhJ1phCnvWh6IeYI2w9QOYEUipUTI8np6LbgGY9Fs98rqVt5AXLIhWkWywlVmtVrBp0igcN_IoypGlUPQGe77Rw";
 
+    /// Verifies the example with its key, after changing some of the key's parameters.
+    fn verify_with(changes: &Value) -> Result<(), String> {
+        let mut key: Value = serde_json::from_str(KEY).unwrap();
+        key["kid"] = "a".into();
+        key.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+        let keys = KeySet::read(&json!({"keys": [7, {"kty": []}, key]}).to_string()).unwrap();
+        keys.verify(Some("a"), "RS256", SIGNED.as_bytes(), &BASE64.decode(SIGNATURE).unwrap())
+    }
+
     #[test]
     fn the_signature_of_the_rfc_is_known_and_no_other() {
-        let keys = read_key_set(&format!(r#"{{"keys":[{KEY},{{"kty":"oct","k":"AA"}}]}}"#)).unwrap();
+        let keys = KeySet::read(&format!(r#"{{"keys":[{KEY},{{"kty":"oct","k":"AA"}}]}}"#)).unwrap();
         let signature = BASE64.decode(SIGNATURE).unwrap();
-        assert_eq!(keys.len(), 1);
-        assert!(keys[0].has_signed("RS256", SIGNED.as_bytes(), &signature));
-        assert!(!keys[0].has_signed("RS512", SIGNED.as_bytes(), &signature));
-        assert!(!keys[0].has_signed("ES256", SIGNED.as_bytes(), &signature));
-        assert!(!keys[0].has_signed("RS256", &SIGNED.as_bytes()[1..], &signature));
+        assert_eq!(keys.verify(None, "RS256", SIGNED.as_bytes(), &signature), Ok(()));
+        for algorithm in ["RS512", "ES256", "ES512", "HS256"] {
+            assert!(keys.verify(None, algorithm, SIGNED.as_bytes(), &signature).is_err());
+        }
+        assert!(keys.verify(None, "RS256", &SIGNED.as_bytes()[1..], &signature).is_err());
+    }
+
+    #[test]
+    fn a_modulus_may_be_padded_or_have_a_sign_byte() {
+        let key: Value = serde_json::from_str(KEY).unwrap();
+        let n = BASE64.decode(key["n"].as_str().unwrap()).unwrap();
+        for n in [URL_SAFE.encode(&n), STANDARD.encode(&n), BASE64.encode([&[0], &n[..]].concat())] {
+            assert_eq!(verify_with(&json!({"n": n, "key_ops": ["verify"], "alg": "RS256"})), Ok(()), "{n}");
+        }
+    }
+
+    #[test]
+    fn the_error_explains_why_a_key_is_not_used() {
+        for (changes, reason) in [
+            (json!({"use": "enc"}), "its use is \"enc\""),
+            (json!({"key_ops": ["encrypt"]}), "key_ops"),
+            (json!({"alg": "RSA-OAEP"}), "algorithm \"RSA-OAEP\""),
+            (json!({"alg": "PS256"}), "is for PS256"),
+            (json!({"n": "AQAB"}), "17 bits"),
+            (json!({"kty": "EC", "crv": "P-521"}), "type \"P-521\""),
+            (json!({"kid": "b"}), "has no key \"a\""),
+        ] {
+            let error = verify_with(&changes).unwrap_err();
+            assert!(error.contains(reason), "{error}");
+        }
+    }
+
+    #[test]
+    fn an_ed25519_key_verifies_eddsa() {
+        let pair = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap();
+        let key = json!({"kty": "OKP", "crv": "Ed25519", "x": BASE64.encode(pair.public_key())});
+        let keys = KeySet::read(&json!({"keys": [key]}).to_string()).unwrap();
+        assert_eq!(keys.verify(None, "EdDSA", b"text", pair.sign(b"text").as_ref()), Ok(()));
+        assert!(keys.verify(None, "EdDSA", b"other", pair.sign(b"text").as_ref()).is_err());
     }
 
     #[test]
@@ -174,7 +311,7 @@ mod tests {
         for (text, says) in
             [("", "not a valid JSON Web Key Set"), ("{}", "missing field"), (r#"{"keys":[]}"#, "signing key")]
         {
-            let mistake = read_key_set(text).unwrap_err();
+            let mistake = KeySet::read(text).and_then(|keys| keys.check_usable()).unwrap_err();
             assert!(mistake.contains(says), "{mistake}");
         }
     }

@@ -1,5 +1,6 @@
 //! Tokens that somebody else has signed (JWT, RFC 7519): whether one counts, who its bearer is, and until when.
 
+mod claims;
 mod issuer;
 mod keys;
 
@@ -10,10 +11,12 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
+use self::claims::Claims;
 pub use self::issuer::TokenIssuer;
 pub use self::keys::{KeySet, KeySource};
+use crate::printable::Printable;
 use crate::protocol::mechanism_option_of;
 use crate::sasl::Mechanism;
 
@@ -21,6 +24,9 @@ use crate::sasl::Mechanism;
 pub const KEY_SET_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 /// Whether tokens without a signature are taken, by which anybody is whoever it likes.
 pub const UNSECURED_TOKENS: &str = "chronik.sasl.oauthbearer.unsecured";
+/// The audiences that a listener accepts.
+pub const EXPECTED_AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
+const EXPECTED_ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 const DEFAULT_SKEW_SECONDS: i64 = 30;
 
 /// Opens the key set behind an address.
@@ -40,16 +46,18 @@ pub struct TokenRules {
 
 /// A token that counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Bearer {
-    pub(crate) user: String,
+pub struct Bearer {
+    /// The name of its subject.
+    pub user: String,
     /// By the wall clock.
-    pub(crate) expires_at_ms: i64,
+    pub expires_at_ms: i64,
 }
 
 #[derive(Deserialize)]
 struct Header {
     alg: String,
     kid: Option<String>,
+    crit: Option<Value>,
 }
 
 impl TokenRules {
@@ -79,11 +87,11 @@ impl TokenRules {
             }
         };
         let skew = option("sasl.oauthbearer.clock.skew.seconds").and_then(|text| text.parse().ok());
-        let audiences = option("sasl.oauthbearer.expected.audience").unwrap_or_default();
+        let audiences = option(EXPECTED_AUDIENCE).unwrap_or_default();
         Ok(TokenRules {
             keys,
             takes_unsecured,
-            issuer: option("sasl.oauthbearer.expected.issuer").map(str::to_owned),
+            issuer: option(EXPECTED_ISSUER).map(str::to_owned),
             audiences: audiences
                 .split(',')
                 .map(str::trim)
@@ -103,53 +111,99 @@ impl TokenRules {
     /// Who bears a token at this moment of the wall clock.
     ///
     /// # Errors
-    /// Why it does not count.
-    pub(crate) fn judge(&self, token: &str, now_ms: i64) -> Result<Bearer, &'static str> {
+    /// Why the token is invalid. The message can contain single claims, but never the token.
+    pub fn judge(&self, token: &str, now_ms: i64) -> Result<Bearer, String> {
         let (signed, signature) = token.rsplit_once('.').ok_or("the token is not a signed JWT")?;
         let (header, claims) = signed.split_once('.').ok_or("the token is not a signed JWT")?;
         let header: Header = part(header).ok_or("cannot decode the JWT header")?;
         let signature = BASE64.decode(signature).map_err(|_| "cannot decode the JWT signature")?;
+        // No extension is implemented, so every critical one is unknown (RFC 7515, section 4.1.11).
+        if let Some(extensions) = header.crit {
+            return Err(format!(
+                "the token requires the unsupported extensions {} (crit header); issue it without them",
+                Printable(&extensions.to_string())
+            ));
+        }
         let is_unsecured = self.takes_unsecured && header.alg == "none" && signature.is_empty();
-        let key_id = header.kid.as_deref();
-        if !is_unsecured
-            && !self.keys.current().has_signed(key_id, &header.alg, signed.as_bytes(), &signature)
-        {
-            self.keys.on_unknown_key();
-            return Err("the signature does not match any key in the JWKS");
+        if !is_unsecured {
+            let keys = self.keys.current();
+            keys.verify(header.kid.as_deref(), &header.alg, signed.as_bytes(), &signature)
+                .inspect_err(|_| self.keys.on_unknown_key())?;
         }
-        let claims: Map<String, Value> = part(claims).ok_or("cannot decode the JWT claims")?;
-        let expires_at_ms = time_of(&claims, "exp").ok_or("the token has no expiration time (exp claim)")?;
-        let issued_at_ms = time_of(&claims, "iat");
-        if issued_at_ms.is_none() && !is_unsecured {
-            return Err("the token has no issue time (iat claim)");
+        let claims: Claims = part(claims).ok_or("cannot decode the JWT claims")?;
+        let expires_at_ms = self.check_times(&claims, now_ms, is_unsecured)?;
+        self.check_issuer(&claims)?;
+        // Kafka ignores the audience of unsigned tokens, and whoever can create one can choose it.
+        if !is_unsecured || !self.audiences.is_empty() {
+            self.check_audience(&claims)?;
         }
-        if now_ms >= expires_at_ms.saturating_add(self.skew_ms) {
-            return Err("the token has expired");
+        // Kafka checks the types of all registered claims, including those that it does not use.
+        claims.text("jti")?;
+        claims.text("sub")?;
+        // The characters that Java's `String.trim` removes.
+        let user = claims.text(&self.user_claim)?.unwrap_or_default().trim_matches(|c| c <= ' ');
+        if user.is_empty() {
+            return Err(format!(
+                "the token's {} claim is missing or blank; set sasl.oauthbearer.sub.claim.name to the claim \
+                 that holds the user name",
+                self.user_claim
+            ));
         }
-        let from_ms = time_of(&claims, "nbf").max(issued_at_ms.filter(|_| is_unsecured));
-        if from_ms.is_some_and(|from_ms| now_ms.saturating_add(self.skew_ms) < from_ms) {
-            return Err("the token is not valid yet (nbf or iat claim)");
-        }
-        let text = |name: &str| claims.get(name).and_then(Value::as_str);
-        if self.issuer.is_some() && text("iss") != self.issuer.as_deref() {
-            return Err("the issuer does not match sasl.oauthbearer.expected.issuer");
-        }
-        if !self.audiences.is_empty() && !self.is_for_us(claims.get("aud")) {
-            return Err("the audience does not match sasl.oauthbearer.expected.audience");
-        }
-        let user = text(&self.user_claim)
-            .filter(|user| !user.is_empty())
-            .ok_or("the token has no subject (see sasl.oauthbearer.sub.claim.name)")?;
         Ok(Bearer { user: user.to_owned(), expires_at_ms })
     }
 
-    fn is_for_us(&self, audience: Option<&Value>) -> bool {
-        let is_ours =
-            |one: &Value| one.as_str().is_some_and(|one| self.audiences.iter().any(|own| own == one));
-        match audience {
-            Some(Value::Array(all)) => all.iter().any(is_ours),
-            Some(one) => is_ours(one),
-            None => false,
+    /// Returns when the token expires.
+    fn check_times(&self, claims: &Claims, now_ms: i64, is_unsecured: bool) -> Result<i64, String> {
+        let expires_at_ms = claims.time_ms("exp")?.ok_or("the token has no expiration time (exp claim)")?;
+        let issued_at_ms = claims.time_ms("iat")?;
+        if issued_at_ms.is_none_or(i64::is_negative) && !is_unsecured {
+            return Err("the token has no valid issue time (iat claim)".to_owned());
+        }
+        if now_ms >= expires_at_ms.saturating_add(self.skew_ms) {
+            let seconds = now_ms.saturating_sub(expires_at_ms) / 1_000;
+            return Err(format!("the token has expired ({seconds} s ago); request a new one"));
+        }
+        let from_ms = claims.time_ms("nbf")?.max(issued_at_ms.filter(|_| is_unsecured));
+        if let Some(from_ms) = from_ms.filter(|from_ms| now_ms.saturating_add(self.skew_ms) < *from_ms) {
+            return Err(format!(
+                "the token is not valid for another {} s (nbf or iat claim); check the clocks of the issuer and \
+                 the broker",
+                from_ms.saturating_sub(now_ms) / 1_000
+            ));
+        }
+        Ok(expires_at_ms)
+    }
+
+    fn check_issuer(&self, claims: &Claims) -> Result<(), String> {
+        match (claims.text("iss")?, &self.issuer) {
+            (None, Some(_)) => {
+                Err(format!("the token has no issuer (iss claim), but {EXPECTED_ISSUER} is set"))
+            }
+            (Some(issuer), Some(expected)) if issuer != expected => Err(format!(
+                "token issuer \"{}\" does not match \"{expected}\" ({EXPECTED_ISSUER})",
+                Printable(issuer)
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// A token that names audiences is valid only for them, even if none is configured (RFC 7519, section 4.1.3).
+    fn check_audience(&self, claims: &Claims) -> Result<(), String> {
+        let expected = &self.audiences;
+        match claims.audiences()? {
+            None if expected.is_empty() => Ok(()),
+            None => Err(format!("the token has no audience (aud claim), but {EXPECTED_AUDIENCE} is set")),
+            Some(found) if expected.iter().any(|own| found.contains(&own.as_str())) => Ok(()),
+            Some(found) => {
+                let found = format!("token audience \"{}\"", Printable(&found.join(",")));
+                Err(if expected.is_empty() {
+                    format!(
+                        "{found} is not expected; if it denotes this cluster, set {EXPECTED_AUDIENCE} to it"
+                    )
+                } else {
+                    format!("{found} does not match \"{}\" ({EXPECTED_AUDIENCE})", expected.join(","))
+                })
+            }
         }
     }
 }
@@ -157,13 +211,6 @@ impl TokenRules {
 /// A part of a token.
 fn part<T: DeserializeOwned>(text: &str) -> Option<T> {
     serde_json::from_slice(&BASE64.decode(text).ok()?).ok()
-}
-
-/// A claim in seconds since 1970, perhaps with a fraction, in milliseconds.
-fn time_of(claims: &Map<String, Value>, name: &str) -> Option<i64> {
-    let seconds = claims.get(name)?;
-    let whole = seconds.as_i64().map(|seconds| seconds.saturating_mul(1_000));
-    whole.or_else(|| seconds.as_f64().map(|seconds| (seconds * 1_000.0) as i64))
 }
 
 #[cfg(test)]
@@ -179,6 +226,11 @@ pub(crate) mod tests {
         TokenRules::read(&config, "X", &|_| Ok(Arc::new(KeySet::read(&issuer.key_set())?))).unwrap()
     }
 
+    #[track_caller]
+    fn assert_rejected<T: std::fmt::Debug>(result: Result<T, String>, reason: &str) {
+        assert!(result.as_ref().is_err_and(|error| error.contains(reason)), "{result:?}");
+    }
+
     #[test]
     fn a_token_counts_until_it_expires() {
         let issuer = TokenIssuer::new().unwrap();
@@ -187,7 +239,7 @@ pub(crate) mod tests {
         let bearer = Bearer { user: "alice".to_owned(), expires_at_ms: NOW_MS + 60_000 };
         assert_eq!(rules.judge(&token, NOW_MS), Ok(bearer.clone()));
         assert_eq!(rules.judge(&token, NOW_MS + 89_999), Ok(bearer), "clocks may differ");
-        assert_eq!(rules.judge(&token, NOW_MS + 90_000), Err("the token has expired"));
+        assert_rejected(rules.judge(&token, NOW_MS + 90_000), "expired (30 s ago)");
     }
 
     #[test]
@@ -195,21 +247,17 @@ pub(crate) mod tests {
         let (issuer, other) = (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap());
         let rules = rules(&issuer, &[]);
         let foreign = other.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
-        assert_eq!(rules.judge(&foreign, NOW_MS), Err("the signature does not match any key in the JWKS"));
+        assert_rejected(rules.judge(&foreign, NOW_MS), "the signature does not match");
         let good = issuer.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
         let parts: Vec<&str> = good.split('.').collect();
         let claims = BASE64.encode(r#"{"sub":"admin","iat":1,"exp":99999999999}"#);
         let unsigned = BASE64.encode(r#"{"alg":"none"}"#);
-        for forged in [
-            format!("{}.{claims}.{}", parts[0], parts[2]),
-            format!("{unsigned}.{claims}."),
-            format!("{unsigned}.{claims}.{}", parts[2]),
+        for (forged, reason) in [
+            (format!("{}.{claims}.{}", parts[0], parts[2]), "the signature does not match"),
+            (format!("{unsigned}.{claims}."), "algorithm \"none\" is not supported"),
+            (format!("{unsigned}.{claims}.{}", parts[2]), "algorithm \"none\" is not supported"),
         ] {
-            assert_eq!(
-                rules.judge(&forged, NOW_MS),
-                Err("the signature does not match any key in the JWKS"),
-                "{forged}"
-            );
+            assert_rejected(rules.judge(&forged, NOW_MS), reason);
         }
         for broken in ["", ".", "a.b.c", "..", &good[1..]] {
             assert!(rules.judge(broken, NOW_MS).is_err(), "{broken}");
@@ -228,7 +276,7 @@ pub(crate) mod tests {
             open.judge(&token("none"), 0),
             Ok(Bearer { user: "alice".to_owned(), expires_at_ms: 100_500 })
         );
-        assert_eq!(open.judge(&token("none"), NOW_MS), Err("the token has expired"));
+        assert_rejected(open.judge(&token("none"), NOW_MS), "expired");
         assert!(
             open.judge(&token("ES256"), 0).is_err() && rules(&issuer, &[]).judge(&token("none"), 0).is_err()
         );
@@ -236,29 +284,20 @@ pub(crate) mod tests {
 
     #[test]
     fn issuer_and_audience_are_those_that_are_expected() {
-        let issuer = TokenIssuer::new().unwrap();
-        let token = issuer.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
-        let judge =
-            |name, value| rules(&issuer, &[(name, value)]).judge(&token, NOW_MS).map(|bearer| bearer.user);
-        assert_eq!(judge("sasl.oauthbearer.expected.issuer", "chronik"), Ok("alice".to_owned()));
-        assert_eq!(
-            judge("sasl.oauthbearer.expected.issuer", "x"),
-            Err("the issuer does not match sasl.oauthbearer.expected.issuer")
-        );
-        assert_eq!(judge("sasl.oauthbearer.expected.audience", "x, kafka"), Ok("alice".to_owned()));
-        assert_eq!(
-            judge("sasl.oauthbearer.expected.audience", "x"),
-            Err("the audience does not match sasl.oauthbearer.expected.audience")
-        );
+        let judge = |issuer: &TokenIssuer, name, value| {
+            let token = issuer.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
+            rules(issuer, &[(name, value)]).judge(&token, NOW_MS).map(|bearer| bearer.user)
+        };
+        let (plain, ours) = (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap().with_audience("kafka"));
+        assert_eq!(judge(&plain, EXPECTED_ISSUER, "chronik"), Ok("alice".to_owned()));
+        assert_rejected(judge(&plain, EXPECTED_ISSUER, "x"), r#"issuer "chronik" does not match "x""#);
+        assert_eq!(judge(&ours, EXPECTED_AUDIENCE, "x, kafka"), Ok("alice".to_owned()));
+        assert_rejected(judge(&ours, EXPECTED_AUDIENCE, "x"), r#"audience "kafka" does not match "x""#);
+        assert_rejected(judge(&ours, EXPECTED_AUDIENCE, ""), r#"audience "kafka" is not expected"#);
+        assert_rejected(judge(&plain, EXPECTED_AUDIENCE, "x"), "has no audience");
         let of_the_mechanism = "listener.name.x.oauthbearer.sasl.oauthbearer.expected.audience";
-        assert_eq!(
-            judge(of_the_mechanism, "x"),
-            Err("the audience does not match sasl.oauthbearer.expected.audience")
-        );
-        assert_eq!(judge("sasl.oauthbearer.sub.claim.name", "iss"), Ok("chronik".to_owned()));
-        assert_eq!(
-            judge("sasl.oauthbearer.sub.claim.name", "email"),
-            Err("the token has no subject (see sasl.oauthbearer.sub.claim.name)")
-        );
+        assert_rejected(judge(&ours, of_the_mechanism, "x"), r#"does not match "x""#);
+        assert_eq!(judge(&plain, "sasl.oauthbearer.sub.claim.name", "iss"), Ok("chronik".to_owned()));
+        assert_rejected(judge(&plain, "sasl.oauthbearer.sub.claim.name", "email"), "email claim is missing");
     }
 }

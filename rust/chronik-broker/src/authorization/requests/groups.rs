@@ -81,7 +81,7 @@ macro_rules! describes_groups {
             fn hide(response: &mut $response, rights: &Rights) {
                 for group in &mut response.groups {
                     let mut topics = group.members.iter().flat_map(|$member| $topics);
-                    if !topics.all(|topic| rights.see_topic(topic)) {
+                    if topics.any(|topic| rights.describe_topic(topic).is_err()) {
                         group.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
                         group.error_message =
                             Some("The group has described topic(s) that the client is not authorized to describe.".to_owned());
@@ -104,15 +104,31 @@ describes_groups! {
     };
 }
 
+/// The names of all topics of a subtopology, which has different types in requests and responses.
+macro_rules! topics_of {
+    ($part:ident) => {{
+        let internal = $part.repartition_source_topics.iter().chain(&$part.state_changelog_topics);
+        $part
+            .source_topics
+            .iter()
+            .chain(&$part.repartition_sink_topics)
+            .chain(internal.map(|topic| &topic.name))
+    }};
+}
+
 impl Authorized for StreamsGroupDescribeRequest {
     one_by_one!(group_ids => groups, |version, rights, group| rights.group(group));
 
     fn hide(response: &mut StreamsGroupDescribeResponse, rights: &Rights) {
         for group in &mut response.groups {
             let parts = group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
-            let mut sources = parts.flat_map(|part| &part.source_topics);
-            if !sources.all(|topic| rights.see_topic(topic)) {
+            let mut topics = parts.flat_map(|part| topics_of!(part));
+            if topics.any(|topic| rights.describe_topic(topic).is_err()) {
                 group.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+                group.error_message = Some(
+                    "The described group uses topics that the client is not authorized to describe."
+                        .to_owned(),
+                );
                 (group.topology, group.members) = (None, Vec::new());
             }
         }
@@ -141,11 +157,7 @@ impl Authorized for StreamsGroupHeartbeatRequest {
     fn check(&self, _version: i16, rights: &Rights) -> Allowed {
         rights.group(&self.group_id)?;
         let parts = self.topology.iter().flat_map(|topology| &topology.subtopologies);
-        parts.into_iter().try_for_each(|part| {
-            part.source_topics.iter().try_for_each(|topic| rights.topic(topic))?;
-            // These are created for the application where they are missing.
-            let mut internal = part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
-            internal.try_for_each(|topic| rights.use_or_create_topic(&topic.name))
-        })
+        // The handler checks CREATE whenever it finds an internal topic missing, which can be at any later heartbeat.
+        parts.flat_map(|part| topics_of!(part)).try_for_each(|topic| rights.topic(topic))
     }
 }

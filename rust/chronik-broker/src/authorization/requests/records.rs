@@ -1,6 +1,7 @@
 //! Requests about records.
 
 use chronik_security::Operation;
+use chronik_wire::batch::BatchHeader;
 use chronik_wire::error_response::{ErrorResponse, TopicName};
 use chronik_wire::messages::*;
 
@@ -12,7 +13,16 @@ const PRODUCE_BY_ID_FROM: i16 = 13;
 
 impl Authorized for ProduceRequest {
     fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-        self.transactional_id.as_deref().map_or(Ok(()), |id| rights.transactional_id(id))
+        let Some(id) = &self.transactional_id else { return Ok(()) };
+        // As in Kafka, the id matters only for transactional batches. The handler rejects any batch after the first.
+        let partitions = self.topic_data.iter().flat_map(|topic| &topic.partition_data);
+        let mut headers =
+            partitions.filter_map(|partition| BatchHeader::parse(partition.records.as_ref()?).ok());
+        if headers.any(|header| header.attributes.is_transactional()) {
+            rights.transactional_id(id)
+        } else {
+            Ok(())
+        }
     }
 
     one_by_one!(topic_data => responses, |version, rights, topic| {

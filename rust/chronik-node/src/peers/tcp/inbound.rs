@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
 
@@ -34,7 +35,7 @@ pub(crate) async fn accept(peers: Rc<Peers>, listener: OpenPort, scope: Rc<TaskS
                 let (peers, shard, served) = (Rc::clone(&peers), Weak::clone(&shard), Rc::clone(&scope));
                 scope.spawn(async move {
                     let _open = open;
-                    if let Err(error) = serve(&peers, stream, &shard, &served).await {
+                    if let Err(error) = serve(&peers, stream, address, &shard, &served).await {
                         tracing::debug!(%address, %error, "peer connection ended");
                     }
                 });
@@ -66,6 +67,7 @@ impl Drop for Open {
 async fn serve(
     peers: &Rc<Peers>,
     socket: TcpStream,
+    address: SocketAddr,
     shard: &Weak<Shard>,
     scope: &Rc<TaskScope>,
 ) -> Result<(), HelloError> {
@@ -74,7 +76,7 @@ async fn serve(
         Ok(Ok(greeted)) => greeted,
         Ok(Err(HelloError::Socket(error))) => return Err(error.into()),
         Ok(Err(error)) => {
-            tracing::warn!(%error, "peer connection rejected");
+            tracing::warn!(%address, %error, "peer connection rejected");
             return Ok(());
         }
         Err(_) => return Err(io::Error::from(io::ErrorKind::TimedOut).into()),

@@ -31,7 +31,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let acls = Acls::new(&entries);
     let allowed = |operation| {
         let is_allowed = |entry: &&Acl| {
-            let asker = Asker { principal: &entry.principal, host: "127.0.0.1" };
+            let asker = Asker { principal: &entry.principal, legacy: None, host: [127, 0, 0, 1].into() };
             matches!(
                 acls.judge(black_box(asker), operation, ResourceType::Topic, &entry.resource_name),
                 Decision::Allowed(_)

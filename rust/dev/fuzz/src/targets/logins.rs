@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use chronik_broker::security::{
     Credentials, Exchange, KeySet, KnownPasswords, Mechanism, SaslSettings, Secret, Step, TokenIssuer,
-    TokenRules, credential_of,
+    TokenRules, credential_of, decoy_credential,
 };
 use chronik_metadata::{DelegationToken, ScramCredential};
 
@@ -120,7 +120,7 @@ impl Credentials for Users {
         0
     }
 
-    fn salt_of_nobody(&self, user: &str) -> Vec<u8> {
-        user.as_bytes().to_vec()
+    fn decoy_credential(&self, user: &str, _: Mechanism) -> ScramCredential {
+        decoy_credential(&self.credentials.each_ref(), user)
     }
 }

@@ -1,0 +1,41 @@
+//! Clients whose principal had another form in release 0.1 (see `chronik_security::LegacyPrincipal`).
+
+use chronik_metadata::EntityKind;
+use chronik_security::USER;
+
+use crate::authentication::Login;
+use crate::node_state::NodeState;
+
+impl NodeState {
+    /// The principal to send with a request that is forwarded to another node.
+    ///
+    /// The message holds one name, and the receiver may run release 0.1, which matches only that name. The legacy name is
+    /// therefore sent whenever it alone decides the client's permissions.
+    pub(crate) fn forwarded_principal<'a>(&self, login: &'a Login) -> &'a str {
+        let principal = login.principal();
+        let Some(legacy) = login.granted_legacy_name().filter(|_| !self.authorizer.is_free(principal)) else {
+            return principal;
+        };
+        let acls = self.authorizer.acls(&self.image().acls);
+        let decides = self.authorizer.is_free(legacy) || (acls.mention(legacy) && !acls.mention(principal));
+        if decides { legacy } else { principal }
+    }
+
+    /// Warns if the configuration names a client by its legacy form. Checks once per connection.
+    pub(crate) fn warn_of_legacy_name(&self, login: &Login) {
+        // A legacy name that grants nothing may be another user's, whose ACLs must not be renamed.
+        let Some(legacy) = login.granted_legacy_name() else { return };
+        if !self.has_caught_up() || !login.is_first_legacy_check() {
+            return;
+        }
+        let image = self.image();
+        let mut quota_entities = image.quotas.keys().flatten();
+        if (self.authorizer.is_free(legacy) && !self.authorizer.is_free(login.principal()))
+            || self.authorizer.acls(&image.acls).mention(legacy)
+            || quota_entities
+                .any(|(kind, name)| *kind == EntityKind::User && name.as_deref() == legacy.strip_prefix(USER))
+        {
+            self.audit.legacy_name_in_use(login.principal(), legacy);
+        }
+    }
+}

@@ -1,0 +1,252 @@
+//! `ssl.principal.mapping.rules`: Kafka's rules that map a distinguished name to a user (KIP-371).
+
+use fancy_regex::{Captures, Regex, RegexBuilder};
+
+use super::name::DistinguishedName;
+use super::pattern::translate;
+use crate::printable::Printable;
+use crate::{USER, limits};
+
+const RULE: &str = "RULE:";
+const DEFAULT: &str = "DEFAULT";
+
+/// The rules of `ssl.principal.mapping.rules`; the first that matches applies.
+#[derive(Debug, Default)]
+pub struct PrincipalRules(Vec<Rule>);
+
+/// Why a distinguished name has no principal.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum MappingError {
+    /// No rule matches the name.
+    #[error(
+        "no rule in ssl.principal.mapping.rules matches \"{}\"; add DEFAULT to use distinguished names unchanged",
+        Printable(.0)
+    )]
+    NoMatch(String),
+    /// A rule exceeded the backtracking limit. Trying the next rule instead could yield a different user.
+    #[error(
+        "a rule in ssl.principal.mapping.rules backtracks too much on \"{}\"; simplify its pattern",
+        Printable(.0)
+    )]
+    TooComplex(String),
+}
+
+#[derive(Debug)]
+enum Rule {
+    /// The name itself.
+    Default,
+    Replace(Box<Replacement>),
+}
+
+/// `RULE:pattern/replacement/[LU]`.
+#[derive(Debug)]
+struct Replacement {
+    /// The pattern as configured.
+    source: String,
+    /// Decides whether the rule applies.
+    whole: Regex,
+    /// Kafka then calls `replaceAll`, which can match less than the whole name, or several times.
+    anywhere: Regex,
+    parts: Vec<Part>,
+    convert_case: fn(&str) -> String,
+}
+
+#[derive(Debug)]
+enum Part {
+    Literal(char),
+    Group(usize),
+}
+
+impl PrincipalRules {
+    /// Reads rules such as `RULE:^CN=(.*?),.*$/$1/L,DEFAULT`.
+    ///
+    /// # Errors
+    /// A rule is invalid.
+    pub fn read(text: &str) -> Result<PrincipalRules, String> {
+        let (mut rules, mut rest) = (Vec::new(), text);
+        loop {
+            rest = rest.trim_start_matches(|c: char| c == ',' || c.is_whitespace());
+            let (rule, after) = if let Some(after) = rest.strip_prefix(DEFAULT) {
+                (Rule::Default, after)
+            } else if let Some(body) = rest.strip_prefix(RULE) {
+                let (replacement, after) = Replacement::read(body)?;
+                (Rule::Replace(Box::new(replacement)), after)
+            } else if rest.is_empty() {
+                return Ok(PrincipalRules(rules));
+            } else {
+                return Err(format!(
+                    "{rest:?} is not a valid rule; expected RULE:pattern/replacement/ or DEFAULT"
+                ));
+            };
+            rules.push(rule);
+            rest = after.trim_start();
+            if !rest.is_empty() && !rest.starts_with(',') {
+                return Err(format!("unexpected {rest:?} after a rule; separate rules with commas"));
+            }
+        }
+    }
+
+    /// The principal of a certificate's subject. Rules that were written for release 0.1 still apply.
+    ///
+    /// # Errors
+    /// The rules yield none.
+    pub fn principal(&self, subject: &DistinguishedName) -> Result<String, MappingError> {
+        self.apply(&subject.to_string(), |pattern| subject.for_legacy_pattern(pattern))
+    }
+
+    /// The principal that Kafka derives from the text of a name.
+    ///
+    /// # Errors
+    /// The rules yield none.
+    pub fn map(&self, name: &str) -> Result<String, MappingError> {
+        self.apply(name, |_| None)
+    }
+
+    /// `legacy` returns another text of the name to try first with a pattern.
+    fn apply(&self, name: &str, legacy: impl Fn(&str) -> Option<String>) -> Result<String, MappingError> {
+        for rule in &self.0 {
+            let Rule::Replace(rule) = rule else { return Ok(format!("{USER}{name}")) };
+            for text in legacy(&rule.source).as_deref().into_iter().chain([name]) {
+                if let Some(user) = rule.apply(text).map_err(|_| MappingError::TooComplex(name.to_owned()))? {
+                    return Ok(format!("{USER}{user}"));
+                }
+            }
+        }
+        Err(MappingError::NoMatch(name.to_owned()))
+    }
+}
+
+impl Replacement {
+    /// Reads what follows `RULE:`, and returns the rest of the text.
+    fn read(text: &str) -> Result<(Replacement, &str), String> {
+        let (source, rest) =
+            until_slash(text).ok_or("a RULE has no replacement; expected RULE:pattern/replacement/")?;
+        let (replacement, rest) =
+            until_slash(rest).ok_or("a RULE does not end in a slash; expected RULE:pattern/replacement/")?;
+        let (convert_case, rest): (fn(&str) -> String, _) = match rest.split_at_checked(1) {
+            Some(("L", rest)) => (str::to_lowercase, rest),
+            Some(("U", rest)) => (str::to_uppercase, rest),
+            _ => (str::to_owned, rest),
+        };
+        let invalid =
+            |reason| format!("invalid pattern {source}: {reason}; use Java's regular-expression syntax");
+        let compile = |pattern: &str| {
+            let regex = RegexBuilder::new(pattern).backtrack_limit(limits::RULE_BACKTRACK_MAX).build();
+            regex.map_err(|error| invalid(error.to_string()))
+        };
+        let pattern = translate(source).map_err(invalid)?;
+        let (anywhere, whole) = (compile(&pattern)?, compile(&format!(r"\A(?:{pattern})\z"))?);
+        let parts = parts(replacement, &anywhere).ok_or_else(|| {
+            format!(
+                "the replacement {replacement} refers to no group of {source}; write $1 or ${{name}} for a \
+                 group, and \\$ for a dollar sign"
+            )
+        })?;
+        Ok((Replacement { source: source.to_owned(), whole, anywhere, parts, convert_case }, rest))
+    }
+
+    fn apply(&self, name: &str) -> fancy_regex::Result<Option<String>> {
+        if !self.whole.is_match(name)? {
+            return Ok(None);
+        }
+        let (mut user, mut copied, mut from) = (String::new(), 0, 0);
+        // Unlike Rust's `replace_all`, Java also replaces an empty match directly after another match.
+        while from <= name.len()
+            && let Some(captures) = self.anywhere.captures_from_pos(name, from)?
+            && let Some(found) = captures.get(0)
+        {
+            user.push_str(&name[copied..found.start()]);
+            self.expand(&captures, &mut user);
+            (copied, from) = (found.end(), found.end());
+            if found.range().is_empty() {
+                from += name[from..].chars().next().map_or(1, char::len_utf8);
+            }
+        }
+        user.push_str(&name[copied..]);
+        Ok(Some((self.convert_case)(&user)))
+    }
+
+    fn expand(&self, captures: &Captures<'_, str>, user: &mut String) {
+        for part in &self.parts {
+            match part {
+                Part::Literal(c) => user.push(*c),
+                Part::Group(index) => user.extend(captures.get(*index).map(|group| group.as_str())),
+            }
+        }
+    }
+}
+
+/// Parses a replacement in Java's syntax; `None` if a `$` refers to nothing.
+fn parts(replacement: &str, pattern: &Regex) -> Option<Vec<Part>> {
+    let groups = pattern.captures_len();
+    let (mut parts, mut chars) = (Vec::new(), replacement.chars().peekable());
+    let digit = |c: &char| c.to_digit(10).map(|digit| digit as usize);
+    while let Some(c) = chars.next() {
+        parts.push(match c {
+            '\\' => Part::Literal(chars.next()?),
+            '$' if chars.next_if_eq(&'{').is_some() => {
+                let name: String = std::iter::from_fn(|| chars.next_if(|c| *c != '}')).collect();
+                chars.next()?;
+                Part::Group(pattern.capture_names().position(|known| known == Some(name.as_str()))?)
+            }
+            // Kafka takes a reference beyond the last group literally, provided that the pattern has groups.
+            '$' if digit(chars.peek()?)? >= groups => (groups > 1).then_some(Part::Literal('$'))?,
+            '$' => {
+                // Further digits belong to the reference for as long as such a group exists.
+                let mut index = 0;
+                while let Some(longer) = chars.peek().and_then(digit).map(|digit| index * 10 + digit)
+                    && longer < groups
+                {
+                    index = longer;
+                    chars.next();
+                }
+                Part::Group(index)
+            }
+            c => Part::Literal(c),
+        });
+    }
+    Some(parts)
+}
+
+/// The text before the next unescaped slash, and the text after it.
+fn until_slash(text: &str) -> Option<(&str, &str)> {
+    let mut is_escaped = false;
+    text.split_once(|c| {
+        let ends = c == '/' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+        ends
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_follow_the_first_rule_that_fits() {
+        let rules =
+            "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, RULE:^CN=(.*?),OU=(.*?),O=(.*?)$/$1@$2/L, DEFAULT";
+        let rules = PrincipalRules::read(rules).unwrap();
+        let user = |name| rules.map(name).unwrap();
+        assert_eq!(user("CN=kafka,OU=ServiceUsers,O=x"), "User:kafka");
+        assert_eq!(user("CN=Adam,OU=Admin,O=x"), "User:adam@admin");
+        assert_eq!(user("CN=eve"), "User:CN=eve");
+        let unmapped = PrincipalRules::read("RULE:^CN=(a)$/$1/").unwrap().map("CN=eve");
+        assert_eq!(unmapped, Err(MappingError::NoMatch("CN=eve".to_owned())));
+    }
+
+    #[test]
+    fn what_is_no_rule_is_named() {
+        for text in ["RULE:a", "RULE:a/b", "SOMETHING", "DEFAULT DEFAULT", "RULE:(/a/", "RULE:[[:alpha:]]/a/"]
+        {
+            assert!(PrincipalRules::read(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn excessive_backtracking_rejects_the_name_instead_of_trying_the_next_rule() {
+        let rules = PrincipalRules::read(r"RULE:CN=((?=a)a+)+\1b/x/,DEFAULT").unwrap();
+        let name = format!("CN={}cb", "a".repeat(40));
+        assert_eq!(rules.map(&name), Err(MappingError::TooComplex(name)));
+    }
+}

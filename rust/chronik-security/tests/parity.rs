@@ -1,0 +1,160 @@
+//! Identities are the same as in Apache Kafka. `tests/tools/parity/identities` generates the cases and records the results
+//! of Kafka's classes, in which `null` means that the input is rejected.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use std::net::IpAddr;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use chronik_metadata::Acl;
+use chronik_metadata::acl_kinds::LITERAL;
+use chronik_security::*;
+use serde_json::Value;
+use x509_cert::der::Decode;
+
+const RECORDING: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/tools/parity/kafka-4.3.1/identities");
+
+fn cases(kind: &str) -> Vec<Value> {
+    let text = std::fs::read_to_string(format!("{RECORDING}/{kind}.jsonl")).unwrap();
+    let cases: Vec<Value> = text.lines().map(|line| line.parse().unwrap()).collect();
+    assert!(
+        cases.iter().filter(|case| !case["kafka"].is_null()).count() > 10,
+        "Kafka rejected nearly everything"
+    );
+    cases
+}
+
+fn compare(kind: &str, chronik: impl Fn(&str, &Value) -> Value) {
+    let difference = |case: Value| {
+        let result = chronik(case["input"].as_str().unwrap(), &case);
+        (result != case["kafka"]).then(|| format!("{case}\n  chronik: {result}\n"))
+    };
+    let differences: String = cases(kind).into_iter().filter_map(difference).collect();
+    assert!(differences.is_empty(), "{differences}");
+}
+
+fn bytes(hex: &str) -> Vec<u8> {
+    (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
+}
+
+#[test]
+fn subjects() {
+    compare("subjects", |der, case| {
+        let name = DistinguishedName::from_der(&bytes(der)).unwrap().to_string();
+        // The intentional difference: where Java loses bytes, chronik prints them in hexadecimal.
+        if case["kafka"].as_str().is_some_and(|kafka| kafka.contains(char::REPLACEMENT_CHARACTER)) {
+            assert!(name.contains("=#") && !name.contains(char::REPLACEMENT_CHARACTER), "{name}");
+            return case["kafka"].clone();
+        }
+        name.into()
+    });
+}
+
+/// Release 0.1 formatted names with the `x509-cert` crate.
+#[test]
+fn every_subject_keeps_the_principal_of_release_0_1() {
+    let mut changed = 0;
+    for case in cases("subjects") {
+        let der = bytes(case["input"].as_str().unwrap());
+        let Ok(before) = x509_cert::name::Name::from_der(&der) else { continue };
+        // Certificates are DER, in which the attributes of a set are sorted. Some of the cases are not.
+        if x509_cert::der::Encode::to_der(&before).unwrap() != der {
+            continue;
+        }
+        let name = DistinguishedName::from_der(&der).unwrap();
+        assert_eq!(name.to_legacy_string(), before.to_string());
+        // Java's text does not show the string type, which decided whether release 0.1 printed `CN=` or `2.5.4.3=#`.
+        let has_keyword = |oid: &str| {
+            ["3", "6", "7", "8", "9", "10", "11"].contains(&oid.trim_start_matches("2.5.4."))
+                || oid.starts_with("0.9.")
+        };
+        let mut attributes = before.0.iter().flat_map(|rdn| rdn.0.iter());
+        if attributes
+            .any(|one| has_keyword(&one.oid.to_string()) && one.to_string().starts_with(char::is_numeric))
+        {
+            continue;
+        }
+        // Nor does it tell a BMPString from another string that begins with NUL.
+        if before.to_string().contains(r"=\00") {
+            continue;
+        }
+        let principal = format!("{USER}{name}");
+        let legacy = LegacyPrincipal::of(&principal, false).filter(|legacy| legacy.grants);
+        changed += usize::from(legacy.is_some());
+        assert_eq!(legacy.map_or(principal, |legacy| legacy.name), format!("{USER}{before}"));
+    }
+    assert!(changed > 20, "{changed}");
+}
+
+#[test]
+fn an_acl_with_javas_text_of_an_address_matches_only_that_address() {
+    let address = |case: &Value| {
+        let bytes = bytes(case["input"].as_str().unwrap());
+        <[u8; 4]>::try_from(&bytes[..])
+            .map_or_else(|_| <[u8; 16]>::try_from(&bytes[..]).unwrap().into(), IpAddr::from)
+    };
+    let cases = cases("addresses");
+    for case in &cases {
+        let acls = Acls::new(&[Acl {
+            resource_type: ResourceType::Topic as u8,
+            pattern_type: LITERAL,
+            resource_name: "t".to_owned(),
+            principal: "User:*".to_owned(),
+            host: case["kafka"].as_str().unwrap().to_owned(),
+            operation: Operation::Read as u8,
+            permission: 3,
+        }]);
+        for client in &cases {
+            let asker = Asker { principal: "User:alice", legacy: None, host: address(client) };
+            let verdict = acls.judge(asker, Operation::Read, ResourceType::Topic, "t");
+            assert_eq!(
+                matches!(verdict, Verdict::Allowed(_)),
+                client["kafka"] == case["kafka"],
+                "{case} {client}"
+            );
+        }
+    }
+}
+
+#[test]
+fn jaas() {
+    compare("jaas", |text, _| match plain_users(text) {
+        Ok(users) => users.iter().map(|(user, password)| (user.clone(), password.reveal())).collect(),
+        Err(_) => Value::Null,
+    });
+}
+
+#[test]
+fn rules() {
+    compare("rules", |text, case| {
+        let names = case["names"].as_array().unwrap().iter().map(|name| name.as_str().unwrap());
+        match PrincipalRules::read(text) {
+            Ok(rules) => {
+                names.map(|name| rules.map(name).ok().map(|user| user[USER.len()..].to_owned())).collect()
+            }
+            // Kafka detects an invalid replacement only when a client connects.
+            Err(error) if error.contains("replacement $") => names.map(|_| Value::Null).collect(),
+            Err(_) => Value::Null,
+        }
+    });
+}
+
+#[test]
+fn tokens() {
+    let issuer = TokenIssuer::new().unwrap();
+    compare("tokens", |claims, case| {
+        let config = [
+            ("sasl.enabled.mechanisms", "OAUTHBEARER"),
+            (KEY_SET_URL, "the issuer"),
+            (EXPECTED_AUDIENCE, case["audience"].as_str().unwrap()),
+        ];
+        let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let settings = SaslSettings::read(&config, "X", &|_| Ok(Arc::new(KeySet::read(&issuer.key_set())?)));
+        let header = format!(r#"{{"alg":"ES256"{}}}"#, case["header"].as_str().unwrap());
+        let token =
+            issuer.sign(&Value::from_str(&header).unwrap(), &Value::from_str(claims).unwrap()).unwrap();
+        let rules = settings.unwrap().token_rules.unwrap();
+        rules.judge(&token, 1_800_000_000_000).ok().map(|bearer| bearer.user).into()
+    });
+}

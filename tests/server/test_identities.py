@@ -1,0 +1,199 @@
+"""Which principal a client gets, which credentials are accepted, and what the server logs about both."""
+
+from __future__ import annotations
+
+import contextlib
+import http.server
+import json
+import ssl
+import subprocess
+import threading
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from kafka.protocol.admin import AlterClientQuotasRequest, AlterUserScramCredentialsRequest
+from kafka.protocol.metadata import MetadataRequest
+from kafka.protocol.producer import ProduceRequest
+
+import chronik
+from chronik.testing import wait_for
+from tests.support.certificates import Authority, TokenKey, needs_openssl
+from tests.support.ports import free_ports
+from tests.support.processes import SERVER
+from tests.support.web import Web
+from tests.tools.parity.sasl import BEARER, PLAIN, SHA_256, SHA_512, attempt, bearer, plain
+from tests.tools.parity.secured import Session, credential
+
+TIMEOUT = 60
+MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
+AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+KEY_SET_URL = "sasl.oauthbearer.jwks.endpoint.url"
+uses_openssl = pytest.mark.extended(reason="needs openssl")
+
+
+@dataclass
+class Server:
+    address: str
+    http_port: int
+    log_file: Path
+
+    def lines(self, text: str) -> list[str]:
+        return [line for line in self.log_file.read_text().splitlines() if text in line]
+
+
+@contextlib.contextmanager
+def server(folder, protocol, config):
+    """A node whose first listener uses `protocol`, and with it the web UI."""
+    port, raft_port, http_port = free_ports(3)
+    config = {"listeners": f"{protocol}://127.0.0.1:{port}", "connection.failed.authentication.delay.ms": 0} | config
+    command = [SERVER, f"--data-dir={folder}/data", f"--raft-addr=127.0.0.1:{raft_port}", "--durability=os"]
+    command += [f"--http=127.0.0.1:{http_port}", *(f"--set={name}={value}" for name, value in config.items())]
+    node = Server(f"127.0.0.1:{port}", http_port, folder / "log")
+    with node.log_file.open("wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+        try:
+            wait_for(lambda: process.poll() is not None or node.lines("is ready"), TIMEOUT)
+            assert process.poll() is None, node.log_file.read_text()
+            yield node
+        finally:
+            process.kill()
+
+
+def test_the_web_ui_accepts_only_the_mechanisms_of_its_listener(tmp_path):
+    def accepted(node):
+        web = Web(f"http://127.0.0.1:{node.http_port}")
+        return [user for user in ("admin", SHA_256, SHA_512) if web.of_user(user, "secret").status("/") == 200]
+
+    config = {"listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{MODULE} required user_admin="secret";'}
+    with server(tmp_path, "SASL_PLAINTEXT", config | {"sasl.enabled.mechanisms": PLAIN}) as node:
+        with Session(node.address, "admin", PLAIN, plain("admin", "secret")) as admin:
+            for mechanism in (SHA_256, SHA_512):
+                admin.ask(AlterUserScramCredentialsRequest, upsertions=[credential(mechanism, "secret", mechanism)])
+        assert accepted(node) == ["admin", SHA_256, SHA_512]
+    with server(tmp_path, "SASL_PLAINTEXT", config | {"sasl.enabled.mechanisms": SHA_512}) as node:
+        assert accepted(node) == [SHA_512]
+
+
+def test_denials_are_logged_with_the_address_and_a_count(tmp_path):
+    config = AUTHORIZER | {
+        "sasl.enabled.mechanisms": PLAIN,
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{MODULE} required user_bob="secret";',
+    }
+    with server(tmp_path, "SASL_PLAINTEXT", config) as node:
+        with Session(node.address, "bob", PLAIN, plain("bob", "secret")) as bob:
+            for name in ["orders"] * 100 + ["two\nlines"]:
+                bob.ask(MetadataRequest, topics=[{"name": name}])
+        web = Web(f"http://127.0.0.1:{node.http_port}").of_user("bob", "secret")
+        assert web.status("/api/topic?name=plans") == web.status("/metrics") == 403
+        wait_for(lambda: node.lines("name=kafka-cluster"), TIMEOUT)
+        assert [line.rpartition("count=")[2] for line in node.lines("name=orders")] == [*map(str, range(1, 11)), "100"]
+        assert node.lines("name=plans")
+        assert node.lines(r"name=two\nlines")
+        assert all("principal=User:bob host=127.0.0.1" in line for line in node.lines("authorization denied"))
+
+
+def test_a_quota_in_the_form_of_release_0_1_applies(tmp_path):
+    user = "2.5.4.5=#13023432"
+    config = {
+        "sasl.enabled.mechanisms": PLAIN,
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{MODULE} required "user_{user}"="secret";',
+    }
+    quota = {
+        "entity": [{"entity_type": "user", "entity_name": "SERIALNUMBER=42"}],
+        "ops": [{"key": "producer_byte_rate", "value": 1.0, "remove": False}],
+    }
+    with server(tmp_path, "SASL_PLAINTEXT", config) as node:
+        with Session(node.address, user, PLAIN, plain(user, "secret")) as client:
+            client.ask(AlterClientQuotasRequest, entries=[quota], validate_only=False)
+        with Session(node.address, user, PLAIN, plain(user, "secret")) as client:
+            response = client.ask(ProduceRequest, 12, acks=1, timeout_ms=9000, transactional_id=None, topic_data=[])
+        assert response.throttle_time_ms > 0
+        wait_for(lambda: node.lines(f"User:SERIALNUMBER=42, as release 0.1 did; replace it with User:{user}"), TIMEOUT)
+
+
+def test_a_test_cluster_reads_jaas_comments_and_signs_tokens_for_the_expected_audience():
+    entry = f"{MODULE} REQUIRED /* user_a='x'; */ user_b=';' // user_c='x'\n; // the end"
+    config = {
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": entry,
+        "sasl.oauthbearer.expected.audience": "kafka",
+    }
+    with chronik.Cluster(1, security="SASL_PLAINTEXT", config=config, topics=["orders"]) as cluster:
+        address = cluster.bootstrap_servers
+        served = [attempt(address, PLAIN, plain(*user))["served"] for user in (("a", "x"), ("b", ";"), ("c", "x"))]
+        assert served == [False, True, False]
+        assert attempt(address, BEARER, bearer(cluster.token("alice")))["served"]
+
+
+def test_a_common_name_with_special_characters_keeps_its_acls():
+    acls = [chronik.Acl("team#1", "read", topic="orders"), chronik.Acl("CN=admin", "read", topic="orders")]
+    with chronik.Cluster(3, http=True, security="SSL", acls=acls, topics=["orders"]) as cluster:
+        for user, status in (("team#1", 200), ("CN=admin", 403)):
+            web = Web(cluster.http_url, cluster.client_config(user, "aiokafka")["ssl_context"])
+            assert web.status("/api/records?topic=orders") == status
+
+
+@uses_openssl
+@needs_openssl
+def test_names_of_release_0_1_keep_working_with_a_warning_but_allow_no_impersonation(tmp_path):
+    def visit(subject):
+        context = ssl.create_default_context(cafile=authority.certificate)
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        context.load_cert_chain(authority.store("client", subject=subject))
+        web = Web(f"https://127.0.0.1:{node.http_port}", context)
+        return web.api("cluster")["user"], web.status("/metrics")
+
+    authority = Authority(tmp_path / "ca")
+    config = AUTHORIZER | {
+        "ssl.keystore.location": authority.store("node"),
+        "ssl.truststore.location": authority.certificate,
+        "ssl.client.auth": "required",
+        "ssl.principal.mapping.rules": "RULE:^EMAIL=([^,]+),.*$/$1/,RULE:^CN=.*CN=([a-z]*)$/$1/,DEFAULT",
+        "super.users": "User:admin;User:SERIALNUMBER=42,CN=ops;User:ops@example.org",
+    }
+    with server(tmp_path, "SSL", config) as node:
+        assert visit("/OU=CN=admin/CN=alice") == (r"CN=alice,OU=CN\=admin", 403)
+        assert visit("/CN=ops/serialNumber=43") == ("2.5.4.5=#13023433,CN=ops", 403)
+        assert visit("/CN=ops/serialNumber=42")[1] == 200
+        assert visit("/CN=ops/emailAddress=ops@example.org") == ("ops@example.org", 200)
+        wait_for(lambda: node.lines("rewrite it for 1.2.840.113549.1.9.1=#160f"), TIMEOUT)
+        assert len(node.lines("replace it with User:2.5.4.5=#13023432,CN=ops")) == 1
+        assert len(node.lines("release 0.1 mapped it to User:admin")) == 1
+
+
+@uses_openssl
+@needs_openssl
+def test_an_empty_key_set_withdraws_all_keys(tmp_path):
+    key, key_set = TokenKey(tmp_path, "key"), tmp_path / "keys.json"
+    key_set.write_text(key.key_set)
+    config = {"sasl.enabled.mechanisms": BEARER, KEY_SET_URL: key_set.as_uri()}
+    with server(tmp_path, "SASL_PLAINTEXT", config) as node:
+        token = bearer(key.token("alice"))
+        assert attempt(node.address, BEARER, token)["served"]
+        key_set.write_text(json.dumps({"keys": []}))
+        wait_for(lambda: not attempt(node.address, BEARER, token)["served"], TIMEOUT)
+        wait_for(lambda: node.lines("all signed tokens are rejected") and node.lines('has no key "key"'), TIMEOUT)
+
+
+class Redirecting(http.server.BaseHTTPRequestHandler):
+    """Redirects every download. As a proxy, it rejects every CONNECT request."""
+
+    def do_GET(self):
+        self.send_response(302)
+        self.send_header("Location", "/moved")
+        self.end_headers()
+
+
+def test_errors_of_a_key_set_download_name_the_redirect_or_the_proxy():
+    def check(url, **environment):
+        config = {"listeners": "SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms": BEARER, KEY_SET_URL: url}
+        command = [SERVER, "--check", *(f"--set={name}={value}" for name, value in config.items())]
+        return subprocess.run(command, env=environment, capture_output=True, text=True, check=False).stderr
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Redirecting) as provider:
+        threading.Thread(target=provider.serve_forever, args=(0.02,), daemon=True).start()
+        try:
+            url = f"http://127.0.0.1:{provider.server_port}"
+            assert "redirects to /moved (HTTP 302)" in check(f"{url}/keys", HTTP_PROXY=url, HTTPS_PROXY=url)
+            assert "through the proxy in HTTPS_PROXY" in check("https://issuer.invalid/keys", HTTPS_PROXY=url)
+        finally:
+            provider.shutdown()
