@@ -1,6 +1,7 @@
 //! Ways in for tests of other crates: the protocols of the I/O layer over any stream, without sockets. Compiled with
 //! the feature `testing` only.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::limits;
 use crate::network::connection::{Patience, RequestBudget, Service, serve};
 use crate::peers::tcp::questions::Question;
 use crate::peers::tcp::{ANYBODY, Hello, HelloError};
-use crate::telemetry::stats::IoCounters;
+use crate::telemetry::stats::{IoCounters, NodeCounters};
 
 /// A request being executed: it ends with the pieces of its answer, with no answer at all, or with a reason to close.
 pub type Execution = Pin<Box<dyn Future<Output = Result<Option<Vec<Bytes>>, CloseReason>>>>;
@@ -63,4 +64,9 @@ where
         Ok(())
     };
     heard.await.map_err(|error: HelloError| error.to_string())
+}
+
+/// The `stats()` of a node that has counted nothing yet.
+pub fn initial_stats() -> BTreeMap<String, u64> {
+    NodeCounters::default().snapshot()
 }

@@ -8,9 +8,13 @@ pub mod compaction;
 pub mod configuration;
 pub mod connections;
 pub mod controller;
+pub mod distinguished_names;
 pub mod flexible;
 pub mod groups;
 pub mod history;
+pub mod http;
+pub mod jaas;
+pub mod key_sets;
 pub mod log_recovery;
 pub mod logins;
 pub mod partition;
@@ -41,9 +45,13 @@ targets! {
     configuration
     connections
     controller
+    distinguished_names
     flexible
     groups
     history
+    http
+    jaas
+    key_sets
     log_recovery
     logins
     partition

@@ -1,7 +1,7 @@
 //! Requests to a whole broker, one node in memory: every one is answered in the layout of its version, or its
 //! connection is closed, in bounded simulated time; no replica stops; and the node serves on.
 
-mod node;
+pub(super) mod node;
 
 use bytes::Bytes;
 use chronik_broker::CloseReason;

@@ -29,7 +29,7 @@ const PATIENCE_MS: u64 = 360_000;
 const PASSES_MAX: usize = 10_000;
 
 /// A node that is a cluster by itself.
-pub(super) struct Node {
+pub(crate) struct Node {
     broker: Rc<Broker>,
     host: Rc<RefCell<Host>>,
     time: Rc<SteppedTime>,
@@ -38,7 +38,7 @@ pub(super) struct Node {
 
 impl Node {
     /// Starts it and waits until it is registered.
-    pub(super) fn start() -> Node {
+    pub(crate) fn start() -> Node {
         let time = Rc::new(SteppedTime::default());
         let config = HostConfig { incarnation: 9, ..HostConfig::for_test(ID) };
         let gate_cap_ms = config.gate_cap_ms;
@@ -56,6 +56,11 @@ impl Node {
             if state.image().brokers.is_empty() { Poll::Pending } else { Poll::Ready(()) }
         }));
         node
+    }
+
+    /// What its shards share.
+    pub(crate) fn state(&self) -> Arc<NodeState> {
+        Arc::clone(self.broker.node())
     }
 
     /// Creates a topic of one partition.

@@ -1,0 +1,44 @@
+//! Certificate subjects and mapping rules. No attribute value can pass for another attribute.
+
+use chronik_broker::security::{DistinguishedName, LegacyPrincipal, PrincipalRules};
+
+use crate::Verdict;
+
+/// An input that begins with `RULE:` is a list of mapping rules, and any other a DER name.
+pub fn run(data: &[u8]) -> Verdict {
+    let text = String::from_utf8_lossy(data);
+    LegacyPrincipal::of(&format!("User:{text}"), true);
+    DistinguishedName::of_certificate(data);
+    if text.starts_with("RULE:") {
+        let rules = PrincipalRules::read(&text);
+        return Verdict::accepted(rules.is_ok_and(|rules| rules.map("CN=Jürgen,OU=a\\=b,O=Acme").is_ok()));
+    }
+    let Some(name) = DistinguishedName::from_der(data) else { return Verdict::Refused };
+    let text = name.to_string();
+    let (mut separators, mut chars) = (String::new(), text.chars());
+    while let Some(c) = chars.next() {
+        match c {
+            '\\' => _ = chars.next(),
+            '=' | ',' | '+' => separators.push(c),
+            _ => {}
+        }
+    }
+    assert!(text.is_empty() || separators.split([',', '+']).all(|attribute| attribute == "="), "{text}");
+    let legacy = LegacyPrincipal::of(&format!("User:{text}"), true).filter(|legacy| legacy.grants);
+    assert!(legacy.is_none_or(|legacy| legacy.name != "User:CN=admin"), "{text}");
+    Verdict::Accepted
+}
+
+/// A name with several string types and a multi-valued RDN, and rules with most of the syntax.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let der = |tag: u8, content: &[u8]| [&[tag, content.len() as u8], content].concat();
+    let attribute =
+        |arc, tag, value: &[u8]| der(0x30, &[der(0x06, &[0x55, 0x04, arc]), der(tag, value)].concat());
+    let first = der(0x31, &[attribute(11, 0x0c, b" CN=admin,#"), attribute(5, 0x13, b"42")].concat());
+    let second = der(0x31, &attribute(3, 0x1e, b"\0a\0l"));
+    vec![
+        der(0x30, &[first, second].concat()),
+        der(0x30, &der(0x31, &attribute(3, 0x0c, b"admin"))),
+        br"RULE:^CN=(?<user>[\w-.\p{L}&&[^x]]+),(?i)ou=(?!b)(.{1,9}?)\Q,\E.*$/${user}@$2/L,DEFAULT".to_vec(),
+    ]
+}

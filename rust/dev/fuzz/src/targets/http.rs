@@ -1,0 +1,86 @@
+//! HTTP requests, up to and including their authentication. Every response is well formed, and no client gets data without
+//! the password.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use chronik_broker::security::{Mechanism, SaslSettings, Secret};
+use chronik_broker::{Histogram, NodeState};
+use chronik_http::{BrokerWork, LocalNode, Offer, Site};
+
+use super::broker::node::Node;
+use crate::Verdict;
+
+/// `alice:tiger` in base64, without the characters that also encode padding bits.
+const CREDENTIALS: &str = "YWxpY2U6dGlnZX";
+
+/// Sends the input to a web UI with SASL authentication.
+pub fn run(data: &[u8]) -> Verdict {
+    thread_local! {
+        // HTTP requests change nothing, so one node serves all inputs.
+        static NODE: Node = Node::start();
+    }
+    let state = NODE.with(Node::state);
+    let sasl = SaslSettings {
+        mechanisms: vec![Mechanism::Plain, Mechanism::OauthBearer],
+        plain_users: [("alice".to_owned(), Secret::new("tiger"))].into(),
+        token_rules: None,
+        reauthentication_ms: BTreeMap::new(),
+        refusal_delay_ms: 0,
+    };
+    let nodes =
+        move || vec![Box::new(WithoutShard(Arc::clone(&state), Histogram::default())) as Box<dyn LocalNode>];
+    let site = Site::new(Offer::Everything, Vec::new(), Some(Arc::new(sasl)), Arc::new(nodes));
+    let mut response = Vec::new();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    let mut stream = tokio::io::join(data, &mut response);
+    runtime.expect("a runtime").block_on(site.serve(&mut stream, [127, 0, 0, 1].into(), None));
+    if response.is_empty() {
+        return Verdict::Refused;
+    }
+    let (request, response) = (String::from_utf8_lossy(data), String::from_utf8_lossy(&response));
+    let (head, body) = response.split_once("\r\n\r\n").expect("a complete head");
+    assert!(head.starts_with("HTTP/1.1 "), "{head}");
+    let length = format!("content-length: {}", body.len());
+    assert!(body.is_empty() || head.lines().any(|line| line.eq_ignore_ascii_case(&length)), "{head}");
+    let is_served = head.starts_with("HTTP/1.1 200");
+    let is_public = request.contains(" /healthz") || request.contains(" /readyz");
+    assert!(
+        !is_served || is_public || request.contains(CREDENTIALS),
+        "served without the password: {request}"
+    );
+    Verdict::accepted(is_served)
+}
+
+/// Requests for the page, its data and the metrics.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let request = |target: &str| {
+        let headers = "Host: localhost:8080\r\nOrigin: http://localhost:8080";
+        format!("GET {target} HTTP/1.1\r\n{headers}\r\nAuthorization: Basic {CREDENTIALS}I=\r\n\r\n")
+            .into_bytes()
+    };
+    ["/", "/readyz", "/metrics", "/api/cluster", "/api/topics?search=a%20b&start=1"].map(request).into()
+}
+
+/// A node that drops the work for its shard, so that Kafka requests fail immediately. Other targets cover those.
+struct WithoutShard(Arc<NodeState>, Histogram);
+
+impl LocalNode for WithoutShard {
+    fn state(&self) -> &Arc<NodeState> {
+        &self.0
+    }
+
+    fn stats(&self) -> BTreeMap<String, u64> {
+        chronik_node::testing::initial_stats()
+    }
+
+    fn sync_timings(&self) -> &Histogram {
+        &self.1
+    }
+
+    fn wall_ms(&self) -> i64 {
+        0
+    }
+
+    fn run(&self, _work: BrokerWork) {}
+}

@@ -1,0 +1,25 @@
+//! JAAS text. Any password can be quoted, and no comment defines a user.
+
+use chronik_broker::security::plain_users;
+
+use crate::Verdict;
+
+const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
+
+/// The input is used as a whole entry, as a password and as a comment.
+pub fn run(data: &[u8]) -> Verdict {
+    let text = String::from_utf8_lossy(data);
+    let quoted = text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n").replace('\r', r"\r");
+    let (block, line) = (text.replace("*/", "* /"), text.replace(['\n', '\r'], " "));
+    let entry = format!("{MODULE} required /* {block} */ user_a=\"x{quoted}\" // {line}\n;");
+    let users = plain_users(&entry).expect("a valid entry");
+    assert_eq!(users.keys().collect::<Vec<_>>(), ["a"]);
+    assert!(users["a"].is(&format!("x{text}")));
+    Verdict::accepted(plain_users(&text).is_ok())
+}
+
+/// Entries with every kind of token.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let options = [r#"user_a="x\"\101" user_b='y' user_c=z"#, "/* user_a=x */ -1.5=a // b\n \"user_d@e\"=f"];
+    options.map(|options| format!("{MODULE} required {options};").into_bytes()).into()
+}

@@ -1,0 +1,43 @@
+//! JSON Web Key Sets. No set other than the issuer's verifies its tokens.
+
+use std::sync::{Arc, OnceLock};
+
+use chronik_broker::security::{KEY_SET_URL, KeySet, SaslSettings, TokenIssuer};
+
+use crate::Verdict;
+
+/// Reads the input as a key set, and verifies tokens with it.
+pub fn run(data: &[u8]) -> Verdict {
+    let Ok(keys) = KeySet::read(&String::from_utf8_lossy(data)) else { return Verdict::Refused };
+    let config = [("sasl.enabled.mechanisms", "OAUTHBEARER"), (KEY_SET_URL, "the input")];
+    let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let settings = SaslSettings::read(&config, "X", &|_| Ok(Arc::new(keys.clone()))).expect("valid settings");
+    let rules = settings.token_rules.expect("OAUTHBEARER is enabled");
+    for token in tokens() {
+        assert!(rules.judge(token, 0).is_err(), "a key set without the issuer's key verified {token}");
+    }
+    Verdict::accepted(keys.check_usable().is_ok())
+}
+
+/// A token of an issuer that no input knows, with its own header and with those of other algorithms.
+fn tokens() -> &'static [String] {
+    static TOKENS: OnceLock<Vec<String>> = OnceLock::new();
+    TOKENS.get_or_init(|| {
+        let token =
+            TokenIssuer::new().and_then(|issuer| issuer.token("alice", 0, 60_000)).expect("random bytes");
+        let (own, rest) = token.split_once('.').expect("three parts");
+        let (rs256, eddsa) = ("eyJhbGciOiJSUzI1NiJ9", "eyJhbGciOiJFZERTQSJ9");
+        [own, rs256, eddsa].map(|header| format!("{header}.{rest}")).into()
+    })
+}
+
+/// A set for each type of key.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let (modulus, coordinate) = ("____".repeat(86), format!("{}A", "B".repeat(42)));
+    let keys = [
+        format!(r#""kty":"RSA","alg":"RS256","key_ops":["verify"],"n":"{modulus}","e":"AQAB""#),
+        format!(r#""kty":"EC","kid":"chronik","crv":"P-256","x":"{coordinate}","y":"{coordinate}=""#),
+        format!(r#""kty":"OKP","use":"sig","crv":"Ed25519","x":"{coordinate}""#),
+    ];
+    keys.map(|key| format!(r#"{{"keys":[{{{key}}}]}}"#).into_bytes()).into()
+}
