@@ -149,6 +149,8 @@ def test_stores_written_by_openssl_need_their_password(authority, options):
     config |= {"ssl.client.auth": "required", "ssl.keystore.type": "PKCS12"}
     assert check(config | PASSWORDS) == (0, "")
     assert "is encrypted; set ssl.keystore.password" in check(config)[1]
+    if "-keypbe NONE" not in options:
+        assert "check ssl.key.password" in check(config | PASSWORDS | {"ssl.key.password": "wrong"})[1]
     assert "check ssl.keystore.password" in check(config | PASSWORDS | {"ssl.keystore.password": "wrong"})[1]
 
 
