@@ -67,7 +67,16 @@ impl Servers {
     /// damage.
     pub(crate) fn false_alarms(&self) -> Vec<String> {
         let alarmed = self.iter().filter(|(_, server)| server.raised_false_alarm());
-        alarmed.map(|(id, _)| format!("node {id} found damage on a disk that never failed")).collect()
+        let mut alarms: Vec<String> = alarmed
+            .map(|(id, _)| format!("node {id} found corruption or a rollback on a disk that never failed"))
+            .collect();
+        // A leader counts these for the disk of a follower, so any failed disk can explain them.
+        if !self.iter().any(|(_, server)| server.disk.has_failed()) {
+            let alarmed = self.iter().filter(|(_, server)| server.saw_conflicting_logs());
+            alarms
+                .extend(alarmed.map(|(id, _)| format!("node {id} saw logs conflict, though no disk failed")));
+        }
+        alarms
     }
 
     /// Whether every group has a majority of sound disks without this node: as its members know it, and as the metadata
@@ -108,7 +117,8 @@ impl Servers {
 
     /// Whether a node runs a voting replica of the metadata and of every partition that is assigned to it.
     pub(super) fn votes_everywhere(&self, image: &MetaImage, id: NodeId) -> bool {
-        let Some(host) = self.node(id).map(|node| node.host.borrow()) else { return false };
+        let node = self.node(id).filter(|node| !node.broker.node().is_recovering_from_rollback());
+        let Some(host) = node.map(|node| node.host.borrow()) else { return false };
         image.partitions_of(id).map(|(key, ..)| key).chain([PartitionKey::META]).all(|key| {
             let replica = host.replica(key).filter(|replica| replica.stop_reason().is_none());
             let leader = self.leader(key).and_then(|leader| self.node(leader));

@@ -108,9 +108,15 @@ impl Server {
         self.disk.files().refused_opens() > 0 && self.running.as_ref().is_some_and(is_whole)
     }
 
-    /// Whether it found damage on a disk that never failed.
+    /// Whether it found corruption or a rollback on a disk that never failed.
     pub(super) fn raised_false_alarm(&self) -> bool {
-        !self.disk.has_failed() && self.replica_counters.damage_refusals.get() > 0
+        let counters = self.counters();
+        !self.disk.has_failed() && counters["damage_refusals"] + counters["disk_rollbacks"] > 0
+    }
+
+    /// Whether it saw a replica lose acknowledged entries, or two committed logs differ.
+    pub(super) fn saw_conflicting_logs(&self) -> bool {
+        self.replica_counters.acknowledged_entries_lost.get() + self.replica_counters.log_conflicts.get() > 0
     }
 
     /// Everything it has counted, over all incarnations.
