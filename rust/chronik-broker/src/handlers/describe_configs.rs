@@ -2,8 +2,8 @@
 //!
 //! Behaviour: passes the gate of the metadata group; every key that Kafka 4 knows for a topic, a broker or a group,
 //! with the value in force here and where it comes from; a group need not exist. A broker's configuration is answered
-//! by that broker alone; the empty name asks for the cluster-wide overrides. Secrets and, as in Kafka, `super.users` have
-//! no value. Settings with a listener prefix are listed where they are set. Each resource fails on its own;
+//! by that broker alone; the empty name asks for the cluster-wide overrides. Secrets and, as in Kafka, `super.users`
+//! have no value. Settings with a listener prefix are listed where they are set. Each resource fails on its own;
 //! LEADER_NOT_AVAILABLE if the gate fails.
 //! Versions: 3 types, documentation · 4 flexible.
 //! Not done: broker loggers, client metrics (INVALID_REQUEST).

@@ -46,7 +46,7 @@ impl TlsContext {
     /// Reads the stores, and logs a warning for a certificate that expires soon.
     pub(crate) fn read(mut settings: Settings) -> Result<TlsContext, String> {
         if settings.client_auth == ClientAuth::None {
-            // Kafka brokers have a trust store for their own connections, which chronik does not need to be able to read.
+            // A Kafka broker also has a trust store for its outgoing connections, which is not needed here.
             settings.trust_stores.clear();
             settings.revocation_lists.clear();
         }
