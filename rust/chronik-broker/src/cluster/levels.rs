@@ -19,7 +19,7 @@ use chronik_mutants::{Mutant, planted};
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::{DirectoryId, NodeId};
 
-use super::Cluster;
+use super::{Cluster, LevelNotice};
 use crate::hosts::Hosts;
 use crate::internal_rpc::level_report::LevelReport;
 use crate::limits;
@@ -71,13 +71,6 @@ pub enum RaiseError {
          a release that supports the level; check them with `chronik-server level`."
     )]
     TimedOut(Level),
-}
-
-/// A state of the cluster level that is worth one log line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Notice {
-    CanBeRaised,
-    CannotStore,
 }
 
 impl NodeState {
@@ -148,7 +141,7 @@ impl Cluster {
             return;
         }
         if let Some(supported) = self.node.supported_level().filter(|supported| *supported > level)
-            && self.level_notice.replace(Some(Notice::CanBeRaised)).is_none()
+            && self.level_notice.replace(Some(LevelNotice::CanBeRaised)).is_none()
         {
             tracing::info!(
                 node = self.node.config.node.0,
@@ -176,7 +169,7 @@ impl Cluster {
     /// The next heartbeat retries after a failure.
     fn store_or_log(&self, levels: StoredLevels) {
         if let Err(error) = self.store(levels)
-            && self.level_notice.replace(Some(Notice::CannotStore)) != Some(Notice::CannotStore)
+            && self.level_notice.replace(Some(LevelNotice::CannotStore)) != Some(LevelNotice::CannotStore)
         {
             tracing::error!(node = self.node.config.node.0, %error, "cannot store the cluster level; retrying");
         }

@@ -25,6 +25,13 @@ use crate::node_state::NodeState;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 
+/// A state of the cluster level that is worth one log line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum LevelNotice {
+    CanBeRaised,
+    CannotStore,
+}
+
 /// This node's part in the cluster. Shard 0's does the talking.
 pub(crate) struct Cluster {
     node: Arc<NodeState>,
@@ -35,7 +42,7 @@ pub(crate) struct Cluster {
     /// Whether the task that recovers from a disk rollback is running.
     runs_recovery: Cell<bool>,
     /// What was last logged about the cluster level, so that each state is logged once.
-    level_notice: Cell<Option<levels::Notice>>,
+    level_notice: Cell<Option<LevelNotice>>,
 }
 
 impl Cluster {
