@@ -123,7 +123,8 @@ const MESSAGE_HEAD_BYTES_MAX: usize = 16 * 1024;
 const _: () = {
     let payload_max = MESSAGE_BYTES_MAX - MESSAGE_HEAD_BYTES_MAX;
     assert!(ENTRY_DATA_BYTES_MAX + APPEND_MESSAGE_BYTES_MAX as usize <= payload_max);
-    assert!(PREFIX_PIECE_BYTES_MAX <= payload_max && SNAPSHOT_CHUNK_BYTES_MAX <= payload_max);
+    assert!(PREFIX_PIECE_BYTES_MAX <= payload_max);
+    assert!(SNAPSHOT_CHUNK_BYTES_MAX <= payload_max);
     // State within its limit reaches a follower at level 1 too.
     assert!(MAX_STATE_BYTES < SNAPSHOT_MESSAGE_BYTES_MAX);
 };

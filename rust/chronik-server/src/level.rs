@@ -102,7 +102,6 @@ fn single_node(settings: &Settings, raise: bool) -> Result<String, Box<dyn Error
     let request = ApiVersionsRequest {
         client_software_name: "chronik-server".to_owned(),
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-        ..Default::default()
     };
     let (_, versions) = health::call(settings, API_VERSIONS_VERSION, &request).map_err(failed)?;
     let feature = versions.finalized_features.iter().find(|feature| feature.name == CLUSTER_LEVEL_FEATURE);

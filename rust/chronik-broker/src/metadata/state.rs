@@ -70,10 +70,12 @@ pub(crate) struct MetadataMachine {
     pub(crate) max_level: Level,
 }
 
+/// A command and its offset. `None` stands for an oversized command of release 0.1.
+type Decoded = (Option<Command>, Offset);
+
 impl MetadataMachine {
-    /// The commands of a batch with their offsets, provided that this node can apply all of them. `None` stands for
-    /// an oversized command of release 0.1.
-    fn decode(&self, batch: &Bytes) -> Result<Vec<(Option<Command>, Offset)>, Box<dyn Error>> {
+    /// The commands of a batch, provided that this node can apply all of them.
+    fn decode(&self, batch: &Bytes) -> Result<Vec<Decoded>, Box<dyn Error>> {
         let view = BatchView::parse(batch.clone())?;
         let mut commands = Vec::new();
         for record in view.records()? {
