@@ -17,6 +17,8 @@ use crate::simulation::{Rewind, Simulation, Snapshot};
 const SETUP_US: u64 = 60_000_000;
 /// Simulated time in which everything pending must end once all is healed, in microseconds.
 const LIVENESS_US: u64 = 30_000_000;
+/// The same for background work, in microseconds. It may first wait 30 s until a dead member leaves the ISR.
+const BACKGROUND_US: u64 = 60_000_000;
 /// Simulated time between two checks of a condition that is expensive to evaluate, in microseconds.
 const POLL_US: u64 = 500_000;
 /// Simulated time for the reads of the last phase, in microseconds.
@@ -214,14 +216,14 @@ impl Schedule {
         }
         // Before the last reads, which would wake hibernating groups.
         if let Some(text) = self.poll(Simulation::unfinished_work) {
-            self.findings.push(Finding::new("liveness", format!("30 s after all faults, {text}")));
+            self.findings.push(Finding::new("liveness", format!("60 s after all faults, {text}")));
         }
         self.read_everything(topics);
     }
 
-    /// Runs until `problem` reports none. Returns the problem that remains after [`LIVENESS_US`].
+    /// Runs until `problem` reports none. Returns the problem that remains after [`BACKGROUND_US`].
     fn poll(&mut self, problem: fn(&Simulation) -> Option<String>) -> Option<String> {
-        let until_us = self.simulation.board.now_us() + LIVENESS_US;
+        let until_us = self.simulation.board.now_us() + BACKGROUND_US;
         while self.simulation.board.now_us() < until_us {
             problem(&self.simulation)?;
             self.simulation.run_until(self.simulation.board.now_us() + POLL_US, |_| false);
@@ -232,7 +234,7 @@ impl Schedule {
     /// A restored disk may have lost acknowledged records, but replicas that differ must stop serving.
     fn check_divergence(&mut self) {
         if let Some(text) = self.poll(Simulation::divergence) {
-            self.findings.push(Finding::new("divergence", format!("unnoticed after 30 s: {text}")));
+            self.findings.push(Finding::new("divergence", format!("unnoticed after 60 s: {text}")));
         }
     }
 

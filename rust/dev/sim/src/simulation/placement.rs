@@ -70,6 +70,11 @@ impl Servers {
         let mut alarms: Vec<String> = alarmed
             .map(|(id, _)| format!("node {id} found corruption or a rollback on a disk that never failed"))
             .collect();
+        let stopped =
+            self.running().filter_map(|(id, node)| Some((id, node.broker.node().undecodable.error()?)));
+        alarms.extend(
+            stopped.map(|(id, error)| format!("node {id} cannot decode a committed record: {error}")),
+        );
         // A leader counts these for the disk of a follower, so any failed disk can explain them.
         if !self.iter().any(|(_, server)| server.disk.has_failed()) {
             let alarmed = self.iter().filter(|(_, server)| server.saw_conflicting_logs());

@@ -1,9 +1,10 @@
 //! Operators who delete files from a data directory, or replace it with an older copy.
 
-use chronik_log::{Disk, DiskImage, MemDisk, UnsyncedPolicy};
+use chronik_log::{Disk, DiskImage, MemDisk, UnsyncedPolicy, read_levels};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
+use crate::plan::SyncPlan;
 use crate::random::SharedRandom;
 use crate::simulation::servers::Servers;
 use crate::switchboard::Switchboard;
@@ -26,23 +27,33 @@ pub(super) fn delete(
     if !may_lose_data(servers, id) || !servers.stop(id, UnsyncedPolicy::Keep) {
         return false;
     }
-    servers.change(&[id], |server| {
-        for _ in 0..count {
-            if let Some(path) = delete_one(server.disk.files(), directories, random) {
-                board.tell(|| format!("{path} is deleted at node {id}"));
-            }
+    let is_synced = servers.plan().durability != SyncPlan::Os;
+    let Some(server) = servers.get_mut(id) else { return false };
+    server.disk.await_repair();
+    let disk = server.disk.files();
+    for _ in 0..count {
+        // A disk with another fault may reject the deletion.
+        let deleted =
+            if directories { delete_directory(disk, random) } else { delete_file(disk, is_synced, random) };
+        if let Some(path) = deleted {
+            board.tell(|| format!("{path} is deleted at node {id}"));
         }
-        server.disk.await_repair();
-    })
+    }
+    // Without its identity, it is no longer the disk that made the node's promises.
+    if matches!(read_levels(disk), Ok(None)) {
+        servers.auditor.on_wiped(id);
+    }
+    true
 }
 
-/// Returns the path that was deleted. A disk with another fault may reject the deletion.
-fn delete_one(disk: &MemDisk, directory: bool, random: &SharedRandom) -> Option<String> {
+fn delete_directory(disk: &MemDisk, random: &SharedRandom) -> Option<String> {
     let dir = random.pick(&disk.list_dirs().ok()?)?.clone();
-    if directory {
-        disk.remove_dir(&dir).ok()?;
-        return Some(dir);
-    }
+    disk.remove_dir(&dir).ok()?;
+    Some(dir)
+}
+
+fn delete_file(disk: &MemDisk, is_synced: bool, random: &SharedRandom) -> Option<String> {
+    let dir = random.pick(&disk.list_dirs().ok()?)?.clone();
     let names = disk.list(&dir).ok()?;
     // The first and the last segment are the hardest to miss, and there may be hundreds in between.
     let segments: Vec<&String> = names.iter().filter(|name| name.ends_with(".log")).collect();
@@ -51,6 +62,10 @@ fn delete_one(disk: &MemDisk, directory: bool, random: &SharedRandom) -> Option<
         1 => segments.last().copied(),
         _ => random.pick(&names),
     }?;
+    // If logs are never synced, a missing last segment looks like a power failure, and may lose records like one.
+    if !is_synced && segments.last() == Some(&name) {
+        return None;
+    }
     disk.remove(&dir, name).and_then(|()| disk.sync_dir(&dir)).ok()?;
     Some(format!("{dir}/{name}"))
 }
