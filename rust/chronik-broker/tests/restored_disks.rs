@@ -4,7 +4,7 @@ use crate::harness::client::{one, values};
 use crate::harness::{Options, TestCluster};
 use chronik_log::{Disk, DiskImage, UnsyncedPolicy, is_marked_diverged};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, PartitionKey};
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const RESTORED: NodeId = NodeId(3);
@@ -104,6 +104,29 @@ fn a_copy_of_a_running_node_is_detected_each_time_it_is_restored() {
         assert_eq!(rollbacks(&cluster), [0, 0, 1]);
         assert_holds(&mut cluster, RESTORED, &["a", "b"]);
     }
+}
+
+#[test]
+fn a_disk_without_its_history_follows_no_leader_until_a_peer_has_checked_it() {
+    let mut cluster = cluster(3);
+    NODES.into_iter().for_each(|node| cluster.kill(node));
+    cluster.disk_of_dead(RESTORED).remove("node", "history").unwrap();
+    // The node receives the messages of the election, but its announcements are lost.
+    cluster.cut(RESTORED, NodeId(1));
+    cluster.cut(RESTORED, NodeId(2));
+    NODES.into_iter().for_each(|node| cluster.restart(node));
+    let controller_at = |cluster: &TestCluster, node: NodeId| {
+        let host = cluster.node(node).host.borrow();
+        host.replica(PartitionKey::META).expect("the metadata replica").leader()
+    };
+    cluster.wait_for("an election", |cluster| controller_at(cluster, NodeId(1)).is_some());
+    cluster.pass_ms(200);
+    assert_eq!(controller_at(&cluster, RESTORED), None);
+
+    cluster.recover();
+    cluster.wait_for("the detection", |cluster| rollbacks(cluster) == [0, 0, 1]);
+    cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
+    assert_holds(&mut cluster, RESTORED, &["a"]);
 }
 
 #[test]

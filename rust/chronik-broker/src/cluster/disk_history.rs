@@ -27,6 +27,8 @@ pub(crate) struct HistoryKeeper {
     up_to_date: BTreeSet<NodeId>,
     /// Peers that have checked any lineage of this start.
     responded: BTreeSet<NodeId>,
+    /// Whether the messages of a peer are held until it has responded.
+    requires_checks: bool,
     /// Signs of a rollback during this start.
     alarms: u64,
 }
@@ -37,6 +39,11 @@ impl HistoryKeeper {
         let stored = history.lineage.clone();
         history.lineage.start(token);
         HistoryKeeper { token, history, stored, is_dirty: true, ..HistoryKeeper::default() }
+    }
+
+    /// Announces even an empty lineage, so that a disk that cannot store its history still gets each peer's response.
+    pub(crate) fn require_checks(&mut self) {
+        self.requires_checks = true;
     }
 
     pub(crate) fn note_written(&mut self) {
@@ -75,7 +82,12 @@ impl HistoryKeeper {
 
     /// The lineage that `peer` has yet to check, if any.
     pub(crate) fn announcement_for(&self, peer: NodeId) -> Option<Lineage> {
-        (self.stored.newest().is_some() && !self.up_to_date.contains(&peer)).then(|| self.stored.clone())
+        let is_due = if self.stored.newest().is_some() {
+            !self.up_to_date.contains(&peer)
+        } else {
+            self.requires_checks && !self.responded.contains(&peer)
+        };
+        is_due.then(|| self.stored.clone())
     }
 
     /// A peer that restarted may have lost what it had not stored yet.
@@ -181,6 +193,23 @@ mod tests {
         let mut peer = HistoryKeeper::new(DiskHistory::default(), 9);
         assert_eq!(peer.check_peer(DISK, 2, &first.lineage), None);
         assert_eq!(peer.history.seen(DISK), None);
+    }
+
+    #[test]
+    fn a_disk_that_cannot_store_its_history_is_checked_by_its_empty_lineage() {
+        let mut keeper = HistoryKeeper::new(DiskHistory::default(), 2);
+        keeper.require_checks();
+        keeper.begin_store(0).unwrap();
+        keeper.on_stored(None);
+        let empty = keeper.announcement_for(PEER).unwrap();
+        let mut peer = HistoryKeeper::new(DiskHistory::default(), 9);
+        assert_eq!(peer.check_peer(DISK, 2, &empty), None);
+        assert!(keeper.on_checked(PEER, DiskEpoch::default()));
+        assert_eq!(keeper.announcement_for(PEER), None);
+
+        let lost = store(&mut HistoryKeeper::new(DiskHistory::default(), 1), 0);
+        assert_eq!(peer.check_peer(DISK, 1, &lost.lineage), None);
+        assert!(keeper.confirm_rollback(peer.check_peer(DISK, 2, &empty).unwrap()));
     }
 
     #[test]

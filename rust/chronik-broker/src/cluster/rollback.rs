@@ -32,7 +32,10 @@ pub(crate) fn open(node: &NodeState, hosts: &Hosts) -> Result<(), ReplicaError> 
         }
         Err(source) => return Err(ReplicaError::Identity { source }),
     };
-    if history.lineage.newest().is_some() && node.level() >= Level::V2 {
+    // The identity also shows an earlier start, because the history may be missing or corrupt.
+    let has_joined = history.lineage.newest().is_some() || node.bootstrap(|bootstrap| bootstrap.is_settled());
+    let holds_peers = has_joined && node.level() >= Level::V2;
+    if holds_peers {
         hosts.each(Host::hold_peers);
     }
     if history.is_recovering {
@@ -40,6 +43,9 @@ pub(crate) fn open(node: &NodeState, hosts: &Hosts) -> Result<(), ReplicaError> 
         hosts.each(Host::suspend_votes);
     }
     node.disk_history(|keeper| *keeper = HistoryKeeper::new(history, node.config.incarnation));
+    if holds_peers {
+        node.disk_history(HistoryKeeper::require_checks);
+    }
     Ok(())
 }
 
@@ -99,7 +105,7 @@ impl Cluster {
         directory: DirectoryId,
         lineage: &Lineage,
     ) {
-        let Some(checked) = lineage.newest() else { return };
+        let checked = lineage.newest().unwrap_or_default();
         let missing = self.node.disk_history(|keeper| keeper.check_peer(directory, incarnation, lineage));
         self.node.send(from, NodeMessage::DiskHistoryReply { incarnation, checked, missing });
         self.maintain_disk_history();

@@ -129,7 +129,7 @@ pub enum NodeMessage {
     DiskHistoryReply {
         /// The start number in the request.
         incarnation: u64,
-        /// The newest epoch in the request.
+        /// The newest epoch in the request, or the default epoch if its lineage is empty.
         checked: DiskEpoch,
         /// An epoch of that disk which the sender has seen and the lineage lacks.
         missing: Option<DiskEpoch>,
