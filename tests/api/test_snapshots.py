@@ -83,3 +83,19 @@ def test_a_cluster_in_files_says_that_it_cannot(tmp_path: Path) -> None:
 def test_only_a_snapshot_can_be_put_back(cluster: chronik.Cluster) -> None:
     with pytest.raises(chronik.InvalidTypeError, match="snapshot="):
         cluster.restore("yesterday")  # type: ignore[arg-type]
+
+
+def test_restore_discards_the_messages_on_delayed_links():
+    with chronik.Cluster(3) as cluster:
+        cluster.create_topic("orders")
+        write(cluster, "orders", b"one")
+        snapshot = cluster.snapshot()
+        leader = cluster.leader("orders")
+        follower, third = (node for node in cluster.nodes if node.id != leader.id)
+        cluster.delay(leader, follower, 600_000)
+        produce_at_leader(leader.bootstrap_servers, "orders", 0, encode_batch([b"discarded"]))
+        # A link keeps its order, so a delayed message that survived the restore would block it for ten minutes.
+        cluster.delay(leader, follower, 0)
+        cluster.restore(snapshot)
+        third.crash()
+        assert values(follower, "orders") == [b"one"]

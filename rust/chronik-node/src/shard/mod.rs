@@ -138,8 +138,10 @@ impl Shard {
         true
     }
 
-    /// Takes all nodes away at one instant. Whoever called ends their tasks.
+    /// Takes all nodes away at one instant. The caller ends their tasks.
     pub(crate) fn take_all(&self) -> Vec<Rc<HostedNode>> {
+        // After a restore, a message of the discarded run would describe a state that its sender never had.
+        *self.delayed.borrow_mut() = Delayed::default();
         self.hosted_nodes.take()
     }
 
