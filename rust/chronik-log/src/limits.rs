@@ -85,8 +85,9 @@ pub(crate) const REGISTRY_BYTES_MAX: usize = 64 << 20;
 /// Records that the replica registry may have, beyond two for each replica, before it is rewritten.
 pub(crate) const REGISTRY_OBSOLETE_RECORDS_MAX: usize = 1024;
 
-/// Shortest time between two checks of whether the active segment was linked or deleted, milliseconds.
-pub(crate) const LINK_CHECK_INTERVAL_MS: u64 = 10;
+/// Shortest time between two checks of whether the active segment was linked or deleted, milliseconds. The
+/// interval is per file, so it must be long enough to span many appends on a node with many partitions.
+pub(crate) const LINK_CHECK_INTERVAL_MS: u64 = 1_000;
 
 /// Keys that one pass of a compaction remembers, about 25 to 50 bytes each; a longer log is compacted in several
 /// passes.

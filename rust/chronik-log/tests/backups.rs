@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use chronik_log::{
     Disk, Entry, EntryKind, FileDisk, HardState, Index, LogConfig, LogError, Offset, PartitionLog, Term,
@@ -32,6 +33,12 @@ fn filled(root: &Path) -> PartitionLog {
     let mut log = open(root, "p");
     (1..=5).for_each(|index| append(&mut log, index, 1).unwrap());
     log
+}
+
+/// The indexes after those of `filled`, for as long as a test waits for the log to notice a change of its files.
+fn further_indexes() -> impl Iterator<Item = u64> {
+    let started = Instant::now();
+    (6..).take_while(move |_| started.elapsed() < Duration::from_secs(120))
 }
 
 fn contents(dir: &Path) -> BTreeMap<OsString, Vec<u8>> {
@@ -72,10 +79,14 @@ fn a_hard_link_copy_of_a_closed_log_never_changes() {
 #[test]
 fn a_hard_link_copy_of_an_open_log_stops_growing_and_opens() {
     let root = tempfile::tempdir().unwrap();
+    let started = Instant::now();
     let mut log = filled(root.path());
     link(root.path());
-    let rolled_at =
-        (6..100_000).find(|index| append(&mut log, *index, 1).is_ok() && log.segments().len() == 2);
+    let rolled_at = further_indexes().find(|index| {
+        append(&mut log, *index, 1).unwrap();
+        log.segments().len() == 2
+    });
+    assert!(started.elapsed() >= Duration::from_secs(1), "appends check the links at most once a second");
     assert_eq!(open(root.path(), "copy").last_index(), Index(rolled_at.unwrap() - 1));
 }
 
@@ -86,7 +97,7 @@ fn writes_to_a_deleted_file_fail_as_corruption() {
         let mut log = filled(root.path());
         fs::remove_file(if deletes_state { root.path().join("p/state") } else { segment(root.path()) })
             .unwrap();
-        let error = (6..100_000).find_map(|index| append(&mut log, index, 1).err()).unwrap();
+        let error = further_indexes().find_map(|index| append(&mut log, index, 1).err()).unwrap();
         assert!(error.corrupt_file().is_some(), "{error}");
     }
 }

@@ -84,7 +84,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Cuts the file to `length` bytes.
     fn truncate(&self, length: u64) -> Result<(), DiskError>;
 
-    /// The names of the file. Cheap enough for every append, because a change may be noticed a few milliseconds late.
+    /// The names of the file. Cheap enough for every append, because a change may be noticed up to a second late.
     fn links(&self) -> Links {
         Links::Exclusive
     }
