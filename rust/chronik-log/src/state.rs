@@ -166,10 +166,10 @@ impl StateFile {
 
     /// Writes a state without syncing it.
     pub(crate) fn write(&mut self, state: &LogState) -> Result<(), DiskError> {
-        self.write_slot(state, |file, position, slot| file.write_at(position, slot))
+        self.write_slot(state, |file, position, slot| file.write_at(position, slot).map(|()| true))
     }
 
-    /// The same for a state that promises no more than the one before.
+    /// The same for a state that promises no more than the one before. Skipped while the file has another hard link.
     pub(crate) fn write_unpromised(&mut self, state: &LogState) -> Result<(), DiskError> {
         self.write_slot(state, |file, position, slot| file.write_unpromised_at(position, slot))
     }
@@ -177,14 +177,15 @@ impl StateFile {
     fn write_slot(
         &mut self,
         state: &LogState,
-        write: fn(&dyn DiskFile, u64, &[u8]) -> Result<(), DiskError>,
+        write: fn(&dyn DiskFile, u64, &[u8]) -> Result<bool, DiskError>,
     ) -> Result<(), DiskError> {
         let Some(file) = &self.file else { return Ok(()) };
         let slot = if self.handed_out { (self.newest + 1) % SLOTS } else { self.newest };
-        write(&**file, slot_position(slot), &state.encode(slot, self.sequence + 1))?;
-        self.sequence += 1;
-        self.newest = slot;
-        self.handed_out = false;
+        if write(&**file, slot_position(slot), &state.encode(slot, self.sequence + 1))? {
+            self.sequence += 1;
+            self.newest = slot;
+            self.handed_out = false;
+        }
         Ok(())
     }
 

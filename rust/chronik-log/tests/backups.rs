@@ -91,6 +91,24 @@ fn a_hard_link_copy_of_an_open_log_stops_growing_and_opens() {
 }
 
 #[test]
+fn a_commit_index_alone_does_not_copy_a_linked_state_file() {
+    use std::os::unix::fs::MetadataExt;
+
+    let root = tempfile::tempdir().unwrap();
+    let mut log = filled(root.path());
+    link(root.path());
+    let before = contents(&root.path().join("copy"));
+    let links = || fs::metadata(root.path().join("p/state")).unwrap().nlink();
+    log.set_hard_state(HardState { commit: Index(4), ..log.hard_state() }, false).unwrap();
+    assert_eq!(links(), 2);
+    log.set_hard_state(HardState { term: Term(2), ..log.hard_state() }, true).unwrap();
+    log.sync_now().unwrap();
+    assert_eq!(links(), 1);
+    assert!(contents(&root.path().join("copy")) == before);
+    assert_eq!(open(root.path(), "p").hard_state(), HardState { term: Term(2), vote: 1, commit: Index(4) });
+}
+
+#[test]
 fn writes_to_a_deleted_file_fail_as_corruption() {
     for deletes_state in [false, true] {
         let root = tempfile::tempdir().unwrap();

@@ -199,17 +199,21 @@ impl OsFile {
     fn begin_change(&self, truncates: bool) -> Result<MutexGuard<'_, ()>, DiskError> {
         self.check_writable()?;
         let changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
-        let path = self.descriptor.path();
         let file = self.descriptor.file().map_err(|source| self.failed("open", source))?;
-        let is_shared = match sharing::links(&file, path).map_err(|source| self.failed("inspect", source))? {
-            Links::Deleted => return Err(DiskError::NotFound { file: path.display().to_string() }),
-            Links::Shared => true,
-            Links::Exclusive => truncates && sharing::is_open_elsewhere(&file) == Some(true),
-        };
-        if is_shared {
+        if self.has_other_links(&file)? || (truncates && sharing::is_open_elsewhere(&file) == Some(true)) {
             sharing::replace_by_copy(&self.descriptor, &file)?;
         }
         Ok(changing)
+    }
+
+    /// Whether the file has another hard link right now. Fails if it was deleted.
+    fn has_other_links(&self, file: &File) -> Result<bool, DiskError> {
+        let path = self.descriptor.path();
+        match sharing::links(file, path).map_err(|source| self.failed("inspect", source))? {
+            Links::Deleted => Err(DiskError::NotFound { file: path.display().to_string() }),
+            Links::Shared => Ok(true),
+            Links::Exclusive => Ok(false),
+        }
     }
 
     fn failed(&self, action: &'static str, source: io::Error) -> DiskError {
@@ -305,10 +309,15 @@ impl DiskFile for OsFile {
         self.change(|file| self.overwrite(file, position, bytes))
     }
 
-    fn write_unpromised_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let _changing = self.begin_change(false)?;
+    fn write_unpromised_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {
+        self.check_writable()?;
+        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let file = self.descriptor.file().map_err(|source| self.failed("open", source))?;
+        if self.has_other_links(&file)? {
+            return Ok(false);
+        }
         let written = self.descriptor.write_unpromised(|file| self.overwrite(file, position, bytes));
-        written.map_err(|source| self.failed("open", source))?
+        written.map_err(|source| self.failed("open", source))?.map(|()| true)
     }
 
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError> {

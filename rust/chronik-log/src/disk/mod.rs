@@ -73,8 +73,9 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError>;
 
     /// The same for bytes that nothing rests on: nobody needs to hear of it if the system fails to write them later.
-    fn write_unpromised_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        self.write_at(position, bytes)
+    /// Returns false without writing if the file has another hard link, because such bytes are not worth a copy.
+    fn write_unpromised_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {
+        self.write_at(position, bytes).map(|()| true)
     }
 
     /// Reads at least `at_least` bytes, and up to `at_most` if they are at hand without a copy or a second
