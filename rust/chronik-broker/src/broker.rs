@@ -53,7 +53,8 @@ impl Broker {
             let disk = Arc::clone(hosts.own().borrow().disk());
             data_directory::check_identity(&disk).map_err(|source| ReplicaError::Identity { source })?;
             membership::open(&node, &hosts, DirectoryId(random_u128(&*runtime)))?;
-            data_directory::open(&node, &disk)?;
+            let sync = hosts.own().borrow().config().sync;
+            data_directory::open(&node, &disk, sync)?;
             rollback::open(&node, &hosts)?;
             replica::open(&node, &mut hosts.own().borrow_mut())?;
         }

@@ -2,19 +2,22 @@
 //!
 //! The identity, the replica registry and the metadata log vouch for each other. A new disk gets the registry first,
 //! then the identity, then the metadata log. A missing registry is rebuilt from the metadata log; this is also how a
-//! directory of release 0.1 gets one. Without one of the other two, the node does not start.
+//! directory of release 0.1 gets one. Release 0.1 does not update the registry, so it is completed in the same way after a
+//! rollback to that release. Without one of the other two, the node does not start.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_log::{
     Disk, DiskHistory, LogConfig, LogError, PartitionLog, ReplicaId, ReplicaRegistry, Salvage,
-    is_marked_diverged, read_identity,
+    is_marked_diverged, lacks_last_segment_record, read_identity,
 };
-use chronik_replica::ReplicaError;
+use chronik_replica::{ReplicaError, SyncMode};
+use chronik_wire::level::Level;
 use chronik_wire::types::{Offset, PartitionKey};
 
 use crate::node_state::NodeState;
+use crate::partitions::damaged_replicas::REPLICAS_MIN;
 use crate::partitions::reconcile::{directory_of, partition_of};
 use crate::stored::metadata_on;
 
@@ -45,8 +48,8 @@ pub fn check_identity(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
 }
 
 /// Opens the registry and registers the metadata replica. Runs after the identity is opened and before any log is.
-pub(crate) fn open(node: &NodeState, disk: &Arc<dyn Disk>) -> Result<(), ReplicaError> {
-    let registry = DataDirectory { node, disk }.open();
+pub(crate) fn open(node: &NodeState, disk: &Arc<dyn Disk>, sync: SyncMode) -> Result<(), ReplicaError> {
+    let registry = DataDirectory { node, disk, sync }.open();
     node.set_registry(registry.map_err(|source| ReplicaError::Log { key: PartitionKey::META, source })?);
     Ok(())
 }
@@ -54,17 +57,24 @@ pub(crate) fn open(node: &NodeState, disk: &Arc<dyn Disk>) -> Result<(), Replica
 struct DataDirectory<'a> {
     node: &'a NodeState,
     disk: &'a Arc<dyn Disk>,
+    sync: SyncMode,
 }
 
 impl DataDirectory<'_> {
     fn open(&self) -> Result<ReplicaRegistry, LogError> {
+        let is_registry_stale = self.was_last_used_by_release_0_1()?;
         let (dir, name) = ACCEPT_DATA_LOSS;
         let accepts_data_loss = self.disk.list(dir)?.iter().any(|found| found == name);
         if accepts_data_loss {
             self.salvage(METADATA)?;
         }
         let registry = match ReplicaRegistry::open(Arc::clone(self.disk)) {
-            Err(error) if error.corrupt_file().is_some() => self.rebuild_registry(&error)?,
+            Err(error) if error.corrupt_file().is_some() => {
+                self.rebuild_registry(BTreeSet::new(), &error.to_string())?
+            }
+            Ok(stale) if is_registry_stale => {
+                self.rebuild_registry(stale.replicas(), "release 0.1 has used this data directory")?
+            }
             opened => opened?,
         };
         if registry.contains(METADATA) {
@@ -81,6 +91,23 @@ impl DataDirectory<'_> {
         Ok(registry)
     }
 
+    fn is_at_level_1(&self) -> bool {
+        self.node.bootstrap(|bootstrap| bootstrap.levels().active) == Level::V1
+    }
+
+    /// The level alone is no sufficient reason to rebuild the registry: a replica that was assigned just before a crash
+    /// would be reported as lost. A node that never syncs cannot tell, because it does not write the record either.
+    fn was_last_used_by_release_0_1(&self) -> Result<bool, LogError> {
+        if !self.is_at_level_1() || self.sync == SyncMode::Never {
+            return Ok(false);
+        }
+        match lacks_last_segment_record(&**self.disk, &directory_of(PartitionKey::META, 0)) {
+            // Opening the metadata log reports the corruption.
+            Err(error) if error.corrupt_file().is_some() => Ok(false),
+            result => result,
+        }
+    }
+
     fn require_metadata(&self) -> Result<(), LogError> {
         let dir = directory_of(PartitionKey::META, 0);
         if self.disk.list(&dir)?.is_empty() {
@@ -89,17 +116,29 @@ impl DataDirectory<'_> {
         Ok(())
     }
 
-    /// A node creates only replicas that its own metadata log assigns to it, so any of those may have voted.
-    fn rebuild_registry(&self, cause: &LogError) -> Result<ReplicaRegistry, LogError> {
+    /// Adds to `replicas` those that the node's own metadata log assigns to it, because any of those may have voted.
+    fn rebuild_registry(
+        &self,
+        mut replicas: BTreeSet<ReplicaId>,
+        cause: &str,
+    ) -> Result<ReplicaRegistry, LogError> {
         let own = self.node.config.node;
-        let mut replicas = BTreeSet::new();
         // A disk that has not learned the members of its cluster has never voted.
         if !self.node.bootstrap(|bootstrap| bootstrap.initial_members().is_empty()) {
             self.require_metadata()?;
             let image = metadata_on(self.disk)?;
-            let assigned = image.partitions_of(own);
-            replicas
-                .extend(assigned.filter_map(|(key, _, known)| Some((key, known.member(own)?.generation))));
+            let is_at_level_1 = self.is_at_level_1();
+            for (key, _, assignment) in image.partitions_of(own) {
+                let Some(member) = assignment.member(own) else { continue };
+                // Release 0.1 creates a directory only at the first write, so a missing one proves no loss. Assume a
+                // loss only where the cluster can replace the replica.
+                if !is_at_level_1
+                    || assignment.target_members().count() >= REPLICAS_MIN
+                    || !self.disk.list(&directory_of(key, member.generation))?.is_empty()
+                {
+                    replicas.insert((key, member.generation));
+                }
+            }
             replicas.insert(METADATA);
         }
         tracing::info!(node = own.0, %cause, "rebuilding the list of this node's replicas from its metadata log");

@@ -1,6 +1,8 @@
 //! Files and directories that disappear: the replica neither votes nor serves, and its peers or the operator repair it.
 
-use chronik_log::{Disk, MemDisk};
+use std::sync::Arc;
+
+use chronik_log::{Disk, MemDisk, ReplicaRegistry};
 use chronik_replica::LogTaskKind;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -88,6 +90,43 @@ fn a_missing_directory_is_detected_at_level_1_and_after_the_level_is_raised() {
             cluster.raise_level(NodeId(1)).expect("the level rises");
         }
         loses_nothing_in((cluster, key), |disk, key| disk.remove_dir(&directory(key)).expect("removed"));
+    }
+}
+
+/// Leaves a disk like a node that has not created the replica of `key` yet.
+fn remove_and_unregister(disk: &MemDisk, key: PartitionKey) {
+    disk.remove_dir(&directory(key)).expect("removed");
+    let registry = ReplicaRegistry::open(Arc::new(disk.clone())).expect("a registry");
+    registry.remove([(key, 0)]).expect("unregistered");
+}
+
+#[test]
+fn a_replica_that_release_0_1_created_after_a_rollback_is_missed_after_the_next_upgrade() {
+    loses_nothing_in(with_topics(TestCluster::start_at_level_1(3, &Options::default())), |disk, key| {
+        remove_and_unregister(disk, key);
+        // Release 0.1 truncates the state file after its second slot.
+        let state = disk.open(&directory(PartitionKey::META), "state").expect("a state file");
+        state.truncate(512 + 72).expect("truncated");
+    });
+}
+
+#[test]
+fn at_level_1_a_replica_that_was_never_created_is_not_reported_as_lost() {
+    // A crash just after the assignment, and the first upgrade of a single node.
+    for (nodes, is_first_upgrade) in [(3, false), (1, true)] {
+        let (mut cluster, key) = with_topics(TestCluster::start_at_level_1(nodes, &Options::default()));
+        let node = NodeId(nodes);
+        cluster.kill(node);
+        remove_and_unregister(cluster.disk_of_dead(node), key);
+        if is_first_upgrade {
+            cluster.disk_of_dead(node).remove("node", "replicas").expect("removed");
+        }
+        cluster.restart(node);
+        cluster.pass_ms(LONG_MS);
+        assert!(
+            cluster.node(node).host.borrow().replica(key).is_some_and(|new| new.member().generation == 0)
+        );
+        assert!(!cluster.node(node).disk.list(&directory(key)).expect("files").is_empty());
     }
 }
 

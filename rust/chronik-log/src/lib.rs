@@ -100,6 +100,6 @@ pub use segment::SegmentInfo;
 pub use segment_job::{SegmentJob, SegmentReport};
 pub use snapshot::Snapshot;
 pub use snapshot_job::{SnapshotJob, SnapshotReport};
-pub use state::HardState;
+pub use state::{HardState, lacks_last_segment_record};
 pub use sync::{SyncBatch, SyncDone};
 pub use terms::EpochEnd;

@@ -205,6 +205,16 @@ pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<Option<LogState>, LogEr
     Ok(newest_slot(&*file, dir)?.map(|(_, state, _)| state))
 }
 
+/// Whether the closed log in `dir` has synced entries but no record of its last segment. Release 0.1 removes that record
+/// when it opens a log. This release writes it with the first sync, so only a log that is never synced stays without it.
+///
+/// # Errors
+/// The disk fails, or the state file is corrupt.
+pub fn lacks_last_segment_record(disk: &dyn Disk, dir: &str) -> Result<bool, LogError> {
+    let has_synced_entries = read(disk, dir)?.is_some_and(|state| state.synced_through >= state.first_index);
+    Ok(has_synced_entries && disk.open(dir, STATE_FILE)?.len() < RECORD_END)
+}
+
 /// Replaces the state file of a closed log by one that holds only `state`, atomically and durably.
 pub(crate) fn replace(disk: &dyn Disk, dir: &str, state: &LogState) -> Result<(), DiskError> {
     let temporary = format!("{STATE_FILE}{TEMPORARY_SUFFIX}");

@@ -25,7 +25,7 @@ use crate::shard_context::ShardContext;
 use crate::single_task::SingleTask;
 
 /// Fewest replicas of a partition that can do without one.
-const REPLICAS_MIN: usize = 3;
+pub(crate) const REPLICAS_MIN: usize = 3;
 
 /// A replica that could not be opened.
 #[derive(Debug, Clone, Copy)]
