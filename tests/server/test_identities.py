@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import http.server
 import json
+import re
 import ssl
 import subprocess
 import threading
@@ -90,6 +91,22 @@ def test_denials_are_logged_with_the_address_and_a_count(tmp_path):
         assert node.lines("name=plans")
         assert node.lines(r"name=two\nlines")
         assert all("principal=User:bob host=127.0.0.1" in line for line in node.lines("authorization denied"))
+
+
+def test_denials_beyond_the_budget_are_counted_but_not_logged(tmp_path):
+    def dropped():
+        return sum(int(count) for count in re.findall(r"(\d+) denials were not logged", node.log_file.read_text()))
+
+    config = AUTHORIZER | {
+        "sasl.enabled.mechanisms": PLAIN,
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{MODULE} required user_bob="secret";',
+    }
+    topics = [{"name": f"topic-{number}"} for number in range(5_000)]
+    with server(tmp_path, "SASL_PLAINTEXT", config) as node:
+        with Session(node.address, "bob", PLAIN, plain("bob", "secret")) as bob:
+            bob.ask(MetadataRequest, topics=topics)
+        wait_for(lambda: dropped() + len(node.lines("authorization denied")) >= len(topics), TIMEOUT)
+        assert 0 < len(node.lines("authorization denied")) < len(topics)
 
 
 def test_a_quota_in_the_form_of_release_0_1_applies(tmp_path):

@@ -169,6 +169,20 @@ def test_an_intermediate_ca_is_sent_and_the_chain_of_a_key_is_not_trusted(author
         assert not server.accepts(alice)
 
 
+def test_settings_for_client_certificates_warn_on_a_listener_that_asks_for_none(authority):
+    own = {
+        "listener.name.ssl.chronik.ssl.crl.location": authority.revoke(authority.store("earlier")),
+        "listener.name.ssl.ssl.truststore.location": authority.certificate,
+        "listener.name.ssl.ssl.principal.mapping.rules": "RULE:^CN=(.*)$/$1/",
+    }
+    config = settings(authority.store("node")) | own
+    code, messages = check(config)
+    assert code == 0
+    for name in own:
+        assert f"{name} has no effect: listener SSL does not ask for client certificates" in messages
+    assert "has no effect" not in check(config | {"ssl.client.auth": "required"})[1]
+
+
 def test_nodes_use_pkcs12_stores_between_them(authority):
     folder = authority.folder
     openssl(folder, f"{EXPORT} -in {authority.store('node').name} -out node.p12")

@@ -90,6 +90,24 @@ def test_large_batches_pass_between_nodes_with_tls_and_a_secret(authority):
             wait_for(lambda node=node: fetch_at(node, "orders", 20).values == [value], TIMEOUT)
 
 
+@pytest.mark.parametrize("prefix", ["", "listener.name.ssl."])
+def test_a_test_cluster_with_its_own_stores_requires_a_client_certificate(authority, prefix):
+    config = {
+        "ssl.keystore.location": str(authority.store("node")),
+        f"{prefix}ssl.truststore.location": str(authority.certificate),
+    }
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    with (
+        chronik.Cluster(1, security="SSL", config=config) as cluster,
+        Connection(f"localhost:{cluster.nodes[0].port}") as connection,
+    ):
+        connection.socket = context.wrap_socket(connection.socket)
+        with pytest.raises(chronik.ChronikError):
+            connection.metadata()
+        wait_for(lambda: "the client sent no certificate" in str(cluster.nodes[0].logs()), TIMEOUT)
+
+
 def test_a_test_cluster_trusts_the_applications_authority_beside_its_own(authority):
     config = between_nodes(authority, authority.store("node")) | {"ssl.truststore.location": authority.certificate}
     with chronik.Cluster(1, security="SSL", config={name: str(text) for name, text in config.items()}) as cluster:

@@ -23,6 +23,7 @@ SASL = {
     "listener.name.clients.plain.sasl.jaas.config": JAAS,
 }
 TLS = {"listeners": "SSL://127.0.0.1:9093"}
+KEY_SET_URL = "sasl.oauthbearer.jwks.endpoint.url"
 RAFT = "--raft-addr=127.0.0.1:5001"
 TOPIC_AUTHORIZATION_FAILED = 29
 
@@ -48,6 +49,12 @@ def check(config, *arguments, **environment):
         ({"sasl.enabled.mechanisms": "PLAIN"}, "no listener uses SASL"),
         (SASL | {"chronik.anonymous.super.user": "true"}, "add User:ANONYMOUS to super.users"),
         ({"authorizer.class.name": "org.openpolicyagent.kafka.OpaAuthorizer"}, "cannot load Java classes"),
+        (SASL | {"authorizer.class.name": ""}, "remove the setting to run without ACLs"),
+        (SASL | {"listener.name.clients.plain.sasl.jaas.config": JAAS.replace(SECRET, "${env:PW}")}, "placeholder"),
+        ({"delegation.token.secret.key": f"${{env:{SECRET}}}"}, "placeholder"),
+        ({"chronik.raft.secret": f"${{{SECRET}}}"}, "placeholder"),
+        ({KEY_SET_URL: f"https://svc:ab/{SECRET}@127.0.0.1/keys"}, "write any other @ as %40"),
+        ({KEY_SET_URL: f"HTTPS://svc:{SECRET}@127.0.0.1/keys"}, "the URL contains credentials"),
         ({"chronik.raft.secret": ""}, "the value is empty"),
         ({"chronik.raft.secret": "x"}, "shorter than 16 characters"),
         (TLS | {"ssl.keystore.location": f"-----BEGIN PRIVATE KEY-----\n{SECRET}"}, "use ssl.keystore.key"),
@@ -58,6 +65,39 @@ def test_a_setting_that_would_leave_a_protection_off_is_an_error(config, error):
     done = check(config)
     assert (done.returncode, done.stdout) == (2, "")
     assert error in done.stderr
+
+
+def test_an_empty_authorizer_is_valid_where_no_listener_authenticates():
+    assert check({"authorizer.class.name": ""}).returncode == 0
+
+
+@pytest.mark.parametrize(
+    ("variable", "value"),
+    [
+        ("KAFKA_AUTHORIZER_CLASS_NAME", "StandardAuthorizer"),
+        ("KAFKA_CFG_SUPER_USERS", "User:admin"),
+        ("KAFKA_SSL_CLIENT_AUTH", "required"),
+        ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN"),
+        ("KAFKA_LISTENER_NAME_SASL_SSL_PLAIN_SASL_JAAS_CONFIG", JAAS),
+        ("KAFKA_LISTENERS", "SSL://:9093"),
+        ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "CLIENTS:SASL_SSL"),
+    ],
+)
+def test_a_broker_security_setting_in_a_kafka_variable_is_an_error(variable, value):
+    done = check({}, **{variable: value})
+    assert done.returncode == 2
+    assert f"{variable}: this variable is ignored" in done.stderr
+
+
+def test_a_kafka_variable_is_a_warning_if_its_key_is_set_or_clients_use_it_too():
+    variables = {
+        "KAFKA_SASL_ENABLED_MECHANISMS": "PLAIN",
+        "KAFKA_LISTENER_NAME_CLIENTS_PLAIN_SASL_JAAS_CONFIG": JAAS,
+        "KAFKA_SSL_KEYSTORE_LOCATION": "client.pem",
+    }
+    done = check(SASL, **variables)
+    assert done.returncode == 0
+    assert done.stderr.count("this variable is ignored") == len(variables)
 
 
 def test_a_start_fails_like_the_check(tmp_path):
@@ -94,6 +134,7 @@ def test_a_mistyped_secret_is_not_repeated(arguments):
         ({"chronik.raft.secret": SECRET, "chronik.raft.secret.required": "false"}, "remove the required=false"),
         (SASL | {"sasl.jaas.config": JAAS}, "define PLAIN users in listener.name.NAME.plain"),
         ({"listener.name.other.max.connections": "5"}, "no listener named other"),
+        (SASL | {"sasl.enabled.mechanisms": "SCRAM-SHA-512"}, "listener CLIENTS does not enable PLAIN"),
         ({"super.users": "User:admin"}, "without an authorizer"),
         (AUTHORIZER, "ACLs are stored but not enforced"),
     ],

@@ -31,6 +31,10 @@ pub const AUDIT_EVENTS_MAX: usize = 10_000;
 pub const DENIALS_ALWAYS_LOGGED: u64 = 10;
 /// Identical denials per log line after those.
 pub const DENIALS_PER_LINE: u64 = 100;
+/// Denials that a node logs per window, over all clients. Further denials are only counted.
+pub const DENIAL_LINES_PER_WINDOW_MAX: u64 = 100;
+/// Shortest duration of that window.
+pub const DENIAL_WINDOW_MS: u64 = 1_000;
 /// Topics one Metadata request may name.
 pub const METADATA_TOPICS_MAX: usize = 10_000;
 /// Longest time a produce or admin request may wait for its outcome.
@@ -126,6 +130,8 @@ pub const REPAIRS_PER_COMMAND_MAX: usize = 1_000;
 pub const REPAIR_PATIENCE_TIMEOUTS: u64 = 20;
 /// Pause before it is looked again whether the peers of a damaged replica do without it.
 pub const REPAIR_PAUSE_MS: u64 = 1_000;
+/// Bytes that are read of the file `node/accept-data-loss`.
+pub const ACCEPT_DATA_LOSS_BYTES_MAX: usize = 64;
 /// Reassignments whose end is reported in one command.
 pub const ARRIVALS_PER_REPORT_MAX: usize = 1_000;
 /// Rules of a test about requests to count, delay or refuse that are active at a time.

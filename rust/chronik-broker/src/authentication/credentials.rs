@@ -73,6 +73,6 @@ impl Credentials for ClusterCredentials {
     fn decoy_credential(&self, user: &str, mechanism: Mechanism) -> ScramCredential {
         let number = mechanism.scram_number().map(i8::unsigned_abs);
         let existing = self.image.scram_credentials.iter().filter(|((_, of), _)| Some(*of) == number);
-        decoy_credential(&existing.map(|(_, credential)| credential).collect::<Vec<_>>(), user)
+        decoy_credential(existing.map(|(_, credential)| credential), user)
     }
 }

@@ -9,12 +9,42 @@ use chronik_security::{Asker, Operation, Printable, ResourceType, Verdict};
 use crate::limits;
 use crate::lock::lock;
 
-/// Counts identical events, by their hashes: a client chooses the length of a resource name.
+/// Limits the log lines of one node.
 #[derive(Default)]
-pub(crate) struct AuditLog(Mutex<BTreeMap<u64, u64>>);
+pub(crate) struct AuditLog {
+    /// Counts identical events, by their hashes: a client chooses the length of a resource name.
+    counts: Mutex<BTreeMap<u64, u64>>,
+    budget: Mutex<LineBudget>,
+}
+
+/// Bounds the lines for distinct denials, of which a single request can cause thousands.
+#[derive(Default)]
+struct LineBudget {
+    window_start_ms: u64,
+    /// Lines requested in this window, including those that were dropped.
+    requested: u64,
+}
+
+impl LineBudget {
+    /// Whether one more line may be written.
+    fn take(&mut self) -> bool {
+        self.requested += 1;
+        self.requested <= limits::DENIAL_LINES_PER_WINDOW_MAX
+    }
+
+    /// Starts a new window if the current one has ended, and then returns the number of lines that it dropped.
+    fn renew(&mut self, now_ms: u64) -> u64 {
+        if now_ms.saturating_sub(self.window_start_ms) < limits::DENIAL_WINDOW_MS {
+            return 0;
+        }
+        self.window_start_ms = now_ms;
+        std::mem::take(&mut self.requested).saturating_sub(limits::DENIAL_LINES_PER_WINDOW_MAX)
+    }
+}
 
 impl AuditLog {
-    /// Logs a denial, unless it has been repeated often. `count` includes the repetitions that were not logged.
+    /// Logs a denial, unless it has been repeated often or the budget is spent. `count` includes the repetitions that
+    /// were not logged.
     pub(super) fn denied(
         &self,
         Asker { principal, host, .. }: Asker<'_>,
@@ -22,9 +52,22 @@ impl AuditLog {
         rule: Verdict<'_>,
     ) {
         let count = self.count((principal, host, operation as u8, resource as u8, name));
-        if count <= limits::DENIALS_ALWAYS_LOGGED || count.is_multiple_of(limits::DENIALS_PER_LINE) {
+        let is_due = count <= limits::DENIALS_ALWAYS_LOGGED || count.is_multiple_of(limits::DENIALS_PER_LINE);
+        if is_due && lock(&self.budget).take() {
             let (principal, name) = (Printable(principal), Printable(name));
             tracing::info!(%principal, %host, ?operation, ?resource, %name, %rule, count, "authorization denied");
+        }
+    }
+
+    /// Renews the budget when its window has ended, and reports the denials that exceeded it.
+    pub(crate) fn on_interval(&self, now_ms: u64) {
+        let dropped = lock(&self.budget).renew(now_ms);
+        if dropped > 0 {
+            tracing::warn!(
+                "{dropped} denials were not logged, because a node logs at most {} per {} ms",
+                limits::DENIAL_LINES_PER_WINDOW_MAX,
+                limits::DENIAL_WINDOW_MS
+            );
         }
     }
 
@@ -43,10 +86,28 @@ impl AuditLog {
     fn count(&self, event: impl Hash) -> u64 {
         let mut hasher = DefaultHasher::new();
         event.hash(&mut hasher);
-        let (key, mut counts) = (hasher.finish(), lock(&self.0));
+        let (key, mut counts) = (hasher.finish(), lock(&self.counts));
         if counts.len() >= limits::AUDIT_EVENTS_MAX && !counts.contains_key(&key) {
             counts.clear();
         }
         *counts.entry(key).and_modify(|count| *count += 1).or_insert(1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_budget_is_renewed_once_per_window() {
+        let mut budget = LineBudget::default();
+        let lines = limits::DENIAL_LINES_PER_WINDOW_MAX;
+        assert!((0..lines).all(|_| budget.take()));
+        assert!(!budget.take());
+        assert_eq!(budget.renew(limits::DENIAL_WINDOW_MS - 1), 0);
+        assert!(!budget.take());
+        assert_eq!(budget.renew(limits::DENIAL_WINDOW_MS), 2);
+        assert!(budget.take());
+        assert_eq!(budget.renew(2 * limits::DENIAL_WINDOW_MS), 0);
     }
 }

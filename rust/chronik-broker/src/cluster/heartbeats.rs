@@ -16,6 +16,7 @@ impl Cluster {
             self.on_down(node, false);
         }
         self.answered.borrow_mut().clear();
+        self.node.audit.on_interval(now_ms);
         self.advance_level();
         self.send_heartbeats();
         self.ask_for_voter_status();

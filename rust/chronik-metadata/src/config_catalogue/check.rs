@@ -32,7 +32,8 @@ pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Accepted
             None => mistakes.push(unknown_broker_key(name).message),
             Some(_) if name.ends_with("jwks.endpoint.url") && has_user(value) => {
                 mistakes.push(format!(
-                    "{name}: the URL contains credentials, which DescribeConfigs would reveal; use a URL without them"
+                    "{name}: the URL contains credentials, which DescribeConfigs would reveal; use a URL without \
+                     them, and write any other @ as %40"
                 ));
             }
             Some(key) if !key.sensitive && security::contains_secret(value) => mistakes.push(format!(
@@ -56,8 +57,10 @@ pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Accepted
     if mistakes.is_empty() { Ok((accepted, warnings)) } else { Err(mistakes) }
 }
 
+/// Any `@` in a remote URL counts, because a password with an unescaped `/` looks like the start of the path.
 fn has_user(url: &str) -> bool {
-    url.trim().starts_with("http") && url.split('/').nth(2).is_some_and(|authority| authority.contains('@'))
+    let is_local = |scheme: &str| ["file", "data"].iter().any(|local| scheme.eq_ignore_ascii_case(local));
+    url.trim().split_once(':').is_some_and(|(scheme, rest)| !is_local(scheme) && rest.contains('@'))
 }
 
 /// Whether what a broker is started with by this name must not be shown; that of an unknown name may be a secret.

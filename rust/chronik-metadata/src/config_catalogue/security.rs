@@ -68,6 +68,10 @@ pub(super) fn check(key: &ConfigKey, value: &str) -> Result<(), String> {
             "the value is empty, which would switch this check off; set a value, or remove the setting"
         }
         _ if value.is_empty() => return Ok(()),
+        _ if key.sensitive && has_placeholder(value) => {
+            "the value contains a ${...} placeholder, which chronik does not expand and would use as the secret; \
+             replace it with the secret itself"
+        }
         "authorizer.class.name" if !AUTHORIZERS.contains(&value) => {
             return Err(format!(
                 "chronik cannot load Java classes, so this authorizer's rules would not apply; use {} and ACLs",
@@ -81,6 +85,21 @@ pub(super) fn check(key: &ConfigKey, value: &str) -> Result<(), String> {
         _ => return Ok(()),
     };
     Err(problem.to_owned())
+}
+
+/// Whether a value has a reference to a Kafka config provider (KIP-297), such as `${env:NAME}`, or whether the value
+/// or a quoted string in it is an unexpanded variable, such as `${NAME}`.
+fn has_placeholder(value: &str) -> bool {
+    let is_of_word = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
+    let names_provider = |rest: &str| {
+        rest.split_once(':').is_some_and(|(provider, path)| {
+            !provider.is_empty() && provider.chars().all(is_of_word) && path.contains('}')
+        })
+    };
+    let is_variable = |text: &str| text.starts_with("${") && text.ends_with('}');
+    is_variable(value)
+        || value.split(['"', '\'']).any(is_variable)
+        || value.split("${").skip(1).any(names_provider)
 }
 
 /// Whether the value of a setting that is shown in logs and by DescribeConfigs looks like a misplaced secret.
@@ -141,6 +160,18 @@ mod tests {
             let error = error(name, value);
             assert!(error.contains(shown_name(name)) && !error.contains("tiger"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_placeholder_is_rejected_only_in_a_secret() {
+        for value in ["${tiger}", "a${file:/tiger:key}b", "required user_a='${tiger}';"] {
+            let error = error("sasl.jaas.config", value);
+            assert!(error.contains("placeholder") && !error.contains("tiger"), "{error}");
+        }
+        for value in ["a${b}c", "${a:b", "$a:{b}"] {
+            assert_eq!(error("ssl.key.password", value), "");
+        }
+        assert_eq!(error("ssl.principal.mapping.rules", "${name}"), "");
     }
 
     #[test]

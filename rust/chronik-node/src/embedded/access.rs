@@ -114,6 +114,9 @@ impl Access {
             }
             Some(authority)
         } else {
+            if options.security == Some(SecurityProtocol::Ssl) {
+                require_certificates_of_truststore(config);
+            }
             None
         };
         let security = ClientSecurity::read(config, options.security, &listeners);
@@ -164,6 +167,18 @@ impl Access {
         let shown = self.authority()?.of_node(&self.host, flaw).map_err(|error| uncertified(&error))?;
         let tls = self.security.tls().map(|tls| tls.serve(&shown.certificate, &shown.key));
         tls.transpose().map(drop).map_err(ClusterError::InvalidOption)
+    }
+}
+
+/// Makes client certificates the default for the listeners to which the test has given a truststore.
+fn require_certificates_of_truststore(config: &mut BTreeMap<String, String>) {
+    for prefix in ["", "listener.name.ssl."] {
+        let is_set =
+            |key: &&str| config.get(&format!("{prefix}{key}")).is_some_and(|value| !value.is_empty());
+        let has_truststore = ["ssl.truststore.location", "ssl.truststore.certificates"].iter().any(is_set);
+        if has_truststore && !config.contains_key("ssl.client.auth") {
+            config.entry(format!("{prefix}ssl.client.auth")).or_insert_with(|| "required".to_owned());
+        }
     }
 }
 

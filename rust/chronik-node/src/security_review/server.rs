@@ -1,7 +1,7 @@
 //! The checks that apply only to a server: settings for a feature that no listener uses, and open ports.
 
-use chronik_broker::security::{SecurityProtocol, own_option_of};
-use chronik_metadata::config_catalogue::is_guard;
+use chronik_broker::security::{SecurityProtocol, option_of, own_option_of};
+use chronik_metadata::config_catalogue::{SettingName, is_guard};
 
 use super::review::{ANONYMOUS_SUPER_USER, AUTHORIZER, Listener, Review, SUPER_USERS};
 use crate::tls::ClientAuth;
@@ -10,10 +10,19 @@ const CLIENT_AUTH: &str = "ssl.client.auth";
 /// The settings with which an administrator asks for TLS or SASL. Others, such as a trust store, only refine them.
 const SWITCHES: [&str; 4] =
     [CLIENT_AUTH, "ssl.keystore.key", "ssl.keystore.location", "sasl.enabled.mechanisms"];
+/// The settings that matter only where a listener asks for client certificates.
+const OF_CLIENT_CERTIFICATES: [&str; 5] = [
+    "chronik.ssl.crl",
+    "chronik.ssl.crl.location",
+    "ssl.principal.mapping.rules",
+    "ssl.truststore.certificates",
+    "ssl.truststore.location",
+];
 
 impl Review<'_> {
     pub(super) fn check_server(&mut self, has_raft_listener: bool) {
         self.check_unused_features();
+        self.check_unused_on_listener();
         self.check_client_auth();
         self.check_authorizer();
         if has_raft_listener {
@@ -47,6 +56,43 @@ impl Review<'_> {
         }
     }
 
+    /// Warns about a listener's own settings for client certificates or a mechanism that it does not use.
+    fn check_unused_on_listener(&mut self) {
+        let config = self.config;
+        for (name, _) in config.iter().filter(|(_, value)| !value.is_empty()) {
+            if let Some(reason) = self.why_unused_on_listener(SettingName::parse(name)) {
+                self.unused(name, false, &reason);
+            }
+        }
+    }
+
+    /// `check_prefixes` reports a prefix that names no listener, or a listener with the wrong protocol.
+    fn why_unused_on_listener(&self, setting: SettingName<'_>) -> Option<String> {
+        let prefix = setting.listener?;
+        let Listener { name, protocol, client_auth } =
+            self.listeners.iter().find(|listener| listener.name.to_lowercase() == prefix)?;
+        if OF_CLIENT_CERTIFICATES.contains(&setting.key)
+            && protocol.has_tls()
+            && *client_auth == ClientAuth::None
+        {
+            return Some(format!(
+                "listener {name} does not ask for client certificates; set \
+                 listener.name.{prefix}.{CLIENT_AUTH}=required, or remove the setting"
+            ));
+        }
+        if setting.key != "sasl.jaas.config" || !protocol.has_sasl() {
+            return None;
+        }
+        let mechanism = setting.mechanism?.to_uppercase();
+        let enabled = option_of(self.config, name, "sasl.enabled.mechanisms").unwrap_or_default();
+        let is_enabled = enabled.split(',').any(|one| one.trim().eq_ignore_ascii_case(&mechanism));
+        (!is_enabled).then(|| {
+            format!(
+                "listener {name} does not enable {mechanism}; add it to sasl.enabled.mechanisms, or remove the setting"
+            )
+        })
+    }
+
     /// A SASL_SSL listener ignores `ssl.client.auth` without its prefix (KIP-684).
     fn check_client_auth(&mut self) {
         if self.value(CLIENT_AUTH).is_none_or(|value| value == "none") {
@@ -68,6 +114,17 @@ impl Review<'_> {
 
     fn check_authorizer(&mut self) {
         if self.value(AUTHORIZER).is_none() {
+            // An empty value usually comes from an unset variable. It is also Kafka's default, so it stays valid
+            // where all clients are anonymous.
+            let authenticates = |listener: &Listener| {
+                listener.protocol.has_sasl() || listener.client_auth != ClientAuth::None
+            };
+            if self.config.contains_key(AUTHORIZER) && self.listeners.iter().any(authenticates) {
+                self.errors.push(format!(
+                    "{AUTHORIZER} is empty, which would switch ACLs off for authenticated clients; name an \
+                     authorizer, or remove the setting to run without ACLs"
+                ));
+            }
             for name in [SUPER_USERS, "allow.everyone.if.no.acl.found", ANONYMOUS_SUPER_USER] {
                 if self.value(name).is_some() {
                     let reason =

@@ -173,6 +173,8 @@ pub(crate) mod tests {
         pub(crate) keys: BTreeMap<(String, Mechanism), ScramCredential>,
         pub(crate) tokens: Option<TokenRules>,
         pub(crate) known: KnownPasswords,
+        /// How many decoys were requested.
+        pub(crate) decoys: std::cell::Cell<usize>,
     }
 
     impl Credentials for Users {
@@ -197,7 +199,8 @@ pub(crate) mod tests {
         }
 
         fn decoy_credential(&self, user: &str, _: Mechanism) -> ScramCredential {
-            scram::decoy_credential(&self.keys.values().collect::<Vec<_>>(), user)
+            self.decoys.set(self.decoys.get() + 1);
+            scram::decoy_credential(self.keys.values(), user)
         }
     }
 

@@ -10,7 +10,7 @@ use ring::{digest, hmac, pbkdf2};
 use subtle::ConstantTimeEq;
 
 use super::{Credentials, LoginError, Mechanism, Step};
-use crate::USER;
+use crate::{USER, limits};
 
 /// How often a password may be hashed, as in Kafka.
 pub const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
@@ -43,9 +43,13 @@ pub fn credential_of_salted(
 
 /// The salt and iteration count to show for a user that does not exist; the keys are empty.
 ///
-/// Tools differ in the salts that they choose, so the decoy imitates one of the `existing` credentials of the mechanism.
-/// It is the same on every node and at every attempt.
-pub fn decoy_credential(existing: &[&ScramCredential], user: &str) -> ScramCredential {
+/// Tools differ in the salts that they choose, so the decoy imitates one of the first `existing` credentials of the
+/// mechanism. It is the same on every node and at every attempt.
+pub fn decoy_credential<'a>(
+    existing: impl IntoIterator<Item = &'a ScramCredential>,
+    user: &str,
+) -> ScramCredential {
+    let existing: Vec<&ScramCredential> = existing.into_iter().take(limits::DECOY_MODELS_MAX).collect();
     // Every node knows this key, and no unauthenticated client does.
     let secret = existing.first().map_or(&[][..], |credential| &credential.server_key);
     let block =
@@ -184,10 +188,10 @@ impl ScramExchange {
             ));
         }
         let by_token = fields.any(|extension| extension.eq_ignore_ascii_case(BY_TOKEN));
-        let ScramCredential { salt, iterations, .. } = match self.account(&user, by_token, credentials) {
-            Some(account) => account.keys,
-            None => credentials.decoy_credential(&user, self.mechanism),
-        };
+        // Computed for known users too, so that the response time does not reveal whether a user exists.
+        let decoy = credentials.decoy_credential(&user, self.mechanism);
+        let ScramCredential { salt, iterations, .. } =
+            self.account(&user, by_token, credentials).map_or(decoy, |account| account.keys);
         let nonce = format!("{nonce}{}", self.nonce);
         let answer = format!("r={nonce},s={},i={iterations}", BASE64.encode(salt));
         let header = &first[..first.len() - bare.len()];
@@ -303,15 +307,32 @@ mod tests {
         let users = (0..200).map(|number| format!("user-{number}"));
         let mut lengths = std::collections::BTreeSet::new();
         for user in users {
-            let decoy = decoy_credential(&[&by_java, &binary], &user);
-            assert_eq!(decoy, decoy_credential(&[&by_java, &binary], &user));
-            assert_ne!(decoy.salt, decoy_credential(&[&binary, &by_java], &user).salt, "depends on a secret");
+            let decoy = decoy_credential([&by_java, &binary], &user);
+            assert_eq!(decoy, decoy_credential([&by_java, &binary], &user));
+            assert_ne!(decoy.salt, decoy_credential([&binary, &by_java], &user).salt, "depends on a secret");
             let is_text = decoy.salt.iter().all(u8::is_ascii_alphanumeric);
             assert_eq!(decoy.iterations, if is_text { 2 } else { 3 });
             assert!(decoy.salt.len() != 26 || decoy.salt[0] == b'1', "more than 130 bits");
             lengths.insert(decoy.salt.len());
         }
         assert_eq!(lengths.range(25..).copied().collect::<Vec<_>>(), [25, 26, 100]);
+    }
+
+    #[test]
+    fn a_decoy_reads_a_bounded_number_of_credentials() {
+        let credential = credential_of(Mechanism::ScramSha256, "tiger", b"salt", 2);
+        let mut existing = std::iter::repeat_n(&credential, 10_000);
+        decoy_credential(&mut existing, "user");
+        assert_eq!(existing.len(), 10_000 - limits::DECOY_MODELS_MAX);
+    }
+
+    #[test]
+    fn a_known_user_costs_a_decoy_too() {
+        let mut users = Users::default();
+        let keys = credential_of(Mechanism::ScramSha256, "tiger", b"salt", 2);
+        users.keys.insert(("user".to_owned(), Mechanism::ScramSha256), keys);
+        ScramExchange::new(Mechanism::ScramSha256, "x".to_owned()).step(b"n,,n=user,r=y", &users).unwrap();
+        assert_eq!(users.decoys.get(), 1);
     }
 
     #[test]

@@ -11,6 +11,17 @@ use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Source, Sourced};
 use crate::{env, misplaced};
 
+/// Security settings that only a broker has, as `KAFKA_*` variables spell them. Client applications in the same
+/// shell may use the variables of other settings, such as `KAFKA_SSL_KEYSTORE_LOCATION`.
+const BROKER_ONLY: [&str; 6] = [
+    "AUTHORIZER_CLASS_NAME",
+    "LISTENERS",
+    "LISTENER_SECURITY_PROTOCOL_MAP",
+    "SASL_ENABLED_MECHANISMS",
+    "SSL_CLIENT_AUTH",
+    "SUPER_USERS",
+];
+
 /// The names and values given, each checked by the catalogue.
 pub(super) struct KafkaConfig(BTreeMap<String, Sourced<String>>);
 
@@ -45,6 +56,33 @@ impl KafkaConfig {
             }
         }
         KafkaConfig(config)
+    }
+
+    /// Reports security settings in the `KAFKA_*` variables of Kafka's images, which the server does not read. A
+    /// setting that only a broker has is an error, unless this configuration has it too.
+    pub(super) fn check_image_variables(
+        &self,
+        environment: &BTreeMap<String, String>,
+        findings: &mut Findings,
+    ) {
+        // A variable has underscores in place of dots, dashes and underscores.
+        let letters = |name: &str| name.to_uppercase().replace(['.', '-', '_'], "");
+        for (variable, value) in environment {
+            let Some(name) = variable.strip_prefix("KAFKA_") else { continue };
+            let Some(guard) = misplaced::guard_in(variable, value) else { continue };
+            let name = name.strip_prefix("CFG_").unwrap_or(name);
+            let is_of_listener = name.starts_with("LISTENER_NAME_");
+            let lacks_prefix = is_of_listener && !guard.starts_with("listener.name.");
+            let prefix = if lacks_prefix { " with the same prefix" } else { "" };
+            let text =
+                format!("this variable is ignored; set {guard}{prefix} in the [config] table or with --set");
+            let is_set = self.0.keys().any(|key| letters(key) == letters(name));
+            if (is_of_listener || BROKER_ONLY.contains(&name)) && !is_set && !value.trim().is_empty() {
+                findings.mistake(variable, format!("{text}, or unset the variable"));
+            } else {
+                findings.warn(variable, text);
+            }
+        }
     }
 
     /// A value that has a name of ours and a Kafka name. Two different values are a mistake.

@@ -134,6 +134,7 @@ impl Settings {
     /// `None` only after a mistake was recorded. Parts that do not depend on each other are all looked at regardless.
     fn from_layers(layers: &Layers<'_>, inputs: &Inputs<'_>, findings: &mut Findings) -> Option<Settings> {
         let mut kafka_config = KafkaConfig::read(layers, inputs.check_kafka_key, findings);
+        kafka_config.check_image_variables(inputs.environment, findings);
         let membership = membership::resolve(layers, findings);
         let listeners = membership
             .as_ref()
@@ -212,15 +213,6 @@ pub fn config_path(
 
 /// Variables without effect give a note, unknown ones of our name space a warning.
 fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Findings) {
-    // Kafka's images read these. Client applications in the same shell use such names too, so they are not errors.
-    for (name, value) in environment.iter().filter(|(name, _)| name.starts_with("KAFKA_")) {
-        if let Some(guard) = misplaced::guard_in(name, value) {
-            findings.warn(
-                name,
-                format!("this variable is ignored; set {guard} in the [config] table or with --set"),
-            );
-        }
-    }
     for (name, value) in environment.iter().filter(|(name, _)| name.starts_with(OWN_PREFIX)) {
         if env::is_service_link(value) {
             findings.note(

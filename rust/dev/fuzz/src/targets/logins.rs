@@ -121,6 +121,6 @@ impl Credentials for Users {
     }
 
     fn decoy_credential(&self, user: &str, _: Mechanism) -> ScramCredential {
-        decoy_credential(&self.credentials.each_ref(), user)
+        decoy_credential(&self.credentials, user)
     }
 }
