@@ -16,6 +16,7 @@ use chronik_replica::{ReplicaError, SyncMode};
 use chronik_wire::level::Level;
 use chronik_wire::types::{Offset, PartitionKey};
 
+use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
 use crate::node_state::NodeState;
 use crate::partitions::damaged_replicas::REPLICAS_MIN;
 use crate::partitions::reconcile::{directory_of, partition_of};
@@ -23,6 +24,15 @@ use crate::stored::metadata_on;
 
 /// The operator creates this file to have the next start discard whatever is corrupt.
 const ACCEPT_DATA_LOSS: (&str, &str) = ("node", "accept-data-loss");
+
+/// The losses that the operator has accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AcceptedLoss {
+    /// An empty file: those of partitions that have too few replicas to be repaired from peers.
+    Irreplaceable,
+    /// The content `all`: those of every partition, and disk rollbacks.
+    All,
+}
 
 const METADATA: ReplicaId = (PartitionKey::META, 0);
 
@@ -63,9 +73,10 @@ struct DataDirectory<'a> {
 impl DataDirectory<'_> {
     fn open(&self) -> Result<ReplicaRegistry, LogError> {
         let is_registry_stale = self.was_last_used_by_release_0_1()?;
-        let (dir, name) = ACCEPT_DATA_LOSS;
-        let accepts_data_loss = self.disk.list(dir)?.iter().any(|found| found == name);
-        if accepts_data_loss {
+        let accepted = self.accepted_loss()?;
+        if let Some(accepted) = accepted
+            && (accepted == AcceptedLoss::All || self.node_count()? < REPLICAS_MIN)
+        {
             self.salvage(METADATA)?;
         }
         let registry = match ReplicaRegistry::open(Arc::clone(self.disk)) {
@@ -82,13 +93,56 @@ impl DataDirectory<'_> {
         } else {
             registry.add(&[(METADATA, directory_of(PartitionKey::META, 0))])?;
         }
-        if accepts_data_loss {
-            self.salvage_partitions(&registry)?;
-            DiskHistory::accept_rollbacks(&**self.disk)?;
+        if let Some(accepted) = accepted {
+            self.salvage_partitions(&registry, accepted)?;
+            if accepted == AcceptedLoss::All {
+                DiskHistory::accept_rollbacks(&**self.disk)?;
+            }
+            let (dir, name) = ACCEPT_DATA_LOSS;
             self.disk.remove(dir, name)?;
             self.disk.sync_dir(dir)?;
         }
         Ok(registry)
+    }
+
+    fn accepted_loss(&self) -> Result<Option<AcceptedLoss>, LogError> {
+        let (dir, name) = ACCEPT_DATA_LOSS;
+        if !self.disk.list(dir)?.iter().any(|found| found == name) {
+            return Ok(None);
+        }
+        let file = self.disk.open(dir, name)?;
+        if file.is_empty() {
+            return Ok(Some(AcceptedLoss::Irreplaceable));
+        }
+        let length = usize::try_from(file.len()).unwrap_or(usize::MAX).min(ACCEPT_DATA_LOSS_BYTES_MAX);
+        let bytes = file.read_at(0, length, length)?;
+        let text = String::from_utf8_lossy(&bytes);
+        let content = text.trim();
+        if content == "all" {
+            return Ok(Some(AcceptedLoss::All));
+        }
+        if !content.is_empty() {
+            tracing::warn!(
+                node = self.node.config.node.0,
+                content,
+                "node/accept-data-loss must be empty or contain \"all\"; treating it as empty"
+            );
+        }
+        Ok(Some(AcceptedLoss::Irreplaceable))
+    }
+
+    /// The number of nodes in the cluster, according to the identity and the readable part of the metadata log.
+    fn node_count(&self) -> Result<usize, LogError> {
+        let mut nodes: BTreeSet<_> = self.node.initial_members().into_keys().collect();
+        match metadata_on(self.disk) {
+            Ok(image) => {
+                nodes.extend(image.brokers.keys().copied());
+                nodes.retain(|node| !image.has_left(*node));
+            }
+            Err(error) if error.corrupt_file().is_some() => {}
+            Err(error) => return Err(error),
+        }
+        Ok(nodes.len())
     }
 
     fn is_at_level_1(&self) -> bool {
@@ -150,9 +204,16 @@ impl DataDirectory<'_> {
         }
     }
 
-    fn salvage_partitions(&self, registry: &ReplicaRegistry) -> Result<(), LogError> {
+    fn salvage_partitions(&self, registry: &ReplicaRegistry, accepted: AcceptedLoss) -> Result<(), LogError> {
         let mut replicas = &replicas_with_directory(&**self.disk)? | &registry.replicas();
         replicas.remove(&METADATA);
+        if accepted == AcceptedLoss::Irreplaceable {
+            // A salvaged replica votes as the same member, so leave the others to be replaced.
+            let image = metadata_on(self.disk)?;
+            replicas.retain(|(key, _)| {
+                image.assignment(*key).is_some_and(|known| known.target_members().count() < REPLICAS_MIN)
+            });
+        }
         let mut lost = Vec::new();
         for (key, generation) in replicas {
             let dir = directory_of(key, generation);

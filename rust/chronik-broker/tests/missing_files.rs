@@ -214,6 +214,36 @@ fn with_fewer_than_three_replicas_the_operator_can_accept_the_loss() {
     }
 }
 
+#[test]
+fn an_empty_file_accepts_no_loss_that_the_cluster_can_repair() {
+    loses_nothing(|disk, key| {
+        disk.remove_dir(&directory(key)).expect("removed");
+        accept_data_loss(disk);
+    });
+}
+
+#[test]
+fn the_metadata_of_three_nodes_is_salvaged_only_if_all_losses_are_accepted() {
+    for nodes in [1, 3] {
+        let ((mut cluster, _), node) = (cluster(nodes), NodeId(nodes));
+        cluster.kill(node);
+        let disk = cluster.disk_of_dead(node).clone();
+        disk.remove(&directory(PartitionKey::META), "state").expect("removed");
+        accept_data_loss(&disk);
+        if nodes == 3 {
+            cluster.start_error(node);
+            disk.create_anew("node", "accept-data-loss")
+                .expect("created")
+                .write_at(0, b"all\n")
+                .expect("written");
+        }
+        cluster.restart(node);
+        cluster.wait_for("the metadata", |cluster| {
+            cluster.node(node).broker.node().image().topic("t").is_some()
+        });
+    }
+}
+
 /// Restarts nodes 1 and 2, which empties their caches of recent entries, and returns the new leader.
 fn restart_and_elect(cluster: &mut TestCluster, key: PartitionKey) -> NodeId {
     for node in [NodeId(1), NodeId(2)] {

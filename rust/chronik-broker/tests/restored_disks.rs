@@ -204,9 +204,15 @@ fn copies_of_different_times_start_once_the_operator_accepts_the_loss() {
     NODES.into_iter().for_each(|node| cluster.restart(node));
     cluster.pass_ms(LONG_MS);
     assert_eq!(rollbacks(&cluster), [1, 1, 0]);
+    cluster.kill(NodeId(1));
+    let disk = cluster.disk_of_dead(NodeId(1)).clone();
+    disk.create("node", "accept-data-loss").unwrap();
+    cluster.restart(NodeId(1));
+    let history = chronik_log::DiskHistory::load(&disk).unwrap();
+    assert!(history.is_recovering, "an empty file does not end the recovery");
     for node in NODES {
         cluster.kill(node);
-        cluster.disk_of_dead(node).create("node", "accept-data-loss").unwrap();
+        cluster.disk_of_dead(node).create("node", "accept-data-loss").unwrap().write_at(0, b"all").unwrap();
     }
     NODES.into_iter().for_each(|node| cluster.restart(node));
     write(&mut cluster, RESTORED, "c");

@@ -152,8 +152,8 @@ impl Cluster {
             node = self.node.config.node.0,
             "this node's disk was restored from an older copy or cloned: {evidence}; its replicas do not vote until \
              they have caught up, which requires all other nodes to run; partitions with one replica have lost the \
-             records written since the copy; if all nodes were restored, stop them, create the file node/accept-data-loss \
-             in every data directory and start them again"
+             records written since the copy; if all nodes were restored, stop them, write the word all to the file \
+             node/accept-data-loss in every data directory and start them again"
         );
         self.hosts.each(Host::suspend_votes);
     }
