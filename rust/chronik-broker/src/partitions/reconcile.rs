@@ -138,10 +138,14 @@ impl Partitions {
     async fn start_replicas(&self, replicas: Vec<NewReplica>, done: &mut Reconciled) {
         let (registered, failed) = self.register(replicas, &done.found).await;
         done.unopened.extend(failed.iter().map(|new| new.topic.id));
+        // Registration waits for the disk, and a topic may have been deleted meanwhile.
+        let image = self.node.image();
         for new in registered {
             let topic = new.topic.id;
             if done.found.contains(&new.spec.dir) {
                 done.openings.add(new, &self.hosts.own().borrow());
+            } else if !new.is_in(&image, self.node.config.node) {
+                self.unwanted.borrow_mut().push(new.spec.dir);
             } else if self.create_replica(new, None).is_err_and(|error| error.is_passing()) {
                 done.unopened.insert(topic);
             }
