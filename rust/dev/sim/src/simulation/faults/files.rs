@@ -62,8 +62,9 @@ fn delete_file(disk: &MemDisk, is_synced: bool, random: &SharedRandom) -> Option
         1 => segments.last().copied(),
         _ => random.pick(&names),
     }?;
-    // If logs are never synced, a missing last segment looks like a power failure, and may lose records like one.
-    if !is_synced && segments.last() == Some(&name) {
+    // If appends are not synced, the loss of a recent segment looks like a power failure, and can lose records like one.
+    let is_recent = |stem| segments.last() == Some(&name) || !names.contains(&format!("{stem}.index"));
+    if !is_synced && name.strip_suffix(".log").is_some_and(is_recent) {
         return None;
     }
     disk.remove(&dir, name).and_then(|()| disk.sync_dir(&dir)).ok()?;
