@@ -9,6 +9,7 @@ import pytest
 from kafka import KafkaAdminClient, KafkaProducer
 
 import chronik
+from chronik.testing import Connection
 from tests.support.readers import values_at
 
 
@@ -85,17 +86,17 @@ def test_only_a_snapshot_can_be_put_back(cluster: chronik.Cluster) -> None:
         cluster.restore("yesterday")  # type: ignore[arg-type]
 
 
-def test_restore_discards_the_messages_on_delayed_links():
-    with chronik.Cluster(3) as cluster:
-        cluster.create_topic("orders")
-        write(cluster, "orders", b"one")
-        snapshot = cluster.snapshot()
-        leader = cluster.leader("orders")
-        follower, third = (node for node in cluster.nodes if node.id != leader.id)
-        cluster.delay(leader, follower, 600_000)
-        produce_at_leader(leader.bootstrap_servers, "orders", 0, encode_batch([b"discarded"]))
-        # A link keeps its order, so a delayed message that survived the restore would block it for ten minutes.
-        cluster.delay(leader, follower, 0)
-        cluster.restore(snapshot)
-        third.crash()
-        assert values(follower, "orders") == [b"one"]
+def test_restore_discards_the_messages_on_delayed_links(cluster: chronik.Cluster) -> None:
+    cluster.create_topic("t")
+    cluster.produce("t", b"one")
+    snapshot = cluster.snapshot()
+    leader = cluster.leader("t")
+    follower, third = cluster.followers("t")
+    cluster.delay(leader, follower, 600_000)
+    with Connection(leader.bootstrap_servers) as connection:
+        assert connection.produce("t", [b"discarded"]).error_code == 0
+    # A link keeps its order, so a delayed message that survived the restore would block it for ten minutes.
+    cluster.delay(leader, follower, 0)
+    cluster.restore(snapshot)
+    third.crash()
+    assert values(cluster, follower) == [b"one"]

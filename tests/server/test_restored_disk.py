@@ -12,6 +12,7 @@ def test_a_restored_data_directory_is_reported_and_votes_again_after_it_has_caug
         topic = {"name": "orders", "num_partitions": 1, "replication_factor": 3}
         assert connection.ask("CreateTopics", 4, topics=[topic], timeout_ms=30_000)["topics"][0]["error_code"] == 0
     data, copy = tmp_path / "data3", tmp_path / "copy"
+    wait_for((data / "node/history").exists, 30)
     assert processes.terminate(3) == 0
     shutil.copytree(data, copy)
     processes.start_and_wait(3)
