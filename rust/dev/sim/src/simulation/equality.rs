@@ -1,6 +1,7 @@
 //! Whether the replicas of healthy nodes are equal, as they must be in the end.
 
 use chronik_log::Index;
+use chronik_replica::Replica;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::report::{everybody_at, what_is_known_at};
@@ -19,7 +20,9 @@ pub(super) fn difference(servers: &Servers) -> Option<String> {
         keys.iter().find_map(|key| {
             let holders = servers.holders(*key);
             let (first, rest) = holders.split_first()?;
-            rest.iter().find_map(|other| compare(servers, *key, *first, *other))
+            rest.iter().find_map(|other| {
+                compare(servers, *key, (*first, *other), |replica| replica.log().last_index())
+            })
         })
     })
 }
@@ -30,7 +33,7 @@ pub(super) fn divergence(servers: &Servers) -> Option<String> {
         let serving: Vec<NodeId> =
             servers.ids().into_iter().filter(|id| end_of(servers, *id, key).is_ok()).collect();
         let (first, rest) = serving.split_first()?;
-        rest.iter().find_map(|other| compare(servers, key, *first, *other))
+        rest.iter().find_map(|other| compare(servers, key, (*first, *other), Replica::applied))
     })
 }
 
@@ -65,11 +68,17 @@ fn end_of(servers: &Servers, id: NodeId, key: PartitionKey) -> Result<(Index, In
     Ok((replica.applied(), replica.log().last_index(), replica.log().log_start().0))
 }
 
-fn compare(servers: &Servers, key: PartitionKey, one: NodeId, other: NodeId) -> Option<String> {
+/// Compares the entries that two replicas have in common, each up to its `last` one.
+fn compare(
+    servers: &Servers,
+    key: PartitionKey,
+    (one, other): (NodeId, NodeId),
+    last: fn(&Replica) -> Index,
+) -> Option<String> {
     let entries = |id: NodeId, low: Index| {
         let host = servers.node(id)?.host.borrow();
         let replica = host.replica(key)?;
-        let (log, high) = (replica.log(), Index(replica.applied().0 + 1));
+        let (log, high) = (replica.log(), Index(last(replica).0 + 1));
         let entries = log.entries(low.max(log.first_index()).min(high), high, COMPARE_BYTES);
         Some(entries.unwrap_or_default())
     };
@@ -85,7 +94,7 @@ fn compare(servers: &Servers, key: PartitionKey, one: NodeId, other: NodeId) -> 
             return Some(format!("{key:?}: entries from {low} differ at node {one} and node {other}"));
         }
         match left.get(same.wrapping_sub(1)) {
-            Some(last) => low = Index(last.index.0 + 1),
+            Some(entry) => low = Index(entry.index.0 + 1),
             None => return None,
         }
     }
