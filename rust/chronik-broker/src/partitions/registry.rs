@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_log::{LogError, ReplicaId, ReplicaRegistry};
+use chronik_log::{Disk, LogError, ReplicaId, ReplicaRegistry, Shortage};
 use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, planted};
+use chronik_replica::limits::{SPACE_RELEASED_BYTES_MIN, SPACE_SET_ASIDE_BYTES};
 use chronik_replica::{SyncMode, VoterStatus};
 use chronik_wire::types::PartitionKey;
 
@@ -38,7 +39,8 @@ impl Partitions {
             return (replicas, Vec::new());
         }
         let count = batch.len();
-        match self.change_registry(move |registry| registry.add(&batch)).await {
+        let disk = Arc::clone(self.hosts.own().borrow().disk());
+        match self.change_registry(move |registry| add_using_reserve(registry, &batch, &*disk)).await {
             Some(Ok(())) => return (replicas, Vec::new()),
             Some(Err(error)) => {
                 tracing::warn!(node = self.node.config.node.0, count, %error, "cannot create replicas; retrying");
@@ -79,5 +81,24 @@ impl Partitions {
         }
         let registry = Arc::clone(self.node.registry());
         blocking::run(&*self.runtime, move || change(&registry)).await
+    }
+}
+
+/// Registers replicas. On a full disk it uses the reserved space, as the first writes of those replicas will, but leaves
+/// the quarter that belongs to the metadata.
+fn add_using_reserve(
+    registry: &ReplicaRegistry,
+    replicas: &[(ReplicaId, String)],
+    disk: &dyn Disk,
+) -> Result<(), LogError> {
+    let release = || {
+        disk.reserved_bytes() > SPACE_SET_ASIDE_BYTES / 4 + SPACE_RELEASED_BYTES_MIN
+            && disk.release_reserved(SPACE_RELEASED_BYTES_MIN)
+    };
+    loop {
+        match registry.add(replicas) {
+            Err(LogError::DiskFull { shortage: Shortage::Space | Shortage::Quota, .. }) if release() => {}
+            added => return added,
+        }
     }
 }
