@@ -95,6 +95,8 @@ fn a_vote_is_durable_before_it_leaves() {
     world.node(2).hold_syncs = false;
     world.ticks(120);
     assert_eq!(world.view(2).role, Role::Follower, "its own vote is durable, the one it needs is not");
+    // A member that won with an early vote may have stepped down again, so the role alone proves nothing.
+    assert_eq!([2, 3].map(|node| world.counters(node).elections_won.get()), [0, 0]);
     world.node(3).hold_syncs = false;
     world.until("a leader", |world| world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1)));
 }
