@@ -1,9 +1,9 @@
 //! UnregisterBroker (key 64), version 0.
 //!
-//! Behaviour: any node takes it; the controller forgets a broker that is gone for good. One that holds replicas, or
-//! without which the metadata quorum has no live majority, is rejected with INVALID_REQUEST;
-//! one that nobody knows is BROKER_ID_NOT_REGISTERED. A broker that still runs is forgotten all the
-//! same. Unlike in Kafka it comes back on an empty disk only. Tests: tests/administration/quorum.rs.
+//! Any node accepts the request, and the controller removes the broker's registration, even if the broker is running.
+//! The request fails with INVALID_REQUEST if the broker holds replicas or the metadata quorum needs it for a live
+//! majority, and with BROKER_ID_NOT_REGISTERED if it is unknown. Unlike in Kafka, the broker needs an empty disk to
+//! rejoin. Tests: tests/administration/quorum.rs.
 
 use chronik_metadata::{Action, ReplyBody};
 use chronik_wire::error_code::ErrorCode;

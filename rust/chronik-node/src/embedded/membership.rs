@@ -44,8 +44,8 @@ pub(super) fn join(
     Ok(())
 }
 
-/// Moves the replicas of a node to the others and takes it out of the cluster; it runs on, and nobody hears it. Returns
-/// warnings about the consequences.
+/// Moves a node's replicas to the other nodes and removes it from the cluster, without stopping it. Returns warnings
+/// about the consequences.
 pub(super) fn leave(shards: &Shards, node: NodeId) -> Result<Vec<String>, ClusterError> {
     let removed = at_another_node(shards, node, limits::DRAIN_TIMEOUT, async move |broker, now_ms| {
         let warnings = broker.start_removal(node, now_ms + limits::ADMIN_TIMEOUT.as_millis() as u64).await?;
