@@ -33,7 +33,6 @@ pub mod inspection;
 mod interception;
 mod internal_rpc;
 pub mod limits;
-mod lock;
 mod long_work;
 mod metadata;
 mod node_state;

@@ -1,13 +1,11 @@
 //! How far a node is with work that takes long. Whoever does it says so here, and any thread may ask.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 
 use chronik_metadata::MetaImage;
 use chronik_wire::messages::describe_log_dirs::WorkProgress;
 use chronik_wire::types::{NodeId, PartitionKey};
-
-use crate::lock::lock;
+use parking_lot::Mutex;
 
 /// Work that takes long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,12 +83,12 @@ pub struct LongWork {
 impl LongWork {
     /// A shard has found so many replicas on the disk.
     pub(crate) fn begin_opening(&self, shard: usize, replicas: u64) {
-        lock(&self.opening).insert(shard, (0, replicas));
+        self.opening.lock().insert(shard, (0, replicas));
     }
 
     /// It is through with so many more of them.
     pub(crate) fn note_opened(&self, shard: usize, replicas: u64) {
-        if let Some((done, total)) = lock(&self.opening).get_mut(&shard) {
+        if let Some((done, total)) = self.opening.lock().get_mut(&shard) {
             *done = done.saturating_add(replicas).min(*total);
         }
     }
@@ -98,13 +96,13 @@ impl LongWork {
     /// How many of the replicas on the disk are open, and how many there are; `None` when all are.
     pub fn opening(&self) -> Option<DoneOf> {
         let (done, total) =
-            lock(&self.opening).values().fold((0, 0), |sum, shard| (sum.0 + shard.0, sum.1 + shard.1));
+            self.opening.lock().values().fold((0, 0), |sum, shard| (sum.0 + shard.0, sum.1 + shard.1));
         (done < total).then_some((done, total))
     }
 
     /// Whether logs of a shard are being read.
     pub(crate) fn set_reading(&self, shard: usize, is_reading: bool) {
-        let mut reading = lock(&self.reading);
+        let mut reading = self.reading.lock();
         if is_reading {
             reading.insert(shard);
         } else {
@@ -114,12 +112,12 @@ impl LongWork {
 
     /// Whether the opening waits for the disk. Else what is not open waits for metadata that names it.
     pub fn reads_logs(&self) -> bool {
-        !lock(&self.reading).is_empty()
+        !self.reading.lock().is_empty()
     }
 
     /// How far the compaction of a partition is; `None` when it is over.
     pub fn note_compaction(&self, key: PartitionKey, progress: Option<DoneOf>) {
-        let mut compactions = lock(&self.compactions);
+        let mut compactions = self.compactions.lock();
         match progress {
             Some(progress) => compactions.insert(key, progress),
             None => compactions.remove(&key),
@@ -129,7 +127,7 @@ impl LongWork {
     /// All that is under way.
     pub fn progress(&self, node: NodeId, image: &MetaImage) -> Vec<WorkProgress> {
         let opening = self.opening().map(|progress| WorkKind::Opening.progress(node, ("", -1), progress));
-        let compactions = lock(&self.compactions);
+        let compactions = self.compactions.lock();
         let compactions = compactions.iter().filter_map(|(key, progress)| {
             Some(WorkKind::Compacting.progress(
                 node,

@@ -4,13 +4,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use chronik_log::{Members, ReplicaRegistry, StoredLevels};
 use chronik_metadata::{BrokerSettings, CommandId, MetaImage};
 use chronik_security::KnownPasswords;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::admin::quotas::Buckets;
@@ -26,7 +27,6 @@ use crate::counters::BrokerCounters;
 use crate::internal_rpc::calls::Calls;
 use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
-use crate::lock::lock;
 use crate::long_work::LongWork;
 use crate::metadata::state::MetadataState;
 use crate::release::Release;
@@ -171,7 +171,7 @@ impl NodeState {
 
     /// Reads or changes the view of the other nodes.
     pub fn view<R>(&self, read: impl FnOnce(&mut ClusterView) -> R) -> R {
-        read(&mut lock(&self.view))
+        read(&mut self.view.lock())
     }
 
     /// Whether this node's disk is one the cluster was bootstrapped with: it votes. A node with a wiped or a new disk
@@ -192,12 +192,12 @@ impl NodeState {
 
     /// Reads or changes this node's part in the bootstrap of the cluster.
     pub(crate) fn bootstrap<R>(&self, change: impl FnOnce(&mut Bootstrap) -> R) -> R {
-        change(&mut lock(&self.bootstrap))
+        change(&mut self.bootstrap.lock())
     }
 
     /// Reads or changes the history of this node's disk.
     pub(crate) fn disk_history<R>(&self, change: impl FnOnce(&mut HistoryKeeper) -> R) -> R {
-        change(&mut lock(&self.disk_history))
+        change(&mut self.disk_history.lock())
     }
 
     /// Whether this node's disk was restored from an older copy and some of its replicas do not vote yet.
@@ -207,7 +207,7 @@ impl NodeState {
 
     /// Reads or changes what is known of clients with quotas.
     pub(crate) fn buckets<R>(&self, change: impl FnOnce(&mut Buckets) -> R) -> R {
-        change(&mut lock(&self.buckets))
+        change(&mut self.buckets.lock())
     }
 
     /// Tells everyone who waits for leaders or nodes that the view has changed.
@@ -227,7 +227,7 @@ impl NodeState {
             tracing::debug!(peer = to.0, "dropping a message above this node's cluster level");
             return;
         }
-        let mut outbox = lock(&self.outbox);
+        let mut outbox = self.outbox.lock();
         if outbox.len() < limits::NODE_OUTBOX_MAX {
             outbox.push((to, message));
         }
@@ -237,7 +237,7 @@ impl NodeState {
 
     /// Everything queued for other nodes.
     pub fn take_messages(&self) -> Vec<(NodeId, NodeMessage)> {
-        std::mem::take(&mut lock(&self.outbox))
+        std::mem::take(&mut self.outbox.lock())
     }
 
     /// Has the I/O layer look at the node: somebody may wait there for what another shard has done.
@@ -257,7 +257,7 @@ impl NodeState {
 
     /// The replicas of a shard are as the metadata at `offset` says.
     pub(crate) fn set_placed(&self, shard: usize, offset: Offset) {
-        if let Some(placed) = lock(&self.placed).get_mut(shard) {
+        if let Some(placed) = self.placed.lock().get_mut(shard) {
             *placed = offset;
         }
         self.view_has_changed();
@@ -265,7 +265,7 @@ impl NodeState {
 
     /// Whether all shards are at least as far as the metadata at `offset`.
     pub(crate) fn has_placed(&self, offset: Offset) -> bool {
-        lock(&self.placed).iter().all(|placed| *placed >= offset)
+        self.placed.lock().iter().all(|placed| *placed >= offset)
     }
 
     /// Whether this start of the node is registered.

@@ -1,13 +1,11 @@
 //! How long things take, in buckets that any thread may add to and read.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
-
-use crate::lock::lock;
+use parking_lot::Mutex;
 
 /// Durations, counted by the first bound that they do not exceed.
 #[derive(Debug, Default)]
@@ -66,7 +64,7 @@ impl RequestTimings {
     pub(crate) fn add(&self, api: ApiKey, duration_us: u64, error: ErrorCode) {
         self.durations(api).add(duration_us);
         if error.is_error() {
-            *lock(&self.errors).entry((api.name(), error)).or_default() += 1;
+            *self.errors.lock().entry((api.name(), error)).or_default() += 1;
         }
     }
 
@@ -77,7 +75,7 @@ impl RequestTimings {
 
     /// How many responses told of an error, by the name of the API and the first error.
     pub fn errors(&self) -> BTreeMap<(&'static str, ErrorCode), u64> {
-        lock(&self.errors).clone()
+        self.errors.lock().clone()
     }
 }
 

@@ -10,10 +10,11 @@
 //! 0 magic · 8 crc of 12..28 · 12 generation · 20 index                                          (big endian)
 //! ```
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
 use chronik_wire::codec::DecodeError;
+use parking_lot::Mutex;
 
 use crate::disk::{DiskError, DiskFile};
 use crate::error::LogError;
@@ -76,7 +77,7 @@ impl LastSegment {
 
     /// The index that a log of this generation must reach.
     pub(crate) fn required_index(&self, generation: u64) -> Index {
-        let record = self.lock().record;
+        let record = self.0.lock().record;
         if record.generation == generation { record.index } else { Index::ZERO }
     }
 
@@ -87,7 +88,7 @@ impl LastSegment {
         generation: u64,
         index: Index,
     ) -> Option<LastSegmentUpdate> {
-        let (record, written) = (Record { generation, index }, self.lock());
+        let (record, written) = (Record { generation, index }, self.0.lock());
         (record > written.record).then(|| LastSegmentUpdate {
             target: self.clone(),
             file: Arc::clone(file),
@@ -99,7 +100,7 @@ impl LastSegment {
     /// Prepares the removal of the entries after `last`. Returns true if the file was written: then the caller must
     /// sync it first.
     pub(crate) fn lower(&self, file: &dyn DiskFile, generation: u64, last: Index) -> Result<bool, DiskError> {
-        let (record, mut written) = (Record { generation, index: last }, self.lock());
+        let (record, mut written) = (Record { generation, index: last }, self.0.lock());
         written.truncations += 1;
         if written.record <= record {
             return Ok(false);
@@ -107,10 +108,6 @@ impl LastSegment {
         file.write_at(POSITION, &record.encode())?;
         written.record = record;
         Ok(true)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Written> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -126,7 +123,7 @@ pub(crate) struct LastSegmentUpdate {
 impl LastSegmentUpdate {
     /// Writes and syncs the record. The segment and its name must be durable.
     pub(crate) fn run(self) -> Result<(), LogError> {
-        let mut written = self.target.lock();
+        let mut written = self.target.0.lock();
         if written.truncations != self.truncations || written.record >= self.record {
             return Ok(());
         }

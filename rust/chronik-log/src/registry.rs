@@ -13,10 +13,11 @@
 //! ```
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
+use parking_lot::Mutex;
 
 use crate::disk::{Disk, DiskError, Links};
 use crate::error::LogError;
@@ -82,12 +83,12 @@ impl ReplicaRegistry {
 
     /// Whether the replica was created on this disk.
     pub fn contains(&self, replica: ReplicaId) -> bool {
-        lock(&self.replicas).contains(&replica)
+        self.replicas.lock().contains(&replica)
     }
 
     /// All registered replicas.
     pub fn replicas(&self) -> BTreeSet<ReplicaId> {
-        lock(&self.replicas).clone()
+        self.replicas.lock().clone()
     }
 
     /// Writes the whole registry, durably.
@@ -95,7 +96,7 @@ impl ReplicaRegistry {
     /// # Errors
     /// The disk fails or is full.
     pub fn store(&self) -> Result<(), LogError> {
-        let mut records = lock(&self.records);
+        let mut records = self.records.lock();
         *records = None;
         *records = Some(self.rewrite(&self.replicas())?);
         Ok(())
@@ -127,7 +128,7 @@ impl ReplicaRegistry {
     }
 
     fn change(&self, operation: u32, replicas: impl IntoIterator<Item = ReplicaId>) -> Result<(), LogError> {
-        let mut records = lock(&self.records);
+        let mut records = self.records.lock();
         let is_change = |replica: &ReplicaId| self.contains(*replica) == (operation == REMOVED);
         let changed: Vec<ReplicaId> = replicas.into_iter().filter(is_change).collect();
         if changed.is_empty() {
@@ -142,7 +143,7 @@ impl ReplicaRegistry {
                 };
             }
         };
-        let records_max = 2 * lock(&self.replicas).len() + REGISTRY_OBSOLETE_RECORDS_MAX;
+        let records_max = 2 * self.replicas.lock().len() + REGISTRY_OBSOLETE_RECORDS_MAX;
         // After an error the content of the file is unknown, so `records` stays `None`.
         let count = match records.take().filter(|count| *count <= records_max) {
             Some(count) if self.append(encode(operation, &changed))? => count + changed.len(),
@@ -153,7 +154,7 @@ impl ReplicaRegistry {
             }
         };
         *records = Some(count);
-        apply(&mut lock(&self.replicas));
+        apply(&mut self.replicas.lock());
         Ok(())
     }
 
@@ -202,10 +203,6 @@ fn decode(mut record: &[u8]) -> Option<(u32, ReplicaId)> {
     let key = PartitionKey::new(TopicId(record.get_u128()), PartitionIndex(record.get_i32()));
     let generation = record.get_u32();
     (record.get_u32() == crc).then_some((operation, (key, generation)))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -2,9 +2,10 @@
 //! are removed, and snapshots at the ends of its segments are stored.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
 use chronik_mutants::{Mutant, planted};
+use parking_lot::{RwLock, RwLockReadGuard};
 
 use crate::compaction::PrefixId;
 use crate::disk::{Disk, DiskError, DiskFile};
@@ -77,7 +78,7 @@ impl SnapshotJob {
 
     /// The log is not closed while the answer is kept.
     fn log_is_open(&self) -> RwLockReadGuard<'_, bool> {
-        self.log_is_open.read().unwrap_or_else(PoisonError::into_inner)
+        self.log_is_open.read()
     }
 
     fn remove(&self, name: &str) -> Result<(), DiskError> {

@@ -11,6 +11,7 @@ use std::time::Duration;
 /// The calls under way, and whether each was abandoned.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
+    /// Not a `parking_lot` mutex: the child of a `fork` uses it (see `chronik_node::fork`).
     state: Mutex<State>,
     ended: Condvar,
 }

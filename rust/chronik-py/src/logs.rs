@@ -16,6 +16,7 @@ const LINES_PER_CALL_MAX: usize = 256;
 /// Milliseconds since the Unix epoch, cluster, node, level, target, text.
 type PlainLine = (i64, String, Option<i32>, String, String, String);
 
+/// Not a `parking_lot` mutex: the child of a `fork` uses it (see `chronik_node::fork`).
 static FEED: Mutex<Option<Receiver<LogLine>>> = Mutex::new(None);
 
 /// From here on log lines of all nodes of the process queue for `next_log_lines`, within a bound.

@@ -4,10 +4,11 @@
 //! set of moved partitions is kept until the request takes it.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use chronik_wire::types::PartitionKey;
 use indexmap::IndexMap;
+use parking_lot::Mutex;
 
 /// One parked request. Shared with the partitions it waits for.
 #[derive(Debug, Default)]
@@ -35,13 +36,13 @@ impl Waiter {
 
     /// Takes the partitions that moved since the last call, without waiting.
     pub fn take(&self) -> Vec<PartitionKey> {
-        let mut changed = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut changed = self.changed.lock();
         std::mem::take(&mut *changed).into_iter().collect()
     }
 
     /// Notes that `key` moved and wakes the request.
     pub(crate) fn wake(&self, key: PartitionKey) {
-        self.changed.lock().unwrap_or_else(PoisonError::into_inner).insert(key);
+        self.changed.lock().insert(key);
         self.notify.notify_one();
     }
 }

@@ -2,13 +2,14 @@
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use chronik_security::{
     ANONYMOUS, Asker, Credentials, Exchange, LegacyPrincipal, LoginError, Mechanism, SaslSettings, Step, USER,
 };
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
+use parking_lot::Mutex;
 
 /// The first version of SaslHandshake behind which tokens come in SaslAuthenticate requests.
 const TOKENS_IN_REQUESTS_FROM: i16 = 1;
@@ -116,7 +117,7 @@ impl Login {
         if self.settings.is_none() || api == ApiKey::SaslHandshake {
             return true;
         }
-        if self.lock().is_some() {
+        if self.under_way.lock().is_some() {
             return api == ApiKey::SaslAuthenticate;
         }
         if !self.is_done() {
@@ -140,7 +141,7 @@ impl Login {
 
     /// Whether the next frame is a token without a header.
     pub(crate) fn awaits_bare_token(&self) -> bool {
-        self.settings.is_some() && self.lock().as_ref().is_some_and(|under_way| under_way.bare)
+        self.settings.is_some() && self.under_way.lock().as_ref().is_some_and(|under_way| under_way.bare)
     }
 
     /// Begins a login by a mechanism.
@@ -153,14 +154,14 @@ impl Login {
         if self.principal.get().is_some() && self.expires_at_ms.load(Ordering::Relaxed) == 0 {
             return Err(ErrorCode::ILLEGAL_SASL_STATE);
         }
-        if self.lock().is_some() {
+        if self.under_way.lock().is_some() {
             return Err(self.refuse(ErrorCode::ILLEGAL_SASL_STATE));
         }
         let mechanism = Mechanism::from_name(mechanism).filter(|known| settings.mechanisms.contains(known));
         let mechanism = mechanism.filter(|chosen| self.mechanism.get_or_init(|| *chosen) == chosen);
         let mechanism = mechanism.ok_or_else(|| self.refuse(ErrorCode::UNSUPPORTED_SASL_MECHANISM))?;
         let bare = version < TOKENS_IN_REQUESTS_FROM;
-        *self.lock() = Some(UnderWay { exchange: Exchange::new(mechanism, nonce), bare });
+        *self.under_way.lock() = Some(UnderWay { exchange: Exchange::new(mechanism, nonce), bare });
         Ok(())
     }
 
@@ -180,7 +181,7 @@ impl Login {
         credentials: &dyn Credentials,
         now_ms: u64,
     ) -> Result<(Step, u64), Refusal> {
-        let mut under_way = self.lock();
+        let mut under_way = self.under_way.lock();
         let exchange = under_way.as_mut().map(|under_way| &mut under_way.exchange);
         let Some(exchange) = exchange else {
             let refusal = Refusal::State("received a SASL token before SaslHandshake selected a mechanism");
@@ -210,9 +211,5 @@ impl Login {
         let expires_at_ms = if lifetime_ms > 0 { now_ms.saturating_add(lifetime_ms) } else { 0 };
         self.expires_at_ms.store(expires_at_ms, Ordering::Relaxed);
         Ok((step, lifetime_ms))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<UnderWay>> {
-        self.under_way.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

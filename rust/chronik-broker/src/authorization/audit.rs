@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::Mutex;
 
 use chronik_security::{Asker, Operation, Printable, ResourceType, Verdict};
+use parking_lot::Mutex;
 
 use crate::limits;
-use crate::lock::lock;
 
 /// Limits the log lines of one node.
 #[derive(Default)]
@@ -53,7 +52,7 @@ impl AuditLog {
     ) {
         let count = self.count((principal, host, operation as u8, resource as u8, name));
         let is_due = count <= limits::DENIALS_ALWAYS_LOGGED || count.is_multiple_of(limits::DENIALS_PER_LINE);
-        if is_due && lock(&self.budget).take() {
+        if is_due && self.budget.lock().take() {
             let (principal, name) = (Printable(principal), Printable(name));
             tracing::info!(%principal, %host, ?operation, ?resource, %name, %rule, count, "authorization denied");
         }
@@ -61,7 +60,7 @@ impl AuditLog {
 
     /// Renews the budget when its window has ended, and reports the denials that exceeded it.
     pub(crate) fn on_interval(&self, now_ms: u64) {
-        let dropped = lock(&self.budget).renew(now_ms);
+        let dropped = self.budget.lock().renew(now_ms);
         if dropped > 0 {
             tracing::warn!(
                 "{dropped} denials were not logged, because a node logs at most {} per {} ms",
@@ -86,7 +85,7 @@ impl AuditLog {
     fn count(&self, event: impl Hash) -> u64 {
         let mut hasher = DefaultHasher::new();
         event.hash(&mut hasher);
-        let (key, mut counts) = (hasher.finish(), lock(&self.counts));
+        let (key, mut counts) = (hasher.finish(), self.counts.lock());
         if counts.len() >= limits::AUDIT_EVENTS_MAX && !counts.contains_key(&key) {
             counts.clear();
         }

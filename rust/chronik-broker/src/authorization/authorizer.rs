@@ -1,10 +1,11 @@
 //! The authorizer of a node: its settings, and the cluster's entries ready for questions.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use chronik_metadata::Acl;
 use chronik_security::{ANONYMOUS, Acls, Verdict};
+use parking_lot::Mutex;
 
 use crate::config::BrokerConfig;
 
@@ -52,7 +53,7 @@ impl Authorizer {
 
     /// The entries of an image, arranged once for all who ask before they change.
     pub(super) fn acls(&self, entries: &Arc<BTreeSet<Acl>>) -> Arc<Acls> {
-        let mut arranged = lock(&self.arranged);
+        let mut arranged = self.arranged.lock();
         if !Arc::ptr_eq(&arranged.of, entries) {
             *arranged = Arranged { of: Arc::clone(entries), acls: Arc::new(Acls::new(entries.iter())) };
         }
@@ -77,8 +78,4 @@ impl Authorizer {
             )
         })
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,6 @@
 //! The coordinators that are active on one node, and what they are asked.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use chronik_coordinator::coordinator::Coordinator;
 use chronik_coordinator::groups::Groups;
@@ -9,6 +8,7 @@ use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::transactions::Transactions;
 use chronik_replica::VerificationGuard;
 use chronik_wire::types::PartitionKey;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 /// A request on its way to a coordinator.
@@ -40,16 +40,16 @@ impl<K: Coordinator> Default for ActiveCoordinators<K> {
 
 impl<K: Coordinator> ActiveCoordinators<K> {
     pub(super) fn open(&self, key: PartitionKey, handle: mpsc::Sender<Asked<K>>) {
-        self.lock().insert(key, handle);
+        self.0.lock().insert(key, handle);
     }
 
     /// Ends a coordinator from outside: it notices that nobody can ask it any more.
     pub(super) fn close(&self, key: PartitionKey) {
-        self.lock().remove(&key);
+        self.0.lock().remove(&key);
     }
 
     pub(super) fn find(&self, key: PartitionKey) -> Option<mpsc::Sender<Asked<K>>> {
-        self.lock().get(&key).cloned()
+        self.0.lock().get(&key).cloned()
     }
 
     /// Sends a request to the coordinator of a partition. `None` if it is not active, is overloaded, or ends before it
@@ -66,10 +66,6 @@ impl<K: Coordinator> ActiveCoordinators<K> {
         // The coordinator ends when its last handle is dropped, so none is held while waiting.
         drop(handle);
         answer.await.ok()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionKey, mpsc::Sender<Asked<K>>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,18 +1,18 @@
 //! The active rules of a cluster. All its nodes share them, so `skip` and `times` count across nodes.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use chronik_wire::api::ApiKey;
 use chronik_wire::types::NodeId;
 use indexmap::IndexSet;
+use parking_lot::Mutex;
 
 use super::faults::Faults;
 use super::rule::{Envelope, InterceptionAction, InterceptionError, InterceptionRule};
 use super::subject::Subject;
 use crate::limits;
-use crate::lock::lock;
 
 /// A request that a rule intercepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +57,7 @@ impl ActiveRule {
             return false;
         }
         // Counted under this lock, so that a reader who sees the count also finds the request.
-        let mut requests = lock(&self.requests);
+        let mut requests = self.requests.lock();
         if requests.len() >= limits::INTERCEPTED_REQUESTS_MAX {
             requests.pop_front();
         }
@@ -94,7 +94,7 @@ impl Interception {
 
     /// The newest requests that it has intercepted, oldest first; at most [`limits::INTERCEPTED_REQUESTS_MAX`].
     pub fn requests(&self) -> Vec<InterceptedRequest> {
-        lock(&self.active.requests).iter().cloned().collect()
+        self.active.requests.lock().iter().cloned().collect()
     }
 
     /// True until it is removed or has intercepted `times` requests.
@@ -126,7 +126,7 @@ impl Interceptions {
     /// The rule can never match, or too many rules are active.
     pub fn add(self: &Arc<Self>, rule: InterceptionRule) -> Result<Interception, InterceptionError> {
         rule.validate()?;
-        let mut rules = lock(&self.rules);
+        let mut rules = self.rules.lock();
         rules.retain(|active| !active.is_spent());
         if rules.len() >= limits::INTERCEPTIONS_MAX {
             return Err(InterceptionError::TooMany);
@@ -145,16 +145,16 @@ impl Interceptions {
 
     /// Removes every rule and forgets the client ids.
     pub fn clear(&self) {
-        for active in lock(&self.rules).iter() {
+        for active in self.rules.lock().iter() {
             active.removed.store(true, Ordering::Relaxed);
         }
         self.sweep();
-        lock(&self.client_ids).clear();
+        self.client_ids.lock().clear();
     }
 
     /// Records the client id of a new connection.
     pub fn note_client_id(&self, client_id: &str) {
-        let mut known = lock(&self.client_ids);
+        let mut known = self.client_ids.lock();
         if client_id.len() > limits::KNOWN_CLIENT_ID_BYTES_MAX || known.contains(client_id) {
             return;
         }
@@ -166,7 +166,7 @@ impl Interceptions {
 
     /// The ids of the clients that have connected; at most the newest [`limits::KNOWN_CLIENT_IDS_MAX`].
     pub fn client_ids(&self) -> Vec<String> {
-        lock(&self.client_ids).iter().cloned().collect()
+        self.client_ids.lock().iter().cloned().collect()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -191,7 +191,7 @@ impl Interceptions {
     ) -> Faults {
         let mut faults = Faults::default();
         // Under the lock, so that two shards cannot both take the last of `times`.
-        for active in lock(&self.rules).iter() {
+        for active in self.rules.lock().iter() {
             if is_due(active.rule.action) && active.select(envelope, subject) {
                 faults.add(&active.rule);
             }
@@ -201,7 +201,7 @@ impl Interceptions {
 
     /// Drops the rules that were removed.
     fn sweep(&self) {
-        let mut rules = lock(&self.rules);
+        let mut rules = self.rules.lock();
         rules.retain(|active| !active.removed.load(Ordering::Relaxed));
         self.any.store(!rules.is_empty(), Ordering::Release);
     }

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::limits;
@@ -37,7 +37,7 @@ impl Calls {
     pub(crate) fn open(&self) -> Option<(u64, oneshot::Receiver<CallAnswer>)> {
         let call = self.next.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
-        let mut open = self.lock();
+        let mut open = self.open.lock();
         if open.len() >= limits::PENDING_CALLS_MAX {
             // Callers that gave up leave their entry behind until somebody needs the room.
             open.retain(|_, waiting| !waiting.is_closed());
@@ -51,17 +51,13 @@ impl Calls {
 
     /// Ends a call; an unknown number is ignored, since its caller has gone or was answered already.
     pub(crate) fn answer(&self, call: u64, answer: CallAnswer) {
-        if let Some(waiting) = self.lock().remove(&call) {
+        if let Some(waiting) = self.open.lock().remove(&call) {
             let _ = waiting.send(answer);
         }
     }
 
     /// Forgets a call that its caller has given up.
     pub(crate) fn close(&self, call: u64) {
-        self.lock().remove(&call);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<CallAnswer>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock().remove(&call);
     }
 }

@@ -3,7 +3,7 @@
 //! One per node; the replica drives it, every shard of the node reads the image it publishes.
 
 use std::error::Error;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_log::Index;
@@ -13,6 +13,7 @@ use chronik_replica::{Machine, MachineError};
 use chronik_wire::batch::BatchView;
 use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// The controller's state at this node and the image made from it.
@@ -43,22 +44,17 @@ impl MetadataState {
 
     /// The reply of a command that has been applied here, while it is remembered.
     pub fn reply(&self, id: CommandId) -> Option<CommandReply> {
-        self.controller().reply(id).cloned()
+        self.controller.lock().reply(id).cloned()
     }
 
     /// What a command would answer if it were applied now; changes nothing.
     pub fn check(&self, command: &Command) -> CommandReply {
-        self.controller().check(&command.action)
+        self.controller.lock().check(&command.action)
     }
 
     /// Checks that the metadata has room for what an action adds.
     pub(crate) fn admit(&self, action: &Action) -> Result<(), ItemError> {
-        self.controller().admit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX)
-    }
-
-    fn controller(&self) -> MutexGuard<'_, Controller> {
-        // The controller leaves its state unchanged when it refuses, so a panic elsewhere cannot have torn it.
-        self.controller.lock().unwrap_or_else(PoisonError::into_inner)
+        self.controller.lock().admit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX)
     }
 }
 
@@ -111,7 +107,7 @@ impl Machine for MetadataMachine {
                 return Err(MachineError(problem));
             }
         };
-        let mut controller = self.state.controller();
+        let mut controller = self.state.controller.lock();
         for (command, offset) in commands {
             match command {
                 Some(command) => drop(controller.apply(&command, offset)),
@@ -131,7 +127,7 @@ impl Machine for MetadataMachine {
     }
 
     fn snapshot(&self) -> Bytes {
-        self.state.controller().snapshot()
+        self.state.controller.lock().snapshot()
     }
 
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), MachineError> {
@@ -139,7 +135,7 @@ impl Machine for MetadataMachine {
         let restored = Controller::restore(snapshot).map_err(|error| failed(error.to_string()))?;
         let image = restored.image();
         self.check_level(image.level).map_err(failed)?;
-        *self.state.controller() = restored;
+        *self.state.controller.lock() = restored;
         self.state.image.send_replace(image);
         Ok(())
     }

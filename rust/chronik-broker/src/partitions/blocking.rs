@@ -1,8 +1,9 @@
 //! Work on the directories of partitions, which another thread does for the shard.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use crate::lock::lock;
+use parking_lot::Mutex;
+
 use crate::runtime::{LocalFuture, Runtime};
 
 /// Runs `work` away from the shard; `None` if no thread has run it. Dropped, it is called off or waited for: it may
@@ -14,7 +15,7 @@ pub(crate) fn run<T: Send + 'static>(
     let progress = Arc::new(Mutex::new(Progress { is_wanted: true, done: None }));
     let owner = Owner(Arc::clone(&progress));
     let has_run = runtime.run_blocking(Box::new(move || {
-        let mut progress = lock(&progress);
+        let mut progress = progress.lock();
         progress.done = progress.is_wanted.then(work);
     }));
     Box::pin(async move {
@@ -33,12 +34,12 @@ struct Owner<T>(Arc<Mutex<Progress<T>>>);
 
 impl<T> Owner<T> {
     fn finish(self) -> Option<T> {
-        lock(&self.0).done.take()
+        self.0.lock().done.take()
     }
 }
 
 impl<T> Drop for Owner<T> {
     fn drop(&mut self) {
-        *lock(&self.0) = Progress { is_wanted: false, done: None };
+        *self.0.lock() = Progress { is_wanted: false, done: None };
     }
 }

@@ -2,12 +2,13 @@
 //! shards.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::share_fetch::ShareFetchRequest;
 use chronik_wire::types::{LeaderEpoch, PartitionIndex, PartitionKey, TopicId};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use super::asks::ShareAsk;
@@ -47,7 +48,7 @@ impl ShareTable {
         request: &ShareFetchRequest,
         sessions_max: usize,
     ) -> Result<SessionPlan, ErrorCode> {
-        lock(&self.sessions).fetch(who, request, sessions_max)
+        self.sessions.lock().fetch(who, request, sessions_max)
     }
 
     /// What a ShareAcknowledge is to do in its session.
@@ -55,17 +56,17 @@ impl ShareTable {
     /// # Errors
     /// What is wrong with the session, for the whole request.
     pub(crate) fn begin_acknowledge(&self, who: &ShareMember, epoch: i32) -> Result<SessionPlan, ErrorCode> {
-        lock(&self.sessions).acknowledge(who, epoch)
+        self.sessions.lock().acknowledge(who, epoch)
     }
 
     /// The partitions in the session of a member; none if it has no session.
     pub(crate) fn session_partitions(&self, who: &ShareMember) -> Vec<SharedPartition> {
-        lock(&self.sessions).partitions(who)
+        self.sessions.lock().partitions(who)
     }
 
     /// Ends a member's session: what it has may be had by others.
     pub(crate) fn close_session(&self, who: &ShareMember, number: Option<u64>) {
-        let closed = lock(&self.sessions).close(who, number);
+        let closed = self.sessions.lock().close(who, number);
         if let Some(was_last) = closed {
             self.release(&who.group, &who.member, was_last);
         }
@@ -73,7 +74,7 @@ impl ShareTable {
 
     /// The leader of a share-partition, if it has one here.
     pub(crate) fn handle(&self, group: &Arc<str>, key: PartitionKey) -> Option<ShareHandle> {
-        lock(&self.handles).get(&(group.clone(), key)).cloned()
+        self.handles.lock().get(&(group.clone(), key)).cloned()
     }
 
     /// The number for a leader that may come.
@@ -90,7 +91,7 @@ impl ShareTable {
         new: impl FnOnce() -> ShareHandle,
         epoch: LeaderEpoch,
     ) -> (ShareHandle, bool) {
-        let mut handles = lock(&self.handles);
+        let mut handles = self.handles.lock();
         let place = (group.clone(), key);
         match handles.get(&place) {
             Some(handle) if handle.epoch >= epoch && !handle.inbox.is_closed() => (handle.clone(), false),
@@ -104,7 +105,7 @@ impl ShareTable {
 
     /// The leader has gone, unless another has come in its place.
     pub(super) fn close(&self, group: &Arc<str>, key: PartitionKey, number: u64) {
-        let mut handles = lock(&self.handles);
+        let mut handles = self.handles.lock();
         let place = (group.clone(), key);
         if handles.get(&place).is_some_and(|handle| handle.number == number) {
             handles.remove(&place);
@@ -113,7 +114,7 @@ impl ShareTable {
 
     /// A session has ended: the member leaves what it has. With the last session of a group its leaders go.
     fn release(&self, group: &Arc<str>, member: &Arc<str>, was_last: bool) {
-        let mut handles = lock(&self.handles);
+        let mut handles = self.handles.lock();
         let first = (group.clone(), PartitionKey::new(TopicId::ZERO, FIRST_PARTITION));
         let of_group: Vec<Place> = handles
             .range(first..)
@@ -135,7 +136,3 @@ impl ShareTable {
 
 /// Below every partition there is.
 const FIRST_PARTITION: PartitionIndex = PartitionIndex(i32::MIN);
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

@@ -1,6 +1,8 @@
 //! The bond between a connection and the share sessions that were opened over it.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 
 use super::sessions::ShareMember;
 use super::table::ShareTable;
@@ -19,7 +21,7 @@ struct Tie {
 impl SessionTies {
     /// Ties a session to the connection. A member has one session at a time.
     pub(crate) fn tie(&self, table: &Arc<ShareTable>, who: &ShareMember, number: u64) {
-        let mut ties = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ties = self.0.lock();
         ties.retain(|tie| tie.who != *who);
         if ties.len() >= limits::SHARE_SESSIONS_PER_CONNECTION_MAX {
             ties.remove(0).cut();
@@ -38,7 +40,7 @@ impl Tie {
 
 impl Drop for SessionTies {
     fn drop(&mut self) {
-        let ties = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let ties = self.0.get_mut();
         std::mem::take(ties).into_iter().for_each(Tie::cut);
     }
 }

@@ -1,18 +1,18 @@
 //! The newest events of a cluster.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use chronik_coordinator::CoordinatorChange;
 use chronik_metadata::MetaImage;
 use chronik_replica::LeaderChange;
 use chronik_wire::types::{NodeId, PartitionKey};
+use parking_lot::Mutex;
 
 use super::event::{Event, NodeStatus, What, shortened};
 use super::json;
 use super::requests::Requests;
 use crate::limits;
-use crate::lock::lock;
 
 /// Kafka's name of the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -43,7 +43,7 @@ struct Events {
 impl Timeline {
     /// Begins anew: of the past only stays who runs and who leads.
     pub fn begin(&self, now_us: u64) {
-        let mut events = lock(&self.0);
+        let mut events = self.0.lock();
         for event in std::mem::take(&mut events.newest).into_iter().flatten() {
             events.leave_out(event);
         }
@@ -53,12 +53,12 @@ impl Timeline {
 
     /// A node has started, stands still or has ended.
     pub fn note_node(&self, at_us: u64, node: NodeId, status: NodeStatus, text: &'static str) {
-        lock(&self.0).add(Class::NodesAndLeaders, Event { at_us, node, what: What::Node(status, text) });
+        self.0.lock().add(Class::NodesAndLeaders, Event { at_us, node, what: What::Node(status, text) });
     }
 
     /// A node has come to lead partitions, leads them with other replicas in sync, or leads them no longer.
     pub(crate) fn note_leaders(&self, at_us: u64, node: NodeId, image: &MetaImage, changes: &[LeaderChange]) {
-        let mut events = lock(&self.0);
+        let mut events = self.0.lock();
         for change in changes {
             let topic = match image.topic_by_id(change.key.topic) {
                 Some(topic) => Arc::clone(&topic.name),
@@ -73,7 +73,7 @@ impl Timeline {
     /// A node has removed its replica of a partition that it led.
     pub(crate) fn note_removed_leader(&self, at_us: u64, node: NodeId, topic: &str, change: LeaderChange) {
         let what = What::Leader(topic.into(), Box::new(change));
-        lock(&self.0).add(Class::NodesAndLeaders, Event { at_us, node, what });
+        self.0.lock().add(Class::NodesAndLeaders, Event { at_us, node, what });
     }
 
     /// A coordinator has decided something.
@@ -82,17 +82,18 @@ impl Timeline {
             let first = members.iter().take(limits::TIMELINE_MEMBERS_MAX);
             *members = first.map(|(id, client)| (shortened(id).into(), shortened(client).into())).collect();
         }
-        lock(&self.0)
+        self.0
+            .lock()
             .add(Class::Coordinators, Event { at_us, node, what: What::Coordinator(Box::new(change)) });
     }
 
     pub(super) fn requests<R>(&self, change: impl FnOnce(&mut Requests) -> R) -> R {
-        change(&mut lock(&self.0).requests)
+        change(&mut self.0.lock().requests)
     }
 
     /// All events as lines of JSON, with times that count from the timeline's beginning.
     pub fn to_json_lines(&self, now_us: u64) -> String {
-        let events = lock(&self.0);
+        let events = self.0.lock();
         let Events {
             began_us, changes_left_out, requests: Requests { left_out: requests_left_out, .. }, ..
         } = *events;

@@ -3,7 +3,8 @@
 use std::fs::File;
 use std::io;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::DiskError;
 use super::open_files::open_directory;
@@ -48,7 +49,7 @@ impl DirectorySyncs {
         }
         match sync_directory(path) {
             Err(DiskError::Io { source, .. }) if lacks_descriptors(&source) => {
-                let synced = self.root().as_ref().and_then(sync_file_system).unwrap_or(Err(source));
+                let synced = self.root.lock().as_ref().and_then(sync_file_system).unwrap_or(Err(source));
                 synced.map_err(|source| DiskError::of_sync("sync directory", path, source))
             }
             synced => synced,
@@ -57,11 +58,7 @@ impl DirectorySyncs {
 
     /// Keeps nothing open from now on.
     pub(super) fn close(&self) {
-        *self.root() = None;
-    }
-
-    fn root(&self) -> MutexGuard<'_, Option<File>> {
-        self.root.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.root.lock() = None;
     }
 }
 

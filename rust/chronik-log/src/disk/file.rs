@@ -9,11 +9,12 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::at_hand::{self, ColdBytes};
 use super::directory_syncs::DirectorySyncs;
@@ -84,7 +85,7 @@ impl Disk for FileDisk {
         let path = self.root.join(dir);
         match DirBuilder::new().mode(0o700).create(&path) {
             Ok(()) => {
-                let mut unsynced = self.unsynced_dirs.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut unsynced = self.unsynced_dirs.lock();
                 unsynced.insert(dir.to_string());
                 Ok(())
             }
@@ -131,12 +132,12 @@ impl Disk for FileDisk {
         self.directories.sync(&self.root.join(dir))?;
         // One sync of the root covers every directory that was created before it.
         let covered = {
-            let unsynced = self.unsynced_dirs.lock().unwrap_or_else(PoisonError::into_inner);
+            let unsynced = self.unsynced_dirs.lock();
             unsynced.contains(dir).then(|| unsynced.clone())
         };
         if let Some(covered) = covered {
             self.directories.sync(&self.root)?;
-            let mut unsynced = self.unsynced_dirs.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut unsynced = self.unsynced_dirs.lock();
             unsynced.retain(|dir| !covered.contains(dir));
         }
         Ok(())
@@ -198,7 +199,7 @@ impl OsFile {
     /// other readers.
     fn begin_change(&self, truncates: bool) -> Result<MutexGuard<'_, ()>, DiskError> {
         self.check_writable()?;
-        let changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let changing = self.changing.lock();
         let file = self.descriptor.file().map_err(|source| self.failed("open", source))?;
         if self.has_other_links(&file)? || (truncates && sharing::is_open_elsewhere(&file) == Some(true)) {
             sharing::replace_by_copy(&self.descriptor, &file)?;
@@ -311,7 +312,7 @@ impl DiskFile for OsFile {
 
     fn write_unpromised_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {
         self.check_writable()?;
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = self.changing.lock();
         let file = self.descriptor.file().map_err(|source| self.failed("open", source))?;
         if self.has_other_links(&file)? {
             return Ok(false);
@@ -329,7 +330,7 @@ impl DiskFile for OsFile {
     }
 
     fn links(&self) -> Links {
-        let mut exclusive_at = self.exclusive_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut exclusive_at = self.exclusive_at.lock();
         let now = Instant::now();
         if exclusive_at.is_some_and(|at| now - at < Duration::from_millis(LINK_CHECK_INTERVAL_MS)) {
             return Links::Exclusive;

@@ -272,6 +272,8 @@ impl OpenFiles {
     }
 }
 
+/// The child of a `fork` shares these locks' state. A `parking_lot` mutex could be handed to a waiting thread that
+/// exists only in the parent, so this module uses the standard library's.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,11 +8,13 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use super::DiskError;
 use super::open_files::{LastUsers, with_descriptor};
@@ -88,7 +90,7 @@ impl Removals {
 
     /// Waits until all space is given back.
     pub(super) fn finish(&self) {
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.thread.lock().take();
         if let Some((sender, thread)) = thread {
             drop(sender);
             // It does nothing that panics.
@@ -103,7 +105,7 @@ impl Removals {
             self.files_waiting.fetch_sub(1, Ordering::Relaxed);
             return;
         }
-        let mut thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut thread = self.thread.lock();
         if thread.is_none() {
             let (sender, queue) = channel();
             let files_waiting = Arc::clone(&self.files_waiting);

@@ -1,7 +1,9 @@
 //! Files that are no part of the log any more, until a job has removed them.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
+
+use parking_lot::RwLock;
 
 /// Names of such files, in the order in which they are to go: never more than the directory has.
 #[derive(Debug)]
@@ -33,6 +35,6 @@ impl Leftovers {
 impl Drop for Leftovers {
     /// Waits for the one removal that may be under way; none follows it.
     fn drop(&mut self) {
-        *self.log_is_open.write().unwrap_or_else(PoisonError::into_inner) = false;
+        *self.log_is_open.write() = false;
     }
 }

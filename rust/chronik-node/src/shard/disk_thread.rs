@@ -1,13 +1,14 @@
 //! The thread that waits for a node's disk, so that its shard need not. One job at a time, in order.
 
 use std::iter;
+use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
 use chronik_replica::{LogSync, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
+use parking_lot::Mutex;
 
 use super::port::{Event, ShardPort};
 use crate::limits;
@@ -80,7 +81,7 @@ fn run(job: SyncJob, threads_max: usize) -> SyncReport {
     let logs = job.into_logs();
     let threads = (logs.len() / LOGS_PER_THREAD).min(threads_max);
     let waiting = Mutex::new(logs.into_iter());
-    let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let next = || waiting.lock().next();
     let work = || iter::from_fn(next).map(LogSync::run).collect::<Vec<_>>();
     let synced = thread::scope(|scope| {
         let spawn = |_| thread::Builder::new().name("chronik-sync".to_owned()).spawn_scoped(scope, work).ok();

@@ -3,6 +3,9 @@
 //! A child gets a copy of every descriptor and of no thread. Its copies would keep the ports of a cluster taken, and
 //! the folders locked, for as long as it lives. So ports and folders are claimed here, and the child asks which of its
 //! descriptors belong to a claim. Closing them is up to the caller. Only processes that run Python fork.
+//!
+//! Process-wide locks that the child uses are `std::sync::Mutex`, unlike all other blocking locks. Unlocking a contended
+//! `parking_lot` mutex can hand it to a waiting thread, and the parent's threads do not exist in the child.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -4,9 +4,9 @@
 //! every connection; a client that comes back with the same password is recognized by one hash.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use chronik_metadata::ScramCredential;
+use parking_lot::Mutex;
 use ring::hmac;
 use ring::rand::SystemRandom;
 use subtle::ConstantTimeEq;
@@ -40,13 +40,13 @@ impl KnownPasswords {
     ) -> bool {
         let Some(key) = &self.key else { return try_out() };
         let tag = hmac::sign(key, &[&credential.stored_key, password.as_bytes()].concat());
-        let known = self.by_user.lock().unwrap_or_else(PoisonError::into_inner).get(user).copied();
+        let known = self.by_user.lock().get(user).copied();
         if known.is_some_and(|known| bool::from(known.as_ref().ct_eq(tag.as_ref()))) {
             return true;
         }
         let is_right = try_out();
         if is_right {
-            let mut by_user = self.by_user.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut by_user = self.by_user.lock();
             if by_user.len() >= USERS_MAX {
                 by_user.clear();
             }

@@ -1,10 +1,10 @@
 //! Many schedules on all cores: hands out seeds, sums up what was seen, and stops at a time or at the last seed.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
-use std::sync::PoisonError;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::plan::Plan;
 use crate::schedule::{Outcome, Story, run};
@@ -87,7 +87,7 @@ impl Campaign {
                             return;
                         }
                         let outcome = run(&Plan::draw(seed, self.duration_ms), Story::Untold);
-                        let mut totals = totals.lock().unwrap_or_else(PoisonError::into_inner);
+                        let mut totals = totals.lock();
                         after(&outcome, &totals);
                         totals.add(outcome);
                         if totals.failures.len() >= self.failures_max {
@@ -97,7 +97,7 @@ impl Campaign {
                 });
             }
         });
-        let mut totals = totals.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let mut totals = totals.into_inner();
         totals.took = began.elapsed();
         totals
     }

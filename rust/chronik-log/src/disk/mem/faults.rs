@@ -5,10 +5,11 @@
 //! without plans pays one relaxed load per operation.
 
 use std::io;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{DiskError, SplitMix, lock};
+use parking_lot::Mutex;
+
+use super::{DiskError, SplitMix};
 use crate::limits::FAULT_PLANS_MAX;
 
 /// An operation that fails, and how.
@@ -110,7 +111,7 @@ struct State {
 
 impl Faults {
     fn change_state(&self, change: impl FnOnce(&mut State)) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         change(&mut state);
         let armed = !state.plans.is_empty() || state.changes_left.is_some();
         self.armed.store(armed, Ordering::Relaxed);
@@ -132,7 +133,7 @@ impl Faults {
     }
 
     pub(super) fn played(&self, fault: DiskFault) -> u64 {
-        lock(&self.state).played[fault as usize]
+        self.state.lock().played[fault as usize]
     }
 
     /// The power goes after so many changes more.
@@ -145,7 +146,7 @@ impl Faults {
     }
 
     pub(super) fn power_is_cut(&self) -> bool {
-        self.armed.load(Ordering::Relaxed) && lock(&self.state).changes_left == Some(0)
+        self.armed.load(Ordering::Relaxed) && self.state.lock().changes_left == Some(0)
     }
 
     /// Counts an operation that changes the disk. Refused once the power is gone.
@@ -153,7 +154,7 @@ impl Faults {
         if !self.armed.load(Ordering::Relaxed) {
             return Ok(());
         }
-        match &mut lock(&self.state).changes_left {
+        match &mut self.state.lock().changes_left {
             None => Ok(()),
             Some(0) => Err(DiskError::Stale { file: path.to_owned() }),
             Some(left) => {
@@ -181,7 +182,7 @@ impl Faults {
         if !self.armed.load(Ordering::Relaxed) {
             return None;
         }
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let mut plays = false;
         for plan in state.plans.iter_mut().filter(|plan| plan.fault == fault && plan.scope.covers(path)) {
             if plan.skip > 0 {
@@ -234,7 +235,7 @@ mod tests {
         let played: Vec<bool> = (0..6).map(|_| faults.plays(DiskFault::Read, "a/b")).collect();
         assert_eq!(played, [false, false, true, true, false, false]);
         assert_eq!((faults.played(DiskFault::Read), faults.played(DiskFault::Write)), (2, 0));
-        assert!(lock(&faults.state).plans.is_empty());
+        assert!(faults.state.lock().plans.is_empty());
     }
 
     #[test]

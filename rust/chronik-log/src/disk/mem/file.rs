@@ -1,14 +1,15 @@
 //! One open file of a [`MemDisk`](super::MemDisk): the bytes, the room they take, and the faults that meet them.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::content::Content;
 use super::descriptors::Descriptor;
 use super::faults::DiskFault;
-use super::{DiskError, DiskFile, Shared, lock};
+use super::{DiskError, DiskFile, Shared};
 use crate::disk::Shortage;
 use crate::disk::at_hand::{self, ColdBytes};
 
@@ -35,7 +36,7 @@ impl MemFile {
         if self.shared.device.incarnation.load(Ordering::Relaxed) != self.incarnation {
             return Err(DiskError::Stale { file: self.path.to_string() });
         }
-        Ok(lock(&self.node.content))
+        Ok(self.node.content.lock())
     }
 
     /// The content, if it may be changed.
@@ -67,7 +68,7 @@ impl MemFile {
 
 impl DiskFile for MemFile {
     fn len(&self) -> u64 {
-        lock(&self.node.content).length()
+        self.node.content.lock().length()
     }
 
     fn append(&self, pieces: &[Bytes]) -> Result<u64, DiskError> {

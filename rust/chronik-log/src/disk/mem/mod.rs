@@ -10,8 +10,10 @@ mod file;
 mod random;
 mod tree;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use self::descriptors::{Descriptor, Descriptors};
 use self::faults::Faults;
@@ -100,7 +102,7 @@ impl MemDisk {
     /// The machine loses power. Handles opened before fail from now on.
     pub fn crash(&self, policy: UnsyncedPolicy) {
         self.kill();
-        let mut tree = lock(&self.shared.tree);
+        let mut tree = self.shared.tree.lock();
         match policy {
             UnsyncedPolicy::Keep => {}
             UnsyncedPolicy::Drop => tree.crash_drop(),
@@ -132,19 +134,19 @@ impl MemDisk {
     /// The disk is replaced by an empty one. Handles opened before fail from now on.
     pub fn wipe(&self) {
         self.kill();
-        *lock(&self.shared.tree) = Tree::default();
+        *self.shared.tree.lock() = Tree::default();
         self.shared.device.used_bytes.store(0, Ordering::Relaxed);
     }
 
     /// Everything on the disk as of now, synced or not.
     pub fn image(&self) -> DiskImage {
-        DiskImage(lock(&self.shared.tree).copy())
+        DiskImage(self.shared.tree.lock().copy())
     }
 
     /// The disk holds what an image holds, all of it synced, and nothing else. Handles opened before fail from now on.
     pub fn load(&self, image: &DiskImage) {
         self.kill();
-        let mut tree = lock(&self.shared.tree);
+        let mut tree = self.shared.tree.lock();
         *tree = image.0.copy();
         self.shared.device.used_bytes.store(tree.used_bytes(), Ordering::Relaxed);
     }
@@ -195,14 +197,14 @@ impl MemDisk {
 
     /// The medium rots: one bit of a file flips. False if the file has no such byte.
     pub fn flip_bit(&self, dir: &str, name: &str, byte: u64, bit: u8) -> bool {
-        let node = lock(&self.shared.tree).find(dir, name);
-        node.is_some_and(|node| lock(&node.content).flip_bit(byte, bit))
+        let node = self.shared.tree.lock().find(dir, name);
+        node.is_some_and(|node| node.content.lock().flip_bit(byte, bit))
     }
 
     /// The medium rots at a place that `seed` chooses among the synced bytes of the files in `scope`; says where,
     /// or `None` if there is no such byte. [`flip_bit`](Self::flip_bit) with the same place takes it back.
     pub fn flip_random_bit(&self, seed: u64, scope: &FileScope) -> Option<BitFlip> {
-        let tree = lock(&self.shared.tree);
+        let tree = self.shared.tree.lock();
         let files: Vec<(String, String, u64)> = tree.synced_bytes(|path| scope.covers(path));
         drop(tree);
         let total: u64 = files.iter().map(|(.., bytes)| bytes).sum();
@@ -220,7 +222,7 @@ impl MemDisk {
 
     /// Files in `scope` are lost, with their names. Returns how many there were.
     pub fn remove_files(&self, scope: &FileScope) -> usize {
-        let mut tree = lock(&self.shared.tree);
+        let mut tree = self.shared.tree.lock();
         let files = tree.synced_bytes(|path| scope.covers(path));
         let freed: u64 = files.iter().filter_map(|(dir, name, _)| tree.remove(dir, name).ok()).sum();
         drop(tree);
@@ -230,8 +232,8 @@ impl MemDisk {
 
     /// Length of a file, bytes; `None` if there is none.
     pub fn file_bytes(&self, dir: &str, name: &str) -> Option<u64> {
-        let node = lock(&self.shared.tree).find(dir, name)?;
-        let length = lock(&node.content).length();
+        let node = self.shared.tree.lock().find(dir, name)?;
+        let length = node.content.lock().length();
         Some(length)
     }
 
@@ -242,7 +244,7 @@ impl MemDisk {
 
     /// Bytes that a power cut would lose.
     pub fn unsynced_bytes(&self) -> u64 {
-        lock(&self.shared.tree).unsynced_bytes()
+        self.shared.tree.lock().unsynced_bytes()
     }
 
     /// File syncs that succeeded since the disk was made.
@@ -275,24 +277,24 @@ impl Disk for MemDisk {
     fn list_dirs(&self) -> Result<Vec<String>, DiskError> {
         self.faults().admit_look("")?;
         self.descriptors().check("list", "")?;
-        Ok(lock(&self.shared.tree).dir_names())
+        Ok(self.shared.tree.lock().dir_names())
     }
 
     fn list(&self, dir: &str) -> Result<Vec<String>, DiskError> {
         self.faults().admit_look(dir)?;
         self.descriptors().check("list", dir)?;
-        Ok(lock(&self.shared.tree).file_names(dir))
+        Ok(self.shared.tree.lock().file_names(dir))
     }
 
     fn create_dir(&self, dir: &str) -> Result<(), DiskError> {
         self.faults().admit_change(dir)?;
-        lock(&self.shared.tree).create_dir(dir);
+        self.shared.tree.lock().create_dir(dir);
         Ok(())
     }
 
     fn remove_dir(&self, dir: &str) -> Result<(), DiskError> {
         self.faults().admit_change(dir)?;
-        let freed = lock(&self.shared.tree).remove_dir(dir);
+        let freed = self.shared.tree.lock().remove_dir(dir);
         self.shared.device.used_bytes.fetch_sub(freed, Ordering::Relaxed);
         Ok(())
     }
@@ -302,7 +304,7 @@ impl Disk for MemDisk {
         self.faults().admit_change(&path)?;
         self.faults().check(DiskFault::Open, "open", &path)?;
         self.descriptors().check("open", &path)?;
-        let node = lock(&self.shared.tree).create(dir, name)?;
+        let node = self.shared.tree.lock().create(dir, name)?;
         Ok(self.handle(path, node))
     }
 
@@ -311,7 +313,7 @@ impl Disk for MemDisk {
         self.faults().admit_look(&path)?;
         self.faults().check(DiskFault::Open, "open", &path)?;
         self.descriptors().check("open", &path)?;
-        match lock(&self.shared.tree).find(dir, name) {
+        match self.shared.tree.lock().find(dir, name) {
             Some(node) => Ok(self.handle(path, node)),
             None => Err(DiskError::NotFound { file: path }),
         }
@@ -319,14 +321,14 @@ impl Disk for MemDisk {
 
     fn remove(&self, dir: &str, name: &str) -> Result<(), DiskError> {
         self.faults().admit_change(dir)?;
-        let freed = lock(&self.shared.tree).remove(dir, name)?;
+        let freed = self.shared.tree.lock().remove(dir, name)?;
         self.shared.device.used_bytes.fetch_sub(freed, Ordering::Relaxed);
         Ok(())
     }
 
     fn rename(&self, dir: &str, from: &str, to: &str) -> Result<(), DiskError> {
         self.faults().admit_change(dir)?;
-        let freed = lock(&self.shared.tree).rename(dir, from, to)?;
+        let freed = self.shared.tree.lock().rename(dir, from, to)?;
         self.shared.device.used_bytes.fetch_sub(freed, Ordering::Relaxed);
         Ok(())
     }
@@ -334,7 +336,7 @@ impl Disk for MemDisk {
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
         self.faults().admit_change(dir)?;
         self.faults().check(DiskFault::SyncDir, "sync directory", dir)?;
-        lock(&self.shared.tree).sync_dir(dir);
+        self.shared.tree.lock().sync_dir(dir);
         Ok(())
     }
 
@@ -342,9 +344,4 @@ impl Disk for MemDisk {
         let quota = self.shared.device.quota_bytes.load(Ordering::Relaxed);
         Ok((quota != u64::MAX).then(|| quota.saturating_sub(self.used_bytes())))
     }
-}
-
-/// Every critical section here leaves its data whole, so a panic elsewhere does not spoil it.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,11 +3,13 @@
 //! A partition's directory holds a handful of files, so names sit in a small vector and not in a tree.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
+
+use super::DiskError;
 use super::file::Node;
 use super::random::SplitMix;
-use super::{DiskError, lock};
 use crate::limits::UNSYNCED_DIRECTORY_OPERATIONS_MAX;
 
 type Names = Vec<(Box<str>, Arc<Node>)>;
@@ -81,7 +83,7 @@ impl Tree {
     pub(super) fn copy(&self) -> Tree {
         let copy = |directory: &Directory| {
             let file = |(name, node): &(Box<str>, Arc<Node>)| {
-                let content = lock(&node.content).copy();
+                let content = node.content.lock().copy();
                 (name.clone(), Arc::new(Node { content: Mutex::new(content) }))
             };
             let live: Names = directory.live.iter().map(file).collect();
@@ -131,7 +133,7 @@ impl Tree {
         let directory = self.dirs.get_mut(dir).ok_or_else(missing)?;
         let node = directory.find(name).cloned().ok_or_else(missing)?;
         directory.record(Operation::Remove(name.into()));
-        let freed = lock(&node.content).length();
+        let freed = node.content.lock().length();
         Ok(freed)
     }
 
@@ -140,7 +142,7 @@ impl Tree {
         let missing = || DiskError::NotFound { file: format!("{dir}/{from}") };
         let directory = self.dirs.get_mut(dir).ok_or_else(missing)?;
         directory.find(from).ok_or_else(missing)?;
-        let freed = directory.find(to).map_or(0, |node| lock(&node.content).length());
+        let freed = directory.find(to).map_or(0, |node| node.content.lock().length());
         directory.record(Operation::Rename(from.into(), to.into()));
         Ok(freed)
     }
@@ -157,7 +159,7 @@ impl Tree {
         for directory in self.dirs.values_mut() {
             directory.settle(0);
             for (_, node) in &directory.live {
-                lock(&node.content).crash_drop();
+                node.content.lock().crash_drop();
             }
         }
     }
@@ -169,7 +171,7 @@ impl Tree {
             let survivors = random.below(directory.unsynced.len() as u64 + 1);
             directory.settle(usize::try_from(survivors).unwrap_or(usize::MAX));
             for (_, node) in &directory.live {
-                lock(&node.content).crash_torn(random);
+                node.content.lock().crash_torn(random);
             }
         }
     }
@@ -185,7 +187,7 @@ impl Tree {
             let names = directory.live.iter().filter(|(name, _)| covers(&format!("{dir}/{name}")));
             files.extend(
                 names.map(|(name, node)| {
-                    (dir.to_string(), name.to_string(), lock(&node.content).synced_bytes())
+                    (dir.to_string(), name.to_string(), node.content.lock().synced_bytes())
                 }),
             );
         }
@@ -195,10 +197,10 @@ impl Tree {
 
     pub(super) fn unsynced_bytes(&self) -> u64 {
         let files = self.dirs.values().flat_map(|directory| &directory.live);
-        files.map(|(_, node)| lock(&node.content).unsynced_bytes()).sum()
+        files.map(|(_, node)| node.content.lock().unsynced_bytes()).sum()
     }
 }
 
 fn total_bytes(names: &Names) -> u64 {
-    names.iter().map(|(_, node)| lock(&node.content).length()).sum()
+    names.iter().map(|(_, node)| node.content.lock().length()).sum()
 }
