@@ -5,4 +5,5 @@ pub(crate) mod leader_hint;
 pub(crate) mod parked;
 pub(crate) mod partition;
 pub(crate) mod preferred_replica;
+pub(crate) mod progress;
 pub(crate) mod session;

@@ -20,25 +20,66 @@ use tokio::sync::oneshot;
 use crate::errors;
 use crate::fetch::preferred_replica::preferred;
 
-/// What a fetch asks of one partition, resolved. Cheap to clone: it travels to the shard of the partition.
-#[derive(Debug, Clone)]
-pub(crate) struct FetchSpec {
-    /// The partition.
+/// A requested partition that was found in the metadata.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Target {
     pub(crate) key: PartitionKey,
-    /// What the client said.
-    pub(crate) wanted: FetchPartition,
+    /// The topic's setting, which decides whether a read needs the gate.
+    pub(crate) consistency: ReadConsistency,
+}
+
+/// The options that all partitions of one request share.
+#[derive(Debug, Clone)]
+pub(crate) struct ReadOptions {
     /// The request's version.
     pub(crate) version: i16,
     /// `read_committed`: only up to the last stable offset.
     pub(crate) committed_only: bool,
-    /// Which claims need the gate.
-    pub(crate) consistency: ReadConsistency,
     /// Whether followers serve at all.
     pub(crate) followers_serve: bool,
-    /// What was applied when the gate opened; nothing before.
-    pub(crate) passed: Index,
     /// The client's rack and the racks of the live nodes, when a better replica may be named.
     pub(crate) racks: Option<Arc<Racks>>,
+}
+
+/// All that a replica needs to know to serve one partition. Cheap to clone: it is sent to the replica's shard.
+#[derive(Debug, Clone)]
+pub(crate) struct FetchSpec {
+    target: Target,
+    wanted: FetchPartition,
+    options: ReadOptions,
+    /// The index at which the read gate opened; zero if it has not been passed.
+    passed: Index,
+}
+
+impl FetchSpec {
+    /// The spec of a read that has not passed the gate.
+    pub(crate) fn new(target: Target, wanted: &FetchPartition, options: &ReadOptions) -> FetchSpec {
+        FetchSpec { target, wanted: wanted.clone(), options: options.clone(), passed: Index::ZERO }
+    }
+
+    /// The same read after the gate has opened at index `passed`.
+    pub(crate) fn after_gate(self, passed: Index) -> FetchSpec {
+        FetchSpec { passed, ..self }
+    }
+}
+
+/// How many bytes of records one read may return.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReadLimit {
+    max_bytes: usize,
+    /// Return the first batch even if it exceeds `max_bytes`, so that the consumer makes progress (KIP-74).
+    at_least_one: bool,
+}
+
+impl ReadLimit {
+    /// The limit for one partition of a response in which the other partitions hold `used_bytes`.
+    pub(crate) fn new(wanted: &FetchPartition, response_max_bytes: usize, used_bytes: usize) -> ReadLimit {
+        let partition_max_bytes = usize::try_from(wanted.partition_max_bytes).unwrap_or(0);
+        ReadLimit {
+            max_bytes: partition_max_bytes.min(response_max_bytes.saturating_sub(used_bytes)),
+            at_least_one: used_bytes == 0,
+        }
+    }
 }
 
 /// Who is where, for KIP-392.
@@ -74,7 +115,7 @@ pub(crate) struct Served {
 
 /// Refuses what can be refused without a claim about the end, and enters the gate for the rest.
 pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) -> Admission {
-    let view = match host.view(spec.key) {
+    let view = match host.view(spec.target.key) {
         Ok(view) => view,
         Err(error) => return Admission::Answered(Box::new(refused(spec, errors::replica(&error), None))),
     };
@@ -82,22 +123,22 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) ->
         return Admission::Answered(Box::new(refused(spec, code, Some(&view))));
     }
     if let Some(replica) = better_replica(spec, &view) {
-        return Admission::Answered(Box::new(redirected(spec, replica)));
+        return Admission::Answered(Box::new(redirected(spec.wanted.partition, replica)));
     }
     if planted(Mutant::OutOfRangeWhenBehind) && spec.wanted.fetch_offset > view.high_watermark.0 {
         return Admission::Answered(Box::new(refused(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view))));
     }
     let claims_the_end = spec.wanted.fetch_offset >= end(spec, &view).0;
-    let mut gated = match spec.consistency {
+    let mut gated = match spec.target.consistency {
         ReadConsistency::Linearizable => true,
         ReadConsistency::Tail => claims_the_end,
         ReadConsistency::Local => false,
     };
-    if planted(Mutant::CommittedReadsUngated) && spec.committed_only {
+    if planted(Mutant::CommittedReadsUngated) && spec.options.committed_only {
         gated = false;
     }
     if gated {
-        Admission::Gated(view.role, host.enter_gate(spec.key, gate_deadline_ms))
+        Admission::Gated(view.role, host.enter_gate(spec.target.key, gate_deadline_ms))
     } else {
         Admission::Open(view.role)
     }
@@ -109,23 +150,22 @@ pub(crate) fn gate_failed(
     spec: &FetchSpec,
     error: &GateError,
     role: Role,
-    max_bytes: usize,
-    at_least_one: bool,
+    limit: ReadLimit,
 ) -> Served {
-    if spec.consistency == ReadConsistency::Tail {
+    if spec.target.consistency == ReadConsistency::Tail {
         // In this mode records below the applied end may be served whatever became of the gate.
-        let served = serve(host, spec, role, max_bytes, at_least_one);
+        let served = serve(host, spec, role, limit);
         if !served.data.records.is_empty() {
             return served;
         }
     }
-    let view = host.view(spec.key).ok();
+    let view = host.view(spec.target.key).ok();
     if planted(Mutant::EmptyOnTimeout)
         && let Some(view) = &view
     {
         return final_answer(figures(spec, view));
     }
-    let mut data = refused(spec, errors::fetch_gate(error.kind, spec.version), view.as_ref());
+    let mut data = refused(spec, errors::fetch_gate(error.kind, spec.options.version), view.as_ref());
     if let Some(leader) = error.leader {
         data.current_leader.leader_id = leader.0;
     }
@@ -133,14 +173,8 @@ pub(crate) fn gate_failed(
 }
 
 /// One snapshot, and an answer from it.
-pub(crate) fn serve(
-    host: &mut Host,
-    spec: &FetchSpec,
-    role_at_arrival: Role,
-    max_bytes: usize,
-    at_least_one: bool,
-) -> Served {
-    let view = match host.view(spec.key) {
+pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_arrival: Role, limit: ReadLimit) -> Served {
+    let view = match host.view(spec.target.key) {
         Ok(view) => view,
         Err(error) => return final_answer(refused(spec, errors::replica(&error), None)),
     };
@@ -163,11 +197,11 @@ pub(crate) fn serve(
     assert!(end <= view.high_watermark, "what is decided ends at {end}, above {}", view.high_watermark);
     let mut data = figures(spec, &view);
     if from < end {
-        match host.read(spec.key, from, end, max_bytes, at_least_one) {
+        match host.read(spec.target.key, from, end, limit.max_bytes, limit.at_least_one) {
             Ok(batches) => {
                 assert_readable(&batches, from, end);
-                if spec.committed_only {
-                    match aborted_among(host, spec.key, from, &batches) {
+                if spec.options.committed_only {
+                    match aborted_among(host, spec.target.key, from, &batches) {
                         Ok(aborted) => data.aborted_transactions = Some(aborted),
                         Err(error) => return final_answer(refused(spec, errors::read(&error), Some(&view))),
                     }
@@ -181,12 +215,13 @@ pub(crate) fn serve(
 }
 
 /// An error answer. It carries no watermarks: clients take them for claims.
-pub(crate) fn refused(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadView>) -> PartitionData {
-    let mut data = PartitionData {
-        partition_index: spec.wanted.partition,
-        error_code: code,
-        ..PartitionData::default()
-    };
+pub(crate) fn error_data(partition: i32, code: ErrorCode) -> PartitionData {
+    PartitionData { partition_index: partition, error_code: code, ..PartitionData::default() }
+}
+
+/// An error response that also names the current leader, if the error sends the client there.
+fn refused(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadView>) -> PartitionData {
+    let mut data = error_data(spec.wanted.partition, code);
     let points_to_leader =
         code == ErrorCode::NOT_LEADER_OR_FOLLOWER || code == ErrorCode::FENCED_LEADER_EPOCH;
     let leader = view.filter(|_| points_to_leader).and_then(|view| Some((view.leader?, view.leader_epoch)));
@@ -205,7 +240,7 @@ fn refusal(spec: &FetchSpec, view: &ReadView, role_at_arrival: Role) -> Option<E
     if view.stopped {
         return Some(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    if view.role == Role::Follower && !spec.followers_serve {
+    if view.role == Role::Follower && !spec.options.followers_serve {
         return Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
     let client_epoch = spec.wanted.current_leader_epoch;
@@ -219,21 +254,21 @@ fn refusal(spec: &FetchSpec, view: &ReadView, role_at_arrival: Role) -> Option<E
 }
 
 fn better_replica(spec: &FetchSpec, view: &ReadView) -> Option<NodeId> {
-    let racks = spec.racks.as_ref()?;
+    let racks = spec.options.racks.as_ref()?;
     preferred(view, &racks.client, racks.own.as_deref(), |node| racks.live.get(&node).cloned())
 }
 
 /// A hint claims nothing: no records, no watermarks.
-pub(crate) fn redirected(spec: &FetchSpec, replica: NodeId) -> PartitionData {
+pub(crate) fn redirected(partition: i32, replica: NodeId) -> PartitionData {
     PartitionData {
-        partition_index: spec.wanted.partition,
+        partition_index: partition,
         preferred_read_replica: replica.0,
         ..PartitionData::default()
     }
 }
 
 fn end(spec: &FetchSpec, view: &ReadView) -> Offset {
-    if spec.committed_only { view.last_stable_offset } else { view.high_watermark }
+    if spec.options.committed_only { view.last_stable_offset } else { view.high_watermark }
 }
 
 fn figures(spec: &FetchSpec, view: &ReadView) -> PartitionData {
@@ -242,7 +277,7 @@ fn figures(spec: &FetchSpec, view: &ReadView) -> PartitionData {
         high_watermark: view.high_watermark.0,
         last_stable_offset: view.last_stable_offset.0,
         log_start_offset: view.log_start.0,
-        aborted_transactions: spec.committed_only.then(Vec::new),
+        aborted_transactions: spec.options.committed_only.then(Vec::new),
         ..PartitionData::default()
     }
 }
@@ -269,7 +304,7 @@ fn divergence(host: &Host, spec: &FetchSpec) -> Option<EpochEndOffset> {
     if epoch == LeaderEpoch::NONE.0 {
         return None;
     }
-    let end = host.epoch_end_offset(spec.key, LeaderEpoch(epoch)).ok()??;
+    let end = host.epoch_end_offset(spec.target.key, LeaderEpoch(epoch)).ok()??;
     let diverges = end.epoch.0 < epoch || end.end_offset.0 < spec.wanted.fetch_offset;
     diverges.then_some(EpochEndOffset { epoch: end.epoch.0, end_offset: end.end_offset.0 })
 }

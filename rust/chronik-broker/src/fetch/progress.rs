@@ -1,0 +1,180 @@
+//! The state machine of one partition within a Fetch request.
+//!
+//! ```text
+//! Unresolved --> Resolved --> Gated --> Readable <--> Served
+//!                    |          |          ^
+//!                    |          v          |
+//!                    |      GateFailed     |
+//!                    +---------------------+  the read needs no gate
+//! ```
+//!
+//! Every state can end in `Done`. Records are read in `Readable`, so a read that needs the gate cannot skip it. The
+//! transitions are here and do not wait; `handlers/fetch` does the waiting and calls the replicas.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use chronik_replica::{GateError, GateErrorKind, GatePass, Index, Role};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::error_response::TopicName;
+use chronik_wire::messages::fetch::{FetchPartition, PartitionData};
+use chronik_wire::types::PartitionKey;
+use tokio::sync::oneshot;
+
+use crate::fetch::partition::{Admission, Served, Target, error_data};
+
+/// How far the fetch of one partition has come.
+pub(crate) enum State {
+    /// The partition has not been found in this node's metadata.
+    Unresolved,
+    /// The partition exists. Its replica has not seen the request yet.
+    Resolved(Target),
+    /// Waiting at the replica's read gate.
+    Gated { target: Target, role: Role, gate: oneshot::Receiver<Result<GatePass, GateError>> },
+    /// The read gate did not open. The response has yet to be built.
+    GateFailed { target: Target, role: Role, error: GateError },
+    /// The log is to be read, for the first time or because it may have changed.
+    Readable(ReadPermit),
+    /// The log has been read. A long poll may read it again and replace the result.
+    Served(ReadPermit),
+    /// The result is an error, a redirect, a diverging epoch or another result that ends the long poll.
+    Done,
+}
+
+/// Permission to read a partition: it has passed the read gate, or does not need to.
+#[derive(Clone, Copy)]
+pub(crate) struct ReadPermit {
+    pub(crate) target: Target,
+    /// The replica's role at admission. The read fails if the role has changed since.
+    pub(crate) role: Role,
+    /// The index at which the read gate opened; zero if no gate was needed.
+    pub(crate) passed: Index,
+}
+
+/// What the log line and the counters report about a partition. The response does not depend on it.
+#[derive(Default)]
+pub(crate) struct Diagnostics {
+    /// `None` if the partition was never resolved.
+    pub(crate) key: Option<PartitionKey>,
+    /// The replica's role, once its gate has responded or its log has been read.
+    pub(crate) role: Option<Role>,
+    /// Whether the replica had to apply more entries before its gate opened.
+    pub(crate) gate_waited: bool,
+}
+
+/// One partition of a Fetch request, and its part of the response so far.
+pub(crate) struct PartitionFetch {
+    pub(crate) topic: TopicName,
+    pub(crate) request: FetchPartition,
+    pub(crate) result: PartitionData,
+    state: State,
+    diagnostics: Diagnostics,
+}
+
+impl PartitionFetch {
+    pub(crate) fn new(topic: TopicName, request: FetchPartition) -> PartitionFetch {
+        PartitionFetch {
+            topic,
+            request,
+            result: PartitionData::default(),
+            state: State::Unresolved,
+            diagnostics: Diagnostics::default(),
+        }
+    }
+
+    pub(crate) fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub(crate) fn diagnostics(&self) -> &Diagnostics {
+        &self.diagnostics
+    }
+
+    pub(crate) fn is_unresolved(&self) -> bool {
+        matches!(self.state, State::Unresolved)
+    }
+
+    pub(crate) fn is_gated(&self) -> bool {
+        matches!(self.state, State::Gated { .. })
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        matches!(self.state, State::Done)
+    }
+
+    /// The partition's key, if it is `Served` and a long poll can wait for it to change.
+    pub(crate) fn long_poll_key(&self) -> Option<PartitionKey> {
+        match self.state {
+            State::Served(permit) => Some(permit.target.key),
+            _ => None,
+        }
+    }
+
+    /// The size of the records in the result.
+    pub(crate) fn record_bytes(&self) -> usize {
+        self.result.records.len()
+    }
+
+    /// `Unresolved` to `Resolved`.
+    pub(crate) fn on_resolved(&mut self, target: Target) {
+        self.diagnostics.key = Some(target.key);
+        self.state = State::Resolved(target);
+    }
+
+    /// `Resolved` to `Gated`, `Readable` or `Done`, as the replica decided.
+    pub(crate) fn on_admission(&mut self, target: Target, admission: Admission) {
+        match admission {
+            Admission::Answered(data) => self.finish(*data),
+            Admission::Open(role) => self.skip_gate(target, role),
+            Admission::Gated(role, gate) => self.state = State::Gated { target, role, gate },
+        }
+    }
+
+    /// To `Readable`, without a pass from the read gate.
+    pub(crate) fn skip_gate(&mut self, target: Target, role: Role) {
+        self.state = State::Readable(ReadPermit { target, role, passed: Index::ZERO });
+    }
+
+    /// `Gated` to `Readable` or `GateFailed`, if the gate has responded. Returns whether the state changed.
+    pub(crate) fn poll_gate(&mut self, task: &mut Context<'_>) -> bool {
+        let State::Gated { target, role, ref mut gate } = self.state else { return false };
+        let Poll::Ready(reply) = Pin::new(gate).poll(task) else { return false };
+        // The channel closes without a reply when the replica is removed.
+        let removed = GateError { kind: GateErrorKind::Removed, leader: None };
+        self.diagnostics.role = Some(role);
+        self.state = match reply.unwrap_or(Err(removed)) {
+            Ok(pass) => {
+                self.diagnostics.gate_waited = pass.waited;
+                State::Readable(ReadPermit { target, role, passed: pass.index })
+            }
+            Err(error) => State::GateFailed { target, role, error },
+        };
+        true
+    }
+
+    /// `Readable` to `Served` or `Done`.
+    pub(crate) fn on_read(&mut self, permit: ReadPermit, served: Served) {
+        self.diagnostics.role = Some(permit.role);
+        self.result = served.data;
+        self.state = if served.final_answer { State::Done } else { State::Served(permit) };
+    }
+
+    /// `Served` to `Readable`; does nothing in other states. The gate is not passed a second time.
+    pub(crate) fn mark_stale(&mut self) {
+        if let State::Served(permit) = self.state {
+            self.state = State::Readable(permit);
+        }
+    }
+
+    /// Any state to `Done`.
+    pub(crate) fn finish(&mut self, result: PartitionData) {
+        self.result = result;
+        self.state = State::Done;
+    }
+
+    /// Any state to `Done`, with an error in place of the result so far.
+    pub(crate) fn fail(&mut self, code: ErrorCode) {
+        self.finish(error_data(self.request.partition, code));
+    }
+}
