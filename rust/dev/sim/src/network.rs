@@ -10,7 +10,7 @@ use crate::plan::{NetworkPlan, Noise};
 use crate::random::Random;
 
 /// Longest extra delay of a late message, in microseconds.
-const LATE_US_MAX: u64 = 3_000_000;
+pub(crate) const LATE_US_MAX: u64 = 3_000_000;
 
 /// How many of a thousand silent links deliver in the end what was under way.
 const LASTING_PER_MILLE: u64 = 600;

@@ -15,6 +15,7 @@ use super::server::Server;
 use super::servers::Servers;
 use crate::coverage::Sights;
 use crate::engine::Owner;
+use crate::network::LATE_US_MAX;
 use crate::node::Node;
 use crate::random::SharedRandom;
 use crate::switchboard::{Event, Switchboard};
@@ -23,9 +24,9 @@ use crate::switchboard::{Event, Switchboard};
 const LOOK_US: u64 = 100_000;
 /// Time that a node has for one attempt, in milliseconds of its clock.
 const ATTEMPT_MS: u64 = 2_000;
-/// Time after a node's crash at which an operator removes another one, in microseconds. The leaders have noticed the
-/// crash by then.
-const MISTAKE_US: u64 = 2_000_000;
+/// Time after a node's crash at which an operator removes another one, in microseconds. The crashed node's last
+/// delayed message has arrived by then. Until it has, a leader cannot distinguish that node from a live one.
+const MISTAKE_US: u64 = LATE_US_MAX + 500_000;
 /// Nodes beyond those that the cluster was bootstrapped with, at most.
 const NEWCOMERS_MAX: usize = 2;
 
