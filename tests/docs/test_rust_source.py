@@ -46,7 +46,9 @@ def test_headers_name_tests_that_exist():
 
 
 # Crates whose files import each other in one direction only.
-WITHOUT_CIRCLES = ["chronik-broker"]
+WITHOUT_CIRCLES = ["chronik-broker", "chronik-replica"]
+# Types whose methods are spread over child modules, some of which also declare the type of one of its fields.
+SPLIT_TYPES = {"chronik-replica": ["Replica", "RaftMember"]}
 
 
 @pytest.mark.parametrize("crate", WITHOUT_CIRCLES)
@@ -54,7 +56,8 @@ def test_imports_go_in_one_direction(crate):
     [folder] = [folder for folder in rust_crates() if folder.name == crate]
     files = Crate(folder / "src")
     assert sum(map(len, files.imports.values())) > len(files.imports), "the imports are not found any more"
-    assert not files.circles(), "these files import each other; move what they share into a file of its own"
+    cycles = files.circles(SPLIT_TYPES.get(crate, ()))
+    assert not cycles, "these files import each other; move what they share into a file of its own"
 
 
 def test_a_circle_is_found(tmp_path):
@@ -66,3 +69,20 @@ def test_a_circle_is_found(tmp_path):
     assert Crate(tmp_path).circles() == [["part/left", "part/right"]]
     (tmp_path / "part" / "right.rs").write_text("// use crate::part::Left;\n")
     assert Crate(tmp_path).circles() == []
+
+
+def test_only_children_that_continue_an_impl_may_import_their_parent(tmp_path):
+    part = tmp_path / "part"
+    part.mkdir()
+    (tmp_path / "lib.rs").write_text("mod part;\n")
+    (part / "mod.rs").write_text("struct Whole(left::Left, right::Right);\n")
+    continuation = "use super::Whole;\nimpl Whole {}\n"
+    (part / "left.rs").write_text(continuation)
+    (part / "right.rs").write_text("use super::left::Left;\n" + continuation)
+    cycle = [["part", "part/left", "part/right"]]
+    assert Crate(tmp_path).circles(["Whole"]) == []
+    assert Crate(tmp_path).circles() == cycle
+    (part / "left.rs").write_text("use super::right::Right;\n" + continuation)
+    assert Crate(tmp_path).circles(["Whole"]) == cycle
+    (part / "left.rs").write_text("use super::Whole;\nfn take(whole: &Whole) {}\n")
+    assert Crate(tmp_path).circles(["Whole"]) == cycle

@@ -70,20 +70,40 @@ class Crate:
                 found |= {self.file_of((*path, *names)) for names in parts_of(last)}
         return found - {module, ()}
 
-    def circles(self):
-        """Groups of files that import each other, directly or by way of others."""
-        reach = {module: self.reached_from(module) for module in self.imports}
-        circles = {
-            frozenset(other for other in reached if module in reach[other])
-            for module, reached in reach.items()
-            if module in reached
-        }
-        return sorted(sorted("/".join(module) for module in circle) for circle in circles)
+    def circles(self, split_types=()):
+        """Groups of files that import each other, directly or by way of others.
 
-    def reached_from(self, module):
-        reached, next_ones = set(), [module]
-        while next_ones:
-            new = self.imports[next_ones.pop()] - reached
-            reached |= new
-            next_ones += new
-        return reached
+        The methods of each type in `split_types` may be spread over the children of the module that defines it. A cycle
+        is accepted if it contains only that module and such children, and disappears without that module.
+        """
+        found = [cycle for cycle in cycles_in(self.imports) if not self.is_split_impl(cycle, split_types)]
+        return sorted(sorted("/".join(module) for module in cycle) for cycle in found)
+
+    def is_split_impl(self, cycle, split_types):
+        parent = min(cycle, key=len)
+        children = cycle - {parent}
+        defined = [name for name in split_types if re.search(rf"\b(?:struct|enum) {name}\b", self.texts[parent])]
+        continues_impl = all(
+            child[:-1] == parent and any(f"\nimpl {name} {{" in self.texts[child] for name in defined)
+            for child in children
+        )
+        return continues_impl and not cycles_in({child: self.imports[child] & children for child in children})
+
+
+def cycles_in(imports):
+    """The strongly connected components of an import graph that contain a cycle."""
+    reach = {module: reached_from(module, imports) for module in imports}
+    return {
+        frozenset(other for other in reached if module in reach[other])
+        for module, reached in reach.items()
+        if module in reached
+    }
+
+
+def reached_from(module, imports):
+    reached, next_ones = set(), [module]
+    while next_ones:
+        new = imports[next_ones.pop()] - reached
+        reached |= new
+        next_ones += new
+    return reached

@@ -4,8 +4,11 @@
 //! the generation of the member: a replica that left its group and comes back without its data is another member, whom
 //! nobody takes for the one that voted and acknowledged before. This is the only place that knows.
 
+use std::cell::Cell;
+
+use chronik_log::Term;
 use chronik_mutants::{Mutant, planted};
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{LeaderEpoch, NodeId};
 
 /// One member of a group: one stay on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -47,24 +50,25 @@ pub(crate) fn node_of(id: u64) -> Option<NodeId> {
 /// must not repeat the numbers of its former incarnation. Nor may a restarted process: an answer to its former
 /// incarnation that is still under way would open a gate of this one with an index from before the request.
 #[derive(Debug)]
-pub(crate) struct RoundIds(u64);
+pub(crate) struct RoundIds(Cell<u64>);
 
 impl RoundIds {
     /// Numbers of the incarnation that drew `incarnation`: two incarnations begin at random places of a circle of 2^64.
     pub(crate) fn of_incarnation(incarnation: u64) -> RoundIds {
         if planted(Mutant::RoundIdsRepeat) {
-            return RoundIds(0);
+            return RoundIds(Cell::new(0));
         }
-        RoundIds(incarnation)
+        RoundIds(Cell::new(incarnation))
     }
 
     /// A number this source has never given out.
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(1);
+    pub(crate) fn next(&self) -> u64 {
+        let mut id = self.0.get().wrapping_add(1);
         if planted(Mutant::RoundIdsRepeat) {
-            self.0 %= 4;
+            id %= 4;
         }
-        self.0
+        self.0.set(id);
+        id
     }
 }
 
@@ -90,6 +94,11 @@ pub(crate) fn context_number(node: NodeId, incarnation: u64, context: &[u8]) -> 
     let (owner, number) = context.split_at(16);
     let number = u64::from_be_bytes(number.try_into().ok()?);
     (read_context(node, incarnation, number)[..16] == *owner).then_some(number)
+}
+
+/// Kafka's epoch field holds 31 bits. A group that lived through that many elections stops instead of lying.
+pub(crate) fn epoch_of(term: Term) -> LeaderEpoch {
+    LeaderEpoch(i32::try_from(term.0).expect("a raft term fits Kafka's 31-bit leader epoch"))
 }
 
 #[cfg(test)]
@@ -118,7 +127,7 @@ mod tests {
         assert_eq!(context_number(NodeId(1), 99, &context), None);
         assert_eq!(context_number(NodeId(2), 98, &context), None);
         assert_eq!(context_number(NodeId(2), 99, &context[1..]), None);
-        let mut ids = RoundIds::of_incarnation(u64::MAX);
+        let ids = RoundIds::of_incarnation(u64::MAX);
         assert_ne!(ids.next(), ids.next());
         assert_ne!(RoundIds::of_incarnation(1 << 40).next(), RoundIds::of_incarnation(2 << 40).next());
     }

@@ -58,12 +58,11 @@ pub use ids::MemberId;
 pub use members::{Membership, TargetMember};
 pub use message::{BarrierOutcome, Comparison, Promise, ReplicaMessage};
 pub use producers::VerificationGuard;
-pub use replica::upkeep::Cleanup;
 pub use replica::{
-    AbortedTransaction, Acks, AppendReceiver, Appended, EndMarker, EpochEnd, FollowerProgress, LeaderChange,
+    AbortedTransaction, Acks, AppendReceiver, Appended, Cleanup, EndMarker, EpochEnd, FollowerProgress,
     ProducerState, ReadView, Replica, Role, TimestampedOffset,
 };
-pub use shared::DiskActivity;
+pub use shared::{DiskActivity, LeaderChange};
 pub use snapshot::machine_state;
 pub use snapshot_transfer::SnapshotId;
 pub use waiter::Waiter;

@@ -4,7 +4,6 @@ use chronik_log::ColdBytes;
 use chronik_wire::types::PartitionKey;
 
 use crate::limits;
-use crate::replica::Replica;
 
 /// Bytes of a log that the host wants in memory. Any thread may fetch them.
 #[derive(Debug)]
@@ -14,9 +13,8 @@ pub struct ColdRead {
 }
 
 impl ColdRead {
-    pub(super) fn of(replica: &mut Replica) -> Option<ColdRead> {
-        let key = replica.key();
-        replica.raft_member().take_cold_read().map(|bytes| ColdRead { key, bytes })
+    pub(super) fn new(key: PartitionKey, bytes: ColdBytes) -> ColdRead {
+        ColdRead { key, bytes }
     }
 
     /// Waits for the disk. The host is to be told by [`Host::on_cold_read`] afterwards.

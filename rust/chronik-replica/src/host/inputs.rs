@@ -9,7 +9,6 @@ use super::sync::SyncReport;
 use crate::config::VoterStatus;
 use crate::disk_space::DiskSpace;
 use crate::message::ReplicaMessage;
-use crate::replica::{on_message, on_voter_status};
 
 impl Host {
     /// One tick interval passed. After a pause the I/O layer calls this once, not once per missed tick: elections of
@@ -17,32 +16,32 @@ impl Host {
     pub fn on_tick(&mut self, now_ms: u64) {
         self.check_disk_space(now_ms);
         let shared = &mut self.replicas.shared;
-        self.early.on_tick(now_ms, &shared.counters);
+        self.early.on_tick(now_ms, &shared.env.counters);
         // Raft's time must not run faster than turns come round: votes and heartbeats would be too late before they
         // leave, and each election would cause the next. The metadata group has a place in every turn.
-        if shared.dirty.is_behind() {
-            shared.counters.ticks_skipped.increment();
-            if shared.awake.contains(PartitionKey::META) {
+        if shared.queues.dirty.is_behind() {
+            shared.env.counters.ticks_skipped.increment();
+            if shared.queues.awake.contains(PartitionKey::META) {
                 self.replicas.with(PartitionKey::META, |replica, shared| replica.tick(shared));
             }
             return;
         }
-        shared.see_tick();
+        shared.queues.see_tick(&shared.env);
         self.untold.tell_sleepers(&mut self.replicas);
         self.feed_followers();
-        for key in self.replicas.shared.awake.take_due() {
+        for key in self.replicas.shared.queues.awake.take_due() {
             self.replicas.with(key, |replica, shared| replica.tick(shared));
         }
-        self.replicas.shared.dirty.on_ticked();
+        self.replicas.shared.queues.dirty.on_ticked();
     }
 
     /// Measures the free disk space, so that leadership leaves a full disk. Every tick does this. The I/O layer also
     /// calls it periodically, because a host whose groups all hibernate gets no ticks.
     pub fn check_disk_space(&mut self, now_ms: u64) {
-        let shared = &mut self.replicas.shared;
-        shared.see_time(now_ms);
-        shared.disk_space.check(&*shared.disk, shared.config.disk_reserve_bytes, shared.now_ms);
-        let (node, space) = (shared.config.node, shared.disk_space.space());
+        let env = &mut self.replicas.shared.env;
+        env.see_time(now_ms);
+        env.disk_space.check(&*env.disk, env.config.disk_reserve_bytes, env.now_ms);
+        let (node, space) = (env.config.node, env.disk_space.space());
         if std::mem::replace(&mut self.published_space, space) != space {
             self.untold.spread(node, PeerNews::DiskSpaceChanged, &mut self.replicas);
         }
@@ -50,7 +49,7 @@ impl Host {
 
     /// Whether this host avoids leadership because its disk is full.
     pub fn is_disk_full(&self) -> bool {
-        self.replicas.shared.disk_space.space() != DiskSpace::Available
+        self.replicas.shared.env.disk_space.space() != DiskSpace::Available
     }
 
     /// A message from another node's replica. Messages for a group that does not exist here yet are kept for a
@@ -63,16 +62,17 @@ impl Host {
             return;
         }
         if !self.replicas.contains(key) {
-            return self.early.keep(key, from, message, &self.replicas.shared.counters);
+            return self.early.keep(key, from, message, &self.replicas.shared.env.counters);
         }
-        self.replicas.with(key, |replica, shared| on_message(replica, from, message, shared));
+        self.replicas.with(key, |replica, shared| replica.on_message(from, message, shared));
     }
 
     /// What the disk of this node is worth to its groups. A host begins as a voter; whoever does not know yet says so
     /// before it creates replicas. Those that were designated to lead a new group do so once they may.
     pub fn set_voter_status(&mut self, voter_status: VoterStatus) {
-        if std::mem::replace(&mut self.replicas.shared.voter_status, voter_status) != voter_status {
-            self.replicas.with_each(on_voter_status);
+        if std::mem::replace(&mut self.replicas.shared.env.voter_status, voter_status) != voter_status {
+            self.replicas
+                .with_each(|replica, shared| replica.on_voter_status(&shared.env, &mut shared.queues));
         }
     }
 
@@ -80,14 +80,14 @@ impl Host {
     /// elect at once; else they wait for their own timeouts.
     pub fn on_peer_down(&mut self, node: NodeId, certain: bool) {
         let shared = &mut self.replicas.shared;
-        shared.down.insert(node);
-        shared.catch_up.forget_node(node);
+        shared.env.down.insert(node);
+        shared.queues.catch_up.forget_node(node);
         self.untold.spread(node, PeerNews::Down { certain }, &mut self.replicas);
     }
 
     /// Another node is up, or up again.
     pub fn on_peer_up(&mut self, node: NodeId) {
-        self.replicas.shared.down.remove(&node);
+        self.replicas.shared.env.down.remove(&node);
         self.untold.spread(node, PeerNews::Up, &mut self.replicas);
     }
 
@@ -98,12 +98,12 @@ impl Host {
 
     /// What a partition's leader wanted from the disk is in memory.
     pub fn on_cold_read(&mut self, key: PartitionKey) {
-        self.replicas.with(key, |replica, shared| replica.raft_member().on_cold_read(shared));
+        self.replicas.with(key, |replica, shared| replica.raft_member().on_cold_read(&mut shared.queues));
     }
 
     /// Whether [`take_log_task`](Self::take_log_task) may bring something.
     pub fn wants_log_task(&self, kind: LogTaskKind) -> bool {
-        self.log_task.wants_one(kind, &self.replicas.shared)
+        self.log_task.wants_one(kind, &self.replicas.shared.queues)
     }
 
     /// The next task of a kind; `None` if there is nothing to do or one is under way.
@@ -125,8 +125,12 @@ impl Host {
     /// Followers whose turn has come are sent entries.
     pub(super) fn feed_followers(&mut self) {
         let replicas = &mut self.replicas;
-        while let Some((key, follower)) = replicas.shared.catch_up.begin_turn(replicas.shared.now_ms) {
-            replicas.with(key, |replica, shared| replica.raft_member().feed(follower, shared));
+        while let Some((key, follower)) =
+            replicas.shared.queues.catch_up.begin_turn(replicas.shared.env.now_ms)
+        {
+            replicas.with(key, |replica, shared| {
+                replica.raft_member().feed(follower, &shared.env, &mut shared.queues)
+            });
         }
     }
 }

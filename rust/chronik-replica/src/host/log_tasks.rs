@@ -13,8 +13,7 @@ use chronik_log::{DiskError, LogError, SegmentJob, SegmentReport, SnapshotJob, S
 use chronik_wire::types::PartitionKey;
 
 use super::replicas::{Replicas, panic_text};
-use crate::replica::{compact, segments, snapshots};
-use crate::shared::Shared;
+use crate::shared::WorkQueues;
 
 /// Tasks of one kind wait for each other, and never for those of the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -153,8 +152,8 @@ impl LogTaskState {
     }
 
     /// Whether [`take`](Self::take) may bring something.
-    pub(super) fn wants_one(&self, kind: LogTaskKind, shared: &Shared) -> bool {
-        let Shared { uncompacted, closed_segments, unread_segments, snapshotting, .. } = shared;
+    pub(super) fn wants_one(&self, kind: LogTaskKind, queues: &WorkQueues) -> bool {
+        let WorkQueues { uncompacted, closed_segments, unread_segments, snapshotting, .. } = queues;
         let idle = match kind {
             LogTaskKind::Long => {
                 uncompacted.is_empty() && closed_segments.is_empty() && unread_segments.is_empty()
@@ -174,9 +173,9 @@ impl LogTaskState {
     }
 
     fn take_short(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
-        while let Some(key) = take_next(&mut replicas.shared.snapshotting, self.snapshotted_last) {
+        while let Some(key) = take_next(&mut replicas.shared.queues.snapshotting, self.snapshotted_last) {
             self.snapshotted_last = Some(key);
-            if let Some(job) = replicas.with(key, |replica, _| snapshots::take_job(replica)).flatten() {
+            if let Some(job) = replicas.with(key, |replica, _| replica.take_snapshot_job()).flatten() {
                 return Some(self.begin(key, Work::Snapshot(job)));
             }
         }
@@ -185,22 +184,24 @@ impl LogTaskState {
 
     /// Compactions first and checks last.
     fn take_long(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
-        while let Some(key) = replicas.shared.uncompacted.pop_first() {
-            if let Some(job) = replicas.with(key, compact::take_job).flatten() {
+        while let Some(key) = replicas.shared.queues.uncompacted.pop_first() {
+            if let Some(job) =
+                replicas.with(key, |replica, shared| replica.take_compaction_job(shared)).flatten()
+            {
                 return Some(self.begin(key, Work::Compaction(job)));
             }
         }
-        while let Some(key) = take_next(&mut replicas.shared.closed_segments, self.indexed_last) {
+        while let Some(key) = take_next(&mut replicas.shared.queues.closed_segments, self.indexed_last) {
             self.indexed_last = Some(key);
-            match replicas.with(key, |replica, shared| segments::take_job(replica, shared.level)).flatten() {
-                Some(job) if job.is_check() => drop(replicas.shared.unread_segments.insert(key)),
+            match replicas.with(key, |replica, shared| replica.take_segment_job(shared.env.level)).flatten() {
+                Some(job) if job.is_check() => drop(replicas.shared.queues.unread_segments.insert(key)),
                 Some(job) => return Some(self.begin(key, Work::Segment(job))),
                 None => {}
             }
         }
-        while let Some(key) = replicas.shared.unread_segments.pop_first() {
+        while let Some(key) = replicas.shared.queues.unread_segments.pop_first() {
             if let Some(job) =
-                replicas.with(key, |replica, shared| segments::take_job(replica, shared.level)).flatten()
+                replicas.with(key, |replica, shared| replica.take_segment_job(shared.env.level)).flatten()
             {
                 return Some(self.begin(key, Work::Segment(job)));
             }
@@ -215,7 +216,7 @@ impl LogTaskState {
             if !goes_on() {
                 return;
             }
-            replicas.with(key, |replica, shared| segments::index_log(replica, goes_on, shared));
+            replicas.with(key, |replica, shared| replica.index_log(goes_on, shared));
         }
     }
 
@@ -227,11 +228,11 @@ impl LogTaskState {
         }
         self.under_way.remove(&kind);
         replicas.with(key, |replica, shared| match result {
-            Ok(Done::Compaction(done)) => compact::on_done(replica, Ok(done), shared),
-            Ok(Done::Segment(report)) => segments::on_done(replica, report, shared),
-            Ok(Done::Snapshot(report)) => snapshots::on_done(replica, report, shared),
+            Ok(Done::Compaction(done)) => replica.on_compaction_done(Ok(done), shared),
+            Ok(Done::Segment(report)) => replica.on_segment_job_done(report, shared),
+            Ok(Done::Snapshot(report)) => replica.on_snapshot_job_done(report, shared),
             // The other jobs report their own errors, panics apart.
-            Err(error) => compact::on_done(replica, Err(error), shared),
+            Err(error) => replica.on_compaction_done(Err(error), shared),
         });
     }
 }

@@ -7,6 +7,7 @@
 
 mod cold_reads;
 mod early;
+mod held;
 mod inputs;
 mod log_tasks;
 mod peer_news;
@@ -32,8 +33,8 @@ use crate::counters::ReplicaCounters;
 use crate::disk_space::DiskSpace;
 use crate::error::ReplicaError;
 use crate::message::ReplicaMessage;
-use crate::replica::{LeaderChange, Replica, on_removed, open};
-use crate::shared::Shared;
+use crate::replica::Replica;
+use crate::shared::{LeaderChange, Shared};
 use early::EarlyMessages;
 use replicas::{Replicas, broken_invariant};
 
@@ -59,7 +60,7 @@ pub struct Host {
     replicas: Replicas,
     early: EarlyMessages,
     /// `None` if this start needs no confirmation of its disk.
-    held: Option<rollback::HeldMessages>,
+    held: Option<held::HeldMessages>,
     unopened: unopened::Unopened,
     sync: sync::SyncState,
     log_task: log_tasks::LogTaskState,
@@ -107,7 +108,7 @@ impl Host {
 
     /// The part of [`Host::create_replica`] that waits for the disk, for a partition that is not hosted here.
     pub fn log_recovery(&self, key: PartitionKey, dir: &str, config: &Arc<LogConfig>) -> LogRecovery {
-        LogRecovery::new(key, dir, config, &self.replicas.shared)
+        LogRecovery::new(key, dir, config, &self.replicas.shared.env)
     }
 
     /// The rest of it.
@@ -120,7 +121,8 @@ impl Host {
             return Err(ReplicaError::AlreadyHosted(key));
         }
         let shared = &mut self.replicas.shared;
-        let opened = catch_unwind(AssertUnwindSafe(|| open(spec, log.0, shared)));
+        let opened =
+            catch_unwind(AssertUnwindSafe(|| Replica::open(spec, log.0, &shared.env, &mut shared.queues)));
         let stopped = |panic: Box<dyn Any + Send>| {
             Err(ReplicaError::Stopped { key, reason: broken_invariant(panic.as_ref()) })
         };
@@ -142,9 +144,9 @@ impl Host {
     /// here.
     pub fn close_replica(&mut self, key: PartitionKey) -> Option<String> {
         let unopened = self.unopened.forget(key);
-        self.replicas.with(key, on_removed);
+        self.replicas.with(key, |replica, shared| replica.on_removed(&shared.env, &mut shared.outbox));
         let Some(replica) = self.replicas.remove(key) else { return unopened };
-        self.replicas.shared.counters.replicas_removed.increment();
+        self.replicas.shared.env.counters.replicas_removed.increment();
         self.forget_jobs(key);
         Some(replica.dir().to_owned())
     }
@@ -158,17 +160,17 @@ impl Host {
 
     /// The level whose formats the replicas of this host may write.
     pub fn level(&self) -> Level {
-        self.replicas.shared.level
+        self.replicas.shared.env.level
     }
 
     /// Sets that level. The caller has already stored it on this node's disk.
     pub fn set_level(&mut self, level: Level) {
-        self.replicas.shared.level = level;
+        self.replicas.shared.env.level = level;
     }
 
     /// The disk of this node.
     pub fn disk(&self) -> &Arc<dyn Disk> {
-        &self.replicas.shared.disk
+        &self.replicas.shared.env.disk
     }
 
     /// Names of all directories on this node's disk, whichever shard's replica they belong to, and those of none.
@@ -176,7 +178,7 @@ impl Host {
     /// # Errors
     /// The disk cannot be read.
     pub fn directories(&self) -> Result<Vec<String>, DiskError> {
-        self.replicas.shared.disk.list_dirs()
+        self.replicas.shared.env.disk.list_dirs()
     }
 
     /// Those of the directories that no replica of this host uses, be it open or not.
@@ -202,37 +204,38 @@ impl Host {
 
     /// This host's configuration.
     pub fn config(&self) -> &HostConfig {
-        &self.replicas.shared.config
+        &self.replicas.shared.env.config
     }
 
     /// What its replicas have done so far.
     pub fn counters(&self) -> &Arc<ReplicaCounters> {
-        &self.replicas.shared.counters
+        &self.replicas.shared.env.counters
     }
 
     /// Whether a turn has something to do.
     pub fn is_dirty(&self) -> bool {
-        self.replicas.shared.wants_turn() || self.sync.wants_turn(&self.replicas.shared)
+        self.replicas.shared.wants_turn() || self.sync.wants_turn(&self.replicas.shared.queues)
     }
 
     /// Whether anything here depends on `on_tick`. Without it, only an input can make a difference.
     pub fn needs_ticks(&self) -> bool {
-        !self.replicas.shared.awake.is_empty()
+        !self.replicas.shared.queues.awake.is_empty()
             || !self.early.is_empty()
             || !self.untold.is_empty()
-            || self.replicas.shared.catch_up.is_waited_for()
+            || self.replicas.shared.queues.catch_up.is_waited_for()
     }
 
     /// Handles everything that came in: one pass over the dirty replicas.
     pub fn turn(&mut self, now_ms: u64) -> TurnOutput {
-        self.replicas.shared.see_time(now_ms);
+        self.replicas.shared.env.see_time(now_ms);
         self.feed_followers();
         let mut cold_reads = Vec::new();
-        for key in self.replicas.shared.begin_turn() {
+        for key in self.replicas.shared.queues.begin_turn() {
             self.replicas.with(key, |replica, shared| replica.turn(shared));
             self.replicas.with(key, |replica, _| {
                 self.tails.note(key, replica.log().tail_bytes());
-                cold_reads.extend(ColdRead::of(replica));
+                cold_reads
+                    .extend(replica.raft_member().take_cold_read().map(|bytes| ColdRead::new(key, bytes)));
             });
         }
         self.tails.bound(&mut self.replicas);
@@ -242,16 +245,16 @@ impl Host {
 
     /// News about leadership of partitions hosted here, the newest per partition.
     pub fn take_leader_changes(&mut self) -> Vec<LeaderChange> {
-        self.replicas.shared.take_leader_changes()
+        self.replicas.shared.outbox.take_leader_changes()
     }
 
     /// Groups led here that have reached their target, each named once per change and leader.
     pub fn take_arrivals(&mut self) -> Vec<PartitionKey> {
-        std::iter::from_fn(|| self.replicas.shared.arrivals.pop_first()).collect()
+        std::iter::from_fn(|| self.replicas.shared.outbox.arrivals.pop_first()).collect()
     }
 
     /// Replicas that have stopped since the last call because their data is damaged.
     pub fn take_damaged(&mut self) -> Vec<PartitionKey> {
-        std::mem::take(&mut self.replicas.shared.damaged)
+        std::mem::take(&mut self.replicas.shared.outbox.damaged)
     }
 }

@@ -9,7 +9,6 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::replicas::Replicas;
 use crate::limits;
-use crate::replica::{full_disk, sleep};
 
 /// What became of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +37,7 @@ impl UntoldNews {
         // There is something newer to say of the node.
         self.0.retain(|(_, other), _| *other != node);
         for key in replicas.keys().collect::<Vec<_>>() {
-            if replicas.get(key).is_some_and(|replica| sleep::is_to_wake(replica, node)) {
+            if replicas.get(key).is_some_and(|replica| replica.is_to_wake(node)) {
                 self.0.insert((key, node), news);
             } else {
                 tell(key, node, news, replicas);
@@ -58,8 +57,8 @@ impl UntoldNews {
 
 fn tell(key: PartitionKey, node: NodeId, news: PeerNews, replicas: &mut Replicas) {
     replicas.with(key, |replica, shared| match news {
-        PeerNews::Up => sleep::on_peer_up(replica, node, shared),
-        PeerNews::Down { certain } => sleep::on_peer_down(replica, node, certain, shared),
-        PeerNews::DiskSpaceChanged => full_disk::on_space_changed(replica, shared),
+        PeerNews::Up => replica.on_peer_up(node, &shared.env, &mut shared.queues),
+        PeerNews::Down { certain } => replica.on_peer_down(node, certain, &shared.env, &mut shared.queues),
+        PeerNews::DiskSpaceChanged => replica.on_space_changed(shared),
     });
 }

@@ -9,7 +9,7 @@ use chronik_wire::types::PartitionKey;
 
 use super::replicas::broken_invariant;
 use crate::error::ReplicaError;
-use crate::shared::Shared;
+use crate::shared::Environment;
 
 /// The log of a replica that is to be created. Nobody else may touch its directory until it has run.
 #[derive(Debug)]
@@ -26,9 +26,14 @@ pub struct LogRecovery {
 pub struct RecoveredLog(pub(super) Result<PartitionLog, ReplicaError>);
 
 impl LogRecovery {
-    pub(super) fn new(key: PartitionKey, dir: &str, config: &Arc<LogConfig>, shared: &Shared) -> LogRecovery {
-        let config = shared.config.sync.log_config(Arc::clone(config));
-        LogRecovery { key, disk: Arc::clone(&shared.disk), dir: dir.to_owned(), config, must_exist: false }
+    pub(super) fn new(
+        key: PartitionKey,
+        dir: &str,
+        config: &Arc<LogConfig>,
+        env: &Environment,
+    ) -> LogRecovery {
+        let config = env.config.sync.log_config(Arc::clone(config));
+        LogRecovery { key, disk: Arc::clone(&env.disk), dir: dir.to_owned(), config, must_exist: false }
     }
 
     /// The replica is [registered](chronik_log::ReplicaRegistry), so a log without files is corrupt instead of new.

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use chronik_wire::types::PartitionKey;
 
-use crate::replica::{Replica, stop};
+use crate::replica::Replica;
 use crate::shared::Shared;
 
 /// The replicas of a host.
@@ -61,7 +61,7 @@ impl Replicas {
             Ok(result) => Some(result),
             Err(panic) => {
                 let reason = broken_invariant(panic.as_ref());
-                let stopped = catch_unwind(AssertUnwindSafe(|| stop(replica, reason, shared)));
+                let stopped = catch_unwind(AssertUnwindSafe(|| replica.stop(reason, shared)));
                 if stopped.is_err() {
                     // Not even its waiters can be answered in order; dropping it answers them.
                     self.remove(key);

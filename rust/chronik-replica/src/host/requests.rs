@@ -14,8 +14,8 @@ use crate::gate::{GateError, GateErrorKind, GatePass};
 use crate::members::TargetMember;
 use crate::producers::VerificationGuard;
 use crate::replica::{
-    AbortedTransaction, Acks, AppendCondition, AppendReceiver, AppendRequest, EndMarker, EpochEnd,
-    ProducerState, ReadView, Replica, TimestampedOffset, lead, members, segments, upkeep,
+    AbortedTransaction, Acks, AppendCondition, AppendReceiver, AppendRequest, Cleanup, EndMarker, EpochEnd,
+    ProducerState, ReadView, Replica, TimestampedOffset,
 };
 use crate::shared::Shared;
 use crate::waiter::Waiter;
@@ -32,7 +32,11 @@ impl Host {
     ) -> AppendReceiver {
         self.appending(key, |replica, shared| {
             let condition = AppendCondition::Plain;
-            replica.append(AppendRequest { batch, acks, condition, deadline_ms }, shared)
+            replica.append(
+                AppendRequest { batch, acks, condition, deadline_ms },
+                &shared.env,
+                &mut shared.queues,
+            )
         })
     }
 
@@ -44,7 +48,7 @@ impl Host {
         producer: i64,
         epoch: i16,
     ) -> Option<VerificationGuard> {
-        self.replicas.with(key, |replica, shared| replica.begin_verification(producer, epoch, shared))?
+        self.replicas.with(key, |replica, shared| replica.begin_verification(producer, epoch, &shared.env))?
     }
 
     /// Whether a producer's transaction is open here, or the guard is in force still: what is appended before this host
@@ -73,7 +77,7 @@ impl Host {
     ) -> AppendReceiver {
         let condition = AppendCondition::Verified { guard, from_zero };
         let request = AppendRequest { batch, acks, condition, deadline_ms };
-        self.appending(key, |replica, shared| replica.append(request, shared))
+        self.appending(key, |replica, shared| replica.append(request, &shared.env, &mut shared.queues))
     }
 
     /// Writes the end of a producer's transaction into a partition; answered like an append with `acks=all`. A marker
@@ -84,7 +88,9 @@ impl Host {
         marker: EndMarker,
         deadline_ms: u64,
     ) -> AppendReceiver {
-        self.appending(key, |replica, shared| replica.append(marker.to_request(deadline_ms), shared))
+        self.appending(key, |replica, shared| {
+            replica.append(marker.to_request(deadline_ms), &shared.env, &mut shared.queues)
+        })
     }
 
     fn appending(
@@ -106,7 +112,9 @@ impl Host {
         key: PartitionKey,
         deadline_ms: u64,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
-        let entered = self.replicas.with(key, |replica, shared| replica.enter_gate(deadline_ms, shared));
+        let entered = self
+            .replicas
+            .with(key, |replica, shared| replica.enter_gate(deadline_ms, &shared.env, &mut shared.queues));
         entered.unwrap_or_else(|| {
             let stopped = self.unopened.contains(key);
             let kind = if stopped { GateErrorKind::Stopped } else { GateErrorKind::Removed };
@@ -120,7 +128,7 @@ impl Host {
     /// It is not hosted here, or could not be opened.
     pub fn view(&self, key: PartitionKey) -> Result<ReadView, ReplicaError> {
         let replica = self.replicas.get(key).ok_or_else(|| self.unopened.error(key))?;
-        Ok(replica.view(&self.replicas.shared))
+        Ok(replica.view(&self.replicas.shared.env))
     }
 
     /// Whole batches from the one that holds `from` up to `up_to`, of at most `max_bytes` in all; with
@@ -152,8 +160,8 @@ impl Host {
         if let Err(ReadError::Storage(error)) = &read
             && let Some(file) = error.corrupt_file()
         {
-            self.replicas.shared.counters.damage_refusals.increment();
-            self.replicas.with(key, |replica, shared| segments::recheck(replica, file, shared));
+            self.replicas.shared.env.counters.damage_refusals.increment();
+            self.replicas.with(key, |replica, shared| replica.recheck_segment(file, &mut shared.queues));
         }
         read
     }
@@ -247,7 +255,7 @@ impl Host {
     /// # Errors
     /// Not hosted, stopped, not led here, or `to` is no voter or has a full disk.
     pub fn transfer_leader(&mut self, key: PartitionKey, to: NodeId) -> Result<(), ReplicaError> {
-        self.commanding(key, |replica, shared| lead::transfer(replica, to, shared))
+        self.commanding(key, |replica, shared| replica.transfer_leader(to, &shared.env, &mut shared.queues))
     }
 
     /// Hands leadership to the live member closest to the log end.
@@ -255,14 +263,14 @@ impl Host {
     /// # Errors
     /// Not hosted, stopped, or not led here.
     pub fn step_down(&mut self, key: PartitionKey) -> Result<(), ReplicaError> {
-        self.commanding(key, lead::step_down)
+        self.commanding(key, |replica, shared| replica.step_down(&shared.env, &mut shared.queues))
     }
 
     /// Hands every leadership of this host over, before a graceful stop.
     pub fn step_down_all(&mut self) {
         self.replicas.with_each(|replica, shared| {
             // Groups that are not led here have nothing to hand over.
-            let _ = lead::step_down(replica, shared);
+            let _ = replica.step_down(&shared.env, &mut shared.queues);
         });
     }
 
@@ -271,47 +279,48 @@ impl Host {
     /// # Errors
     /// Not hosted, stopped, not led here, or `to` lies above the high watermark.
     pub fn move_log_start(&mut self, key: PartitionKey, to: Offset) -> Result<(), ReplicaError> {
-        self.commanding(key, |replica, shared| upkeep::move_log_start(replica, to, shared))
+        self.commanding(key, |replica, shared| replica.move_log_start(to, &shared.env, &mut shared.queues))
     }
 
     /// Lets every leader of this host propose what retention and the age of producers ask for at this wall-clock
     /// time.
     pub fn run_retention(&mut self, now_wall_ms: i64) {
-        self.replicas.with_each(|replica, shared| upkeep::run_retention(replica, now_wall_ms, shared));
+        self.replicas.with_each(|replica, shared| replica.run_retention(now_wall_ms, shared));
     }
 
     /// Starts the retention and compaction that are due for one replica at this wall-clock time.
     ///
     /// Returns true if the replica has no cleanup left to do; call it again until it does. A follower is up to date
     /// only after it has also applied what its leader had applied when the leader returned true.
-    pub fn clean_up(&mut self, key: PartitionKey, now_wall_ms: i64, cleanup: upkeep::Cleanup) -> bool {
+    pub fn clean_up(&mut self, key: PartitionKey, now_wall_ms: i64, cleanup: Cleanup) -> bool {
         let clean_up = |replica: &mut Replica, shared: &mut Shared| {
-            replica.stop_reason().is_some() || upkeep::clean_up(replica, now_wall_ms, cleanup, shared)
+            replica.stop_reason().is_some() || replica.clean_up(now_wall_ms, cleanup, shared)
         };
         self.replicas.with(key, clean_up).unwrap_or(true)
     }
 
     /// Size of the volume that the logs are on, and how much of it is free; `None` for logs in memory.
     pub fn volume_bytes(&self) -> Option<(u64, u64)> {
-        let disk = &self.replicas.shared.disk;
+        let disk = &self.replicas.shared.env.disk;
         Some((disk.volume_bytes().ok()??, disk.available_bytes().ok()??))
     }
 
     /// Lets every leader of this host look for something to compact, without waiting for the next look at retention.
     pub fn run_compaction(&mut self, now_wall_ms: i64) {
-        self.replicas.with_each(|replica, shared| upkeep::run_compaction(replica, now_wall_ms, shared));
+        self.replicas.with_each(|replica, shared| replica.run_compaction(now_wall_ms, shared));
     }
 
     /// Says who shall belong to the group of a replica; unknown partitions are ignored. Its leader sees to it, one step
     /// after another, and [`Replica::has_reached_target`] tells when it has arrived.
     pub fn set_target(&mut self, key: PartitionKey, target: Vec<TargetMember>) {
-        self.replicas.with(key, |replica, shared| members::set_target(replica, target, shared));
+        self.replicas
+            .with(key, |replica, shared| replica.set_target(target, &shared.env, &mut shared.queues));
     }
 
     /// Has a leader tell again once its group has reached its target ([`Host::take_arrivals`]): also where it had the
     /// same target before, and another in between that it never heard of.
     pub fn expect_arrival(&mut self, key: PartitionKey) {
-        self.replicas.with(key, members::expect_arrival);
+        self.replicas.with(key, |replica, shared| replica.expect_arrival(&shared.env, &mut shared.queues));
     }
 
     /// Replaces the topic settings of a replica; unknown partitions are ignored.

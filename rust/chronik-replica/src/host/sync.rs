@@ -12,8 +12,8 @@ use chronik_wire::types::PartitionKey;
 use super::replicas::{Replicas, panic_text};
 use crate::config::SyncMode;
 use crate::limits;
-use crate::replica::sleep;
-use crate::shared::Shared;
+use crate::replica::Replica;
+use crate::shared::WorkQueues;
 
 /// Names one sync job of a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -118,8 +118,8 @@ pub(super) struct SyncState {
 }
 
 impl SyncState {
-    pub(super) fn wants_turn(&self, shared: &Shared) -> bool {
-        self.under_way.is_none() && !shared.unsynced.is_empty()
+    pub(super) fn wants_turn(&self, queues: &WorkQueues) -> bool {
+        self.under_way.is_none() && !queues.unsynced.is_empty()
     }
 
     /// A replica is gone.
@@ -131,7 +131,7 @@ impl SyncState {
 
     /// Takes what was written since the last job, unless one is under way.
     pub(super) fn start(&mut self, replicas: &mut Replicas) -> Option<SyncJob> {
-        if replicas.shared.config.sync != SyncMode::Deferred || self.under_way.is_some() {
+        if replicas.shared.env.config.sync != SyncMode::Deferred || self.under_way.is_some() {
             return None;
         }
         let keys = take_unsynced(replicas);
@@ -143,7 +143,7 @@ impl SyncState {
         }
         if logs.is_empty() {
             // Those that were left wait for no report.
-            want_next_job(&mut replicas.shared);
+            want_next_job(&mut replicas.shared.queues);
             return None;
         }
         self.started += 1;
@@ -162,26 +162,26 @@ impl SyncState {
         for LogSynced { key, result } in report.logs.into_iter().filter(|log| !removed.contains(&log.key)) {
             replicas.with(key, |replica, shared| replica.on_synced(result, shared));
         }
-        want_next_job(&mut replicas.shared);
+        want_next_job(&mut replicas.shared.queues);
     }
 }
 
 /// The logs of the next job: all that are in use, and some others. Thousands of idle groups may elect at a time, and
 /// whoever is in one job with all their votes waits for seconds.
 fn take_unsynced(replicas: &mut Replicas) -> BTreeSet<PartitionKey> {
-    let mut keys = std::mem::take(&mut replicas.shared.unsynced);
+    let mut keys = std::mem::take(&mut replicas.shared.queues.unsynced);
     if keys.len() > limits::IDLE_LOGS_PER_SYNC_MAX {
-        let idle = keys.iter().copied().filter(|key| !replicas.get(*key).is_some_and(sleep::is_in_use));
+        let idle = keys.iter().copied().filter(|key| !replicas.get(*key).is_some_and(Replica::is_in_use));
         let left: BTreeSet<PartitionKey> = idle.skip(limits::IDLE_LOGS_PER_SYNC_MAX).collect();
         keys.retain(|key| !left.contains(key));
-        replicas.shared.unsynced = left;
+        replicas.shared.queues.unsynced = left;
     }
     keys
 }
 
 /// If logs wait, their job leaves with the next turn.
-fn want_next_job(shared: &mut Shared) {
-    if let Some(key) = shared.unsynced.first().copied() {
-        shared.mark_dirty(key);
+fn want_next_job(queues: &mut WorkQueues) {
+    if let Some(key) = queues.unsynced.first().copied() {
+        queues.mark_dirty(key);
     }
 }

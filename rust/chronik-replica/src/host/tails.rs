@@ -41,7 +41,7 @@ impl Tails {
     /// then as much has to be written before the replicas are gone through again.
     pub(super) fn bound(&mut self, replicas: &mut Replicas) {
         self.turn += 1;
-        let max_bytes = replicas.shared.config.tail_bytes_max;
+        let max_bytes = replicas.shared.env.config.tail_bytes_max;
         if self.bytes <= max_bytes || planted(Mutant::TailsUnbounded) {
             return;
         }

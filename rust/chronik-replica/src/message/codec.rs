@@ -68,7 +68,28 @@ pub(crate) fn is_sendable(kind: MessageType) -> bool {
     TYPES.iter().any(|(known, _)| *known == kind)
 }
 
-pub(super) fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
+impl ReplicaMessage {
+    /// The message as pieces: the head first, then the payloads as they are, not copied. A receiver decodes their
+    /// concatenation.
+    pub fn encode(&self) -> Vec<Bytes> {
+        self.encode_behind(BytesMut::new())
+    }
+
+    /// The same with a first piece that begins with `head`.
+    pub fn encode_behind(&self, head: BytesMut) -> Vec<Bytes> {
+        encode(self, head)
+    }
+
+    /// Decodes one whole message. Payloads are slices of `bytes`.
+    ///
+    /// # Errors
+    /// The bytes are no message of this version; nothing large was allocated.
+    pub fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
+        decode(bytes)
+    }
+}
+
+fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
     // The head's place, and room for one payload.
     let mut pieces = Vec::with_capacity(2);
     pieces.push(Bytes::new());
@@ -282,7 +303,7 @@ fn encode_raft(mark: u8, message: &Message, head: &mut BytesMut, pieces: &mut Ve
     }
 }
 
-pub(super) fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
+fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
     if bytes.len() > limits::MESSAGE_BYTES_MAX {
         let (value, max) = (bytes.len() as u64, limits::MESSAGE_BYTES_MAX as u64);
         return Err(DecodeError { at: "bytes of a message", kind: DecodeErrorKind::TooLarge { value, max } });

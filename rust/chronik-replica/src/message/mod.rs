@@ -10,10 +10,9 @@ mod portion;
 pub(crate) use codec::is_sendable;
 pub(crate) use portion::in_portions;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use chronik_log::compaction::PrefixPlace;
 use chronik_log::{Index, Term};
-use chronik_wire::codec::DecodeError;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
@@ -247,25 +246,6 @@ impl ReplicaMessage {
             MessageType::MsgAppendResponse => Some(Promise::Holds { term, index: Index(message.index) }),
             _ => None,
         }
-    }
-
-    /// The message as pieces: the head first, then the payloads as they are, not copied. A receiver decodes their
-    /// concatenation.
-    pub fn encode(&self) -> Vec<Bytes> {
-        self.encode_behind(BytesMut::new())
-    }
-
-    /// The same with a first piece that begins with `head`.
-    pub fn encode_behind(&self, head: BytesMut) -> Vec<Bytes> {
-        codec::encode(self, head)
-    }
-
-    /// Decodes one whole message. Payloads are slices of `bytes`.
-    ///
-    /// # Errors
-    /// The bytes are no message of this version; nothing large was allocated.
-    pub fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
-        codec::decode(bytes)
     }
 
     /// About how many bytes the message holds; exact enough for bounds.

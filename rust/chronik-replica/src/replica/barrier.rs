@@ -16,7 +16,7 @@ use crate::gate::{
 use crate::ids::{context_number, read_context};
 use crate::limits;
 use crate::message::{BarrierOutcome, ReplicaMessage};
-use crate::shared::Shared;
+use crate::shared::{Environment, Outbox, WorkQueues};
 
 type GateSender = oneshot::Sender<Result<GatePass, GateError>>;
 
@@ -51,70 +51,83 @@ impl ReadBarriers {
         &mut self,
         deadline_ms: u64,
         member: &mut RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        queues: &mut WorkQueues,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
         let (sender, receiver) = oneshot::channel();
         if member.is_stopped() {
-            answer(sender, Err(GateErrorKind::Stopped), member, shared);
+            answer(sender, Err(GateErrorKind::Stopped), member, env);
         } else if member.has_left() {
-            answer(sender, Err(GateErrorKind::Removed), member, shared);
-        } else if shared.config.faults.gate == GateMode::Off || is_ungated(member) {
-            shared.counters.read_gate_bypasses.increment();
-            answer(sender, Ok(GatePass { waited: false, index: member.applied() }), member, shared);
+            answer(sender, Err(GateErrorKind::Removed), member, env);
+        } else if env.config.faults.gate == GateMode::Off || is_ungated(member) {
+            env.counters.read_gate_bypasses.increment();
+            answer(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
         } else if member.is_alone_and_current() {
             // A group with one voter needs nobody's word.
-            shared.counters.read_gate_rounds.increment();
-            answer(sender, Ok(GatePass { waited: false, index: member.applied() }), member, shared);
+            env.counters.read_gate_rounds.increment();
+            answer(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
         } else {
-            member.wake_for_client(shared);
-            shared.counters.read_gate_waits.increment();
+            member.wake_for_client(env, queues);
+            env.counters.read_gate_waits.increment();
             match self.gate.enter(sender, deadline_ms) {
-                Ok(()) => member.mark_dirty(shared),
-                Err(sender) => answer(sender, Err(GateErrorKind::Behind), member, shared),
+                Ok(()) => member.mark_dirty(queues),
+                Err(sender) => answer(sender, Err(GateErrorKind::Behind), member, env),
             }
         }
         receiver
     }
 
     /// Role, leader or term changed: the round in flight is void, and whoever asked this replica as leader is refused.
-    pub(super) fn on_leader_change(&mut self, member: &RaftMember, shared: &mut Shared) {
+    pub(super) fn on_leader_change(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         if self.gate.on_leader_change() {
-            shared.counters.read_gate_retries.increment();
+            env.counters.read_gate_retries.increment();
             tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), term = member.term().0, leader = ?member.leader(), "round failed: role, leader or term changed");
         }
-        self.refuse_all(member.leader(), member, shared);
+        self.refuse_all(member.leader(), member, env, outbox);
     }
 
     /// Starts a round if somebody waits for one, and opens a read context if the queue has requests.
-    pub(super) fn start_rounds(&mut self, member: &mut RaftMember, shared: &mut Shared) {
-        let cap_ms = shared.config.gate_cap_ms.min(limits::BARRIER_WAIT_MS_MAX);
-        self.gate.clamp_deadlines(shared.now_ms + cap_ms);
-        self.queue.date(shared.now_ms);
-        if self.gate.wants_round(shared.now_ms) {
-            self.start_round(member, shared);
+    pub(super) fn start_rounds(
+        &mut self,
+        member: &mut RaftMember,
+        env: &Environment,
+        outbox: &mut Outbox,
+        queues: &mut WorkQueues,
+    ) {
+        let cap_ms = env.config.gate_cap_ms.min(limits::BARRIER_WAIT_MS_MAX);
+        self.gate.clamp_deadlines(env.now_ms + cap_ms);
+        self.queue.date(env.now_ms);
+        if self.gate.wants_round(env.now_ms) {
+            self.start_round(member, env, outbox);
         }
         if self.queue.wants_context() && member.leads() && member.has_committed_in_own_term() {
-            let context = self.open_context(member, shared);
-            shared.counters.read_index_calls.increment();
+            let context = self.open_context(member, env);
+            env.counters.read_index_calls.increment();
             member.read_index(context);
         }
         if planted(Mutant::OwnTermNotAwaited) && self.queue.wants_context() && member.leads() {
-            let request_ctx = self.open_context(member, shared);
-            self.on_read_state(&ReadState { index: member.committed().0, request_ctx }, member, shared);
+            let request_ctx = self.open_context(member, env);
+            self.on_read_state(
+                &ReadState { index: member.committed().0, request_ctx },
+                member,
+                env,
+                outbox,
+                queues,
+            );
         }
     }
 
     /// A fresh read context for everything in the queue that waits for one.
-    fn open_context(&mut self, member: &RaftMember, shared: &mut Shared) -> Vec<u8> {
-        let mut number = shared.ids.next();
+    fn open_context(&mut self, member: &RaftMember, env: &Environment) -> Vec<u8> {
+        let mut number = env.ids.next();
         if planted(Mutant::ContextReused) {
             number = member.term().0;
         }
         self.queue.open_context(number);
-        read_context(member.node(), shared.config.incarnation, number).to_vec()
+        read_context(member.node(), env.config.incarnation, number).to_vec()
     }
 
-    fn start_round(&mut self, member: &RaftMember, shared: &mut Shared) {
+    fn start_round(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         let target = if member.leads() {
             RoundTarget::Local
         } else {
@@ -123,20 +136,25 @@ impl ReadBarriers {
                 None => return,
             }
         };
-        let id = shared.ids.next();
-        let expires_ms = self.gate.start_round(id, target, shared.now_ms);
-        shared.counters.read_gate_rounds.increment();
+        let id = env.ids.next();
+        let expires_ms = self.gate.start_round(id, target, env.now_ms);
+        env.counters.read_gate_rounds.increment();
         tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id, ?target, "round started");
-        let wait_ms = expires_ms.saturating_sub(shared.now_ms);
+        let wait_ms = expires_ms.saturating_sub(env.now_ms);
         match target {
             RoundTarget::Remote(leader) => {
                 let wait_ms = wait_ms.min(limits::BARRIER_WAIT_MS_MAX) as u32;
-                shared.send(leader, member.key(), ReplicaMessage::ReadBarrier { request_id: id, wait_ms });
+                outbox.send(
+                    leader,
+                    member.key(),
+                    ReplicaMessage::ReadBarrier { request_id: id, wait_ms },
+                    env.level,
+                );
             }
             RoundTarget::Local => {
                 let request = BarrierRequest { origin: BarrierOrigin::Local, request_id: id, wait_ms };
                 if self.queue.submit(request).is_err() {
-                    self.gate.on_refusal(id, shared.now_ms);
+                    self.gate.on_refusal(id, env.now_ms);
                 }
             }
         }
@@ -148,7 +166,9 @@ impl ReadBarriers {
         from: NodeId,
         (request_id, wait_ms): (u64, u32),
         member: &RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        outbox: &mut Outbox,
+        queues: &mut WorkQueues,
     ) {
         let request = BarrierRequest {
             origin: BarrierOrigin::Remote(from),
@@ -156,14 +176,14 @@ impl ReadBarriers {
             wait_ms: u64::from(wait_ms).min(limits::BARRIER_WAIT_MS_MAX),
         };
         if !member.leads() {
-            return refuse(request, BarrierOutcome::NotLeader { hint: member.leader() }, member, shared);
+            return refuse(request, BarrierOutcome::NotLeader { hint: member.leader() }, member, env, outbox);
         }
         if !member.has_committed_in_own_term() {
-            shared.counters.barriers_parked.increment();
+            env.counters.barriers_parked.increment();
         }
         match self.queue.submit(request) {
-            Ok(()) => member.mark_dirty(shared),
-            Err(request) => refuse(request, BarrierOutcome::NotReady, member, shared),
+            Ok(()) => member.mark_dirty(queues),
+            Err(request) => refuse(request, BarrierOutcome::NotReady, member, env, outbox),
         }
     }
 
@@ -173,21 +193,22 @@ impl ReadBarriers {
         from: NodeId,
         (request_id, outcome): (u64, BarrierOutcome),
         member: &RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        queues: &mut WorkQueues,
     ) {
         if self.gate.round_target() != Some(RoundTarget::Remote(from)) {
-            return shared.counters.barrier_answers_ignored.increment();
+            return env.counters.barrier_answers_ignored.increment();
         }
         match outcome {
             BarrierOutcome::Ok { index, term, .. } => {
-                self.on_round_answered(request_id, index, term, member, shared);
+                self.on_round_answered(request_id, index, term, member, env, queues);
             }
             BarrierOutcome::NotLeader { .. } | BarrierOutcome::NotReady => {
-                if self.gate.on_refusal(request_id, shared.now_ms) {
-                    shared.counters.read_gate_retries.increment();
+                if self.gate.on_refusal(request_id, env.now_ms) {
+                    env.counters.read_gate_retries.increment();
                     tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id = request_id, ?outcome, "round refused");
                 } else {
-                    shared.counters.barrier_answers_ignored.increment();
+                    env.counters.barrier_answers_ignored.increment();
                 }
             }
         }
@@ -199,7 +220,8 @@ impl ReadBarriers {
         index: Index,
         term: Term,
         member: &RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        queues: &mut WorkQueues,
     ) {
         let mut reached = member.applied();
         if planted(Mutant::CommittedNotApplied) {
@@ -208,67 +230,86 @@ impl ReadBarriers {
         match self.gate.on_answer(id, index, reached) {
             Some(passed) => {
                 tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id, index = index.0, term = term.0, "round answered");
-                settle(passed, member, shared);
+                settle(passed, member, env);
                 // Later arrivals are waiting for their own round.
-                member.mark_dirty(shared);
+                member.mark_dirty(queues);
             }
-            None => shared.counters.barrier_answers_ignored.increment(),
+            None => env.counters.barrier_answers_ignored.increment(),
         }
     }
 
     /// Raft confirmed that this replica led when the context was opened.
-    pub(super) fn on_read_state(&mut self, state: &ReadState, member: &RaftMember, shared: &mut Shared) {
-        let number = context_number(member.node(), shared.config.incarnation, &state.request_ctx);
+    pub(super) fn on_read_state(
+        &mut self,
+        state: &ReadState,
+        member: &RaftMember,
+        env: &Environment,
+        outbox: &mut Outbox,
+        queues: &mut WorkQueues,
+    ) {
+        let number = context_number(member.node(), env.config.incarnation, &state.request_ctx);
         let Some(requests) = number.and_then(|number| self.queue.on_read_state(number)) else {
-            return shared.counters.barrier_answers_ignored.increment();
+            return env.counters.barrier_answers_ignored.increment();
         };
         let (index, term) = (Index(state.index), member.term());
         for request in requests {
             match request.origin {
                 BarrierOrigin::Local => {
-                    self.on_round_answered(request.request_id, index, term, member, shared);
+                    self.on_round_answered(request.request_id, index, term, member, env, queues);
                 }
                 BarrierOrigin::Remote(node) => {
-                    shared.counters.barriers_served.increment();
-                    let checkpoint = member.checksum.checkpoint(index).filter(|_| shared.level >= Level::V2);
+                    env.counters.barriers_served.increment();
+                    let checkpoint = member.checksum.checkpoint(index).filter(|_| env.level >= Level::V2);
                     let outcome = BarrierOutcome::Ok { index, term, checkpoint };
                     let reply = ReplicaMessage::ReadBarrierReply { request_id: request.request_id, outcome };
-                    shared.send(node, member.key(), reply);
+                    outbox.send(node, member.key(), reply, env.level);
                 }
             }
         }
     }
 
     /// The applied index moved: whoever waited for it passes.
-    pub(super) fn on_applied(&mut self, member: &RaftMember, shared: &mut Shared) {
-        settle(self.gate.on_applied(member.applied()), member, shared);
+    pub(super) fn on_applied(&mut self, member: &RaftMember, env: &Environment) {
+        settle(self.gate.on_applied(member.applied()), member, env);
     }
 
     /// Time passes in the gate and in the queue.
-    pub(super) fn tick(&mut self, member: &RaftMember, shared: &mut Shared) {
-        for request in self.queue.on_tick(shared.now_ms) {
-            refuse(request, BarrierOutcome::NotReady, member, shared);
+    pub(super) fn tick(
+        &mut self,
+        member: &RaftMember,
+        env: &Environment,
+        outbox: &mut Outbox,
+        queues: &mut WorkQueues,
+    ) {
+        for request in self.queue.on_tick(env.now_ms) {
+            refuse(request, BarrierOutcome::NotReady, member, env, outbox);
         }
-        let (expired, lost) = self.gate.on_tick(shared.now_ms, member.leader().is_some());
+        let (expired, lost) = self.gate.on_tick(env.now_ms, member.leader().is_some());
         if lost {
-            shared.counters.read_gate_retries.increment();
+            env.counters.read_gate_retries.increment();
             tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), "round lost");
         }
-        settle(expired, member, shared);
-        if self.gate.wants_round(shared.now_ms) {
-            member.mark_dirty(shared);
+        settle(expired, member, env);
+        if self.gate.wants_round(env.now_ms) {
+            member.mark_dirty(queues);
         }
     }
 
     /// Nobody can read here any more.
-    pub(super) fn fail_all(&mut self, kind: GateErrorKind, member: &RaftMember, shared: &mut Shared) {
-        settle(self.gate.fail_all(kind), member, shared);
+    pub(super) fn fail_all(&mut self, kind: GateErrorKind, member: &RaftMember, env: &Environment) {
+        settle(self.gate.fail_all(kind), member, env);
     }
 
     /// Leadership is not what it was: everything in the queue is refused.
-    pub(super) fn refuse_all(&mut self, hint: Option<NodeId>, member: &RaftMember, shared: &mut Shared) {
+    pub(super) fn refuse_all(
+        &mut self,
+        hint: Option<NodeId>,
+        member: &RaftMember,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) {
         for request in self.queue.drop_all() {
-            refuse(request, BarrierOutcome::NotLeader { hint }, member, shared);
+            refuse(request, BarrierOutcome::NotLeader { hint }, member, env, outbox);
         }
     }
 }
@@ -281,9 +322,12 @@ fn is_ungated(member: &RaftMember) -> bool {
 }
 
 /// Fails a read immediately, as a stopped replica does.
-pub(super) fn reject(member: &RaftMember, shared: &Shared) -> oneshot::Receiver<Result<GatePass, GateError>> {
+pub(super) fn reject(
+    member: &RaftMember,
+    env: &Environment,
+) -> oneshot::Receiver<Result<GatePass, GateError>> {
     let (sender, receiver) = oneshot::channel();
-    answer(sender, Err(GateErrorKind::Stopped), member, shared);
+    answer(sender, Err(GateErrorKind::Stopped), member, env);
     receiver
 }
 
@@ -292,28 +336,35 @@ pub(super) fn refuse_while_stopped(
     from: NodeId,
     message: &ReplicaMessage,
     member: &RaftMember,
-    shared: &mut Shared,
+    env: &Environment,
+    outbox: &mut Outbox,
 ) {
     if let ReplicaMessage::ReadBarrier { request_id, .. } = message {
         let request =
             BarrierRequest { origin: BarrierOrigin::Remote(from), request_id: *request_id, wait_ms: 0 };
-        refuse(request, BarrierOutcome::NotLeader { hint: None }, member, shared);
+        refuse(request, BarrierOutcome::NotLeader { hint: None }, member, env, outbox);
     }
 }
 
-fn refuse(request: BarrierRequest, outcome: BarrierOutcome, member: &RaftMember, shared: &mut Shared) {
+fn refuse(
+    request: BarrierRequest,
+    outcome: BarrierOutcome,
+    member: &RaftMember,
+    env: &Environment,
+    outbox: &mut Outbox,
+) {
     // The gate of this replica learns of a failed round by itself.
     if let BarrierOrigin::Remote(node) = request.origin {
-        shared.counters.barriers_refused.increment();
+        env.counters.barriers_refused.increment();
         let reply = ReplicaMessage::ReadBarrierReply { request_id: request.request_id, outcome };
-        shared.send(node, member.key(), reply);
+        outbox.send(node, member.key(), reply, env.level);
     }
 }
 
 /// Answers requests that leave the gate.
-fn settle(settled: Settled<GateSender>, member: &RaftMember, shared: &Shared) {
+fn settle(settled: Settled<GateSender>, member: &RaftMember, env: &Environment) {
     for (sender, outcome) in settled {
-        answer(sender, outcome, member, shared);
+        answer(sender, outcome, member, env);
     }
 }
 
@@ -321,12 +372,12 @@ fn answer(
     sender: GateSender,
     outcome: Result<GatePass, GateErrorKind>,
     member: &RaftMember,
-    shared: &Shared,
+    env: &Environment,
 ) {
     match &outcome {
-        Ok(_) => shared.counters.read_gate_passes.increment(),
+        Ok(_) => env.counters.read_gate_passes.increment(),
         Err(GateErrorKind::Behind | GateErrorKind::NoLeader) => {
-            shared.counters.read_gate_timeouts.increment();
+            env.counters.read_gate_timeouts.increment();
         }
         Err(GateErrorKind::Removed | GateErrorKind::Stopped) => {}
     }

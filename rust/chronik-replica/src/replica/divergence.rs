@@ -16,14 +16,14 @@ use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 use raft::eraftpb::{Message, MessageType};
 
-use super::{Replica, stop, suspension};
+use super::Replica;
 use crate::checksum::Checkpoint;
 use crate::entry::Control;
 use crate::gate::GateErrorKind;
 use crate::ids::node_of;
 use crate::limits;
 use crate::message::{Comparison, ReplicaMessage};
-use crate::shared::Shared;
+use crate::shared::{Environment, Outbox, Shared, WorkQueues};
 use crate::tally::Tally;
 
 /// A leader in one term.
@@ -99,7 +99,12 @@ impl Replica {
         let index = known.map(|conflict| conflict.index).or_else(|| self.member.conflict_with(message));
         let Some(index) = index.filter(|_| !planted(Mutant::DivergenceIgnored)) else { return true };
         // Reporting it for every message makes up for lost reports.
-        self.enter_conflict(Leader { id: message.from, term: Term(message.term) }, index, shared);
+        self.enter_conflict(
+            Leader { id: message.from, term: Term(message.term) },
+            index,
+            &shared.env,
+            &mut shared.outbox,
+        );
         false
     }
 
@@ -109,7 +114,8 @@ impl Replica {
         (from, term): (NodeId, Term),
         checkpoint: Checkpoint,
         wants_reply: bool,
-        shared: &mut Shared,
+        env: &Environment,
+        outbox: &mut Outbox,
     ) {
         // The checkpoint of a probe arrives before the append that tells Raft who leads.
         let is_following = self.member.other_leader() == Some(from);
@@ -119,7 +125,7 @@ impl Replica {
         }
         let check = Check { leader: Leader { id, term }, checkpoint, wants_reply };
         if checkpoint.index <= self.applied() {
-            return self.compare(check, shared);
+            return self.compare(check, env, outbox);
         }
         // The oldest checks stay, so that a follower that always lags still reaches one.
         self.divergence.pending.truncate(limits::PENDING_CHECKPOINTS_MAX - 1);
@@ -127,16 +133,21 @@ impl Replica {
     }
 
     /// Runs the checks that waited for the entry that was just applied.
-    pub(super) fn compare_applied(&mut self, shared: &mut Shared) {
+    pub(super) fn compare_applied(&mut self, env: &Environment, outbox: &mut Outbox) {
         let applied = self.applied();
         let is_due = |check: &Check| check.checkpoint.index <= applied;
         while let Some(position) = self.divergence.pending.iter().position(is_due) {
             let check = self.divergence.pending.remove(position);
-            self.compare(check, shared);
+            self.compare(check, env, outbox);
         }
     }
 
-    fn compare(&mut self, Check { leader, checkpoint, wants_reply }: Check, shared: &mut Shared) {
+    fn compare(
+        &mut self,
+        Check { leader, checkpoint, wants_reply }: Check,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) {
         let is_known = self.divergence.conflict.is_some_and(|conflict| conflict.leader == leader.id);
         if is_known || planted(Mutant::DivergenceIgnored) {
             return;
@@ -144,33 +155,45 @@ impl Replica {
         let index = checkpoint.index;
         let Some(own) = self.member.checksum.at(index) else {
             if self.member.checksum.current().is_none() {
-                self.reply(leader, index, Comparison::Unknown, shared);
+                self.reply(leader, index, Comparison::Unknown, env, outbox);
             }
             return;
         };
-        shared.counters.checksums_compared.increment();
+        env.counters.checksums_compared.increment();
         if own != checkpoint.checksum {
-            return self.enter_conflict(leader, index, shared);
+            return self.enter_conflict(leader, index, env, outbox);
         }
         // A checkpoint in the leader's own term covers everything that was committed before it.
         if self.divergence.is_in_conflict() && self.member.term_at(index.0) == Some(leader.term.0) {
             self.end_conflict();
         }
         if wants_reply {
-            self.reply(leader, index, Comparison::Match, shared);
+            self.reply(leader, index, Comparison::Match, env, outbox);
         }
     }
 
-    fn reply(&self, leader: Leader, index: Index, result: Comparison, shared: &mut Shared) {
-        if let Some(to) = node_of(leader.id).filter(|_| shared.level >= Level::V2) {
+    fn reply(
+        &self,
+        leader: Leader,
+        index: Index,
+        result: Comparison,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) {
+        if let Some(to) = node_of(leader.id).filter(|_| env.level >= Level::V2) {
             let (term, member) = (leader.term, self.member.id());
-            shared.send(to, self.key(), ReplicaMessage::ChecksumReply { term, member, index, result });
+            outbox.send(
+                to,
+                self.key(),
+                ReplicaMessage::ChecksumReply { term, member, index, result },
+                env.level,
+            );
         }
     }
 
-    fn enter_conflict(&mut self, leader: Leader, index: Index, shared: &mut Shared) {
+    fn enter_conflict(&mut self, leader: Leader, index: Index, env: &Environment, outbox: &mut Outbox) {
         if self.divergence.conflict.replace(Conflict { leader: leader.id, index }).is_none() {
-            shared.counters.log_conflicts.increment();
+            env.counters.log_conflicts.increment();
             tracing::error!(
                 key = ?self.key(),
                 node = %self.member.node(),
@@ -180,9 +203,9 @@ impl Replica {
                  from a copy; the replica serves no reads until a majority decides which log to keep, so start all \
                  nodes of the partition"
             );
-            self.barriers.fail_all(GateErrorKind::Stopped, &self.member, shared);
+            self.barriers.fail_all(GateErrorKind::Stopped, &self.member, env);
         }
-        self.reply(leader, index, Comparison::Mismatch, shared);
+        self.reply(leader, index, Comparison::Mismatch, env, outbox);
     }
 
     fn end_conflict(&mut self) {
@@ -193,41 +216,44 @@ impl Replica {
     /// A leader's tick.
     pub(super) fn tick_checksums(&mut self, shared: &mut Shared) {
         let is_undecided = self.divergence.is_undecided();
-        if !self.member.leads() || shared.level < Level::V2 || !(self.member.is_confirmed() || is_undecided) {
+        if !self.member.leads()
+            || shared.env.level < Level::V2
+            || !(self.member.is_confirmed() || is_undecided)
+        {
             return;
         }
         if self.member.checksum.current().is_none() && self.member.others().next().is_some() {
-            self.restart_checksum(self.applied(), shared);
+            self.restart_checksum(self.applied(), &shared.env, &mut shared.queues);
         }
         let ticks_left = &mut self.divergence.ticks_until_check;
         *ticks_left = ticks_left.saturating_sub(1);
         if *ticks_left == 0 {
-            self.send_checksums(shared);
+            self.send_checksums(&shared.env, &mut shared.outbox);
         }
     }
 
     /// Sends this leader's checkpoint to all other members.
-    fn send_checksums(&mut self, shared: &mut Shared) {
-        let (wants_reply, config) = (self.divergence.is_undecided(), &shared.config);
+    fn send_checksums(&mut self, env: &Environment, outbox: &mut Outbox) {
+        let (wants_reply, config) = (self.divergence.is_undecided(), &env.config);
         self.divergence.ticks_until_check =
             if wants_reply { config.heartbeat_ticks } else { config.election_ticks };
         // Thousands of new groups may be elected at once, and their first entry is always the same no-op.
-        let is_useful = shared.level >= Level::V2 && (wants_reply || self.applied() > Index(1));
+        let is_useful = env.level >= Level::V2 && (wants_reply || self.applied() > Index(1));
         let Some(checkpoint) = self.member.checksum.checkpoint(self.applied()).filter(|_| is_useful) else {
             return;
         };
         for node in self.member.others() {
             let message = ReplicaMessage::Checksum { term: self.term(), checkpoint, wants_reply };
-            shared.send(node, self.key(), message);
+            outbox.send(node, self.key(), message, env.level);
         }
     }
 
     /// Proposes a common starting point, because a replica does not know its checksum at `index`.
-    fn restart_checksum(&mut self, index: Index, shared: &mut Shared) {
+    fn restart_checksum(&mut self, index: Index, env: &Environment, queues: &mut WorkQueues) {
         if !self.controls.is_checksum_restart_pending(index) {
             self.controls.request(Control::RestartChecksum);
-            self.member.wake_up(shared);
-            self.member.mark_dirty(shared);
+            self.member.wake_up(env, queues);
+            self.member.mark_dirty(queues);
         }
     }
 
@@ -248,14 +274,14 @@ impl Replica {
                 self.decide(shared);
             }
             Comparison::Mismatch => self.record_mismatch(member, index, shared),
-            Comparison::Unknown => self.restart_checksum(index, shared),
+            Comparison::Unknown => self.restart_checksum(index, &shared.env, &mut shared.queues),
         }
     }
 
     fn record_mismatch(&mut self, member: u64, index: Index, shared: &mut Shared) {
         let is_member = self.member.members().contains(member);
         if is_member && self.divergence.tally.record_mismatch(member, index) {
-            shared.counters.log_conflicts.increment();
+            shared.env.counters.log_conflicts.increment();
             tracing::error!(
                 key = ?self.key(),
                 node = %self.member.node(),
@@ -264,8 +290,8 @@ impl Replica {
                 "the committed log of a follower differs from this leader's, probably because a disk was restored \
                  from a copy; a majority decides which log to keep, so start all nodes of the partition"
             );
-            self.member.wake_up(shared);
-            self.send_checksums(shared);
+            self.member.wake_up(&shared.env, &mut shared.queues);
+            self.send_checksums(&shared.env, &mut shared.outbox);
             self.decide(shared);
         }
     }
@@ -279,7 +305,12 @@ impl Replica {
         }
         for outvoted in tally.take_outvoted(voters) {
             if let Some(node) = node_of(outvoted) {
-                shared.send(node, member.key(), ReplicaMessage::Diverged { member: outvoted });
+                shared.outbox.send(
+                    node,
+                    member.key(),
+                    ReplicaMessage::Diverged { member: outvoted },
+                    shared.env.level,
+                );
             }
         }
         let is_supported = |conflict: Conflict| {
@@ -295,25 +326,35 @@ impl Replica {
         if diverged == self.member.id() {
             self.stop_diverged(shared);
         } else if node_of(diverged) == Some(from) {
-            suspension::on_voter_diverged(self, diverged, shared);
+            self.on_voter_diverged(diverged, shared);
         }
     }
 
     /// A request for a vote shows a diverged replica that its group lacks a leader. A suspended voter may be the reason.
-    pub(super) fn announce_if_diverged(&self, received: &ReplicaMessage, shared: &mut Shared) {
+    pub(super) fn announce_if_diverged(
+        &self,
+        received: &ReplicaMessage,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) {
         let asks_for_vote = matches!(received, ReplicaMessage::Raft(message)
             if message.get_msg_type() == MessageType::MsgRequestPreVote);
         if self.divergence.has_diverged && asks_for_vote {
             for node in self.member.other_voters() {
-                shared.send(node, self.key(), ReplicaMessage::Diverged { member: self.member.id() });
+                outbox.send(
+                    node,
+                    self.key(),
+                    ReplicaMessage::Diverged { member: self.member.id() },
+                    env.level,
+                );
             }
         }
     }
 
     fn stop_diverged(&mut self, shared: &mut Shared) {
-        shared.counters.replicas_diverged.increment();
+        shared.env.counters.replicas_diverged.increment();
         self.divergence.has_diverged = true;
-        let marked = mark_diverged(&*shared.disk, &self.dir);
+        let marked = mark_diverged(&*shared.env.disk, &self.dir);
         let remedy = match &marked {
             _ if self.key() == PartitionKey::META => {
                 "this is the cluster metadata, so stop the node, move its data directory aside and start it with \
@@ -329,11 +370,11 @@ impl Replica {
              that no other replica has; {remedy}",
             self.dir
         );
-        stop(self, reason, shared);
+        self.stop(reason, shared);
         // Without the marker, the replacement would delete the directory.
         if marked.is_ok() {
-            shared.damaged.push(self.key());
-            shared.mark_dirty(self.key());
+            shared.outbox.damaged.push(self.key());
+            shared.queues.mark_dirty(self.key());
         }
     }
 }

@@ -10,53 +10,55 @@ use super::Replica;
 use super::lead::closest;
 use crate::disk_space::DiskSpace;
 use crate::limits;
-use crate::shared::Shared;
+use crate::shared::{Environment, Shared, WorkQueues};
 
-/// The member that should lead instead of this one because of its disk space.
-pub(super) fn successor(replica: &Replica, shared: &Shared) -> Option<NodeId> {
-    let Replica { member, followers, reassignment, settings, .. } = replica;
-    let own = member.room.space(shared);
-    if own == DiskSpace::Available || !member.is_confirmed() || planted(Mutant::FullDiskKeepsLeadership) {
-        return None;
+impl Replica {
+    /// The member that should lead instead of this one because of its disk space.
+    pub(super) fn successor_with_space(&self, env: &Environment, queues: &WorkQueues) -> Option<NodeId> {
+        let Replica { member, followers, reassignment, settings, .. } = self;
+        let own = member.room.space(env);
+        if own == DiskSpace::Available || !member.is_confirmed() || planted(Mutant::FullDiskKeepsLeadership) {
+            return None;
+        }
+        let has_more_space = |node: &NodeId| {
+            member.space_of(*node) > own
+                && followers.may_lead(*node, env)
+                // A new leader assumes that all members are in sync, but has a report only from those that responded.
+                && member.matched(*node).0 > 0
+                && followers.in_sync.heard_within(*node, queues.silence_ms(env), env.now_ms)
+        };
+        if 2 * member.other_voters().filter(has_more_space).count() <= member.members().voters().len() {
+            return None;
+        }
+        let is_eligible = |node: &NodeId| {
+            followers.in_sync.contains(*node, settings.replica_lag_max_ms, env.now_ms)
+                && reassignment.keeps_voter(member.id_of(*node))
+        };
+        closest(member.other_voters().filter(has_more_space).filter(is_eligible), member)
     }
-    let has_more_space = |node: &NodeId| {
-        member.space_of(*node) > own
-            && followers.may_lead(*node, shared)
-            // A new leader assumes that all members are in sync, but has a report only from those that responded.
-            && member.matched(*node).0 > 0
-            && followers.in_sync.heard_within(*node, shared.silence_ms(), shared.now_ms)
-    };
-    if 2 * member.other_voters().filter(has_more_space).count() <= member.members().voters().len() {
-        return None;
-    }
-    let is_eligible = |node: &NodeId| {
-        followers.in_sync.contains(*node, settings.replica_lag_max_ms, shared.now_ms)
-            && reassignment.keeps_voter(member.id_of(*node))
-    };
-    closest(member.other_voters().filter(has_more_space).filter(is_eligible), member)
-}
 
-/// A leader's tick: starts the transfer if one is due.
-pub(super) fn hand_over_if_full(replica: &mut Replica, shared: &mut Shared) {
-    if replica.member.transferee().is_some() || shared.now_ms < replica.followers.next_handover_ms {
-        return;
+    /// A leader's tick: starts the transfer if one is due.
+    pub(super) fn hand_over_if_full(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        if self.member.transferee().is_some() || env.now_ms < self.followers.next_handover_ms {
+            return;
+        }
+        let Some(successor) = self.successor_with_space(env, queues) else { return };
+        let interval_ms = limits::FULL_DISK_TRANSFER_INTERVAL_TIMEOUTS * env.config.election_timeout_ms();
+        self.followers.next_handover_ms = env.now_ms + interval_ms;
+        env.counters.disk_full_transfers.increment();
+        self.member.transfer_leader(successor, env, queues);
     }
-    let Some(successor) = successor(replica, shared) else { return };
-    let interval_ms = limits::FULL_DISK_TRANSFER_INTERVAL_TIMEOUTS * shared.config.election_timeout_ms();
-    replica.followers.next_handover_ms = shared.now_ms + interval_ms;
-    shared.counters.disk_full_transfers.increment();
-    replica.member.transfer_leader(successor, shared);
-}
 
-/// Wakes a hibernating leader that has a transfer to start.
-pub(super) fn wake_to_hand_over(replica: &mut Replica, shared: &mut Shared) {
-    if replica.is_asleep() && successor(replica, shared).is_some() {
-        replica.member.wake_up(shared);
+    /// Wakes a hibernating leader that has a transfer to start.
+    pub(super) fn wake_to_hand_over(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        if self.is_asleep() && self.successor_with_space(env, queues).is_some() {
+            self.member.wake_up(env, queues);
+        }
     }
-}
 
-/// This node's disk has become full, or has space again. Groups that are awake notice that without this call.
-pub(crate) fn on_space_changed(replica: &mut Replica, shared: &mut Shared) {
-    wake_to_hand_over(replica, shared);
-    replica.member.report_changed_space(shared);
+    /// This node's disk has become full, or has space again. Groups that are awake notice that without this call.
+    pub(crate) fn on_space_changed(&mut self, shared: &mut Shared) {
+        self.wake_to_hand_over(&shared.env, &mut shared.queues);
+        self.member.report_changed_space(&shared.env, &mut shared.outbox);
+    }
 }

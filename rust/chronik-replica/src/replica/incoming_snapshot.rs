@@ -15,7 +15,7 @@ use raft::eraftpb::{Message, MessageType};
 use super::raft_member::RaftMember;
 use crate::limits;
 use crate::message::ReplicaMessage;
-use crate::shared::Shared;
+use crate::shared::{Environment, Outbox};
 use crate::snapshot_transfer::{Reassembly, Reservation, SnapshotId};
 
 /// The snapshot that is being received, if any.
@@ -36,12 +36,12 @@ struct Transfer {
 }
 
 impl Transfer {
-    fn request(&mut self, member: &RaftMember, shared: &mut Shared) {
-        self.active_ms = shared.now_ms;
+    fn request(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
+        self.active_ms = env.now_ms;
         for range in self.chunks.take_requests() {
             let request =
                 ReplicaMessage::SnapshotRequest { id: self.id, position: range.start, length: range.len() };
-            shared.send(self.from, member.key(), request);
+            outbox.send(self.from, member.key(), request, env.level);
         }
     }
 }
@@ -58,7 +58,8 @@ impl IncomingSnapshot {
         from: NodeId,
         (offer, id): (Message, SnapshotId),
         member: &RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        outbox: &mut Outbox,
     ) -> Option<Message> {
         if id.index <= member.committed() {
             return Some(empty_append_after(&offer));
@@ -71,13 +72,13 @@ impl IncomingSnapshot {
         let (mut chunks, _memory) = match same_content {
             Some(current) => (current.chunks, current._memory),
             None => {
-                let memory = shared.snapshots_in.reserve(id.length)?;
-                (Reassembly::new(id.length, shared.config.snapshot_chunk_bytes), memory)
+                let memory = env.snapshots_in.reserve(id.length)?;
+                (Reassembly::new(id.length, env.config.snapshot_chunk_bytes), memory)
             }
         };
         chunks.forget_requests();
-        let transfer = Transfer { from, offer, id, chunks, active_ms: shared.now_ms, retries: 0, _memory };
-        self.0.insert(Box::new(transfer)).request(member, shared);
+        let transfer = Transfer { from, offer, id, chunks, active_ms: env.now_ms, retries: 0, _memory };
+        self.0.insert(Box::new(transfer)).request(member, env, outbox);
         None
     }
 
@@ -86,14 +87,15 @@ impl IncomingSnapshot {
         &mut self,
         (id, position, bytes): (SnapshotId, usize, Bytes),
         member: &RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        outbox: &mut Outbox,
     ) -> Option<(NodeId, Message)> {
         let transfer = self.0.as_mut().filter(|transfer| transfer.id == id)?;
         transfer.chunks.add(position, bytes);
         if !transfer.chunks.is_complete() {
             // A duplicate restarts the timeout too: on a slow link, more requests would only lengthen the queue.
             transfer.retries = 0;
-            transfer.request(member, shared);
+            transfer.request(member, env, outbox);
             return None;
         }
         let Transfer { from, mut offer, chunks, .. } = *self.0.take()?;
@@ -102,16 +104,16 @@ impl IncomingSnapshot {
     }
 
     /// Requests lost chunks again, and discards a transfer that is obsolete or has stalled.
-    pub(super) fn tick(&mut self, member: &RaftMember, shared: &mut Shared) {
+    pub(super) fn tick(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         let Some(transfer) = &mut self.0 else { return };
         if transfer.id.index <= member.committed() || transfer.retries >= limits::SNAPSHOT_RETRIES_MAX {
             return self.clear();
         }
-        if shared.now_ms.saturating_sub(transfer.active_ms) >= shared.config.election_timeout_ms() {
-            shared.counters.snapshot_chunk_retries.increment();
+        if env.now_ms.saturating_sub(transfer.active_ms) >= env.config.election_timeout_ms() {
+            env.counters.snapshot_chunk_retries.increment();
             transfer.retries += 1;
             transfer.chunks.forget_requests();
-            transfer.request(member, shared);
+            transfer.request(member, env, outbox);
         }
     }
 }

@@ -2,28 +2,34 @@
 
 use std::cmp::Reverse;
 
+use chronik_log::Index;
 use chronik_mutants::{Mutant, planted};
-use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
+use chronik_wire::types::NodeId;
 use raft::eraftpb::Message;
 
 use super::learners::Learners;
 use super::raft_member::RaftMember;
-use super::{FollowerProgress, Replica, epoch_of};
 use crate::error::ReplicaError;
+use crate::ids::epoch_of;
 use crate::insync::InSync;
-use crate::shared::Shared;
+use crate::shared::{Environment, LeaderChange, Outbox, WorkQueues};
 
-/// News about who leads a partition, for the cluster's metadata.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LeaderChange {
-    /// The partition.
-    pub key: PartitionKey,
-    /// This node if it leads and its term is confirmed; else the leader known here, if any.
-    pub leader: Option<NodeId>,
-    /// The confirmed leader epoch.
-    pub epoch: LeaderEpoch,
-    /// Members in sync, sorted; empty unless this node leads.
-    pub isr: Vec<NodeId>,
+/// A member as its leader sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FollowerProgress {
+    /// The member's node.
+    pub node: NodeId,
+    /// The last entry it is known to hold.
+    pub matched: Index,
+    /// Entries of the leader's log it is not known to hold.
+    pub lag_entries: u64,
+    /// Heard within an election timeout and its node is not known to be down.
+    pub active: bool,
+    /// Counts for `min.insync.replicas`.
+    pub in_sync: bool,
+    /// How long ago it was heard and how long ago it certainly held everything, in milliseconds, where the leader
+    /// keeps account of it.
+    pub silence_and_lag_ms: Option<(u64, u64)>,
 }
 
 /// The other members as this leader sees them.
@@ -41,11 +47,11 @@ pub(super) struct Followers {
 
 impl Followers {
     /// This replica leads from now on: everybody begins with a fresh clock.
-    pub(super) fn begin_leadership(&mut self, member: &RaftMember, shared: &Shared) {
+    pub(super) fn begin_leadership(&mut self, member: &RaftMember, env: &Environment) {
         *self = Followers::default();
         let others: Vec<NodeId> = member.other_voters().collect();
-        self.in_sync.reset(others.into_iter(), member.last_index(), shared.now_ms);
-        shared.down.iter().for_each(|node| self.in_sync.expel(*node));
+        self.in_sync.reset(others.into_iter(), member.last_index(), env.now_ms);
+        env.down.iter().for_each(|node| self.in_sync.expel(*node));
     }
 
     /// Or no longer.
@@ -66,10 +72,10 @@ impl Followers {
         &self,
         lag_max_ms: u64,
         member: &RaftMember,
-        shared: &Shared,
+        env: &Environment,
     ) -> Vec<FollowerProgress> {
-        let (last, now_ms) = (member.last_index(), shared.now_ms);
-        let active_ms = shared.config.election_timeout_ms();
+        let (last, now_ms) = (member.last_index(), env.now_ms);
+        let active_ms = env.config.election_timeout_ms();
         let progress = |node| {
             let matched = self.learners.holds(node).unwrap_or_else(|| member.matched(node));
             let heard = self.learners.heard_within(node, active_ms, now_ms);
@@ -78,7 +84,7 @@ impl Followers {
                 node,
                 matched,
                 lag_entries: last.0.saturating_sub(matched.0),
-                active: is_heard && !shared.down.contains(&node),
+                active: is_heard && !env.down.contains(&node),
                 in_sync: self.in_sync.contains(node, lag_max_ms, now_ms),
                 silence_and_lag_ms: self.in_sync.silence_and_lag_ms(node, now_ms),
             }
@@ -87,27 +93,41 @@ impl Followers {
     }
 
     /// The first entry of the leader's own term is applied: it may be announced, and queued appends proposed.
-    pub(super) fn notice_confirmation(&mut self, lag_max_ms: u64, member: &RaftMember, shared: &mut Shared) {
+    pub(super) fn notice_confirmation(
+        &mut self,
+        lag_max_ms: u64,
+        member: &RaftMember,
+        env: &Environment,
+        outbox: &mut Outbox,
+        queues: &mut WorkQueues,
+    ) {
         if member.is_confirmed() && self.announced.is_none() {
-            self.announce(lag_max_ms, member, shared);
-            member.mark_dirty(shared);
+            self.announce(lag_max_ms, member, env, outbox, queues);
+            member.mark_dirty(queues);
         }
     }
 
     /// Announces the in-sync set of a confirmed leader if it changed.
-    pub(super) fn announce(&mut self, lag_max_ms: u64, member: &RaftMember, shared: &mut Shared) {
+    pub(super) fn announce(
+        &mut self,
+        lag_max_ms: u64,
+        member: &RaftMember,
+        env: &Environment,
+        outbox: &mut Outbox,
+        queues: &mut WorkQueues,
+    ) {
         if !member.is_confirmed() {
             return;
         }
         // This runs in every turn, so the comparison does not allocate.
-        let in_sync = || self.in_sync.iter(lag_max_ms, shared.now_ms);
+        let in_sync = || self.in_sync.iter(lag_max_ms, env.now_ms);
         let is_current = |isr: &Vec<NodeId>| {
             isr.len() == 1 + in_sync().count() && in_sync().all(|node| isr.contains(&node))
         };
         if !self.announced.as_ref().is_some_and(is_current) {
-            let isr = self.members_in_sync(lag_max_ms, member, shared.now_ms);
+            let isr = self.members_in_sync(lag_max_ms, member, env.now_ms);
             self.announced = Some(isr.clone());
-            tell(Some(member.node()), isr, member, shared);
+            tell(Some(member.node()), isr, member, outbox, queues);
         }
     }
 
@@ -120,12 +140,18 @@ impl Followers {
     }
 
     /// A voter of this leader's group answered.
-    pub(super) fn on_answer(&mut self, from: NodeId, member: &RaftMember, shared: &mut Shared) {
+    pub(super) fn on_answer(
+        &mut self,
+        from: NodeId,
+        member: &RaftMember,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
         if member.leads() {
             let matched = member.matched(from);
-            self.in_sync.on_progress(from, matched, member.last_index(), shared.now_ms);
+            self.in_sync.on_progress(from, matched, member.last_index(), env.now_ms);
         }
-        self.learners.end_turn_if_level(from, member, shared);
+        self.learners.end_turn_if_level(from, member, queues);
     }
 
     /// A member without a vote answered.
@@ -134,73 +160,79 @@ impl Followers {
         from: NodeId,
         message: Message,
         member: &mut RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        queues: &mut WorkQueues,
     ) {
         if member.leads() && message.term == member.term().0 {
             self.in_sync.expel(from);
-            self.learners.on_answer(from, message, member, shared);
+            self.learners.on_answer(from, message, member, env, queues);
         } else if message.term > member.term().0 {
             // Answers of the past are nobody's; a higher term ends this leadership, whoever brings it.
-            member.step(message, shared);
+            member.step(message, env, queues);
         }
     }
 
     /// Whether a member may take over: its node lives, and its acknowledgements count.
-    pub(super) fn may_lead(&self, node: NodeId, shared: &Shared) -> bool {
-        !shared.down.contains(&node) && self.learners.holds(node).is_none()
+    pub(super) fn may_lead(&self, node: NodeId, env: &Environment) -> bool {
+        !env.down.contains(&node) && self.learners.holds(node).is_none()
+    }
+
+    /// Hands leadership to another voter. Returns at once; appends are refused until it is decided.
+    pub(super) fn transfer_leader(
+        &self,
+        to: NodeId,
+        member: &mut RaftMember,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) -> Result<(), ReplicaError> {
+        member.must_lead()?;
+        if !member.is_voter(to) || self.learners.holds(to).is_some() {
+            return Err(ReplicaError::NotVoter { key: member.key(), node: to });
+        }
+        if to == member.node() {
+            return Ok(());
+        }
+        if member.space_of(to) < member.room.space(env) {
+            // If the member's latest report was lost, the next heartbeat fetches it for the caller's retry.
+            member.wake_up(env, queues);
+            return Err(ReplicaError::DiskFull { key: member.key(), node: to });
+        }
+        member.transfer_leader(to, env, queues);
+        Ok(())
+    }
+
+    /// Hands leadership to the live member closest to the log end. A group of one keeps its leader.
+    pub(super) fn step_down(
+        &self,
+        member: &mut RaftMember,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) -> Result<(), ReplicaError> {
+        member.must_lead()?;
+        let live = member.other_voters().filter(|node| self.may_lead(*node, env));
+        // Even a successor with a full disk is better than none: it serves reads.
+        if let Some(heir) = closest(live, member) {
+            member.transfer_leader(heir, env, queues);
+        }
+        Ok(())
     }
 }
 
 /// Notes who leads the partition now.
-pub(super) fn tell(leader: Option<NodeId>, isr: Vec<NodeId>, member: &RaftMember, shared: &mut Shared) {
+pub(super) fn tell(
+    leader: Option<NodeId>,
+    isr: Vec<NodeId>,
+    member: &RaftMember,
+    outbox: &mut Outbox,
+    queues: &mut WorkQueues,
+) {
     let (key, epoch) = (member.key(), epoch_of(member.applied_term()));
-    shared.note_leader(LeaderChange { key, leader, epoch, isr });
+    // The I/O layer collects leader changes after a turn.
+    queues.mark_dirty(key);
+    outbox.note_leader(LeaderChange { key, leader, epoch, isr });
 }
 
 /// Of those of these voters that have the most disk space, the one that is closest to the log end.
 pub(super) fn closest(nodes: impl Iterator<Item = NodeId>, member: &RaftMember) -> Option<NodeId> {
     nodes.max_by_key(|node| (member.space_of(*node), member.matched(*node), Reverse(*node)))
-}
-
-/// Hands leadership to another voter. Returns at once; appends are refused until it is decided.
-pub(crate) fn transfer(replica: &mut Replica, to: NodeId, shared: &mut Shared) -> Result<(), ReplicaError> {
-    must_lead(replica)?;
-    let member = &mut replica.member;
-    if !member.is_voter(to) || replica.followers.learners.holds(to).is_some() {
-        return Err(ReplicaError::NotVoter { key: member.key(), node: to });
-    }
-    if to == member.node() {
-        return Ok(());
-    }
-    if member.space_of(to) < member.room.space(shared) {
-        // If the member's latest report was lost, the next heartbeat fetches it for the caller's retry.
-        member.wake_up(shared);
-        return Err(ReplicaError::DiskFull { key: member.key(), node: to });
-    }
-    member.transfer_leader(to, shared);
-    Ok(())
-}
-
-/// Hands leadership to the live member closest to the log end. A group of one keeps its leader.
-pub(crate) fn step_down(replica: &mut Replica, shared: &mut Shared) -> Result<(), ReplicaError> {
-    must_lead(replica)?;
-    let member = &replica.member;
-    let live = member.other_voters().filter(|node| replica.followers.may_lead(*node, shared));
-    // Even a successor with a full disk is better than none: it serves reads.
-    if let Some(heir) = closest(live, member) {
-        replica.member.transfer_leader(heir, shared);
-    }
-    Ok(())
-}
-
-/// # Errors
-/// The replica has stopped, or does not lead.
-pub(super) fn must_lead(replica: &Replica) -> Result<(), ReplicaError> {
-    let member = &replica.member;
-    let key = member.key();
-    match member.stop_reason() {
-        Some(reason) => Err(ReplicaError::Stopped { key, reason: reason.to_owned() }),
-        None if member.leads() => Ok(()),
-        None => Err(ReplicaError::NotLeader { key, leader: member.leader() }),
-    }
 }

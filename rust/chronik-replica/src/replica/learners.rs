@@ -11,7 +11,7 @@ use raft::eraftpb::{Message, MessageType};
 use smallvec::SmallVec;
 
 use super::raft_member::RaftMember;
-use crate::shared::Shared;
+use crate::shared::{Environment, WorkQueues};
 
 /// A member without a vote, as its leader sees it.
 #[derive(Clone, Copy, Debug)]
@@ -61,28 +61,29 @@ impl Learners {
         from: NodeId,
         mut message: Message,
         member: &mut RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        queues: &mut WorkQueues,
     ) {
-        shared.counters.learner_answers.increment();
+        env.counters.learner_answers.increment();
         let accepted = message.get_msg_type() == MessageType::MsgAppendResponse && !message.reject;
         let holds = accepted.then(|| Index(message.index).min(member.last_index()));
-        self.note(from, holds, shared.now_ms);
-        member.forget_matched(from, shared);
+        self.note(from, holds, env.now_ms);
+        member.forget_matched(from, env);
         member.set_active(from, true);
         match (message.get_msg_type(), holds) {
-            (MessageType::MsgAppendResponse, Some(holds)) => member.send_after(from, holds, shared),
+            (MessageType::MsgAppendResponse, Some(holds)) => member.send_after(from, holds, env, queues),
             (MessageType::MsgAppendResponse, None) => {
                 member.probe_again(from, message.index);
-                member.step(message, shared);
+                member.step(message, env, queues);
             }
             // Without its context it confirms no read. Whoever is level gets nothing, or the group would never sleep.
             (MessageType::MsgHeartbeatResponse, _) if !self.is_level(from, &message, member) => {
                 message.context.clear();
-                member.step(message, shared);
+                member.step(message, env, queues);
             }
             _ => {}
         }
-        self.end_turn_if_level(from, member, shared);
+        self.end_turn_if_level(from, member, queues);
         // Raft sends snapshots to active members only, and counts the active ones to see whether it still leads.
         member.set_active(from, false);
     }
@@ -93,10 +94,10 @@ impl Learners {
     }
 
     /// A follower answered: whoever holds everything makes room for the next.
-    pub(super) fn end_turn_if_level(&self, follower: NodeId, member: &RaftMember, shared: &mut Shared) {
+    pub(super) fn end_turn_if_level(&self, follower: NodeId, member: &RaftMember, queues: &mut WorkQueues) {
         let holds = self.holds(follower).unwrap_or_else(|| member.matched(follower));
         if holds >= member.last_index() {
-            shared.catch_up.end(member.key(), follower);
+            queues.catch_up.end(member.key(), follower);
         }
     }
 }
@@ -107,12 +108,12 @@ pub(super) fn notice_lost_entries(
     from: NodeId,
     message: &Message,
     member: &mut RaftMember,
-    shared: &mut Shared,
+    env: &Environment,
 ) {
     let rejects = message.get_msg_type() == MessageType::MsgAppendResponse && message.reject;
     let present = member.leads() && message.term == member.term().0 && message.request_snapshot == 0;
     if rejects && present && message.reject_hint < member.matched(from).0 {
-        member.forget_matched(from, shared);
+        member.forget_matched(from, env);
         member.probe_again(from, message.index);
     }
 }

@@ -5,226 +5,19 @@
 //! time, after it has applied everything of the past: so an entry behind a step proves to whoever holds it that the
 //! step before is committed. For the same reason no replica campaigns that knows of a committed step it has not
 //! applied.
-//!
-//! A leader promotes or removes a voter only if a majority of the resulting voters is live. Otherwise the group would
-//! commit the step and then be unable to commit anything else, including the step back.
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, planted};
 use chronik_wire::types::NodeId;
-use raft::ProgressState;
 use raft::eraftpb::Entry;
 
-use super::lead::{Followers, closest};
+use super::Replica;
 use super::persist::{promise_commit, sync_promise};
-use super::raft_member::RaftMember;
 use super::room::is_disk_full;
-use super::{Replica, stop};
 use crate::entry;
-use crate::ids::{node_of, raft_id};
-use crate::limits;
-use crate::members::{MemberChange, Step, TargetMember};
-use crate::shared::Shared;
-
-/// Who shall belong to the group, and how far its leader has come.
-#[derive(Debug, Default)]
-pub(super) struct Reassignment {
-    /// Empty while nobody said.
-    target: Vec<TargetMember>,
-    /// The last change of members applied in this incarnation.
-    last_change: Index,
-    progress: Progress,
-}
-
-/// What a leader knows of its own steps.
-#[derive(Debug, Default)]
-struct Progress {
-    /// A change of members was proposed and not applied.
-    is_changing: bool,
-    /// That the group has reached its target was told.
-    arrival_told: bool,
-    /// A tick has passed since the last change of members: an heir has heard of it.
-    may_hand_over: bool,
-    /// The group was found to have reached its target, and nothing has changed since.
-    is_settled: bool,
-    /// When this leader began to look for the next step. Only later responses prove that a voter is live, because a
-    /// new or waking leader treats all followers as just heard from.
-    since_ms: Option<u64>,
-}
-
-impl Reassignment {
-    /// Leadership begins or ends.
-    pub(super) fn on_leader_change(&mut self) {
-        self.progress = Progress::default();
-    }
-
-    /// Whether the group consists of exactly its target members, as applied at this confirmed leader.
-    pub(super) fn is_settled(&self, member: &RaftMember) -> bool {
-        let members = member.members();
-        let settled = member.is_confirmed() && members.contains(member.id()) && members.matches(&self.target);
-        settled && self.is_change_known(member)
-    }
-
-    /// Whether a majority knows that the last change is committed. Until then it could elect a leader only together
-    /// with members that have left.
-    fn is_change_known(&self, member: &RaftMember) -> bool {
-        let voters = member.members().voters();
-        let knows = |id: &&u64| {
-            let known = |progress: &raft::Progress| progress.committed_index >= self.last_change.0;
-            **id == member.id() || member.progress(**id).is_some_and(known)
-        };
-        2 * voters.iter().filter(knows).count() > voters.len()
-    }
-
-    /// A leader's tick: tells once that the group has reached its target.
-    pub(super) fn tick(&mut self, member: &RaftMember, shared: &mut Shared) {
-        if !self.progress.arrival_told && self.is_settled(member) {
-            self.progress.arrival_told = true;
-            shared.arrivals.insert(member.key());
-            // The I/O layer collects arrivals after a turn.
-            member.mark_dirty(shared);
-        }
-        if self.is_moving() {
-            self.progress.may_hand_over = true;
-            member.mark_dirty(shared);
-        }
-    }
-
-    /// Whether this leader has something to do about the members of its group.
-    pub(super) fn is_moving(&self) -> bool {
-        self.progress.is_changing || (!self.target.is_empty() && !self.progress.is_settled)
-    }
-
-    /// Whether a later tick has to report that the group has reached its target, so that it must not hibernate yet.
-    pub(super) fn is_arrival_unreported(&self) -> bool {
-        self.progress.is_settled && !self.progress.arrival_told
-    }
-
-    /// Whether the member with this Raft id remains a voter.
-    pub(super) fn keeps_voter(&self, id: u64) -> bool {
-        self.target.is_empty() || self.target.iter().any(|one| one.votes && raft_id(one.id) == id)
-    }
-
-    fn next_step(
-        &mut self,
-        member: &RaftMember,
-        followers: &Followers,
-        lag_max_ms: u64,
-        shared: &mut Shared,
-    ) -> Step {
-        let (key, members, now_ms) = (member.key(), member.members(), shared.now_ms);
-        let is_catching_up =
-            |node| self.target.iter().any(|one| one.id.node == node && !members.is_voter(raft_id(one.id)));
-        shared.adding_members.retain(key, is_catching_up);
-
-        let waited_ms = now_ms - *self.progress.since_ms.get_or_insert(now_ms);
-        let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(shared.silence_ms()));
-        let Shared { down, adding_members, .. } = shared;
-        let is_in_sync = |id: u64| {
-            let in_sync =
-                |node| !down.contains(&node) && followers.in_sync.contains(node, lag_max_ms, now_ms);
-            id == member.id() || node_of(id).is_some_and(in_sync)
-        };
-        let is_live = |id: u64| {
-            let responds =
-                |node| within_ms.is_some_and(|ms| followers.in_sync.heard_within(node, ms, now_ms));
-            id == member.id() || (is_in_sync(id) && node_of(id).is_some_and(responds))
-        };
-        let is_unchecked = planted(Mutant::RemovalIgnoresMajority);
-        members.next_step(&self.target, member.id(), |change| match change {
-            MemberChange::Add(new) => adding_members.try_take(key, new.node, down),
-            // An additional live voter cannot cost the majority, so a promotion need not wait for new responses.
-            MemberChange::Promote(new) => {
-                let promoted = raft_id(new);
-                !down.contains(&new.node)
-                    && has_caught_up(promoted, member, followers)
-                    && members.has_majority_after(change, |id| id == promoted || is_in_sync(id))
-            }
-            MemberChange::Remove(old) => {
-                is_unchecked || !members.is_voter(raft_id(old)) || members.has_majority_after(change, is_live)
-            }
-        })
-    }
-
-    /// Logs the target members that this group waits for because they are down or do not respond.
-    fn log_wait(&self, member: &RaftMember, shared: &mut Shared) {
-        let since_ms = self.progress.since_ms.unwrap_or(shared.now_ms);
-        let is_overdue = shared.now_ms >= since_ms + limits::MOVE_WAIT_UNLOGGED_MS;
-        let is_silent =
-            |progress: &raft::Progress| progress.state == ProgressState::Probe && !progress.recent_active;
-        for target in self.target.iter().filter(|target| target.id.node != member.node()) {
-            let peer = target.id.node;
-            let is_missing = shared.down.contains(&peer)
-                || (is_overdue && member.progress(raft_id(target.id)).is_some_and(is_silent));
-            if is_missing && shared.adding_members.should_log_wait(peer, shared.now_ms) {
-                tracing::warn!(
-                    key = ?member.key(),
-                    node = %member.node(),
-                    "reassignments are waiting for node {peer}, which is down or not responding; restart or remove \
-                     that node, or cancel them"
-                );
-            }
-        }
-    }
-
-    /// The leader's next step, if it is free to take one: the change to propose.
-    pub(super) fn step(
-        &mut self,
-        member: &mut RaftMember,
-        followers: &Followers,
-        lag_max_ms: u64,
-        shared: &mut Shared,
-    ) -> Option<MemberChange> {
-        let free = !self.progress.is_changing && member.transferee().is_none();
-        if self.target.is_empty() || self.progress.is_settled || !free || !member.is_confirmed() {
-            return None;
-        }
-        match self.next_step(member, followers, lag_max_ms, shared) {
-            Step::Settled => {
-                self.progress.is_settled = true;
-                shared.adding_members.release(member.key());
-                None
-            }
-            Step::Wait => {
-                self.log_wait(member, shared);
-                None
-            }
-            // Who has a change of members yet to apply refuses to campaign.
-            Step::HandOver if !self.progress.may_hand_over => None,
-            Step::HandOver => {
-                self.hand_over_to_target(member, followers, shared);
-                None
-            }
-            Step::Propose(change) => {
-                self.progress.is_changing = true;
-                Some(change)
-            }
-        }
-    }
-
-    /// This leader is to leave: the live target voter that is closest to the log end takes over.
-    fn hand_over_to_target(&self, member: &mut RaftMember, followers: &Followers, shared: &mut Shared) {
-        let is_target = |node: NodeId| {
-            let id = member.id_of(node);
-            self.target.iter().any(|one| one.votes && raft_id(one.id) == id)
-        };
-        let may_lead = |node: &NodeId| is_target(*node) && followers.may_lead(*node, shared);
-        if let Some(heir) = closest(member.other_voters().filter(may_lead), member) {
-            shared.counters.leaders_leaving.increment();
-            member.transfer_leader(heir, shared);
-        }
-    }
-}
-
-/// Whether a member without a vote holds the log, but for little that is on its way.
-fn has_caught_up(id: u64, member: &RaftMember, followers: &Followers) -> bool {
-    let Some(progress) = member.progress(id) else { return false };
-    // A stand-in's acknowledgements are not the member's.
-    let stands_in = node_of(id).is_some_and(|node| followers.learners.holds(node).is_some());
-    let replicates = progress.state == ProgressState::Replicate && progress.recent_active;
-    let lag = member.last_index().0.saturating_sub(progress.matched);
-    !stands_in && replicates && lag <= limits::PROMOTION_LAG_MAX
-}
+use crate::ids::raft_id;
+use crate::members::{MemberChange, TargetMember};
+use crate::shared::{Environment, Shared, WorkQueues};
 
 /// The entry that carries a change.
 pub(super) fn entry_of(change: MemberChange) -> Entry {
@@ -233,97 +26,90 @@ pub(super) fn entry_of(change: MemberChange) -> Entry {
     entry
 }
 
-/// Says who shall belong to the group. Its leader sees to it.
-pub(crate) fn set_target(replica: &mut Replica, target: Vec<TargetMember>, shared: &mut Shared) {
-    let Replica { member, reassignment, .. } = replica;
-    if member.is_stopped() || reassignment.target == target {
-        return;
+impl Replica {
+    /// Sets the target members of the group.
+    pub(crate) fn set_target(
+        &mut self,
+        target: Vec<TargetMember>,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
+        self.reassignment.set_target(target, &mut self.member, env, queues);
     }
-    reassignment.target = target;
-    (reassignment.progress.is_settled, reassignment.progress.arrival_told) = (false, false);
-    reassignment.progress.since_ms = None;
-    if member.leads() {
-        member.wake_up(shared);
-        member.mark_dirty(shared);
-    }
-}
 
-/// Somebody waits to hear that the group has reached its target, and may not have heard it the last time.
-pub(crate) fn expect_arrival(replica: &mut Replica, shared: &mut Shared) {
-    let member = &mut replica.member;
-    if member.leads() {
-        replica.reassignment.progress.arrival_told = false;
-        member.wake_up(shared);
-        member.mark_dirty(shared);
+    /// Makes a leader report again that the group has reached its target.
+    pub(crate) fn expect_arrival(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        self.reassignment.expect_arrival(&mut self.member, env, queues);
     }
-}
 
-/// A committed change of members.
-pub(super) fn apply(
-    replica: &mut Replica,
-    change: MemberChange,
-    index: Index,
-    shared: &mut Shared,
-) -> Result<(), String> {
-    replica.reassignment.progress = Progress::default();
-    replica.reassignment.last_change = index;
-    replica.member.mark_dirty(shared);
-    carry_out(replica, change, shared)?;
-    let member = &mut replica.member;
-    match promise_commit(member.log_mut(), index).and_then(|()| sync_promise(member, shared)) {
-        Ok(()) => {}
-        // The next change writes it again.
-        Err(error) if is_disk_full(&error) => member.room.note_full(shared),
-        Err(error) => return Err(error.to_string()),
+    /// A committed change of members.
+    pub(super) fn apply_member_change(
+        &mut self,
+        change: MemberChange,
+        index: Index,
+        shared: &mut Shared,
+    ) -> Result<(), String> {
+        self.reassignment.on_change_applied(index);
+        self.member.mark_dirty(&mut shared.queues);
+        self.carry_out_member_change(change, shared)?;
+        let member = &mut self.member;
+        match promise_commit(member.log_mut(), index)
+            .and_then(|()| sync_promise(member, &shared.env, &mut shared.queues))
+        {
+            Ok(()) => {}
+            // The next change writes it again.
+            Err(error) if is_disk_full(&error) => member.room.note_full(&shared.env),
+            Err(error) => return Err(error.to_string()),
+        }
+        Ok(())
     }
-    Ok(())
-}
 
-pub(super) fn carry_out(
-    replica: &mut Replica,
-    change: MemberChange,
-    shared: &mut Shared,
-) -> Result<(), String> {
-    let member = &mut replica.member;
-    if !member.change_members(change) {
-        return Ok(());
+    pub(super) fn carry_out_member_change(
+        &mut self,
+        change: MemberChange,
+        shared: &mut Shared,
+    ) -> Result<(), String> {
+        let member = &mut self.member;
+        if !member.change_members(change) {
+            return Ok(());
+        }
+        shared.env.counters.member_changes.increment();
+        let (MemberChange::Add(changed) | MemberChange::Promote(changed) | MemberChange::Remove(changed)) =
+            change;
+        let id = raft_id(changed);
+        if member.is_successor(id) && !matches!(change, MemberChange::Remove(_)) {
+            member.become_successor(&shared.env);
+        }
+        let ignored = planted(Mutant::RemovedKeepsVote) && matches!(change, MemberChange::Remove(_));
+        if !ignored {
+            member.tell_raft(change)?;
+        }
+        tracing::info!(
+            key = ?member.key(),
+            node = %member.node(),
+            ?change,
+            index = member.applied().0 + 1,
+            "Raft group membership changed"
+        );
+        match change {
+            _ if id != member.id() => self.note_other_member(change, changed.node, shared),
+            MemberChange::Remove(_) if !ignored => self.leave_group(&shared.env),
+            _ => member.set_has_left(false),
+        }
+        Ok(())
     }
-    shared.counters.member_changes.increment();
-    let (MemberChange::Add(changed) | MemberChange::Promote(changed) | MemberChange::Remove(changed)) =
-        change;
-    let id = raft_id(changed);
-    if member.is_successor(id) && !matches!(change, MemberChange::Remove(_)) {
-        member.become_successor(shared);
-    }
-    let ignored = planted(Mutant::RemovedKeepsVote) && matches!(change, MemberChange::Remove(_));
-    if !ignored {
-        member.tell_raft(change)?;
-    }
-    tracing::info!(
-        key = ?member.key(),
-        node = %member.node(),
-        ?change,
-        index = member.applied().0 + 1,
-        "Raft group membership changed"
-    );
-    match change {
-        _ if id != member.id() => note_other_member(replica, change, changed.node, shared),
-        MemberChange::Remove(_) if !ignored => stop::leave_group(replica, shared),
-        _ => member.set_has_left(false),
-    }
-    Ok(())
-}
 
-fn note_other_member(replica: &mut Replica, change: MemberChange, node: NodeId, shared: &mut Shared) {
-    let Replica { member, followers, settings, .. } = replica;
-    if !member.leads() {
-        return;
+    fn note_other_member(&mut self, change: MemberChange, node: NodeId, shared: &mut Shared) {
+        let Replica { member, followers, .. } = self;
+        if !member.leads() {
+            return;
+        }
+        followers.learners.forget(node);
+        match change {
+            MemberChange::Add(_) => {}
+            MemberChange::Promote(_) => followers.in_sync.admit(node, member.last_index(), shared.env.now_ms),
+            MemberChange::Remove(_) => followers.in_sync.dismiss(node),
+        }
+        self.announce_isr(shared);
     }
-    followers.learners.forget(node);
-    match change {
-        MemberChange::Add(_) => {}
-        MemberChange::Promote(_) => followers.in_sync.admit(node, member.last_index(), shared.now_ms),
-        MemberChange::Remove(_) => followers.in_sync.dismiss(node),
-    }
-    followers.announce(settings.replica_lag_max_ms, member, shared);
 }

@@ -7,165 +7,217 @@ use chronik_log::Snapshot;
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
+use super::Replica;
 use super::barrier::refuse_while_stopped;
 use super::learners::notice_lost_entries;
+use super::prefix_transfer::serve_piece;
 use super::raft_member::{Admission, RaftMember};
-use super::{Replica, compact, full_disk, segments, sleep, stop, suspension};
 use crate::checksum::Checkpoint;
 use crate::config::SyncMode;
 use crate::ids::node_of;
 use crate::members::Members;
 use crate::message::{BarrierOutcome, ReplicaMessage, is_sendable};
-use crate::shared::Shared;
+use crate::shared::{Environment, Shared, WorkQueues};
 use crate::snapshot;
 
-/// Takes one message of another member in.
-pub(crate) fn on_message(replica: &mut Replica, from: NodeId, message: ReplicaMessage, shared: &mut Shared) {
-    if matches!(message, ReplicaMessage::Raft(_) | ReplicaMessage::Learner(_)) {
-        sleep::wake_for_missing_voter(replica, from, shared);
+impl Replica {
+    /// Takes one message of another member in.
+    pub(crate) fn on_message(&mut self, from: NodeId, message: ReplicaMessage, shared: &mut Shared) {
+        if matches!(message, ReplicaMessage::Raft(_) | ReplicaMessage::Learner(_)) {
+            self.wake_for_missing_voter(from, &shared.env, &mut shared.queues);
+        }
+        let Replica { member, barriers, prefix, .. } = self;
+        if member.is_stopped() {
+            refuse_while_stopped(from, &message, member, &shared.env, &mut shared.outbox);
+            return self.announce_if_diverged(&message, &shared.env, &mut shared.outbox);
+        }
+        match message {
+            ReplicaMessage::Sleep { term, index, checksum } => {
+                if let Some(checksum) = checksum {
+                    self.on_checkpoint(
+                        (from, term),
+                        Checkpoint { index, checksum },
+                        false,
+                        &shared.env,
+                        &mut shared.outbox,
+                    );
+                }
+                self.on_word(from, term, index, shared);
+            }
+            ReplicaMessage::Raft(message) => self.on_raft_message(from, message, shared),
+            ReplicaMessage::Learner(message) => self.on_learner_answer(from, message, shared),
+            ReplicaMessage::Checksum { term, checkpoint, wants_reply } => {
+                self.on_checkpoint((from, term), checkpoint, wants_reply, &shared.env, &mut shared.outbox);
+            }
+            ReplicaMessage::ChecksumReply { term, member, index, result } => {
+                self.on_checksum_reply((from, term), (member, index), result, shared);
+            }
+            ReplicaMessage::Diverged { member } => self.on_diverged(from, member, shared),
+            // A follower with another log must not serve reads.
+            ReplicaMessage::ReadBarrier { .. } if self.divergence.differs_from(member.id_of(from)) => {}
+            ReplicaMessage::ReadBarrier { request_id, wait_ms } => {
+                member.wake_for_client(&shared.env, &mut shared.queues);
+                shared.queues.catch_up.prefer(member.key(), from);
+                barriers.on_request(
+                    from,
+                    (request_id, wait_ms),
+                    member,
+                    &shared.env,
+                    &mut shared.outbox,
+                    &mut shared.queues,
+                );
+            }
+            ReplicaMessage::ReadBarrierReply { request_id, outcome } => {
+                if let BarrierOutcome::Ok { term, checkpoint: Some(checkpoint), .. } = outcome {
+                    self.on_checkpoint((from, term), checkpoint, false, &shared.env, &mut shared.outbox);
+                }
+                self.barriers.on_reply(
+                    from,
+                    (request_id, outcome),
+                    &self.member,
+                    &shared.env,
+                    &mut shared.queues,
+                );
+            }
+            ReplicaMessage::SnapshotOffer { message, id } => {
+                member.stir(&shared.env, &mut shared.queues);
+                if is_for(member, from, &message, &shared.env)
+                    && let Some(append) = self.incoming_snapshot.on_offer(
+                        from,
+                        (message, id),
+                        member,
+                        &shared.env,
+                        &mut shared.outbox,
+                    )
+                {
+                    self.on_raft_message(from, append, shared);
+                }
+            }
+            ReplicaMessage::SnapshotRequest { id, position, length } => {
+                member.send_snapshot_chunk(from, (id, position, length), &shared.env, &mut shared.outbox);
+            }
+            ReplicaMessage::SnapshotChunk { id, position, bytes } => {
+                let complete = self.incoming_snapshot.on_chunk(
+                    (id, position, bytes),
+                    member,
+                    &shared.env,
+                    &mut shared.outbox,
+                );
+                if let Some((leader, snapshot)) = complete {
+                    self.on_raft_message(leader, snapshot, shared);
+                }
+            }
+            ReplicaMessage::PrefixRequest { place } => {
+                member.extend_snapshot_offer(from, &shared.env);
+                if let Err(error) = serve_piece(from, place, member, &shared.env, &mut shared.outbox) {
+                    self.stop_after("cannot read compacted files", &error, shared);
+                }
+            }
+            ReplicaMessage::PrefixPiece { place, bytes } => {
+                match prefix.on_piece(from, (place, bytes), member, &shared.env, &mut shared.outbox) {
+                    Ok(Some(snapshot)) => self.on_raft_message(from, snapshot, shared),
+                    Ok(None) => {}
+                    Err(reason) => self.stop(reason, shared),
+                }
+            }
+        }
     }
-    let Replica { member, barriers, prefix, .. } = replica;
-    if member.is_stopped() {
-        refuse_while_stopped(from, &message, member, shared);
-        return replica.announce_if_diverged(&message, shared);
-    }
-    match message {
-        ReplicaMessage::Sleep { term, index, checksum } => {
-            if let Some(checksum) = checksum {
-                replica.on_checkpoint((from, term), Checkpoint { index, checksum }, false, shared);
-            }
-            sleep::on_word(replica, from, term, index, shared);
-        }
-        ReplicaMessage::Raft(message) => on_raft_message(replica, from, message, shared),
-        ReplicaMessage::Learner(message) => on_learner_answer(replica, from, message, shared),
-        ReplicaMessage::Checksum { term, checkpoint, wants_reply } => {
-            replica.on_checkpoint((from, term), checkpoint, wants_reply, shared);
-        }
-        ReplicaMessage::ChecksumReply { term, member, index, result } => {
-            replica.on_checksum_reply((from, term), (member, index), result, shared);
-        }
-        ReplicaMessage::Diverged { member } => replica.on_diverged(from, member, shared),
-        // A follower with another log must not serve reads.
-        ReplicaMessage::ReadBarrier { .. } if replica.divergence.differs_from(member.id_of(from)) => {}
-        ReplicaMessage::ReadBarrier { request_id, wait_ms } => {
-            member.wake_for_client(shared);
-            shared.catch_up.prefer(member.key(), from);
-            barriers.on_request(from, (request_id, wait_ms), member, shared);
-        }
-        ReplicaMessage::ReadBarrierReply { request_id, outcome } => {
-            if let BarrierOutcome::Ok { term, checkpoint: Some(checkpoint), .. } = outcome {
-                replica.on_checkpoint((from, term), checkpoint, false, shared);
-            }
-            replica.barriers.on_reply(from, (request_id, outcome), &replica.member, shared);
-        }
-        ReplicaMessage::SnapshotOffer { message, id } => {
-            member.stir(shared);
-            if is_for(member, from, &message, shared)
-                && let Some(append) = replica.incoming_snapshot.on_offer(from, (message, id), member, shared)
-            {
-                on_raft_message(replica, from, append, shared);
-            }
-        }
-        ReplicaMessage::SnapshotRequest { id, position, length } => {
-            member.send_snapshot_chunk(from, (id, position, length), shared);
-        }
-        ReplicaMessage::SnapshotChunk { id, position, bytes } => {
-            let complete = replica.incoming_snapshot.on_chunk((id, position, bytes), member, shared);
-            if let Some((leader, snapshot)) = complete {
-                on_raft_message(replica, leader, snapshot, shared);
-            }
-        }
-        ReplicaMessage::PrefixRequest { place } => {
-            member.extend_snapshot_offer(from, shared);
-            if let Err(error) = compact::serve_piece(from, place, member, shared) {
-                segments::stop_after(replica, "cannot read compacted files", &error, shared);
-            }
-        }
-        ReplicaMessage::PrefixPiece { place, bytes } => {
-            match prefix.on_piece(from, (place, bytes), member, shared) {
-                Ok(Some(snapshot)) => on_raft_message(replica, from, snapshot, shared),
-                Ok(None) => {}
-                Err(reason) => stop(replica, reason, shared),
-            }
-        }
-    }
-}
 
-fn on_raft_message(replica: &mut Replica, from: NodeId, mut message: Message, shared: &mut Shared) {
-    let Replica { member, readies, .. } = replica;
-    stir(member, &message, shared);
-    if !is_for(member, from, &message, shared) || readies.is_stalled() || !accepts(member, &message, shared) {
-        return;
+    fn on_raft_message(&mut self, from: NodeId, mut message: Message, shared: &mut Shared) {
+        let Replica { member, readies, .. } = self;
+        stir(member, &message, &shared.env, &mut shared.queues);
+        if !is_for(member, from, &message, &shared.env)
+            || readies.is_stalled()
+            || !accepts(member, &message, &shared.env)
+        {
+            return;
+        }
+        if !self.screen_for_conflicts(&message, shared) {
+            return;
+        }
+        let Replica { member, prefix, followers, .. } = self;
+        match prefix.holds_back(from, &message, member, &shared.env, &mut shared.outbox) {
+            Ok(false) => {}
+            Ok(true) => return,
+            Err(reason) => return self.stop(reason, shared),
+        }
+        let lost = match member.admission_of(&mut message, &shared.env) {
+            Admission::Step => None,
+            Admission::Refuse => return shared.env.counters.votes_refused_unknown_directory.increment(),
+            Admission::Left => return shared.env.counters.votes_refused_left.increment(),
+            Admission::Lost(acknowledged) => Some(acknowledged),
+        };
+        find_own_place(member, &mut message);
+        if member.leads() {
+            followers.learners.forget(from);
+            notice_lost_entries(from, &message, member, &shared.env);
+        }
+        let answers = is_answer(message.get_msg_type());
+        if answers {
+            member.on_space_report(from, &message);
+        }
+        member.step(message, &shared.env, &mut shared.queues);
+        if answers {
+            followers.on_answer(from, member, &shared.env, &mut shared.queues);
+            self.wake_to_hand_over(&shared.env, &mut shared.queues);
+        }
+        if let Some(acknowledged) = lost {
+            self.on_lost_entries(from, acknowledged, shared);
+        }
     }
-    if !replica.screen_for_conflicts(&message, shared) {
-        return;
-    }
-    let Replica { member, prefix, followers, .. } = replica;
-    match prefix.holds_back(from, &message, member, shared) {
-        Ok(false) => {}
-        Ok(true) => return,
-        Err(reason) => return stop(replica, reason, shared),
-    }
-    let lost = match member.admission_of(&mut message, shared) {
-        Admission::Step => None,
-        Admission::Refuse => return shared.counters.votes_refused_unknown_directory.increment(),
-        Admission::Left => return shared.counters.votes_refused_left.increment(),
-        Admission::Lost(acknowledged) => Some(acknowledged),
-    };
-    find_own_place(member, &mut message);
-    if member.leads() {
-        followers.learners.forget(from);
-        notice_lost_entries(from, &message, member, shared);
-    }
-    let answers = is_answer(message.get_msg_type());
-    if answers {
-        member.on_space_report(from, &message);
-    }
-    member.step(message, shared);
-    if answers {
-        followers.on_answer(from, member, shared);
-        full_disk::wake_to_hand_over(replica, shared);
-    }
-    if let Some(acknowledged) = lost {
-        on_lost_entries(replica, from, acknowledged, shared);
-    }
-}
 
-/// A member answered whose word counts for nothing.
-fn on_learner_answer(replica: &mut Replica, from: NodeId, message: Message, shared: &mut Shared) {
-    let Replica { member, readies, .. } = replica;
-    stir(member, &message, shared);
-    let is_for_this = is_for(member, from, &message, shared) && message.from == member.id_of(from);
-    if is_for_this
-        && !readies.is_stalled()
-        && accepts(member, &message, shared)
-        && replica.screen_for_conflicts(&message, shared)
-    {
-        replica.followers.on_learner_answer(from, message, &mut replica.member, shared);
+    /// A member answered whose word counts for nothing.
+    fn on_learner_answer(&mut self, from: NodeId, message: Message, shared: &mut Shared) {
+        let Replica { member, readies, .. } = self;
+        stir(member, &message, &shared.env, &mut shared.queues);
+        let is_for_this = is_for(member, from, &message, &shared.env) && message.from == member.id_of(from);
+        if is_for_this
+            && !readies.is_stalled()
+            && accepts(member, &message, &shared.env)
+            && self.screen_for_conflicts(&message, shared)
+        {
+            self.followers.on_learner_answer(
+                from,
+                message,
+                &mut self.member,
+                &shared.env,
+                &mut shared.queues,
+            );
+        }
+    }
+
+    /// This log ends before an index that its leader knows it acknowledged. With durability `os` a power cut does that: the
+    /// leader is told. With synced entries the disk was rolled back, and the replica is suspended.
+    fn on_lost_entries(&mut self, from: NodeId, acknowledged: u64, shared: &mut Shared) {
+        let member = &self.member;
+        if shared.env.config.sync == SyncMode::Never {
+            return member.reject_acknowledged(from, acknowledged, &shared.env, &mut shared.outbox);
+        }
+        self.on_entries_lost(from, acknowledged, shared);
     }
 }
 
 /// A message wakes the group, but the answer to the last heartbeat before sleep says nothing new.
-fn stir(member: &mut RaftMember, message: &Message, shared: &mut Shared) {
+fn stir(member: &mut RaftMember, message: &Message, env: &Environment, queues: &mut WorkQueues) {
     if message.get_msg_type() != MessageType::MsgHeartbeatResponse {
-        member.stir(shared);
+        member.stir(env, queues);
     }
 }
 
 /// Whether the message is one that members send, and meant for this one.
-fn is_for(member: &mut RaftMember, from: NodeId, message: &Message, shared: &Shared) -> bool {
+fn is_for(member: &mut RaftMember, from: NodeId, message: &Message, env: &Environment) -> bool {
     node_of(message.from) == Some(from)
         && is_sendable(message.get_msg_type())
-        && member.is_addressed(message, shared)
+        && member.is_addressed(message, env)
 }
 
 /// Whether raft may see this message. What it steps it must be able to persist and install.
-fn accepts(member: &mut RaftMember, message: &Message, shared: &Shared) -> bool {
+fn accepts(member: &mut RaftMember, message: &Message, env: &Environment) -> bool {
     match message.get_msg_type() {
         MessageType::MsgAppend => {
-            let has_room = member.room.has_room_to_follow(message.get_entries(), shared);
+            let has_room = member.room.has_room_to_follow(message.get_entries(), env);
             if !has_room {
-                member.room.note_full(shared);
+                member.room.note_full(env);
             }
             has_room
         }
@@ -180,7 +232,7 @@ fn accepts(member: &mut RaftMember, message: &Message, shared: &Shared) -> bool 
                     && snapshot::is_valid(stored.machine)
             })
         }
-        _ => !member.lacks_space_for_transfer(message, shared),
+        _ => !member.lacks_space_for_transfer(message, env),
     }
 }
 
@@ -199,14 +251,4 @@ fn find_own_place(member: &RaftMember, message: &mut Message) {
 /// call and cannot be called sends requests for votes.
 fn is_answer(kind: MessageType) -> bool {
     matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse)
-}
-
-/// This log ends before an index that its leader knows it acknowledged. With durability `os` a power cut does that: the
-/// leader is told. With synced entries the disk was rolled back, and the replica is suspended.
-fn on_lost_entries(replica: &mut Replica, from: NodeId, acknowledged: u64, shared: &mut Shared) {
-    let member = &replica.member;
-    if shared.config.sync == SyncMode::Never {
-        return member.reject_acknowledged(from, acknowledged, shared);
-    }
-    suspension::on_entries_lost(replica, from, acknowledged, shared);
 }

@@ -3,44 +3,47 @@
 //! [`Replica`] puts parts together, each of which owns its state and is told by the others' results what it needs:
 //! [`raft_member`] is raft, its log, and who may vote; [`persist`] holds promises back until what they rest on is
 //! synced; [`appends`] carries batches from request to answer; [`barrier`] is the read gate at work; [`lead`] and
-//! [`learners`] are the other members as their leader sees them; [`members`] is how members come and go; [`upkeep`] is
-//! what a leader proposes because time passed, and [`controls`] tracks those entries until they are applied;
-//! [`compact`] fetches compacted files; [`segments`] sees to closed
-//! segments, and [`snapshots`] to those that go; [`room`] says who may still write when the disk fills, and [`full_disk`]
-//! who leads then; [`sleep`] is hibernation; [`divergence`] compares logs between replicas; [`suspension`] withholds
-//! the vote of a rolled-back disk.
+//! [`learners`] are the other members as their leader sees them; [`reassignment`] and [`members`] are how members come
+//! and go; [`upkeep`] is what a leader proposes because time passed, and [`controls`] tracks those entries until they
+//! are applied; [`compact`] runs compaction jobs and [`prefix_transfer`] fetches compacted files; [`segments`] sees to
+//! closed segments, and [`snapshots`] to those that go; [`room`] says who may still write when the disk fills, and
+//! [`full_disk`] who leads then; [`sleep`] is hibernation; [`divergence`] compares logs between replicas;
+//! [`suspension`] withholds the vote of a rolled-back disk.
 //!
 //! What concerns all of them has an order, which stands in one place each: [`turn`] for a turn and a tick, [`role`] for
 //! a change of role, leader or term, [`messages`] for a message, [`apply`] for committed entries, [`open`] and [`stop`]
 //! for the beginning and the end. [`read`] answers questions. Must not: know sockets, threads or clocks. Time comes
-//! with [`Shared`].
+//! with the [`Environment`].
 
 mod appends;
 mod apply;
 mod barrier;
-pub(crate) mod compact;
+mod compact;
 mod controls;
 mod divergence;
-pub(crate) mod full_disk;
+mod full_disk;
 mod incoming_snapshot;
-pub(crate) mod lead;
+mod lead;
 mod learners;
-pub(crate) mod members;
+mod members;
 mod messages;
 mod open;
 mod persist;
+mod prefix_transfer;
 mod raft_member;
 mod read;
+mod reassignment;
 mod role;
 mod room;
-pub(crate) mod segments;
-pub(crate) mod sleep;
-pub(crate) mod snapshots;
+mod segments;
+mod sleep;
+mod sleep_state;
+mod snapshots;
 mod stop;
-pub(crate) mod suspension;
+mod suspension;
 mod transactions;
 mod turn;
-pub(crate) mod upkeep;
+mod upkeep;
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -50,24 +53,22 @@ use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionKey};
 use tokio::sync::oneshot;
 
 use crate::config::TopicSettings;
+use crate::error::ReplicaError;
 use crate::gate::{GateError, GatePass};
-use crate::ids::MemberId;
+use crate::ids::{MemberId, epoch_of};
 use crate::members::Membership;
 use crate::producers::VerificationGuard;
-use crate::shared::Shared;
+use crate::shared::{Environment, Shared, WorkQueues};
 use crate::snapshot::ReplicatedState;
 use crate::waiter::{ParkedWaiters, Waiter};
 use raft_member::RaftMember;
 
 pub use appends::{Acks, AppendReceiver, Appended};
 pub(crate) use appends::{AppendCondition, AppendRequest};
-pub use lead::LeaderChange;
-pub(crate) use messages::on_message;
-pub(crate) use open::open;
-pub use read::{EpochEnd, FollowerProgress, ReadView, Role, TimestampedOffset};
-pub(crate) use role::on_voter_status;
-pub(crate) use stop::{on_removed, stop};
+pub use lead::FollowerProgress;
+pub use read::{EpochEnd, ReadView, Role, TimestampedOffset};
 pub use transactions::{AbortedTransaction, EndMarker, ProducerState};
+pub use upkeep::Cleanup;
 
 /// One replica of a partition: a member of its raft group.
 pub struct Replica {
@@ -84,9 +85,9 @@ pub struct Replica {
     appends: appends::Appends,
     barriers: barrier::ReadBarriers,
     followers: lead::Followers,
-    reassignment: members::Reassignment,
+    reassignment: reassignment::Reassignment,
     controls: controls::Controls,
-    prefix: compact::PrefixTransfer,
+    prefix: prefix_transfer::PrefixTransfer,
     incoming_snapshot: incoming_snapshot::IncomingSnapshot,
     rest: segments::Rest,
     divergence: divergence::Divergence,
@@ -199,9 +200,14 @@ impl Replica {
     }
 
     /// Takes a batch in. It is answered in any case, by its deadline at the latest.
-    pub(crate) fn append(&mut self, request: AppendRequest, shared: &mut Shared) -> AppendReceiver {
+    pub(crate) fn append(
+        &mut self,
+        request: AppendRequest,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) -> AppendReceiver {
         let is_stalled = self.readies.is_stalled();
-        self.appends.append(request, is_stalled, &self.state.producers, &mut self.member, shared)
+        self.appends.append(request, is_stalled, &self.state.producers, &mut self.member, env, queues)
     }
 
     /// Whether a client's batch of a transaction needs the word of its coordinator first: then the guard under which it
@@ -210,9 +216,9 @@ impl Replica {
         &mut self,
         producer: i64,
         epoch: i16,
-        shared: &mut Shared,
+        env: &Environment,
     ) -> Option<VerificationGuard> {
-        self.appends.begin_verification((producer, epoch), &self.state.producers, &self.member, shared)
+        self.appends.begin_verification((producer, epoch), &self.state.producers, &self.member, env)
     }
 
     /// Whether a producer's transaction is open here, or the guard is in force still.
@@ -229,12 +235,32 @@ impl Replica {
     pub(crate) fn enter_gate(
         &mut self,
         deadline_ms: u64,
-        shared: &mut Shared,
+        env: &Environment,
+        queues: &mut WorkQueues,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
         if self.divergence.is_in_conflict() {
-            return barrier::reject(&self.member, shared);
+            return barrier::reject(&self.member, env);
         }
-        self.barriers.enter(deadline_ms, &mut self.member, shared)
+        self.barriers.enter(deadline_ms, &mut self.member, env, queues)
+    }
+
+    /// Starts a leadership transfer to another voter.
+    pub(crate) fn transfer_leader(
+        &mut self,
+        to: NodeId,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) -> Result<(), ReplicaError> {
+        self.followers.transfer_leader(to, &mut self.member, env, queues)
+    }
+
+    /// Starts a leadership transfer to the live voter that is closest to the log end.
+    pub(crate) fn step_down(
+        &mut self,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) -> Result<(), ReplicaError> {
+        self.followers.step_down(&mut self.member, env, queues)
     }
 
     pub(crate) fn park(&mut self, waiter: &Arc<Waiter>) -> bool {
@@ -253,17 +279,23 @@ impl Replica {
         self.settings = settings;
         if !self.member.is_stopped() {
             self.settle_appends();
-            self.followers.announce(self.settings.replica_lag_max_ms, &self.member, shared);
+            self.announce_isr(shared);
         }
     }
 
     pub(crate) fn set_log_config(&mut self, config: Arc<LogConfig>, shared: &mut Shared) {
-        let config = shared.config.sync.log_config(config);
+        let config = shared.env.config.sync.log_config(config);
         if !self.member.is_stopped()
             && let Err(error) = self.member.log_mut().set_config(config)
         {
-            segments::stop_after(self, "cannot apply log settings", &error, shared);
+            self.stop_after("cannot apply log settings", &error, shared);
         }
+    }
+
+    /// Announces the ISR of a confirmed leader if it has changed.
+    fn announce_isr(&mut self, shared: &mut Shared) {
+        let Shared { env, outbox, queues } = shared;
+        self.followers.announce(self.settings.replica_lag_max_ms, &self.member, env, outbox, queues);
     }
 
     /// Members that must hold an `acks=all` batch: never more than there are, so that a topic with one replica can be
@@ -277,9 +309,4 @@ impl Replica {
         let required = self.required_in_sync();
         self.appends.settle(required, &self.member);
     }
-}
-
-/// Kafka's epoch field holds 31 bits. A group that lived through that many elections stops instead of lying.
-fn epoch_of(term: Term) -> LeaderEpoch {
-    LeaderEpoch(i32::try_from(term.0).expect("a raft term fits Kafka's 31-bit leader epoch"))
 }

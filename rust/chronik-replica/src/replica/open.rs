@@ -8,14 +8,14 @@ use raft::{Config, RawNode, ReadOnlyOption};
 use super::Replica;
 use super::appends::Appends;
 use super::barrier::ReadBarriers;
-use super::compact::{self, PrefixTransfer};
 use super::controls::Controls;
 use super::divergence::Divergence;
 use super::incoming_snapshot::IncomingSnapshot;
 use super::lead::Followers;
-use super::members::Reassignment;
 use super::persist::Readies;
+use super::prefix_transfer::PrefixTransfer;
 use super::raft_member::{MemberSpec, RaftMember};
+use super::reassignment::Reassignment;
 use super::role::Leadership;
 use super::segments::{self, Rest};
 use super::snapshots;
@@ -27,89 +27,92 @@ use crate::ids::{MemberId, raft_id};
 use crate::limits;
 use crate::members::Members;
 use crate::producers::Producers;
-use crate::shared::Shared;
+use crate::shared::{Environment, WorkQueues};
 use crate::snapshot::{ReplicatedState, RestoreError};
 use crate::storage::{LogStorage, term_of};
 use crate::waiter::ParkedWaiters;
 
-/// Starts raft on the log of `spec`. The designated voter campaigns at once.
-pub(crate) fn open(
-    spec: ReplicaSpec,
-    opened: Result<PartitionLog, ReplicaError>,
-    shared: &mut Shared,
-) -> Result<Replica, ReplicaError> {
-    check(&spec, shared)?;
-    let key = spec.key;
-    let log_error = |source| ReplicaError::Log { key, source };
-    count_repairs(&opened, &shared.counters);
-    let mut log = opened?;
-    // The settings may have changed while the log was read.
-    log.set_config(shared.config.sync.log_config(spec.log)).map_err(log_error)?;
-    let mut state = ReplicatedState { machine: spec.machine, ..ReplicatedState::default() };
-    let mut members = Members::of(spec.voters.iter().copied().map(MemberId::initial));
-    let mut applied = Index::ZERO;
-    let mut checksum = LogChecksum::empty();
-    if let Some(stored) = log.newest_snapshot().map_err(log_error)? {
-        let restored = state.restore(stored.machine).map_err(|error| restore_error(key, error))?;
-        checksum = LogChecksum::restored(stored.index, restored);
-        members =
-            Members::decode(stored.conf_state).map_err(|source| ReplicaError::Snapshot { key, source })?;
-        applied = stored.index;
-        // The log start is written without a sync: a crash may have taken it back to before the snapshot, and
-        // the entry that moved it is not replayed any more.
-        log.set_log_start(stored.log_start).map_err(log_error)?;
+impl Replica {
+    /// Starts raft on the log of `spec`. The designated voter campaigns at once.
+    pub(crate) fn open(
+        spec: ReplicaSpec,
+        opened: Result<PartitionLog, ReplicaError>,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) -> Result<Replica, ReplicaError> {
+        check(&spec, env)?;
+        let key = spec.key;
+        let log_error = |source| ReplicaError::Log { key, source };
+        count_repairs(&opened, &env.counters);
+        let mut log = opened?;
+        // The settings may have changed while the log was read.
+        log.set_config(env.config.sync.log_config(spec.log)).map_err(log_error)?;
+        let mut state = ReplicatedState { machine: spec.machine, ..ReplicatedState::default() };
+        let mut members = Members::of(spec.voters.iter().copied().map(MemberId::initial));
+        let mut applied = Index::ZERO;
+        let mut checksum = LogChecksum::empty();
+        if let Some(stored) = log.newest_snapshot().map_err(log_error)? {
+            let restored = state.restore(stored.machine).map_err(|error| restore_error(key, error))?;
+            checksum = LogChecksum::restored(stored.index, restored);
+            members = Members::decode(stored.conf_state)
+                .map_err(|source| ReplicaError::Snapshot { key, source })?;
+            applied = stored.index;
+            // The log start is written without a sync: a crash may have taken it back to before the snapshot, and
+            // the entry that moved it is not replayed any more.
+            log.set_log_start(stored.log_start).map_err(log_error)?;
+        }
+        if planted(Mutant::ProducersNotReplayed) && state.machine.is_none() {
+            applied = applied.max(log.hard_state().commit);
+            state.producers = Producers::forgetful();
+        }
+        let applied_term = term_of(&log, applied).map_err(log_error)?;
+        let high_watermark = log.offset_after_index(applied).map_err(log_error)?;
+        let node = env.config.node;
+        let successor = spec.successor.map(|generation| raft_id(MemberId { node, generation }));
+        let named = raft_id(MemberId { node, generation: spec.generation });
+        // A disk that its group took in place of a lost one is that member since.
+        let admitted = successor.filter(|successor| *successor != named && members.contains(*successor));
+        let voter_status = if admitted.is_some() { Some(VoterStatus::Voter) } else { spec.voter_status };
+        let raw = start_raft(LogStorage::new(log, members), admitted.unwrap_or(named), applied, env)
+            .map_err(|error| ReplicaError::InvalidSpec { key, reason: error.to_string() })?;
+        let has_machine = state.machine.is_some();
+        let member =
+            MemberSpec { key, node, successor, voter_status, applied, applied_term, checksum, has_machine };
+        let mut member = RaftMember::new(member, raw, env);
+        let mut replica = Replica {
+            state,
+            high_watermark,
+            settings: spec.settings,
+            dir: spec.dir,
+            designated: spec.designated == node && spec.generation == 0,
+            seen: Leadership::at_start(&member),
+            readies: Readies::default(),
+            appends: Appends::default(),
+            barriers: ReadBarriers::new(env.config.round_timeout_ms()),
+            followers: Followers::default(),
+            reassignment: Reassignment::default(),
+            controls: Controls::default(),
+            prefix: PrefixTransfer::default(),
+            incoming_snapshot: IncomingSnapshot::default(),
+            rest: Rest::begin(&mut member, env),
+            divergence: Divergence::default(),
+            parked: ParkedWaiters::default(),
+            unwritten_log_start: None,
+            stop_notices_left: 0,
+            member,
+        };
+        env.counters.replicas_opened.increment();
+        queues.awake.insert(key);
+        replica.request_compaction_job(queues);
+        segments::want_job(&replica.member, queues);
+        snapshots::resume(&mut replica.member, env, queues).map_err(log_error)?;
+        replica.readies.sync_what_was_read(&mut replica.member, env, queues).map_err(log_error)?;
+        if replica.designated || replica.member.is_sole_voter() {
+            replica.member.campaign(env, queues);
+        }
+        replica.member.mark_dirty(queues);
+        Ok(replica)
     }
-    if planted(Mutant::ProducersNotReplayed) && state.machine.is_none() {
-        applied = applied.max(log.hard_state().commit);
-        state.producers = Producers::forgetful();
-    }
-    let applied_term = term_of(&log, applied).map_err(log_error)?;
-    let high_watermark = log.offset_after_index(applied).map_err(log_error)?;
-    let node = shared.config.node;
-    let successor = spec.successor.map(|generation| raft_id(MemberId { node, generation }));
-    let named = raft_id(MemberId { node, generation: spec.generation });
-    // A disk that its group took in place of a lost one is that member since.
-    let admitted = successor.filter(|successor| *successor != named && members.contains(*successor));
-    let voter_status = if admitted.is_some() { Some(VoterStatus::Voter) } else { spec.voter_status };
-    let raw = start_raft(LogStorage::new(log, members), admitted.unwrap_or(named), applied, shared)
-        .map_err(|error| ReplicaError::InvalidSpec { key, reason: error.to_string() })?;
-    let has_machine = state.machine.is_some();
-    let member =
-        MemberSpec { key, node, successor, voter_status, applied, applied_term, checksum, has_machine };
-    let mut member = RaftMember::new(member, raw, shared);
-    let mut replica = Replica {
-        state,
-        high_watermark,
-        settings: spec.settings,
-        dir: spec.dir,
-        designated: spec.designated == node && spec.generation == 0,
-        seen: Leadership::at_start(&member),
-        readies: Readies::default(),
-        appends: Appends::default(),
-        barriers: ReadBarriers::new(shared.config.round_timeout_ms()),
-        followers: Followers::default(),
-        reassignment: Reassignment::default(),
-        controls: Controls::default(),
-        prefix: PrefixTransfer::default(),
-        incoming_snapshot: IncomingSnapshot::default(),
-        rest: Rest::begin(&mut member, shared),
-        divergence: Divergence::default(),
-        parked: ParkedWaiters::default(),
-        unwritten_log_start: None,
-        stop_notices_left: 0,
-        member,
-    };
-    shared.counters.replicas_opened.increment();
-    shared.awake.insert(key);
-    compact::want_job(&replica, shared);
-    segments::want_job(&replica.member, shared);
-    snapshots::resume(&mut replica.member, shared).map_err(log_error)?;
-    replica.readies.sync_what_was_read(&mut replica.member, shared).map_err(log_error)?;
-    if replica.designated || replica.member.is_sole_voter() {
-        replica.member.campaign(shared);
-    }
-    replica.member.mark_dirty(shared);
-    Ok(replica)
 }
 
 fn count_repairs(opened: &Result<PartitionLog, ReplicaError>, counters: &ReplicaCounters) {
@@ -127,8 +130,8 @@ fn count_repairs(opened: &Result<PartitionLog, ReplicaError>, counters: &Replica
     }
 }
 
-fn check(spec: &ReplicaSpec, shared: &Shared) -> Result<(), ReplicaError> {
-    let node = shared.config.node;
+fn check(spec: &ReplicaSpec, env: &Environment) -> Result<(), ReplicaError> {
+    let node = env.config.node;
     let mut sorted = spec.voters.clone();
     sorted.sort_unstable();
     sorted.dedup();
@@ -150,12 +153,12 @@ fn start_raft(
     store: LogStorage,
     own: u64,
     applied: Index,
-    shared: &Shared,
+    env: &Environment,
 ) -> raft::Result<RawNode<LogStorage>> {
     let mut config = Config {
         id: own,
-        election_tick: shared.config.election_ticks,
-        heartbeat_tick: shared.config.heartbeat_ticks,
+        election_tick: env.config.election_ticks,
+        heartbeat_tick: env.config.heartbeat_ticks,
         applied: applied.0,
         max_size_per_msg: limits::APPEND_MESSAGE_BYTES_MAX,
         max_inflight_msgs: limits::APPEND_MESSAGES_IN_FLIGHT_MAX,
@@ -170,7 +173,7 @@ fn start_raft(
     if planted(Mutant::LeaseReads) {
         config.read_only_option = ReadOnlyOption::LeaseBased;
     }
-    let mut raw = RawNode::new(&config, store, &shared.logger)?;
+    let mut raw = RawNode::new(&config, store, &env.logger)?;
     // Raft sets aside two kilobytes per peer for its window of messages in flight. Idle groups are many.
     raw.raft.maybe_free_inflight_buffers();
     Ok(raw)

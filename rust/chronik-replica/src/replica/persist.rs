@@ -16,7 +16,7 @@ use super::room::is_disk_full;
 use crate::config::SyncMode;
 use crate::entry;
 use crate::limits;
-use crate::shared::Shared;
+use crate::shared::{Environment, Outbox, WorkQueues};
 
 /// A ready that is written and waits for its sync.
 #[derive(Debug)]
@@ -71,12 +71,13 @@ impl Readies {
     pub(super) fn sync_what_was_read(
         &mut self,
         member: &mut RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        queues: &mut WorkQueues,
     ) -> Result<(), LogError> {
-        if member.log().dirty() && shared.config.sync != SyncMode::Inline {
+        if member.log().dirty() && env.config.sync != SyncMode::Inline {
             self.unsynced.push_back(Unsynced { number: 0, needs_sync: true, messages: Vec::new() });
         }
-        sync_promise(member, shared)
+        sync_promise(member, env, queues)
     }
 
     /// Tells raft that a ready is written, and syncs it or leaves it to the next sync job.
@@ -87,14 +88,16 @@ impl Readies {
         &mut self,
         mut ready: Ready,
         member: &mut RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        outbox: &mut Outbox,
+        queues: &mut WorkQueues,
     ) -> Result<(), LogError> {
         let number = ready.number();
         let installed = (!ready.snapshot().is_empty()).then(|| ready.snapshot().get_metadata().index);
         let mut messages = ready.take_persisted_messages();
         if chronik_mutants::AVAILABLE {
             let (early, kept) = messages.into_iter().partition(leaves_early);
-            member.send_all(early, shared);
+            member.send_all(early, env, outbox);
             messages = kept;
         }
         // A log that never syncs (durability `os`) is never dirty: written is persisted there.
@@ -104,18 +107,18 @@ impl Readies {
         }
         member.on_written(ready);
         self.unsynced.push_back(Unsynced { number, needs_sync, messages });
-        let inline = shared.config.sync == SyncMode::Inline || installed.is_some();
+        let inline = env.config.sync == SyncMode::Inline || installed.is_some();
         if inline && member.log().dirty() {
-            member.log_mut().sync_now().inspect_err(|_| shared.counters.sync_failures.increment())?;
-            shared.counters.syncs.increment();
+            member.log_mut().sync_now().inspect_err(|_| env.counters.sync_failures.increment())?;
+            env.counters.syncs.increment();
         }
-        if inline || shared.config.sync == SyncMode::Never {
-            self.on_persisted(number, member, shared);
+        if inline || env.config.sync == SyncMode::Never {
+            self.on_persisted(number, member, env, outbox);
         } else {
             if member.log().dirty() {
-                shared.unsynced.insert(member.key());
+                queues.unsynced.insert(member.key());
             }
-            self.release(member, shared);
+            self.release(member, env, outbox);
         }
         if let Some(index) = installed {
             member.advance_apply(Index(index));
@@ -124,22 +127,22 @@ impl Readies {
     }
 
     /// Everything up to ready `number` is durable.
-    fn on_persisted(&mut self, number: u64, member: &mut RaftMember, shared: &mut Shared) {
+    fn on_persisted(&mut self, number: u64, member: &mut RaftMember, env: &Environment, outbox: &mut Outbox) {
         for unsynced in &mut self.unsynced {
             if unsynced.number <= number {
                 unsynced.needs_sync = false;
             }
         }
-        self.release(member, shared);
+        self.release(member, env, outbox);
     }
 
     /// Lets go of the promises at the front that wait for nothing.
-    fn release(&mut self, member: &mut RaftMember, shared: &mut Shared) {
+    fn release(&mut self, member: &mut RaftMember, env: &Environment, outbox: &mut Outbox) {
         let mut newest = None;
         while self.unsynced.front().is_some_and(|unsynced| !unsynced.needs_sync) {
             let Some(unsynced) = self.unsynced.pop_front() else { break };
             newest = Some(unsynced.number);
-            member.send_all(unsynced.messages, shared);
+            member.send_all(unsynced.messages, env, outbox);
         }
         if let Some(number) = newest {
             member.on_persisted(number);
@@ -154,24 +157,35 @@ impl Readies {
     }
 
     /// The sync in flight has ended well.
-    pub(super) fn on_synced(&mut self, done: SyncDone, member: &mut RaftMember, shared: &mut Shared) {
+    pub(super) fn on_synced(
+        &mut self,
+        done: SyncDone,
+        member: &mut RaftMember,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) {
         member.log_mut().on_synced(done);
-        shared.counters.syncs.increment();
+        env.counters.syncs.increment();
         if let Some(number) = self.syncing.take() {
-            self.on_persisted(number, member, shared);
+            self.on_persisted(number, member, env, outbox);
         }
     }
 }
 
 /// Writes a ready's entries and hard state, in this order.
-pub(super) fn write(ready: &Ready, member: &mut RaftMember, shared: &mut Shared) -> Result<(), LogError> {
+pub(super) fn write(
+    ready: &Ready,
+    member: &mut RaftMember,
+    env: &Environment,
+    outbox: &mut Outbox,
+) -> Result<(), LogError> {
     if !ready.entries().is_empty() {
         let entries: Vec<_> = ready.entries().iter().map(entry::to_log).collect();
         let replaces = entries.first().is_some_and(|first| first.index <= member.log().last_index());
         member.log_mut().append(&entries)?;
-        shared.counters.log_truncations.add(u64::from(replaces));
-        member.room.note_written(shared);
-        shared.disk_activity.has_written = true;
+        env.counters.log_truncations.add(u64::from(replaces));
+        member.room.note_written(env);
+        outbox.disk_activity.has_written = true;
         if entries.iter().any(|entry| entry.kind == EntryKind::Batch) {
             // That is how a follower learns of it.
             member.sleep.note_use();
@@ -225,15 +239,19 @@ pub(super) fn write_commit(member: &mut RaftMember) -> Result<(), LogError> {
 }
 
 /// Syncs what was promised outside a ready, or leaves it to the next sync job.
-pub(super) fn sync_promise(member: &mut RaftMember, shared: &mut Shared) -> Result<(), LogError> {
+pub(super) fn sync_promise(
+    member: &mut RaftMember,
+    env: &Environment,
+    queues: &mut WorkQueues,
+) -> Result<(), LogError> {
     if !member.log().dirty() {
         return Ok(());
     }
-    if shared.config.sync != SyncMode::Inline {
-        shared.unsynced.insert(member.key());
+    if env.config.sync != SyncMode::Inline {
+        queues.unsynced.insert(member.key());
         return Ok(());
     }
-    member.log_mut().sync_now().inspect_err(|_| shared.counters.sync_failures.increment())
+    member.log_mut().sync_now().inspect_err(|_| env.counters.sync_failures.increment())
 }
 
 /// The planted bugs that let a promise leave before its sync.

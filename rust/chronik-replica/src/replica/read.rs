@@ -8,10 +8,13 @@ use chronik_mutants::{Mutant, planted};
 use chronik_wire::batch::{assert_readable, empty_marker_as_data};
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 
-use super::{AbortedTransaction, ProducerState, Replica, epoch_of};
+use super::Replica;
+use super::lead::FollowerProgress;
+use super::transactions::{AbortedTransaction, ProducerState};
 use crate::config::TopicSettings;
 use crate::error::ReadError;
-use crate::shared::Shared;
+use crate::ids::epoch_of;
+use crate::shared::Environment;
 
 /// What a replica is to its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,24 +54,6 @@ pub struct ReadView {
     pub followers: Vec<FollowerProgress>,
 }
 
-/// A member as its leader sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FollowerProgress {
-    /// The member's node.
-    pub node: NodeId,
-    /// The last entry it is known to hold.
-    pub matched: Index,
-    /// Entries of the leader's log it is not known to hold.
-    pub lag_entries: u64,
-    /// Heard within an election timeout and its node is not known to be down.
-    pub active: bool,
-    /// Counts for `min.insync.replicas`.
-    pub in_sync: bool,
-    /// How long ago it was heard and how long ago it certainly held everything, in milliseconds, where the leader
-    /// keeps account of it.
-    pub silence_and_lag_ms: Option<(u64, u64)>,
-}
-
 /// The first batch at or after a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampedOffset {
@@ -88,12 +73,12 @@ pub struct EpochEnd {
 }
 
 impl Replica {
-    pub(crate) fn view(&self, shared: &Shared) -> ReadView {
+    pub(crate) fn view(&self, env: &Environment) -> ReadView {
         let leads = self.leads();
         let lag_max_ms = self.settings.replica_lag_max_ms;
         let (followers, in_sync) = if leads {
-            let in_sync = self.followers.members_in_sync(lag_max_ms, &self.member, shared.now_ms);
-            (self.followers.progress(lag_max_ms, &self.member, shared), in_sync)
+            let in_sync = self.followers.members_in_sync(lag_max_ms, &self.member, env.now_ms);
+            (self.followers.progress(lag_max_ms, &self.member, env), in_sync)
         } else {
             Default::default()
         };

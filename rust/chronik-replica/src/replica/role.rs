@@ -12,7 +12,7 @@ use super::controls::Controls;
 use super::lead::tell;
 use super::raft_member::RaftMember;
 use crate::producers::AbortedTransactions;
-use crate::shared::Shared;
+use crate::shared::{Environment, Shared, WorkQueues};
 
 /// Role, leader and term as the last turn saw them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,73 +29,81 @@ impl Leadership {
     }
 }
 
-/// Compares role, leader and term with the last turn's, and ends what belonged to the past.
-pub(super) fn observe(replica: &mut Replica, shared: &mut Shared) {
-    let member = &replica.member;
-    let now = Leadership { leads: member.leads(), leader: member.leader(), term: member.term() };
-    let before = std::mem::replace(&mut replica.seen, now);
-    if now == before {
-        return;
+impl Replica {
+    /// Compares role, leader and term with the last turn's, and ends what belonged to the past.
+    pub(super) fn observe_leadership(&mut self, shared: &mut Shared) {
+        let member = &self.member;
+        let now = Leadership { leads: member.leads(), leader: member.leader(), term: member.term() };
+        let before = std::mem::replace(&mut self.seen, now);
+        if now == before {
+            return;
+        }
+        self.barriers.on_leader_change(member, &shared.env, &mut shared.outbox);
+        let lost = before.leads && (!now.leads || now.term != before.term);
+        let gained = now.leads && (!before.leads || now.term != before.term);
+        if lost {
+            shared.env.counters.leaderships_lost.increment();
+            shared.env.counters.reads_at_deposed_leader.add(self.barriers.waiting() as u64);
+            self.end_leadership(now.leader, shared);
+        }
+        if gained {
+            shared.env.counters.elections_won.increment();
+            self.begin_leadership(&shared.env);
+        }
+        if now.leader.is_some() {
+            self.member.end_hurry();
+        }
+        self.member.wake_up(&shared.env, &mut shared.queues);
+        self.wake_parked();
     }
-    replica.barriers.on_leader_change(member, shared);
-    let lost = before.leads && (!now.leads || now.term != before.term);
-    let gained = now.leads && (!before.leads || now.term != before.term);
-    if lost {
-        shared.counters.leaderships_lost.increment();
-        shared.counters.reads_at_deposed_leader.add(replica.barriers.waiting() as u64);
-        end_leadership(replica, now.leader, shared);
-    }
-    if gained {
-        shared.counters.elections_won.increment();
-        begin_leadership(replica, shared);
-    }
-    if now.leader.is_some() {
-        replica.member.end_hurry();
-    }
-    replica.member.wake_up(shared);
-    replica.wake_parked();
-}
 
-fn begin_leadership(replica: &mut Replica, shared: &Shared) {
-    replica.appends.begin_leadership(leader_log_end(replica));
-    if planted(Mutant::AbortedListLost) {
-        replica.state.aborted = AbortedTransactions::default();
+    fn begin_leadership(&mut self, env: &Environment) {
+        self.appends.begin_leadership(self.leader_log_end());
+        if planted(Mutant::AbortedListLost) {
+            self.state.aborted = AbortedTransactions::default();
+        }
+        self.forget_leadership();
+        self.followers.begin_leadership(&self.member, env);
     }
-    forget_leadership(replica);
-    replica.followers.begin_leadership(&replica.member, shared);
-}
 
-/// The offset after the last entry, the uncommitted tail included. A new leader's log is written to the end:
-/// raft lets nobody lead whose entries are not persisted.
-fn leader_log_end(replica: &Replica) -> Offset {
-    if planted(Mutant::OffsetsFromApplied) { replica.high_watermark } else { replica.log().log_end() }
-}
-
-fn end_leadership(replica: &mut Replica, hint: Option<NodeId>, shared: &mut Shared) {
-    replica.appends.end_leadership(hint, &replica.state.producers, shared);
-    replica.followers.end_leadership();
-    forget_leadership(replica);
-    let member = &replica.member;
-    shared.adding_members.release(member.key());
-    shared.catch_up.forget(member.key());
-    tell(hint.filter(|leader| *leader != member.node()), Vec::new(), member, shared);
-}
-
-/// What a leader had under way is nobody's.
-fn forget_leadership(replica: &mut Replica) {
-    replica.controls = Controls::default();
-    replica.reassignment.on_leader_change();
-    replica.divergence.on_leader_change();
-    replica.member.forget_snapshots();
-    replica.member.forget_space_reports();
-}
-
-/// The node's voter status changed. A group that has never had a leader waits for its designated one.
-pub(crate) fn on_voter_status(replica: &mut Replica, shared: &mut Shared) {
-    let Replica { member, designated, .. } = replica;
-    let is_untouched = member.term() == Term(0) && member.log().last_index() == Index::ZERO;
-    if !member.is_stopped() && *designated && is_untouched {
-        member.campaign(shared);
+    /// The offset after the last entry, the uncommitted tail included. A new leader's log is written to the end:
+    /// raft lets nobody lead whose entries are not persisted.
+    fn leader_log_end(&self) -> Offset {
+        if planted(Mutant::OffsetsFromApplied) { self.high_watermark } else { self.log().log_end() }
     }
-    member.wake_up(shared);
+
+    fn end_leadership(&mut self, hint: Option<NodeId>, shared: &mut Shared) {
+        self.appends.end_leadership(hint, &self.state.producers, &shared.env);
+        self.followers.end_leadership();
+        self.forget_leadership();
+        let member = &self.member;
+        shared.queues.adding_members.release(member.key());
+        shared.queues.catch_up.forget(member.key());
+        tell(
+            hint.filter(|leader| *leader != member.node()),
+            Vec::new(),
+            member,
+            &mut shared.outbox,
+            &mut shared.queues,
+        );
+    }
+
+    /// What a leader had under way is nobody's.
+    fn forget_leadership(&mut self) {
+        self.controls = Controls::default();
+        self.reassignment.on_leader_change();
+        self.divergence.on_leader_change();
+        self.member.forget_snapshots();
+        self.member.forget_space_reports();
+    }
+
+    /// The node's voter status changed. A group that has never had a leader waits for its designated one.
+    pub(crate) fn on_voter_status(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        let Replica { member, designated, .. } = self;
+        let is_untouched = member.term() == Term(0) && member.log().last_index() == Index::ZERO;
+        if !member.is_stopped() && *designated && is_untouched {
+            member.campaign(env, queues);
+        }
+        member.wake_up(env, queues);
+    }
 }

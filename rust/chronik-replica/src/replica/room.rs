@@ -7,7 +7,7 @@ use raft::eraftpb::Entry;
 use crate::disk_space::DiskSpace;
 use crate::entry;
 use crate::limits;
-use crate::shared::Shared;
+use crate::shared::Environment;
 
 /// What one replica may take of the disk.
 #[derive(Debug)]
@@ -33,76 +33,76 @@ impl DiskRoom {
     }
 
     /// The disk space as far as it matters to this group: an ordinary partition cannot use the reserve anyway.
-    pub(super) fn space(&self, shared: &Shared) -> DiskSpace {
-        let space = shared.disk_space.space();
+    pub(super) fn space(&self, env: &Environment) -> DiskSpace {
+        let space = env.disk_space.space();
         if self.has_machine { space } else { space.max(DiskSpace::Full) }
     }
 
     /// The same, for a response to the leader.
-    pub(super) fn report_space(&mut self, shared: &Shared) -> DiskSpace {
-        self.reported = self.space(shared);
+    pub(super) fn report_space(&mut self, env: &Environment) -> DiskSpace {
+        self.reported = self.space(env);
         self.reported
     }
 
-    pub(super) fn is_space_reported(&self, shared: &Shared) -> bool {
-        self.reported == self.space(shared)
+    pub(super) fn is_space_reported(&self, env: &Environment) -> bool {
+        self.reported == self.space(env)
     }
 
     /// Whether a leader may append `bytes` of records.
-    pub(super) fn has_room_to_append(&self, bytes: usize, shared: &Shared) -> bool {
-        shared.has_room(bytes, self.reserve_bytes(shared)) || self.may_use_reserved(bytes, false, shared)
+    pub(super) fn has_room_to_append(&self, bytes: usize, env: &Environment) -> bool {
+        env.has_room(bytes, self.reserve_bytes(env)) || self.may_use_reserved(bytes, false, env)
     }
 
     /// Whether a member may write what its leader sends. It goes nearer to the end than the leader does, so that what
     /// is appended anywhere has room here.
-    pub(super) fn has_room_to_follow(&self, entries: &[Entry], shared: &Shared) -> bool {
+    pub(super) fn has_room_to_follow(&self, entries: &[Entry], env: &Environment) -> bool {
         let bytes = data_bytes(entries);
         let helps = entries.iter().all(helps);
-        let reserve_bytes = if helps { 0 } else { self.reserve_bytes(shared) / 2 };
-        bytes == 0 || shared.has_room(bytes, reserve_bytes) || self.may_use_reserved(bytes, helps, shared)
+        let reserve_bytes = if helps { 0 } else { self.reserve_bytes(env) / 2 };
+        bytes == 0 || env.has_room(bytes, reserve_bytes) || self.may_use_reserved(bytes, helps, env)
     }
 
     /// Whether a member may write a piece of a file that it is sent.
-    pub(super) fn has_room_for_piece(&self, bytes: usize, shared: &Shared) -> bool {
-        shared.has_room(bytes, self.reserve_bytes(shared) / 2)
+    pub(super) fn has_room_for_piece(&self, bytes: usize, env: &Environment) -> bool {
+        env.has_room(bytes, self.reserve_bytes(env) / 2)
     }
 
     /// Whether the space that is set aside has `bytes` for this group. Coordinators get half of it, and entries that
     /// help another quarter; the rest is the metadata's.
-    fn may_use_reserved(&self, bytes: usize, helps: bool, shared: &Shared) -> bool {
+    fn may_use_reserved(&self, bytes: usize, helps: bool, env: &Environment) -> bool {
         let kept_bytes = match (self.is_metadata, helps, self.has_machine) {
             (true, _, _) => 0,
             (_, true, _) => limits::SPACE_SET_ASIDE_BYTES / 4,
             (_, _, true) => limits::SPACE_SET_ASIDE_BYTES / 2,
             _ => return false,
         };
-        shared.disk.reserved_bytes() > kept_bytes + bytes as u64
+        env.disk.reserved_bytes() > kept_bytes + bytes as u64
     }
 
     /// The disk did not take these entries. True if it has been given room for another try, which must follow at once.
-    pub(super) fn make_room(&self, entries: &[Entry], error: &LogError, shared: &Shared) -> bool {
+    pub(super) fn make_room(&self, entries: &[Entry], error: &LogError, env: &Environment) -> bool {
         let bytes = data_bytes(entries);
         matches!(error, LogError::DiskFull { shortage: Shortage::Space | Shortage::Quota, .. })
-            && self.may_use_reserved(bytes, entries.iter().all(helps), shared)
-            && shared.disk.release_reserved(bytes as u64 + limits::SPACE_RELEASED_BYTES_MIN)
+            && self.may_use_reserved(bytes, entries.iter().all(helps), env)
+            && env.disk.release_reserved(bytes as u64 + limits::SPACE_RELEASED_BYTES_MIN)
     }
 
     /// Free bytes that appends leave.
-    fn reserve_bytes(&self, shared: &Shared) -> u64 {
-        let reserve_bytes = shared.config.disk_reserve_bytes;
+    fn reserve_bytes(&self, env: &Environment) -> u64 {
+        let reserve_bytes = env.config.disk_reserve_bytes;
         if self.has_machine { reserve_bytes / limits::DISK_RESERVE_PARTS } else { reserve_bytes }
     }
 
     /// The disk is full: what this replica wanted of it has to wait or is refused.
-    pub(super) fn note_full(&mut self, shared: &Shared) {
-        shared.counters.disk_full_refusals.increment();
+    pub(super) fn note_full(&mut self, env: &Environment) {
+        env.counters.disk_full_refusals.increment();
         self.met_full_disk = true;
     }
 
     /// Entries were written.
-    pub(super) fn note_written(&mut self, shared: &Shared) {
+    pub(super) fn note_written(&mut self, env: &Environment) {
         if std::mem::take(&mut self.met_full_disk) {
-            shared.counters.disk_full_recoveries.increment();
+            env.counters.disk_full_recoveries.increment();
         }
     }
 

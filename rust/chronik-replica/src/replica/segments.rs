@@ -6,11 +6,11 @@ use std::fmt::Display;
 use chronik_log::{Index, LogError, SegmentJob, SegmentReport};
 use chronik_wire::level::Level;
 
+use super::Replica;
 use super::raft_member::RaftMember;
 use super::room::is_disk_full;
-use super::{Replica, apply, snapshots, stop};
 use crate::limits;
-use crate::shared::Shared;
+use crate::shared::{Environment, Shared, WorkQueues};
 
 /// What was written last when the log was last looked at.
 #[derive(Clone, Copy, Debug, Default)]
@@ -21,118 +21,120 @@ pub(super) struct Rest {
 
 impl Rest {
     /// What was there when the log was opened is old enough.
-    pub(super) fn begin(member: &mut RaftMember, shared: &Shared) -> Rest {
+    pub(super) fn begin(member: &mut RaftMember, env: &Environment) -> Rest {
         let opened_at = member.log().last_index();
         member.log_mut().rest_behind(opened_at);
-        Rest { last_index: opened_at, since_ms: shared.now_ms }
+        Rest { last_index: opened_at, since_ms: env.now_ms }
     }
 }
 
-/// Index files wait until nobody writes, and in a log that does not sync until the operating system has written the
-/// segments by itself.
-pub(super) fn look_at_rest(replica: &mut Replica, shared: &mut Shared) {
-    let rested_ms = shared.now_ms.saturating_sub(replica.rest.since_ms);
-    if rested_ms >= limits::REST_MS {
-        let last_index = replica.log().last_index();
-        let rested = std::mem::replace(&mut replica.rest, Rest { last_index, since_ms: shared.now_ms });
-        replica.member.log_mut().rest_behind(rested.last_index);
-        want_job(&replica.member, shared);
+impl Replica {
+    /// Index files wait until nobody writes, and in a log that does not sync until the operating system has written the
+    /// segments by itself.
+    pub(super) fn look_at_rest(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        let rested_ms = env.now_ms.saturating_sub(self.rest.since_ms);
+        if rested_ms >= limits::REST_MS {
+            let last_index = self.log().last_index();
+            let rested = std::mem::replace(&mut self.rest, Rest { last_index, since_ms: env.now_ms });
+            self.member.log_mut().rest_behind(rested.last_index);
+            want_job(&self.member, queues);
+        }
+    }
+
+    /// The next thing to do.
+    pub(crate) fn take_segment_job(&self, level: Level) -> Option<SegmentJob> {
+        let mut job = self.log().begin_segment_job().filter(|_| !self.member.is_stopped())?;
+        if job.wants_state() && self.applied() > Index::ZERO {
+            job.store_state(self.snapshot(level));
+        }
+        Some(job)
+    }
+
+    /// Writes the index files that the log lacks, at once, as far as `goes_on` lets it: each may have to sync its
+    /// segment.
+    pub(crate) fn index_log(&mut self, goes_on: &dyn Fn() -> bool, shared: &mut Shared) {
+        self.run_snapshot_jobs(shared);
+        if self.member.is_stopped() {
+            return;
+        }
+        self.member.log_mut().rest_behind(Index(u64::MAX));
+        while goes_on()
+            && let Some(mut job) = self.take_segment_job(shared.env.level).filter(|job| !job.is_check())
+        {
+            let Some(report) = job.step(u64::MAX) else { return };
+            let is_done = report.is_done();
+            self.on_segment_job_done(report, shared);
+            if !is_done {
+                return;
+            }
+            self.run_snapshot_jobs(shared);
+        }
+    }
+
+    /// A job ended. What it could not do for the time being is tried when the log rests again.
+    pub(crate) fn on_segment_job_done(&mut self, report: SegmentReport, shared: &mut Shared) {
+        let member = &mut self.member;
+        if member.is_stopped() {
+            return;
+        }
+        let is_checked = report.is_checked();
+        match member.log_mut().finish_segment_job(report) {
+            Ok(()) => {
+                let counters = &shared.env.counters;
+                if is_checked { &counters.segments_checked } else { &counters.segments_indexed }.increment();
+                want_job(member, &mut shared.queues);
+                self.request_snapshot_job(shared);
+            }
+            Err(error) if is_disk_full(&error) => member.room.note_full(&shared.env),
+            Err(error) if error.is_passing() => {
+                tracing::warn!(key = ?member.key(), node = %member.node(), %error, "segment maintenance postponed");
+            }
+            Err(error) => self.stop_after("maintenance of a closed segment failed", &error, shared),
+        }
+    }
+
+    /// A reader met damage: if it lies in a closed segment, a job makes sure of it.
+    pub(crate) fn recheck_segment(&mut self, file: &str, queues: &mut WorkQueues) {
+        if !self.member.is_stopped() && self.member.log_mut().recheck(file) {
+            queues.closed_segments.insert(self.key());
+        }
+    }
+
+    /// Stops after an error of the log. If a file is corrupt or missing, the replica is to be replaced.
+    pub(super) fn stop_after(&mut self, failure: &str, error: &LogError, shared: &mut Shared) {
+        let reason = format!("{failure}: {error}");
+        if error.corrupt_file().is_some() {
+            self.stop_damaged(&reason, shared);
+        } else {
+            self.stop(reason, shared);
+        }
+    }
+
+    /// Stops for good, since what was promised cannot be read. The next opening reads all of it again.
+    pub(super) fn stop_damaged(&mut self, error: &impl Display, shared: &mut Shared) {
+        if self.member.is_stopped() {
+            return;
+        }
+        shared.env.counters.damage_refusals.increment();
+        let member = &mut self.member;
+        if let Err(error) = member.log_mut().remove_index_files() {
+            tracing::warn!(
+                key = ?member.key(),
+                node = %member.node(),
+                %error,
+                "cannot delete the index files of a corrupt log"
+            );
+        }
+        self.stop(error.to_string(), shared);
+        shared.outbox.damaged.push(self.key());
+        // The broker collects corrupt replicas after a turn.
+        shared.queues.mark_dirty(self.key());
     }
 }
 
 /// Asks for a job, should there be anything to do.
-pub(super) fn want_job(member: &RaftMember, shared: &mut Shared) {
+pub(super) fn want_job(member: &RaftMember, queues: &mut WorkQueues) {
     if !member.is_stopped() && member.log().may_want_segment_job() {
-        shared.closed_segments.insert(member.key());
+        queues.closed_segments.insert(member.key());
     }
-}
-
-/// The next thing to do.
-pub(crate) fn take_job(replica: &Replica, level: Level) -> Option<SegmentJob> {
-    let mut job = replica.log().begin_segment_job().filter(|_| !replica.member.is_stopped())?;
-    if job.wants_state() && replica.applied() > Index::ZERO {
-        job.store_state(apply::snapshot(replica, level));
-    }
-    Some(job)
-}
-
-/// Writes the index files that the log lacks, at once, as far as `goes_on` lets it: each may have to sync its
-/// segment.
-pub(crate) fn index_log(replica: &mut Replica, goes_on: &dyn Fn() -> bool, shared: &mut Shared) {
-    snapshots::run_now(replica, shared);
-    if replica.member.is_stopped() {
-        return;
-    }
-    replica.member.log_mut().rest_behind(Index(u64::MAX));
-    while goes_on()
-        && let Some(mut job) = take_job(replica, shared.level).filter(|job| !job.is_check())
-    {
-        let Some(report) = job.step(u64::MAX) else { return };
-        let is_done = report.is_done();
-        on_done(replica, report, shared);
-        if !is_done {
-            return;
-        }
-        snapshots::run_now(replica, shared);
-    }
-}
-
-/// A job ended. What it could not do for the time being is tried when the log rests again.
-pub(crate) fn on_done(replica: &mut Replica, report: SegmentReport, shared: &mut Shared) {
-    let member = &mut replica.member;
-    if member.is_stopped() {
-        return;
-    }
-    let is_checked = report.is_checked();
-    match member.log_mut().finish_segment_job(report) {
-        Ok(()) => {
-            let counters = &shared.counters;
-            if is_checked { &counters.segments_checked } else { &counters.segments_indexed }.increment();
-            want_job(member, shared);
-            snapshots::want_job(replica, shared);
-        }
-        Err(error) if is_disk_full(&error) => member.room.note_full(shared),
-        Err(error) if error.is_passing() => {
-            tracing::warn!(key = ?member.key(), node = %member.node(), %error, "segment maintenance postponed");
-        }
-        Err(error) => stop_after(replica, "maintenance of a closed segment failed", &error, shared),
-    }
-}
-
-/// A reader met damage: if it lies in a closed segment, a job makes sure of it.
-pub(crate) fn recheck(replica: &mut Replica, file: &str, shared: &mut Shared) {
-    if !replica.member.is_stopped() && replica.member.log_mut().recheck(file) {
-        shared.closed_segments.insert(replica.key());
-    }
-}
-
-/// Stops after an error of the log. If a file is corrupt or missing, the replica is to be replaced.
-pub(super) fn stop_after(replica: &mut Replica, failure: &str, error: &LogError, shared: &mut Shared) {
-    let reason = format!("{failure}: {error}");
-    if error.corrupt_file().is_some() {
-        stop_damaged(replica, &reason, shared);
-    } else {
-        stop(replica, reason, shared);
-    }
-}
-
-/// Stops for good, since what was promised cannot be read. The next opening reads all of it again.
-pub(super) fn stop_damaged(replica: &mut Replica, error: &impl Display, shared: &mut Shared) {
-    if replica.member.is_stopped() {
-        return;
-    }
-    shared.counters.damage_refusals.increment();
-    let member = &mut replica.member;
-    if let Err(error) = member.log_mut().remove_index_files() {
-        tracing::warn!(
-            key = ?member.key(),
-            node = %member.node(),
-            %error,
-            "cannot delete the index files of a corrupt log"
-        );
-    }
-    stop(replica, error.to_string(), shared);
-    shared.damaged.push(replica.key());
-    // The broker collects corrupt replicas after a turn.
-    shared.mark_dirty(replica.key());
 }

@@ -8,232 +8,210 @@ use chronik_log::{Index, Term};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
-use super::{Replica, full_disk};
+use super::Replica;
 use crate::config::VoterStatus;
 use crate::message::ReplicaMessage;
-use crate::shared::Shared;
+use crate::shared::{Environment, Shared, WorkQueues};
 
-/// Whether the group sleeps here, and for how long it has been quiet.
-#[derive(Debug, Default)]
-pub(super) struct SleepState {
-    asleep: bool,
-    quiet_ticks: usize,
-    /// When the first of these ticks came.
-    quiet_since_ms: u64,
-    /// A client has wanted something of the group since it last slept, and may want more.
-    in_use: bool,
-    /// Quiet for long enough: sleeps at the end of the next turn.
-    due: bool,
-}
-
-impl SleepState {
-    pub(super) fn is_asleep(&self) -> bool {
-        self.asleep
+impl Replica {
+    /// A replica's tick: an idle one may miss the next, and a leader counts how long all has been quiet.
+    pub(super) fn tick_sleep(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        if self.is_idle(env) {
+            queues.awake.slow_down(self.key(), &env.config);
+        }
+        if env.config.hibernate_after_ticks == 0 || !self.member.leads() {
+            return;
+        }
+        if !self.is_quiet(env, queues) {
+            return self.member.sleep.end_quiet();
+        }
+        let quiet_ticks = self.member.sleep.count_quiet_tick(env.now_ms);
+        if quiet_ticks >= env.config.hibernate_after_ticks || self.has_nothing_to_wait_for(env) {
+            self.member.sleep.set_due();
+            self.member.mark_dirty(queues);
+        }
     }
 
-    pub(super) fn note_use(&mut self) {
-        self.in_use = true;
+    /// Whether a client has wanted something of the group since it last slept, or it is one of the cluster's own.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.member.sleep.is_in_use() || self.state.machine.is_some()
     }
 
-    pub(super) fn end_quiet(&mut self) {
-        self.quiet_ticks = 0;
+    /// Whether nobody uses this replica, and it has no leader to replace.
+    fn is_idle(&self, env: &Environment) -> bool {
+        !self.is_in_use() && !self.member.leader().is_some_and(|leader| env.down.contains(&leader))
     }
 
-    /// True if the group slept.
-    pub(super) fn wake(&mut self) -> bool {
-        std::mem::take(&mut self.asleep)
+    /// Whether no client has wanted anything of a quiet group, which was only elected or moved, and a heartbeat has
+    /// shown that everybody is there. Thousands may be elected at a time: a host that ticks them all has time for
+    /// nothing else.
+    fn has_nothing_to_wait_for(&self, env: &Environment) -> bool {
+        let (sleep, in_sync) = (&self.member.sleep, &self.followers.in_sync);
+        let quiet_ms = sleep.quiet_ms(env.now_ms);
+        !sleep.is_in_use()
+            && sleep.quiet_ticks() > env.config.heartbeat_ticks
+            && in_sync
+                .iter(self.settings.replica_lag_max_ms, env.now_ms)
+                .all(|node| in_sync.heard_within(node, quiet_ms, env.now_ms))
     }
-}
 
-/// A replica's tick: an idle one may miss the next, and a leader counts how long all has been quiet.
-pub(super) fn tick(replica: &mut Replica, shared: &mut Shared) {
-    if is_idle(replica, shared) {
-        shared.awake.slow_down(replica.key(), &shared.config);
+    /// The end of a turn: the word to sleep follows the turn's own messages, else it would be taken back by them.
+    pub(super) fn fall_asleep_if_due(&mut self, shared: &mut Shared) {
+        let due = self.member.sleep.take_due();
+        if !due || !self.member.leads() || !self.is_quiet(&shared.env, &shared.queues) {
+            return;
+        }
+        let Replica { member, followers, settings, .. } = self;
+        let (lag_max_ms, now_ms) = (settings.replica_lag_max_ms, shared.env.now_ms);
+        followers.in_sync.freeze(lag_max_ms, now_ms);
+        let checksum = member.checksum.current().filter(|_| shared.env.level >= Level::V2);
+        let message = ReplicaMessage::Sleep { term: member.term(), index: member.applied(), checksum };
+        // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.
+        for node in member.others().filter(|node| !followers.is_missing(*node, lag_max_ms, member, now_ms)) {
+            shared.outbox.send(node, member.key(), message.clone(), shared.env.level);
+        }
+        self.fall_asleep(&shared.env, &mut shared.queues);
     }
-    if shared.config.hibernate_after_ticks == 0 || !replica.member.leads() {
-        return;
-    }
-    if !is_quiet(replica, shared) {
-        return replica.member.sleep.end_quiet();
-    }
-    let sleep = &mut replica.member.sleep;
-    if sleep.quiet_ticks == 0 {
-        sleep.quiet_since_ms = shared.now_ms;
-    }
-    sleep.quiet_ticks += 1;
-    if sleep.quiet_ticks >= shared.config.hibernate_after_ticks || has_nothing_to_wait_for(replica, shared) {
-        replica.member.sleep.due = true;
-        replica.member.mark_dirty(shared);
-    }
-}
 
-/// Whether a client has wanted something of the group since it last slept, or it is one of the cluster's own.
-pub(crate) fn is_in_use(replica: &Replica) -> bool {
-    replica.member.sleep.in_use || replica.state.machine.is_some()
-}
-
-/// Whether nobody uses this replica, and it has no leader to replace.
-fn is_idle(replica: &Replica, shared: &Shared) -> bool {
-    !is_in_use(replica) && !replica.member.leader().is_some_and(|leader| shared.down.contains(&leader))
-}
-
-/// Whether no client has wanted anything of a quiet group, which was only elected or moved, and a heartbeat has
-/// shown that everybody is there. Thousands may be elected at a time: a host that ticks them all has time for
-/// nothing else.
-fn has_nothing_to_wait_for(replica: &Replica, shared: &Shared) -> bool {
-    let (sleep, in_sync) = (&replica.member.sleep, &replica.followers.in_sync);
-    let quiet_ms = shared.now_ms.saturating_sub(sleep.quiet_since_ms);
-    !sleep.in_use
-        && sleep.quiet_ticks > shared.config.heartbeat_ticks
-        && in_sync
-            .iter(replica.settings.replica_lag_max_ms, shared.now_ms)
-            .all(|node| in_sync.heard_within(node, quiet_ms, shared.now_ms))
-}
-
-/// The end of a turn: the word to sleep follows the turn's own messages, else it would be taken back by them.
-pub(super) fn fall_asleep_if_due(replica: &mut Replica, shared: &mut Shared) {
-    let due = std::mem::take(&mut replica.member.sleep.due);
-    if !due || !replica.member.leads() || !is_quiet(replica, shared) {
-        return;
+    /// Wakes a hibernating leader for a response from a voter that it had given up on, so that the voter rejoins the ISR.
+    pub(super) fn wake_for_missing_voter(
+        &mut self,
+        from: NodeId,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
+        let Replica { member, followers, settings, .. } = self;
+        if member.sleep.is_asleep()
+            && member.leads()
+            && followers.is_missing(from, settings.replica_lag_max_ms, member, env.now_ms)
+        {
+            member.wake_up(env, queues);
+        }
     }
-    let Replica { member, followers, settings, .. } = replica;
-    let (lag_max_ms, now_ms) = (settings.replica_lag_max_ms, shared.now_ms);
-    followers.in_sync.freeze(lag_max_ms, now_ms);
-    let checksum = member.checksum.current().filter(|_| shared.level >= Level::V2);
-    let message = ReplicaMessage::Sleep { term: member.term(), index: member.applied(), checksum };
-    // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.
-    for node in member.others().filter(|node| !followers.is_missing(*node, lag_max_ms, member, now_ms)) {
-        shared.send(node, member.key(), message.clone());
-    }
-    fall_asleep(replica, shared);
-}
 
-/// Wakes a hibernating leader for a response from a voter that it had given up on, so that the voter rejoins the ISR.
-pub(super) fn wake_for_missing_voter(replica: &mut Replica, from: NodeId, shared: &mut Shared) {
-    let Replica { member, followers, settings, .. } = replica;
-    if member.sleep.asleep
-        && member.leads()
-        && followers.is_missing(from, settings.replica_lag_max_ms, member, shared.now_ms)
-    {
-        member.wake_up(shared);
+    /// Whether nothing is pending here and every live member holds everything.
+    fn is_quiet(&self, env: &Environment, queues: &WorkQueues) -> bool {
+        let Replica { member, followers, .. } = self;
+        let last = member.last_index();
+        let (lag_max_ms, silence_ms) = (self.settings.replica_lag_max_ms, queues.silence_ms(env));
+        let has_open_work = !self.controls.is_empty()
+            || self.reassignment.is_moving()
+            || self.reassignment.is_arrival_unreported()
+            || member.is_sending_snapshots()
+            || self.successor_with_space(env, queues).is_some();
+        self.is_settled(last)
+            && member.is_confirmed()
+            && member.transferee().is_none()
+            && !has_open_work
+            && member.others().all(|node| {
+                if let Some(heard) = followers.learners.heard_within(node, silence_ms, env.now_ms) {
+                    // Whoever waits for its turn is called when it comes.
+                    let waits = queues.catch_up.waits(member.key(), node);
+                    return !heard || waits || followers.learners.holds(node) == Some(last);
+                }
+                if !member.is_voter(node) {
+                    // Heartbeats keep feeding a follower that is there and behind.
+                    let progress = member.progress(member.id_of(node));
+                    return progress
+                        .is_none_or(|progress| !progress.recent_active || progress.matched == last.0);
+                }
+                let in_sync = &followers.in_sync;
+                if env.down.contains(&node) || !in_sync.heard_within(node, silence_ms, env.now_ms) {
+                    // One that is only cut off from here would win an election among sleepers.
+                    !in_sync.awaits(node, lag_max_ms, env.now_ms)
+                } else {
+                    member.matched(node) == last
+                }
+            })
     }
-}
 
-/// Whether nothing is pending here and every live member holds everything.
-fn is_quiet(replica: &Replica, shared: &Shared) -> bool {
-    let Replica { member, followers, .. } = replica;
-    let last = member.last_index();
-    let (lag_max_ms, silence_ms) = (replica.settings.replica_lag_max_ms, shared.silence_ms());
-    let has_open_work = !replica.controls.is_empty()
-        || replica.reassignment.is_moving()
-        || replica.reassignment.is_arrival_unreported()
-        || member.is_sending_snapshots()
-        || full_disk::successor(replica, shared).is_some();
-    is_settled(replica, last)
-        && member.is_confirmed()
-        && member.transferee().is_none()
-        && !has_open_work
-        && member.others().all(|node| {
-            if let Some(heard) = followers.learners.heard_within(node, silence_ms, shared.now_ms) {
-                // Whoever waits for its turn is called when it comes.
-                let waits = shared.catch_up.waits(member.key(), node);
-                return !heard || waits || followers.learners.holds(node) == Some(last);
-            }
-            if !member.is_voter(node) {
-                // Heartbeats keep feeding a follower that is there and behind.
-                let progress = member.progress(member.id_of(node));
-                return progress.is_none_or(|progress| !progress.recent_active || progress.matched == last.0);
-            }
-            let in_sync = &followers.in_sync;
-            if shared.down.contains(&node) || !in_sync.heard_within(node, silence_ms, shared.now_ms) {
-                // One that is only cut off from here would win an election among sleepers.
-                !in_sync.awaits(node, lag_max_ms, shared.now_ms)
+    /// Whether this replica has applied exactly up to `last`, its last entry, and nobody waits for anything.
+    fn is_settled(&self, last: Index) -> bool {
+        let member = &self.member;
+        member.last_index() == last
+            && member.committed() == last
+            && member.applied() == last
+            && self.readies.is_idle()
+            && self.barriers.is_idle()
+            && self.appends.is_idle()
+            && !self.divergence.is_undecided()
+    }
+
+    /// Whether this is a replica without a vote that lags, and nobody waits for it to catch up. Its entries will wake
+    /// it.
+    fn is_patient_learner(&self, index: Index, env: &Environment) -> bool {
+        self.member.voter_status(env) == VoterStatus::Learner
+            && self.member.last_index() < index
+            && self.readies.is_idle()
+            && self.barriers.is_gate_idle()
+    }
+
+    /// The leader says that all is quiet. Believed only if it is true here.
+    pub(super) fn on_word(&mut self, from: NodeId, term: Term, index: Index, shared: &mut Shared) {
+        let member = &self.member;
+        let agrees = member.leader() == Some(from) && !member.leads() && member.term() == term;
+        // Long polls do not keep a group awake: whatever would answer them arrives as a message.
+        if agrees && (self.is_settled(index) || self.is_patient_learner(index, &shared.env)) {
+            self.fall_asleep(&shared.env, &mut shared.queues);
+            self.member.report_changed_space(&shared.env, &mut shared.outbox);
+        }
+    }
+
+    fn fall_asleep(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        let member = &mut self.member;
+        if !member.sleep.is_asleep() {
+            member.sleep.fall_asleep();
+            member.free_buffers();
+            self.readies.free_buffers();
+            self.appends.free_buffers();
+            queues.want_no_ticks(member.key());
+            env.counters.group_sleeps.increment();
+        }
+    }
+
+    /// Whether news of a node will wake this group: it sleeps, and the node leads it or is looked after from here.
+    pub(crate) fn is_to_wake(&self, node: NodeId) -> bool {
+        let member = &self.member;
+        member.sleep.is_asleep() && member.is_voter(node) && (member.leads() || member.leader() == Some(node))
+    }
+
+    /// A node went down: it is in sync no more. If it is certain and the node led, this member elects without waiting for a
+    /// timeout.
+    pub(crate) fn on_peer_down(
+        &mut self,
+        node: NodeId,
+        certain: bool,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
+        let member = &mut self.member;
+        if member.is_stopped() || !member.is_voter(node) {
+            return;
+        }
+        if member.leads() {
+            if certain {
+                self.followers.in_sync.expel(node);
             } else {
-                member.matched(node) == last
+                self.followers.in_sync.doubt(node);
             }
-        })
-}
-
-/// Whether this replica has applied exactly up to `last`, its last entry, and nobody waits for anything.
-fn is_settled(replica: &Replica, last: Index) -> bool {
-    let member = &replica.member;
-    member.last_index() == last
-        && member.committed() == last
-        && member.applied() == last
-        && replica.readies.is_idle()
-        && replica.barriers.is_idle()
-        && replica.appends.is_idle()
-        && !replica.divergence.is_undecided()
-}
-
-/// Whether this is a replica without a vote that lags, and nobody waits for it to catch up. Its entries will wake
-/// it.
-fn is_patient_learner(replica: &Replica, index: Index, shared: &Shared) -> bool {
-    replica.member.voter_status(shared) == VoterStatus::Learner
-        && replica.member.last_index() < index
-        && replica.readies.is_idle()
-        && replica.barriers.is_gate_idle()
-}
-
-/// The leader says that all is quiet. Believed only if it is true here.
-pub(super) fn on_word(replica: &mut Replica, from: NodeId, term: Term, index: Index, shared: &mut Shared) {
-    let member = &replica.member;
-    let agrees = member.leader() == Some(from) && !member.leads() && member.term() == term;
-    // Long polls do not keep a group awake: whatever would answer them arrives as a message.
-    if agrees && (is_settled(replica, index) || is_patient_learner(replica, index, shared)) {
-        fall_asleep(replica, shared);
-        replica.member.report_changed_space(shared);
-    }
-}
-
-fn fall_asleep(replica: &mut Replica, shared: &mut Shared) {
-    let member = &mut replica.member;
-    if !member.sleep.asleep {
-        member.sleep = SleepState { asleep: true, ..SleepState::default() };
-        member.free_buffers();
-        replica.readies.free_buffers();
-        replica.appends.free_buffers();
-        shared.want_no_ticks(member.key());
-        shared.counters.group_sleeps.increment();
-    }
-}
-
-/// Whether news of a node will wake this group: it sleeps, and the node leads it or is looked after from here.
-pub(crate) fn is_to_wake(replica: &Replica, node: NodeId) -> bool {
-    let member = &replica.member;
-    member.sleep.asleep && member.is_voter(node) && (member.leads() || member.leader() == Some(node))
-}
-
-/// A node went down: it is in sync no more. If it is certain and the node led, this member elects without waiting for a
-/// timeout.
-pub(crate) fn on_peer_down(replica: &mut Replica, node: NodeId, certain: bool, shared: &mut Shared) {
-    let member = &mut replica.member;
-    if member.is_stopped() || !member.is_voter(node) {
-        return;
-    }
-    if member.leads() {
-        if certain {
-            replica.followers.in_sync.expel(node);
-        } else {
-            replica.followers.in_sync.doubt(node);
+            // A leader that slept on might be one without a majority.
+            return member.wake_up(env, queues);
         }
-        // A leader that slept on might be one without a majority.
-        return member.wake_up(shared);
-    }
-    if member.leader() == Some(node) {
-        member.wake_up(shared);
-        if certain && !replica.readies.is_stalled() {
-            member.elect_in_turn(shared);
+        if member.leader() == Some(node) {
+            member.wake_up(env, queues);
+            if certain && !self.readies.is_stalled() {
+                member.elect_in_turn(env, queues);
+            }
         }
     }
-}
 
-/// A node came back: its leader looks after it. If it led, it may have forgotten that, and even that it was a
-/// member.
-pub(crate) fn on_peer_up(replica: &mut Replica, node: NodeId, shared: &mut Shared) {
-    let member = &mut replica.member;
-    let concerned = member.leads() || member.leader() == Some(node);
-    if !member.is_stopped() && member.is_voter(node) && concerned {
-        member.wake_up(shared);
+    /// A node came back: its leader looks after it. If it led, it may have forgotten that, and even that it was a
+    /// member.
+    pub(crate) fn on_peer_up(&mut self, node: NodeId, env: &Environment, queues: &mut WorkQueues) {
+        let member = &mut self.member;
+        let concerned = member.leads() || member.leader() == Some(node);
+        if !member.is_stopped() && member.is_voter(node) && concerned {
+            member.wake_up(env, queues);
+        }
     }
 }

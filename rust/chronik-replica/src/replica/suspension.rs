@@ -7,63 +7,70 @@
 
 use chronik_wire::types::NodeId;
 
-use super::{Replica, on_voter_status};
+use super::Replica;
 use crate::message::ReplicaMessage;
-use crate::shared::Shared;
+use crate::shared::{Environment, Outbox, Shared, WorkQueues};
 
-/// The replica stops voting and leading, and its acknowledgements stop counting.
-pub(crate) fn suspend(replica: &mut Replica, shared: &mut Shared) {
-    let member = &mut replica.member;
-    if member.is_stopped() || member.is_suspended() {
-        return;
+impl Replica {
+    /// The replica stops voting and leading, and its acknowledgements stop counting.
+    pub(crate) fn suspend(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        let member = &mut self.member;
+        if member.is_stopped() || member.is_suspended() {
+            return;
+        }
+        member.set_suspended(true);
+        if member.other_leader().is_none() {
+            member.follow_nobody(env);
+        }
+        member.wake_up(env, queues);
+        member.mark_dirty(queues);
     }
-    member.set_suspended(true);
-    if member.other_leader().is_none() {
-        member.follow_nobody(shared);
-    }
-    member.wake_up(shared);
-    member.mark_dirty(shared);
-}
 
-/// The replica votes again.
-pub(crate) fn reinstate(replica: &mut Replica, shared: &mut Shared) {
-    if replica.member.is_suspended() {
-        replica.member.set_suspended(false);
-        wake_leader(replica, replica.member.other_leader(), shared);
-        on_voter_status(replica, shared);
+    /// The replica votes again.
+    pub(crate) fn reinstate(&mut self, shared: &mut Shared) {
+        if self.member.is_suspended() {
+            self.member.set_suspended(false);
+            self.wake_leader(self.member.other_leader(), &shared.env, &mut shared.outbox);
+            self.on_voter_status(&shared.env, &mut shared.queues);
+        }
     }
-}
 
-/// Wakes a hibernating leader, which a replica that does not campaign would otherwise never hear from. The response is
-/// ignored.
-pub(crate) fn wake_leader(replica: &Replica, leader: Option<NodeId>, shared: &mut Shared) {
-    if let Some(leader) = leader {
-        let request_id = shared.ids.next();
-        shared.send(leader, replica.key(), ReplicaMessage::ReadBarrier { request_id, wait_ms: 0 });
+    /// Wakes a hibernating leader, which a replica that does not campaign would otherwise never hear from. The response is
+    /// ignored.
+    pub(crate) fn wake_leader(&self, leader: Option<NodeId>, env: &Environment, outbox: &mut Outbox) {
+        if let Some(leader) = leader {
+            let request_id = env.ids.next();
+            outbox.send(
+                leader,
+                self.key(),
+                ReplicaMessage::ReadBarrier { request_id, wait_ms: 0 },
+                env.level,
+            );
+        }
     }
-}
 
-/// Another voter has diverged and will never vote again. If that leaves two voters, no majority without this replica can
-/// exist. Every decision then needs the other one as well, which has forgotten nothing.
-pub(super) fn on_voter_diverged(replica: &mut Replica, diverged: u64, shared: &mut Shared) {
-    let voters = replica.member.members().voters();
-    if voters.len() == 3 && voters.contains(&diverged) {
-        reinstate(replica, shared);
+    /// Another voter has diverged and will never vote again. If that leaves two voters, no majority without this replica can
+    /// exist. Every decision then needs the other one as well, which has forgotten nothing.
+    pub(super) fn on_voter_diverged(&mut self, diverged: u64, shared: &mut Shared) {
+        let voters = self.member.members().voters();
+        if voters.len() == 3 && voters.contains(&diverged) {
+            self.reinstate(shared);
+        }
     }
-}
 
-/// The leader has an acknowledgement for synced entries that this log lacks.
-pub(super) fn on_entries_lost(replica: &mut Replica, leader: NodeId, acknowledged: u64, shared: &mut Shared) {
-    tracing::error!(
-        key = ?replica.key(),
-        node = %replica.member.node(),
-        %leader,
-        acknowledged,
-        last_index = replica.member.last_index().0,
-        "the disk lost synced entries that this replica had acknowledged; it does not vote until it has caught up; \
-         unless the disk was restored from a copy, check that it honors fsync"
-    );
-    shared.counters.acknowledged_entries_lost.increment();
-    shared.disk_activity.has_lost_entries = true;
-    suspend(replica, shared);
+    /// The leader has an acknowledgement for synced entries that this log lacks.
+    pub(super) fn on_entries_lost(&mut self, leader: NodeId, acknowledged: u64, shared: &mut Shared) {
+        tracing::error!(
+            key = ?self.key(),
+            node = %self.member.node(),
+            %leader,
+            acknowledged,
+            last_index = self.member.last_index().0,
+            "the disk lost synced entries that this replica had acknowledged; it does not vote until it has caught up; \
+             unless the disk was restored from a copy, check that it honors fsync"
+        );
+        shared.env.counters.acknowledged_entries_lost.increment();
+        shared.outbox.disk_activity.has_lost_entries = true;
+        self.suspend(&shared.env, &mut shared.queues);
+    }
 }

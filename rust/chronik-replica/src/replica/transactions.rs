@@ -4,7 +4,7 @@
 use chronik_wire::batch::{BatchBuilder, ControlMarker};
 use chronik_wire::types::Offset;
 
-use super::{Acks, AppendCondition, AppendRequest};
+use super::appends::{Acks, AppendCondition, AppendRequest};
 use crate::producers::{Aborted, Stand};
 
 /// The end of one producer's transaction, to be written into a partition.

@@ -11,24 +11,24 @@ use raft::Ready;
 use super::appends::Placing;
 use super::persist::{self, write_commit};
 use super::room::is_disk_full;
-use super::{Replica, apply, full_disk, members, role, segments, sleep};
+use super::{Replica, members};
 use crate::error::AppendError;
 use crate::ids::node_of;
 use crate::limits;
-use crate::shared::Shared;
+use crate::shared::{Environment, Shared};
 
 impl Replica {
     /// Handles everything that came in since the last turn.
     pub(crate) fn turn(&mut self, shared: &mut Shared) {
-        self.thaw(shared);
+        self.thaw(&shared.env);
         self.drain_readies(shared);
         // What came last may have asked the log and left no ready.
         let readable = !self.stop_if_unreadable(shared);
         if readable && !self.member.is_stopped() && !self.readies.is_stalled() {
             self.settle_appends();
-            sleep::fall_asleep_if_due(self, shared);
+            self.fall_asleep_if_due(shared);
             // A hibernating group gets no tick that could announce a change later.
-            self.followers.announce(self.settings.replica_lag_max_ms, &self.member, shared);
+            self.announce_isr(shared);
         }
     }
 
@@ -37,43 +37,42 @@ impl Replica {
         if self.member.is_stopped() {
             return;
         }
-        self.thaw(shared);
+        self.thaw(&shared.env);
         if self.readies.is_stalled() || self.member.storage().has_to_wait() {
-            self.member.mark_dirty(shared);
+            self.member.mark_dirty(&mut shared.queues);
         }
         // Raft stands still until the disk takes the ready; only deadlines go on.
         if !self.readies.is_stalled() {
             // A vote that waits for its sync has not left yet, so nobody is late with an answer.
             if self.member.leader().is_some() || self.readies.is_idle() {
-                self.member.tick_raft(shared);
+                self.member.tick_raft(&shared.env, &mut shared.queues);
             }
             self.tick_leader(shared);
             self.tick_checksums(shared);
             if let Err(error) = write_commit(&mut self.member) {
-                segments::stop_after(self, "log write failed", &error, shared);
+                self.stop_after("log write failed", &error, shared);
             }
         }
-        self.prefix.tick(&self.member, shared);
-        self.incoming_snapshot.tick(&self.member, shared);
-        self.barriers.tick(&self.member, shared);
-        self.appends.tick(&self.member, shared);
-        sleep::tick(self, shared);
+        self.prefix.tick(&self.member, &shared.env, &mut shared.outbox);
+        self.incoming_snapshot.tick(&self.member, &shared.env, &mut shared.outbox);
+        self.barriers.tick(&self.member, &shared.env, &mut shared.outbox, &mut shared.queues);
+        self.appends.tick(&self.member, &shared.env);
+        self.tick_sleep(&shared.env, &mut shared.queues);
     }
 
     fn tick_leader(&mut self, shared: &mut Shared) {
-        let Replica { member, followers, reassignment, settings, .. } = self;
-        if member.leads() {
-            followers.announce(settings.replica_lag_max_ms, member, shared);
-            member.report_lost_snapshots(shared);
-            reassignment.tick(member, shared);
-            full_disk::hand_over_if_full(self, shared);
+        if self.member.leads() {
+            self.announce_isr(shared);
+            self.member.report_lost_snapshots(&shared.env);
+            self.reassignment.tick(&self.member, &mut shared.outbox, &mut shared.queues);
+            self.hand_over_if_full(&shared.env, &mut shared.queues);
         }
     }
 
     /// The in-sync set learns the time again, once it is known to be fresh: a sleeping host is not told the time.
-    fn thaw(&mut self, shared: &Shared) {
+    fn thaw(&mut self, env: &Environment) {
         if !self.member.sleep.is_asleep() {
-            self.followers.in_sync.thaw(shared.now_ms);
+            self.followers.in_sync.thaw(env.now_ms);
         }
     }
 
@@ -83,8 +82,8 @@ impl Replica {
             if self.member.is_stopped() || self.stop_if_unreadable(shared) || !self.retry_stalled(shared) {
                 return;
             }
-            role::observe(self, shared);
-            self.barriers.start_rounds(&mut self.member, shared);
+            self.observe_leadership(shared);
+            self.barriers.start_rounds(&mut self.member, &shared.env, &mut shared.outbox, &mut shared.queues);
             self.propose(shared);
             if !self.member.has_ready() {
                 return;
@@ -96,14 +95,14 @@ impl Replica {
             }
         }
         if !self.member.is_stopped() && self.member.has_ready() {
-            self.member.mark_dirty(shared);
+            self.member.mark_dirty(&mut shared.queues);
         }
     }
 
     /// Stops if raft asked the log for something that it could not read: what raft says now may rest on it.
     fn stop_if_unreadable(&mut self, shared: &mut Shared) -> bool {
         let Some(error) = self.member.storage().fault() else { return false };
-        segments::stop_after(self, "log read failed", &error, shared);
+        self.stop_after("log read failed", &error, shared);
         true
     }
 
@@ -117,9 +116,15 @@ impl Replica {
     /// Proposes what waits, within the bounds of a ready: batches, control entries, one change of members.
     fn propose(&mut self, shared: &mut Shared) {
         let lag_max_ms = self.settings.replica_lag_max_ms;
-        let change = self.reassignment.step(&mut self.member, &self.followers, lag_max_ms, shared);
+        let change = self.reassignment.step(
+            &mut self.member,
+            &self.followers,
+            lag_max_ms,
+            &shared.env,
+            &mut shared.queues,
+        );
         if let Some(change) = change.filter(|_| planted(Mutant::MembersBeforeCommit)) {
-            let _ = members::carry_out(self, change, shared);
+            let _ = self.carry_out_member_change(change, shared);
         }
         let required = self.required_in_sync();
         let Replica { member, state, appends, controls, followers, settings, .. } = self;
@@ -128,15 +133,15 @@ impl Replica {
         }
         if let Some(target) = member.transferee() {
             let error = AppendError::NotLeader { hint: node_of(target) };
-            return appends.fail_queued(&error, &state.producers, shared);
+            return appends.fail_queued(&error, &state.producers, &shared.env);
         }
-        if !appends.is_queue_empty() && !member.room.has_room_to_append(appends.queued_bytes(), shared) {
-            member.room.note_full(shared);
-            shared.disk_space.on_rejected(appends.queued_bytes());
-            appends.fail_queued(&AppendError::Storage, &state.producers, shared);
+        if !appends.is_queue_empty() && !member.room.has_room_to_append(appends.queued_bytes(), &shared.env) {
+            member.room.note_full(&shared.env);
+            shared.env.disk_space.on_rejected(appends.queued_bytes());
+            appends.fail_queued(&AppendError::Storage, &state.producers, &shared.env);
         }
-        let in_sync = 1 + followers.in_sync.iter(settings.replica_lag_max_ms, shared.now_ms).count();
-        let placing = Placing { member, state, in_sync, required, shared };
+        let in_sync = 1 + followers.in_sync.iter(settings.replica_lag_max_ms, shared.env.now_ms).count();
+        let placing = Placing { member, state, in_sync, required, env: &shared.env };
         let mut placed = appends.place_queued(&placing);
         let mut entries = std::mem::take(&mut placed.entries);
         // Even on a full disk: the reserve is for entries like this one, and a move of the log start frees space.
@@ -145,8 +150,8 @@ impl Replica {
         if !entries.is_empty() {
             member.propose(entries);
         }
-        if appends.on_proposed(placed, shared) {
-            member.mark_dirty(shared);
+        if appends.on_proposed(placed, &shared.env) {
+            member.mark_dirty(&mut shared.queues);
         }
     }
 
@@ -156,46 +161,57 @@ impl Replica {
             return;
         }
         for state in ready.take_read_states() {
-            self.barriers.on_read_state(&state, &self.member, shared);
+            self.barriers.on_read_state(
+                &state,
+                &self.member,
+                &shared.env,
+                &mut shared.outbox,
+                &mut shared.queues,
+            );
         }
         let messages = ready.take_messages();
-        self.member.send_all(messages, shared);
+        self.member.send_all(messages, &shared.env, &mut shared.outbox);
         self.take_ready(ready, shared);
     }
 
     /// Persists a ready and finishes it, or keeps it while the disk is full.
     fn take_ready(&mut self, mut ready: Ready, shared: &mut Shared) {
         let mut written = self.write_ready(&ready, shared);
-        if written.as_ref().is_err_and(|error| self.member.room.make_room(ready.entries(), error, shared)) {
+        if written
+            .as_ref()
+            .is_err_and(|error| self.member.room.make_room(ready.entries(), error, &shared.env))
+        {
             written = self.write_ready(&ready, shared);
         }
         match written {
             Ok(()) => {}
             Err(error) if is_disk_full(&error) => {
-                if shared.is_time_to_tell_of_stall() {
+                if shared.env.is_time_to_tell_of_stall() {
                     tracing::warn!(node = %self.member.node(), %error, "replica is paused until writes succeed again");
                 }
-                self.member.room.note_full(shared);
+                self.member.room.note_full(&shared.env);
                 self.readies.stall(ready);
                 return;
             }
-            Err(error) => return segments::stop_after(self, "log write failed", &error, shared),
+            Err(error) => return self.stop_after("log write failed", &error, shared),
         }
         let committed = ready.take_committed_entries();
-        if let Err(error) = self.readies.finish(ready, &mut self.member, shared) {
-            return segments::stop_after(self, "log sync failed", &error, shared);
+        if let Err(error) =
+            self.readies.finish(ready, &mut self.member, &shared.env, &mut shared.outbox, &mut shared.queues)
+        {
+            return self.stop_after("log sync failed", &error, shared);
         }
         if !self.member.is_stopped() {
-            apply::apply_all(self, committed, shared);
+            self.apply_entries(committed, shared);
         }
     }
 
     /// Writes a ready's snapshot, entries and hard state, in this order.
     fn write_ready(&mut self, ready: &Ready, shared: &mut Shared) -> Result<(), LogError> {
         if !ready.snapshot().is_empty() {
-            apply::install_snapshot(self, ready.snapshot(), shared)?;
+            self.install_snapshot(ready.snapshot(), shared)?;
         }
-        persist::write(ready, &mut self.member, shared)
+        persist::write(ready, &mut self.member, &shared.env, &mut shared.outbox)
     }
 
     /// The host builds a sync job: this replica's part, if it has one.
@@ -210,13 +226,13 @@ impl Replica {
         }
         match result {
             Ok(done) => {
-                self.readies.on_synced(done, &mut self.member, shared);
+                self.readies.on_synced(done, &mut self.member, &shared.env, &mut shared.outbox);
                 self.settle_appends();
-                self.member.mark_dirty(shared);
+                self.member.mark_dirty(&mut shared.queues);
             }
             Err(error) => {
-                shared.counters.sync_failures.increment();
-                segments::stop_after(self, "log sync failed", &error, shared);
+                shared.env.counters.sync_failures.increment();
+                self.stop_after("log sync failed", &error, shared);
             }
         }
     }

@@ -10,7 +10,7 @@ use super::{Acks, AppendWaiter, Appended, Appends, Proposal};
 use crate::error::AppendError;
 use crate::producers::Producers;
 use crate::replica::raft_member::RaftMember;
-use crate::shared::Shared;
+use crate::shared::Environment;
 
 impl Appends {
     /// An entry was applied. Proposals of older terms at or above it can never be committed any more; the one at
@@ -20,7 +20,7 @@ impl Appends {
         (index, term): (Index, Term),
         required: usize,
         member: &RaftMember,
-        shared: &Shared,
+        env: &Environment,
     ) {
         while let Some(first) = self.in_flight.front() {
             if first.index > index && first.term >= term {
@@ -29,19 +29,19 @@ impl Appends {
             let Some(proposal) = self.pop_in_flight() else { return };
             let same_term = proposal.term == term || planted(Mutant::FateByIndex);
             if proposal.index == index && same_term {
-                self.on_committed(proposal, required, member, shared);
+                self.on_committed(proposal, required, member, env);
             } else {
-                shared.counters.appends_replaced.increment();
-                proposal.fail(&AppendError::NotLeader { hint: member.leader() }, shared);
+                env.counters.appends_replaced.increment();
+                proposal.fail(&AppendError::NotLeader { hint: member.leader() }, env);
             }
         }
     }
 
     /// A snapshot replaced the log up to `index`: the fate of the proposals below it is not known here.
-    pub(in crate::replica) fn on_snapshot_applied(&mut self, index: Index, shared: &Shared) {
+    pub(in crate::replica) fn on_snapshot_applied(&mut self, index: Index, env: &Environment) {
         while self.in_flight.front().is_some_and(|first| first.index <= index) {
             if let Some(proposal) = self.pop_in_flight() {
-                proposal.fail(&AppendError::TimedOut, shared);
+                proposal.fail(&AppendError::TimedOut, env);
             }
         }
     }
@@ -57,7 +57,7 @@ impl Appends {
         mut proposal: Proposal,
         required: usize,
         member: &RaftMember,
-        shared: &Shared,
+        env: &Environment,
     ) {
         let led = member.leads() && proposal.term == member.term();
         // A deposed leader does not see who holds the entry, but a majority of the voters does.
@@ -71,7 +71,7 @@ impl Appends {
             } else if led {
                 short.push(waiter);
             } else {
-                waiter.fail(AppendError::NotEnoughReplicasAfterAppend, shared);
+                waiter.fail(AppendError::NotEnoughReplicasAfterAppend, env);
             }
         }
         if !short.is_empty() {
@@ -135,25 +135,25 @@ impl Appends {
         &mut self,
         hint: Option<NodeId>,
         applied: &Producers,
-        shared: &Shared,
+        env: &Environment,
     ) {
         let orphans = self.queued.len() + self.in_flight.len();
-        shared.counters.appends_at_deposed_leader.add(orphans as u64);
-        self.fail_queued(&AppendError::NotLeader { hint }, applied, shared);
+        env.counters.appends_at_deposed_leader.add(orphans as u64);
+        self.fail_queued(&AppendError::NotLeader { hint }, applied, env);
         self.producers.clear();
         self.verifications = Default::default();
         while planted(Mutant::OpenFateCalledFailed) && !self.in_flight.is_empty() {
             let Some(proposal) = self.pop_in_flight() else { break };
-            proposal.fail(&AppendError::NotLeader { hint }, shared);
+            proposal.fail(&AppendError::NotLeader { hint }, env);
         }
-        let latest_ms = shared.now_ms + shared.config.election_timeout_ms();
+        let latest_ms = env.now_ms + env.config.election_timeout_ms();
         for waiter in self.in_flight.iter_mut().flat_map(|proposal| &mut proposal.waiters) {
             waiter.deadline_ms = waiter.deadline_ms.min(latest_ms);
             self.earliest_deadline_ms = self.earliest_deadline_ms.min(waiter.deadline_ms);
         }
         for proposal in std::mem::take(&mut self.short) {
             // Committed, and nobody tells this node any more who else holds it.
-            proposal.fail(&AppendError::NotEnoughReplicasAfterAppend, shared);
+            proposal.fail(&AppendError::NotEnoughReplicasAfterAppend, env);
         }
     }
 
@@ -162,12 +162,12 @@ impl Appends {
         &mut self,
         error: &AppendError,
         applied: &Producers,
-        shared: &Shared,
+        env: &Environment,
     ) {
         self.queued_bytes = 0;
         for queued in std::mem::take(&mut self.queued) {
-            self.expect_again(&queued.batch, applied, shared.now_ms);
-            queued.waiting.fail(error.clone(), shared);
+            self.expect_again(&queued.batch, applied, env.now_ms);
+            queued.waiting.fail(error.clone(), env);
         }
     }
 
@@ -176,20 +176,20 @@ impl Appends {
         &mut self,
         queued: &AppendError,
         applied: &Producers,
-        shared: &Shared,
+        env: &Environment,
     ) {
-        self.fail_queued(queued, applied, shared);
+        self.fail_queued(queued, applied, env);
         while let Some(proposal) = self.pop_in_flight() {
-            proposal.fail(&AppendError::TimedOut, shared);
+            proposal.fail(&AppendError::TimedOut, env);
         }
         for proposal in std::mem::take(&mut self.short) {
-            proposal.fail(&AppendError::NotEnoughReplicasAfterAppend, shared);
+            proposal.fail(&AppendError::NotEnoughReplicasAfterAppend, env);
         }
     }
 
     /// Answers appends whose deadline passed, each by what is known of it.
-    pub(in crate::replica) fn tick(&mut self, member: &RaftMember, shared: &Shared) {
-        let now_ms = shared.now_ms;
+    pub(in crate::replica) fn tick(&mut self, member: &RaftMember, env: &Environment) {
+        let now_ms = env.now_ms;
         if now_ms < self.earliest_deadline_ms {
             return;
         }
@@ -198,7 +198,7 @@ impl Appends {
         for queued in std::mem::take(&mut self.queued) {
             if queued.waiting.deadline_ms <= now_ms {
                 self.queued_bytes -= queued.batch.len();
-                queued.waiting.fail(AppendError::NotLeader { hint }, shared);
+                queued.waiting.fail(AppendError::NotLeader { hint }, env);
             } else {
                 earliest = earliest.min(queued.waiting.deadline_ms);
                 self.queued.push_back(queued);
@@ -210,7 +210,7 @@ impl Appends {
         for (proposal, error) in in_flight.chain(short) {
             for waiter in std::mem::take(&mut proposal.waiters) {
                 if waiter.deadline_ms <= now_ms {
-                    waiter.fail(error.clone(), shared);
+                    waiter.fail(error.clone(), env);
                 } else {
                     earliest = earliest.min(waiter.deadline_ms);
                     proposal.waiters.push(waiter);
@@ -230,9 +230,9 @@ impl Appended {
 }
 
 impl Proposal {
-    fn fail(self, error: &AppendError, shared: &Shared) {
+    fn fail(self, error: &AppendError, env: &Environment) {
         for waiter in self.waiters {
-            waiter.fail(error.clone(), shared);
+            waiter.fail(error.clone(), env);
         }
     }
 }
@@ -245,18 +245,18 @@ impl AppendWaiter {
     }
 
     /// Answers a batch that was not appended when it came.
-    pub(super) fn refuse(self, error: AppendError, shared: &Shared) {
-        shared.counters.appends_failed.increment();
+    pub(super) fn refuse(self, error: AppendError, env: &Environment) {
+        env.counters.appends_failed.increment();
         self.answer(Err(error));
     }
 
     /// Answers one that was taken and got no offset.
-    fn fail(self, error: AppendError, shared: &Shared) {
+    fn fail(self, error: AppendError, env: &Environment) {
         match error {
-            AppendError::TimedOut => shared.counters.appends_timed_out.increment(),
-            AppendError::NotEnoughReplicasAfterAppend => shared.counters.appends_short.increment(),
+            AppendError::TimedOut => env.counters.appends_timed_out.increment(),
+            AppendError::NotEnoughReplicasAfterAppend => env.counters.appends_short.increment(),
             _ => {}
         }
-        self.refuse(error, shared);
+        self.refuse(error, env);
     }
 }

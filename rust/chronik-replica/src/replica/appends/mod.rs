@@ -22,7 +22,7 @@ use crate::error::AppendError;
 use crate::ids::node_of;
 use crate::limits;
 use crate::producers::{Awaited, PendingProducers, Producers, VerificationGuard, Verifications};
-use crate::shared::Shared;
+use crate::shared::{Environment, WorkQueues};
 
 pub(super) use place::Placing;
 
@@ -172,22 +172,23 @@ impl Appends {
         is_stalled: bool,
         applied: &Producers,
         member: &mut RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
+        queues: &mut WorkQueues,
     ) -> AppendReceiver {
         let AppendRequest { batch, acks, condition, deadline_ms } = request;
         let (sender, receiver) = oneshot::channel();
         let waiting = AppendWaiter { sender, acks, deadline_ms, duplicate: false };
         match self.admit(&batch, is_stalled, member) {
             Ok(()) => {
-                member.wake_for_client(shared);
+                member.wake_for_client(env, queues);
                 self.earliest_deadline_ms = self.earliest_deadline_ms.min(deadline_ms);
                 self.queued_bytes += batch.len();
                 self.queued.push_back(QueuedAppend { batch, condition, waiting });
-                member.mark_dirty(shared);
+                member.mark_dirty(queues);
             }
             Err(error) => {
-                self.expect_again(&batch, applied, shared.now_ms);
-                waiting.refuse(error, shared);
+                self.expect_again(&batch, applied, env.now_ms);
+                waiting.refuse(error, env);
             }
         }
         receiver
@@ -233,14 +234,14 @@ impl Appends {
         (producer, epoch): (i64, i16),
         applied: &Producers,
         member: &RaftMember,
-        shared: &mut Shared,
+        env: &Environment,
     ) -> Option<VerificationGuard> {
         let stand = self.producers.stand(applied, producer);
         let is_open = stand.is_some_and(|stand| stand.has_open(epoch));
         if !member.leads() || (member.is_confirmed() && is_open) {
             return None;
         }
-        let fresh = VerificationGuard(shared.ids.next());
+        let fresh = VerificationGuard(env.ids.next());
         Some(self.verifications.begin(producer, fresh))
     }
 

@@ -14,11 +14,11 @@ use smallvec::smallvec;
 use super::{Acks, AppendCondition, AppendWaiter, Appended, Appends, Proposal, QueuedAppend};
 use crate::batch::{self, ProducerEffect};
 use crate::error::AppendError;
+use crate::ids::epoch_of;
 use crate::limits;
 use crate::producers::{Marker, MarkerVerdict, Objection, Original, ProducerBatch};
-use crate::replica::epoch_of;
 use crate::replica::raft_member::RaftMember;
-use crate::shared::Shared;
+use crate::shared::Environment;
 use crate::snapshot::ReplicatedState;
 
 /// What batches are judged by.
@@ -29,7 +29,7 @@ pub(in crate::replica) struct Placing<'a> {
     pub(in crate::replica) in_sync: usize,
     /// How many must be for `acks=all`.
     pub(in crate::replica) required: usize,
-    pub(in crate::replica) shared: &'a Shared,
+    pub(in crate::replica) env: &'a Environment,
 }
 
 /// What becomes of a batch.
@@ -69,8 +69,8 @@ impl Appends {
     }
 
     /// What was placed is in raft's hands. True if there is more that could be proposed at once.
-    pub(in crate::replica) fn on_proposed(&mut self, placed: Placed, shared: &Shared) -> bool {
-        shared.counters.appends_proposed.add(placed.proposals.len() as u64);
+    pub(in crate::replica) fn on_proposed(&mut self, placed: Placed, env: &Environment) -> bool {
+        env.counters.appends_proposed.add(placed.proposals.len() as u64);
         for proposal in placed.proposals {
             self.in_flight_bytes += proposal.bytes;
             self.in_flight.push_back(proposal);
@@ -101,9 +101,9 @@ impl Appends {
         let QueuedAppend { mut batch, condition, waiting } = queued;
         let fields = batch::fields(&batch)?;
         if waiting.acks == Acks::All && by.in_sync < by.required {
-            self.expect_again(&batch, &by.state.producers, by.shared.now_ms);
+            self.expect_again(&batch, &by.state.producers, by.env.now_ms);
             let (in_sync, required) = (by.in_sync, by.required);
-            waiting.refuse(AppendError::NotEnoughReplicas { in_sync, required }, by.shared);
+            waiting.refuse(AppendError::NotEnoughReplicas { in_sync, required }, by.env);
             return None;
         }
         let base_offset = self.next_offset;
@@ -115,7 +115,7 @@ impl Appends {
             }
             AppendDecision::Ended => return Some(confirm_end(waiting, index, by)),
             AppendDecision::Refused(error) => {
-                waiting.refuse(error, by.shared);
+                waiting.refuse(error, by.env);
                 return None;
             }
         }
@@ -135,7 +135,7 @@ impl Appends {
 
     /// A repetition shares the original's fate.
     fn join_original(&mut self, original: Original, mut waiting: AppendWaiter, by: &Placing<'_>) {
-        by.shared.counters.duplicate_batches.increment();
+        by.env.counters.duplicate_batches.increment();
         waiting.duplicate = true;
         match original {
             Original::Applied(base_offset) => {
@@ -196,7 +196,7 @@ impl Appends {
                 return AppendDecision::Refused(AppendError::Unverified { producer: batch.producer });
             }
             if !self.has_room_for(batch, by.state) {
-                if by.shared.should_log_limit() {
+                if by.env.should_log_limit() {
                     tracing::warn!(
                         key = ?by.member.key(),
                         open = self.producers.open_count(&by.state.producers),
@@ -226,7 +226,7 @@ impl Appends {
         let from_zero = matches!(condition, AppendCondition::Verified { from_zero: true, .. });
         is_later
             && ((from_zero && !by.state.producers.forgot_some())
-                || self.awaited.is_early(batch, by.shared.now_ms))
+                || self.awaited.is_early(batch, by.env.now_ms))
     }
 
     /// Whether a transactional batch belongs to an open transaction, or one more may be opened.
@@ -271,7 +271,7 @@ impl Appends {
 /// In the place of a marker that has nothing to end comes an entry without a record: it takes no offset, and its commit
 /// proves that nobody else has led since, under whom the next transaction may have begun.
 fn confirm_end(mut waiting: AppendWaiter, index: Index, by: &Placing<'_>) -> (Entry, Proposal) {
-    by.shared.counters.duplicate_markers.increment();
+    by.env.counters.duplicate_markers.increment();
     waiting.duplicate = true;
     let (term, base_offset) = (by.member.term(), Offset::UNKNOWN);
     (Entry::default(), Proposal { index, term, base_offset, bytes: 0, waiters: smallvec![waiting] })

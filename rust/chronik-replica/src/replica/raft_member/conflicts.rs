@@ -12,7 +12,7 @@ use raft::eraftpb::{Entry, Message, MessageType};
 
 use super::RaftMember;
 use crate::message::ReplicaMessage;
-use crate::shared::Shared;
+use crate::shared::{Environment, Outbox};
 use crate::{entry, limits};
 
 impl RaftMember {
@@ -37,16 +37,27 @@ impl RaftMember {
 
     /// Precedes a probe with the checksum of the log that it continues. A follower with other entries of the same
     /// terms then finds the difference before it appends to them or helps to confirm this leader.
-    pub(super) fn send_probe_checksum(&self, to: NodeId, message: &Message, shared: &mut Shared) {
+    pub(super) fn send_probe_checksum(
+        &self,
+        to: NodeId,
+        message: &Message,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) {
         let is_probe = message.get_msg_type() == MessageType::MsgAppend
             && self.progress(message.to).is_some_and(|progress| progress.state == ProgressState::Probe);
         if is_probe
-            && shared.level >= Level::V2
+            && env.level >= Level::V2
             && let Some(checkpoint) = self.checksum.checkpoint(Index(message.index))
             && checkpoint.index > Index::ZERO
         {
             let term = Term(message.term);
-            shared.send(to, self.key, ReplicaMessage::Checksum { term, checkpoint, wants_reply: false });
+            outbox.send(
+                to,
+                self.key,
+                ReplicaMessage::Checksum { term, checkpoint, wants_reply: false },
+                env.level,
+            );
         }
     }
 

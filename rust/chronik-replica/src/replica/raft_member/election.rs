@@ -17,7 +17,7 @@ use crate::election::{TimeoutInput, timeout_ticks};
 use crate::entry;
 use crate::limits;
 use crate::message::ReplicaMessage;
-use crate::shared::Shared;
+use crate::shared::{Environment, Outbox, WorkQueues};
 
 /// What this member is to its group.
 pub(super) struct MemberStatus {
@@ -70,14 +70,14 @@ pub(in crate::replica) enum Admission {
 
 impl RaftMember {
     /// What this member's promises are worth.
-    pub(in crate::replica) fn voter_status(&self, shared: &Shared) -> VoterStatus {
+    pub(in crate::replica) fn voter_status(&self, env: &Environment) -> VoterStatus {
         if planted(Mutant::WipedDiskVotes) {
             return VoterStatus::Voter;
         }
         if self.is_suspended() && !planted(Mutant::RestoredDiskVotes) {
             return VoterStatus::Learner;
         }
-        self.member_status.voter_status.unwrap_or(shared.voter_status)
+        self.member_status.voter_status.unwrap_or(env.voter_status)
     }
 
     pub(in crate::replica) fn is_suspended(&self) -> bool {
@@ -119,38 +119,38 @@ impl RaftMember {
     }
 
     /// Starts an election now, if this member may and does not lead.
-    pub(in crate::replica) fn campaign(&mut self, shared: &mut Shared) {
-        if self.leads() || !self.may_campaign(shared) || self.defers_to_others(shared) {
+    pub(in crate::replica) fn campaign(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        if self.leads() || !self.may_campaign(env) || self.defers_to_others(env) {
             return;
         }
         self.elections.attempts += 1;
-        shared.counters.campaigns.increment();
+        env.counters.campaigns.increment();
         // The result is an election won or not; the error type has no case that can occur here.
         let _ = self.raw.campaign();
-        self.fix_election_timeout(shared);
-        self.mark_dirty(shared);
+        self.fix_election_timeout(env);
+        self.mark_dirty(queues);
     }
 
     /// One tick of raft.
-    pub(in crate::replica) fn tick_raft(&mut self, shared: &mut Shared) {
+    pub(in crate::replica) fn tick_raft(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.is_sole_voter() && !self.leads() {
-            return self.campaign(shared);
+            return self.campaign(env, queues);
         }
         if self.leader().is_none() {
             self.elections.leaderless_ticks = self.elections.leaderless_ticks.saturating_add(1);
         }
-        if !self.leads() && (!self.may_tick_to_campaign(shared) || self.defers_to_others(shared)) {
-            return self.tick_without_vote(shared);
+        if !self.leads() && (!self.may_tick_to_campaign(env) || self.defers_to_others(env)) {
+            return self.tick_without_vote(env, queues);
         }
         let led = self.leads();
         if self.raw.tick() {
-            self.mark_dirty(shared);
+            self.mark_dirty(queues);
             if !led && !self.leads() {
                 self.elections.attempts += 1;
-                shared.counters.campaigns.increment();
+                env.counters.campaigns.increment();
             }
         }
-        self.fix_election_timeout(shared);
+        self.fix_election_timeout(env);
         let Some(mut urgent) = self.elections.urgent.take().filter(|_| self.leader().is_none()) else {
             return;
         };
@@ -162,60 +162,59 @@ impl RaftMember {
         urgent.ticks_left = urgent.interval_ticks;
         urgent.tries_left -= 1;
         self.elections.urgent = (urgent.tries_left > 0).then_some(urgent);
-        self.campaign(shared);
+        self.campaign(env, queues);
     }
 
     /// Whether this member lets the others campaign first because its disk is full. The delay is bounded, because this
     /// may be the only member that can win. Raft's own priorities can block an election permanently in that case.
-    fn defers_to_others(&self, shared: &Shared) -> bool {
+    fn defers_to_others(&self, env: &Environment) -> bool {
         let delay_ticks =
             limits::FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS * self.raw.raft.randomized_election_timeout();
-        self.room.space(shared) != DiskSpace::Available
+        self.room.space(env) != DiskSpace::Available
             && !self.is_sole_voter()
             && self.elections.leaderless_ticks < delay_ticks
     }
 
     /// A tick of a member that never campaigns: all it does is to stop believing in a leader it does not hear.
-    fn tick_without_vote(&mut self, shared: &mut Shared) {
+    fn tick_without_vote(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let raft = &mut self.raw.raft;
         raft.election_elapsed += 1;
         if raft.leader_id != INVALID_ID && raft.election_elapsed >= raft.randomized_election_timeout() {
-            self.follow_nobody(shared);
-            self.mark_dirty(shared);
+            self.follow_nobody(env);
+            self.mark_dirty(queues);
         }
     }
 
     /// Wakes the other members, which would not notice in hibernation that this one has stopped. The message is a
     /// rejected pre-vote: it promises nothing, and every release wakes for it.
-    pub(in crate::replica) fn wake_others(&self, shared: &mut Shared) {
+    pub(in crate::replica) fn wake_others(&self, env: &Environment, outbox: &mut Outbox) {
         for node in self.others().filter(|_| self.term() > Term(0)) {
             let mut message = Message::default();
             message.set_msg_type(MessageType::MsgRequestPreVoteResponse);
             (message.from, message.to) = (self.id(), self.id_of(node));
             (message.term, message.reject) = (self.term().0, true);
-            if let Some(message) = self.as_sent(message, shared) {
-                shared.send(node, self.key, message);
+            if let Some(message) = self.as_sent(message, env) {
+                outbox.send(node, self.key, message, env.level);
             }
         }
     }
 
     /// Believes in no leader until the next election.
-    pub(in crate::replica) fn follow_nobody(&mut self, shared: &Shared) {
+    pub(in crate::replica) fn follow_nobody(&mut self, env: &Environment) {
         let term = self.raw.raft.term;
         self.raw.raft.become_follower(term, INVALID_ID);
-        self.fix_election_timeout(shared);
+        self.fix_election_timeout(env);
     }
 
     /// The leader has certainly gone: the first live voter campaigns at once and the others soon after, because a voter
     /// that has not heard the news yet refuses.
-    pub(in crate::replica) fn elect_in_turn(&mut self, shared: &mut Shared) {
-        self.follow_nobody(shared);
-        self.mark_dirty(shared);
-        if !self.may_campaign(shared) {
+    pub(in crate::replica) fn elect_in_turn(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        self.follow_nobody(env);
+        self.mark_dirty(queues);
+        if !self.may_campaign(env) {
             return;
         }
-        let mut live: Vec<NodeId> =
-            self.other_voters().filter(|other| !shared.down.contains(other)).collect();
+        let mut live: Vec<NodeId> = self.other_voters().filter(|other| !env.down.contains(other)).collect();
         live.push(self.node);
         live.sort_unstable();
         let turn = self.key.partition.0.unsigned_abs() as usize % live.len();
@@ -226,18 +225,18 @@ impl RaftMember {
         let tries_left = limits::CAMPAIGN_TRIES_MAX;
         self.elections.urgent = Some(UrgentCampaign { ticks_left, interval_ticks, tries_left });
         if rank == 0 {
-            self.campaign(shared);
+            self.campaign(env, queues);
         }
     }
 
     /// Replaces raft's random election timeout by ours. Must follow every input to raft.
-    pub(in crate::replica) fn fix_election_timeout(&mut self, shared: &Shared) {
+    pub(in crate::replica) fn fix_election_timeout(&mut self, env: &Environment) {
         let (term, attempt) = (self.term(), self.elections.attempts);
         let timeout = &mut self.elections.timeout;
         if (timeout.1, timeout.2) != (term, attempt) || timeout.0 == 0 {
-            let (seed, key, node) = (shared.config.seed, self.key, self.node);
+            let (seed, key, node) = (env.config.seed, self.key, self.node);
             let input = TimeoutInput { seed, key, node, term: term.0, attempt };
-            *timeout = (timeout_ticks(input, shared.config.election_ticks), term, attempt);
+            *timeout = (timeout_ticks(input, env.config.election_ticks), term, attempt);
         }
         if self.raw.raft.randomized_election_timeout() != timeout.0 {
             self.raw.raft.set_randomized_election_timeout(timeout.0);
@@ -245,20 +244,20 @@ impl RaftMember {
     }
 
     /// Whether this member may ask for votes: it has one, and there is no change of members that it has yet to apply.
-    pub(in crate::replica) fn may_campaign(&self, shared: &Shared) -> bool {
-        self.has_vote(shared) && !self.may_have_to_apply_members()
+    pub(in crate::replica) fn may_campaign(&self, env: &Environment) -> bool {
+        self.has_vote(env) && !self.may_have_to_apply_members()
     }
 
     /// Whether this tick may begin an election. The look at the log costs more than a tick, so it waits for the
     /// time-out.
-    fn may_tick_to_campaign(&self, shared: &Shared) -> bool {
+    fn may_tick_to_campaign(&self, env: &Environment) -> bool {
         let raft = &self.raw.raft;
         let is_due = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
-        self.has_vote(shared) && !(is_due && self.may_have_to_apply_members())
+        self.has_vote(env) && !(is_due && self.may_have_to_apply_members())
     }
 
-    fn has_vote(&self, shared: &Shared) -> bool {
-        self.members().is_voter(self.raw.raft.id) && self.voter_status(shared) == VoterStatus::Voter
+    fn has_vote(&self, env: &Environment) -> bool {
+        self.members().is_voter(self.raw.raft.id) && self.voter_status(env) == VoterStatus::Voter
     }
 
     /// Whether a change of members is committed and not applied, as far as a short look can tell.
@@ -280,7 +279,7 @@ impl RaftMember {
 
     /// The group took this disk for a member in place of one that is lost. Under that name it has promised nothing yet,
     /// and from now on its word counts.
-    pub(in crate::replica) fn become_successor(&mut self, shared: &Shared) {
+    pub(in crate::replica) fn become_successor(&mut self, env: &Environment) {
         let Some(successor) = self.member_status.successor.filter(|successor| *successor != self.raw.raft.id)
         else {
             return;
@@ -290,17 +289,17 @@ impl RaftMember {
         self.member_status.voter_status = Some(VoterStatus::Voter);
         // Raft decides anew whether it may campaign.
         self.raw.raft.post_conf_change();
-        self.fix_election_timeout(shared);
+        self.fix_election_timeout(env);
     }
 
     /// Whether a message is meant for this very member. One that calls this disk's successor by its name makes it so.
-    pub(in crate::replica) fn is_addressed(&mut self, message: &Message, shared: &Shared) -> bool {
+    pub(in crate::replica) fn is_addressed(&mut self, message: &Message, env: &Environment) -> bool {
         if self.is_successor(message.to) {
-            self.become_successor(shared);
+            self.become_successor(env);
         }
         let addressed = message.to == self.raw.raft.id;
         if !addressed {
-            shared.counters.messages_for_another_member.increment();
+            env.counters.messages_for_another_member.increment();
         }
         addressed
     }
@@ -314,15 +313,15 @@ impl RaftMember {
     }
 
     /// Decides about a message before raft sees it, and takes out of it what must not be believed here.
-    pub(in crate::replica) fn admission_of(&self, message: &mut Message, shared: &Shared) -> Admission {
-        let learner = self.voter_status(shared) == VoterStatus::Learner;
+    pub(in crate::replica) fn admission_of(&self, message: &mut Message, env: &Environment) -> Admission {
+        let learner = self.voter_status(env) == VoterStatus::Learner;
         match message.get_msg_type() {
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote | MessageType::MsgTimeoutNow
                 if learner =>
             {
                 Admission::Refuse
             }
-            MessageType::MsgTimeoutNow if !self.may_campaign(shared) => Admission::Refuse,
+            MessageType::MsgTimeoutNow if !self.may_campaign(env) => Admission::Refuse,
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote if self.has_left_group(message) => {
                 Admission::Left
             }
@@ -342,8 +341,8 @@ impl RaftMember {
     }
 
     /// How a raft message leaves this node: as it is, or marked as worth nothing. `None`: it must not leave.
-    pub(super) fn as_sent(&self, message: Message, shared: &Shared) -> Option<ReplicaMessage> {
-        match (self.voter_status(shared), message.get_msg_type()) {
+    pub(super) fn as_sent(&self, message: Message, env: &Environment) -> Option<ReplicaMessage> {
+        match (self.voter_status(env), message.get_msg_type()) {
             (VoterStatus::Voter, _) => Some(ReplicaMessage::Raft(message)),
             (VoterStatus::Learner, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse) => {
                 Some(ReplicaMessage::Learner(message))

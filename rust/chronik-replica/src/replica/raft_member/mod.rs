@@ -17,12 +17,13 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{RawNode, Ready, StateRole};
 
 use super::room::DiskRoom;
-use super::sleep::SleepState;
+use super::sleep_state::SleepState;
 use crate::checksum::LogChecksum;
 use crate::config::VoterStatus;
+use crate::error::ReplicaError;
 use crate::ids::{MemberId, member_of, node_of};
 use crate::members::{MemberChange, Members};
-use crate::shared::Shared;
+use crate::shared::{Environment, WorkQueues};
 use crate::storage::LogStorage;
 
 pub(super) use election::Admission;
@@ -64,7 +65,7 @@ pub(super) struct MemberSpec {
 }
 
 impl RaftMember {
-    pub(super) fn new(spec: MemberSpec, raw: RawNode<LogStorage>, shared: &Shared) -> RaftMember {
+    pub(super) fn new(spec: MemberSpec, raw: RawNode<LogStorage>, env: &Environment) -> RaftMember {
         let mut member = RaftMember {
             key: spec.key,
             node: spec.node,
@@ -80,8 +81,8 @@ impl RaftMember {
             room: DiskRoom::new(spec.key, spec.has_machine),
             sleep: SleepState::default(),
         };
-        member.set_suspended(shared.is_suspended);
-        member.fix_election_timeout(shared);
+        member.set_suspended(env.is_suspended);
+        member.fix_election_timeout(env);
         member
     }
 
@@ -234,30 +235,30 @@ impl RaftMember {
     }
 
     /// The group gets a place in the next turn.
-    pub(super) fn mark_dirty(&self, shared: &mut Shared) {
-        shared.mark_dirty(self.key);
+    pub(super) fn mark_dirty(&self, queues: &mut WorkQueues) {
+        queues.mark_dirty(self.key);
     }
 
     /// A client wants something of the group: it stays awake for its full quiet time.
-    pub(super) fn wake_for_client(&mut self, shared: &mut Shared) {
+    pub(super) fn wake_for_client(&mut self, env: &Environment, queues: &mut WorkQueues) {
         self.sleep.note_use();
-        self.wake_up(shared);
+        self.wake_up(env, queues);
     }
 
     /// There is something to do for the group: its quiet time begins anew.
-    pub(super) fn wake_up(&mut self, shared: &mut Shared) {
+    pub(super) fn wake_up(&mut self, env: &Environment, queues: &mut WorkQueues) {
         self.sleep.end_quiet();
-        self.stir(shared);
+        self.stir(env, queues);
     }
 
     /// A message came: ticks again. Heartbeats and their answers are messages too, so this does not count against
     /// the quiet time of a group that is awake.
-    pub(super) fn stir(&mut self, shared: &mut Shared) {
+    pub(super) fn stir(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.stopped.is_none() {
-            shared.awake.insert(self.key);
+            queues.awake.insert(self.key);
         }
         if self.sleep.wake() {
-            shared.counters.group_wakes.increment();
+            env.counters.group_wakes.increment();
         }
     }
 
@@ -316,11 +317,11 @@ impl RaftMember {
     }
 
     /// It is in memory: raft sends what it had to leave.
-    pub(crate) fn on_cold_read(&mut self, shared: &mut Shared) {
+    pub(crate) fn on_cold_read(&mut self, queues: &mut WorkQueues) {
         if self.stopped.is_none() {
             let contexts = self.raw.store().on_cold_read();
             contexts.into_iter().for_each(|context| self.raw.on_entries_fetched(context));
-            self.mark_dirty(shared);
+            self.mark_dirty(queues);
         }
     }
 
@@ -330,5 +331,16 @@ impl RaftMember {
         self.checksum.free_buffers();
         self.raw.raft.maybe_free_inflight_buffers();
         self.raw.raft.raft_log.unstable.entries.shrink_to_fit();
+    }
+
+    /// # Errors
+    /// The replica has stopped, or does not lead.
+    pub(super) fn must_lead(&self) -> Result<(), ReplicaError> {
+        let key = self.key();
+        match self.stop_reason() {
+            Some(reason) => Err(ReplicaError::Stopped { key, reason: reason.to_owned() }),
+            None if self.leads() => Ok(()),
+            None => Err(ReplicaError::NotLeader { key, leader: self.leader() }),
+        }
     }
 }

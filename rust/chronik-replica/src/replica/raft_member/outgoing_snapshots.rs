@@ -11,7 +11,7 @@ use raft::{ProgressState, SnapshotStatus};
 
 use super::RaftMember;
 use crate::message::ReplicaMessage;
-use crate::shared::Shared;
+use crate::shared::{Environment, Outbox};
 use crate::snapshot_transfer::{Reservation, SnapshotId};
 
 /// A snapshot that is not known to have arrived.
@@ -26,39 +26,45 @@ pub(super) struct OutgoingSnapshot {
 impl RaftMember {
     /// Sends Raft's snapshot message, whole or as an offer. One that is not sent times out like a lost one, and Raft
     /// tries again.
-    pub(super) fn send_snapshot(&mut self, to: NodeId, mut message: Message, shared: &mut Shared) {
+    pub(super) fn send_snapshot(
+        &mut self,
+        to: NodeId,
+        mut message: Message,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) {
         self.snapshots_sent.retain(|sent| sent.to != to);
-        let mut sent = OutgoingSnapshot { to, active_ms: shared.now_ms, offered: None };
+        let mut sent = OutgoingSnapshot { to, active_ms: env.now_ms, offered: None };
         let bytes = message.get_snapshot().data.len();
-        let outgoing = if shared.level >= Level::V2 && bytes > shared.config.snapshot_chunk_bytes {
-            shared.snapshots_out.reserve(bytes).map(|memory| {
+        let outgoing = if env.level >= Level::V2 && bytes > env.config.snapshot_chunk_bytes {
+            env.snapshots_out.reserve(bytes).map(|memory| {
                 let data = std::mem::take(&mut message.mut_snapshot().data);
                 let id = SnapshotId::of(Index(message.get_snapshot().get_metadata().index), &data);
                 sent.offered = Some((id, data, memory));
                 ReplicaMessage::SnapshotOffer { message, id }
             })
-        } else if bytes > shared.config.snapshot_message_bytes_max {
-            self.report_unsendable(to, bytes, shared);
+        } else if bytes > env.config.snapshot_message_bytes_max {
+            self.report_unsendable(to, bytes, env);
             None
         } else {
-            self.as_sent(message, shared)
+            self.as_sent(message, env)
         };
         self.snapshots_sent.push(sent);
         if let Some(outgoing) = outgoing {
-            shared.counters.snapshots_sent.increment();
-            shared.send(to, self.key, outgoing);
+            env.counters.snapshots_sent.increment();
+            outbox.send(to, self.key, outgoing, env.level);
         }
     }
 
-    fn report_unsendable(&self, to: NodeId, bytes: usize, shared: &Shared) {
-        shared.counters.snapshots_too_large.increment();
-        if shared.should_log_limit() {
+    fn report_unsendable(&self, to: NodeId, bytes: usize, env: &Environment) {
+        env.counters.snapshots_too_large.increment();
+        if env.should_log_limit() {
             tracing::error!(
                 key = ?self.key,
                 node = %self.node,
                 follower = %to,
                 bytes,
-                limit = shared.config.snapshot_message_bytes_max,
+                limit = env.config.snapshot_message_bytes_max,
                 "snapshot is too large to send at cluster level 1, so the follower cannot catch up; upgrade all \
                  nodes and raise the cluster level"
             );
@@ -70,24 +76,25 @@ impl RaftMember {
         &mut self,
         to: NodeId,
         (id, position, length): (SnapshotId, usize, usize),
-        shared: &mut Shared,
+        env: &Environment,
+        outbox: &mut Outbox,
     ) {
         let Some(sent) = self.snapshots_sent.iter_mut().find(|sent| sent.to == to) else { return };
         let Some((offered, data, _)) = &sent.offered else { return };
         let end = position.saturating_add(length);
         if *offered == id && end <= data.len() {
-            sent.active_ms = shared.now_ms;
-            shared.counters.snapshot_chunks_sent.increment();
+            sent.active_ms = env.now_ms;
+            env.counters.snapshot_chunks_sent.increment();
             let bytes = data.slice(position..end);
-            shared.send(to, self.key, ReplicaMessage::SnapshotChunk { id, position, bytes });
+            outbox.send(to, self.key, ReplicaMessage::SnapshotChunk { id, position, bytes }, env.level);
         }
     }
 
     /// The follower is fetching the compacted files that its snapshot needs. A timeout now would make it fetch all
     /// chunks again.
-    pub(in crate::replica) fn extend_snapshot_offer(&mut self, to: NodeId, shared: &Shared) {
+    pub(in crate::replica) fn extend_snapshot_offer(&mut self, to: NodeId, env: &Environment) {
         let offers = self.snapshots_sent.iter_mut().filter(|sent| sent.to == to && sent.offered.is_some());
-        offers.for_each(|sent| sent.active_ms = shared.now_ms);
+        offers.for_each(|sent| sent.active_ms = env.now_ms);
     }
 
     /// Whether a member may be fetching what a snapshot begins with.
@@ -107,13 +114,13 @@ impl RaftMember {
 
     /// Raft sends nothing to a member that it believes to be installing a snapshot. A transfer that makes no progress
     /// is therefore reported as failed, or the member would never catch up.
-    pub(in crate::replica) fn report_lost_snapshots(&mut self, shared: &Shared) {
-        let timeout_ms = 4 * shared.config.election_timeout_ms();
+    pub(in crate::replica) fn report_lost_snapshots(&mut self, env: &Environment) {
+        let timeout_ms = 4 * env.config.election_timeout_ms();
         let mut open = std::mem::take(&mut self.snapshots_sent);
         open.retain(|sent| {
             let id = self.id_of(sent.to);
             let pending = self.progress(id).is_some_and(|progress| progress.state == ProgressState::Snapshot);
-            let lost = pending && shared.now_ms.saturating_sub(sent.active_ms) >= timeout_ms;
+            let lost = pending && env.now_ms.saturating_sub(sent.active_ms) >= timeout_ms;
             if lost {
                 self.raw.report_snapshot(id, SnapshotStatus::Failure);
             }

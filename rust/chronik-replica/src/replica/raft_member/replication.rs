@@ -12,7 +12,7 @@ use super::{RaftMember, flow_control};
 use crate::ids::node_of;
 use crate::limits;
 use crate::message::{ReplicaMessage, in_portions, is_sendable};
-use crate::shared::Shared;
+use crate::shared::{Environment, Outbox, WorkQueues};
 
 impl RaftMember {
     /// What is known to be held by a member of this leader's group.
@@ -32,29 +32,34 @@ impl RaftMember {
     }
 
     /// Gives raft one message from another member.
-    pub(in crate::replica) fn step(&mut self, message: Message, shared: &mut Shared) {
+    pub(in crate::replica) fn step(&mut self, message: Message, env: &Environment, queues: &mut WorkQueues) {
         let from = node_of(message.from);
-        self.send_in_turn(from, shared, |member| flow_control::step(&mut member.raw, message));
-        self.fix_election_timeout(shared);
-        self.mark_dirty(shared);
+        self.send_in_turn(from, env, queues, |member| flow_control::step(&mut member.raw, message));
+        self.fix_election_timeout(env);
+        self.mark_dirty(queues);
     }
 
     /// Sends raft messages to their nodes.
-    pub(in crate::replica) fn send_all(&mut self, messages: Vec<Message>, shared: &mut Shared) {
+    pub(in crate::replica) fn send_all(
+        &mut self,
+        messages: Vec<Message>,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) {
         for mut message in messages {
             let Some(to) = node_of(message.to) else { continue };
             if !is_sendable(message.get_msg_type()) || !self.rejoin_merged(&mut message) {
                 continue;
             }
             if message.get_msg_type() == MessageType::MsgSnapshot {
-                self.send_snapshot(to, message, shared);
+                self.send_snapshot(to, message, env, outbox);
                 continue;
             }
-            self.attach_space(to, &mut message, shared);
-            self.send_probe_checksum(to, &message, shared);
+            self.attach_space(to, &mut message, env);
+            self.send_probe_checksum(to, &message, env, outbox);
             for message in in_portions(message) {
-                if let Some(message) = self.as_sent(message, shared) {
-                    shared.send(to, self.key, message);
+                if let Some(message) = self.as_sent(message, env) {
+                    outbox.send(to, self.key, message, env.level);
                 }
             }
         }
@@ -86,12 +91,17 @@ impl RaftMember {
     }
 
     /// Has raft hand leadership over.
-    pub(in crate::replica) fn transfer_leader(&mut self, to: NodeId, shared: &mut Shared) {
-        self.wake_up(shared);
-        shared.counters.leader_transfers.increment();
+    pub(in crate::replica) fn transfer_leader(
+        &mut self,
+        to: NodeId,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
+        self.wake_up(env, queues);
+        env.counters.leader_transfers.increment();
         self.raw.transfer_leader(self.id_of(to));
-        self.fix_election_timeout(shared);
-        self.mark_dirty(shared);
+        self.fix_election_timeout(env);
+        self.mark_dirty(queues);
     }
 
     /// Does what may have raft send entries to a follower. Those that are in memory are sent in any case. False if none
@@ -99,7 +109,8 @@ impl RaftMember {
     fn send_in_turn(
         &mut self,
         follower: Option<NodeId>,
-        shared: &mut Shared,
+        env: &Environment,
+        queues: &mut WorkQueues,
         act: impl FnOnce(&mut RaftMember),
     ) -> bool {
         let Some(follower) = follower.filter(|_| self.leads()) else {
@@ -109,40 +120,46 @@ impl RaftMember {
         let id = self.id_of(follower);
         let from_disk =
             self.progress(id).is_some_and(|progress| !self.log().holds_in_memory(Index(progress.next_idx)));
-        let window = if from_disk { shared.catch_up.window() } else { limits::APPEND_MESSAGES_IN_FLIGHT_MAX };
+        let window = if from_disk { queues.catch_up.window() } else { limits::APPEND_MESSAGES_IN_FLIGHT_MAX };
         self.raw.raft.adjust_max_inflight_msgs(id, window);
-        let may_read = shared.catch_up.may_read(self.key, follower, shared.now_ms);
+        let may_read = queues.catch_up.may_read(self.key, follower, env.now_ms);
         self.raw.store().set_may_read_for_follower(may_read);
         act(self);
         let wanted = self.raw.store().wanted_for_follower();
         self.raw.store().set_may_read_for_follower(true);
         if wanted && may_read {
-            shared.catch_up.on_read(self.key, follower, shared.now_ms);
+            queues.catch_up.on_read(self.key, follower, env.now_ms);
         } else if wanted {
-            shared.counters.catch_up_waits.increment();
-            shared.catch_up.on_refused(self.key, follower);
+            env.counters.catch_up_waits.increment();
+            queues.catch_up.on_refused(self.key, follower);
         }
         wanted
     }
 
     /// It is the follower's turn: it is sent what it lacks without having to ask.
-    pub(crate) fn feed(&mut self, follower: NodeId, shared: &mut Shared) {
+    pub(crate) fn feed(&mut self, follower: NodeId, env: &Environment, queues: &mut WorkQueues) {
         let id = self.id_of(follower);
         if self.stopped.is_none()
             && self.leads()
             && let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
         {
             progress.resume();
-            self.stir(shared);
-            if self.send_in_turn(Some(follower), shared, |member| member.raw.raft.send_append(id)) {
-                return self.mark_dirty(shared);
+            self.stir(env, queues);
+            if self.send_in_turn(Some(follower), env, queues, |member| member.raw.raft.send_append(id)) {
+                return self.mark_dirty(queues);
             }
         }
-        shared.catch_up.end(self.key, follower);
+        queues.catch_up.end(self.key, follower);
     }
 
     /// The follower holds the log up to `holds`: sends what follows, as raft does after an acknowledgement.
-    pub(in crate::replica) fn send_after(&mut self, node: NodeId, holds: Index, shared: &mut Shared) {
+    pub(in crate::replica) fn send_after(
+        &mut self,
+        node: NodeId,
+        holds: Index,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
         let (id, holds, last) = (self.id_of(node), holds.0, self.last_index().0);
         let Some(progress) = self.raw.raft.mut_prs().get_mut(id) else { return };
         match progress.state {
@@ -161,19 +178,19 @@ impl RaftMember {
             ProgressState::Snapshot => {}
         }
         if progress.next_idx <= last {
-            self.send_in_turn(Some(node), shared, |member| member.raw.raft.send_append(id));
-            self.mark_dirty(shared);
+            self.send_in_turn(Some(node), env, queues, |member| member.raw.raft.send_append(id));
+            self.mark_dirty(queues);
         }
     }
 
     /// Nothing is known to be held by the member any more. Commits that counted on it stand.
-    pub(in crate::replica) fn forget_matched(&mut self, node: NodeId, shared: &Shared) {
+    pub(in crate::replica) fn forget_matched(&mut self, node: NodeId, env: &Environment) {
         let id = self.id_of(node);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
             && progress.matched > 0
         {
             progress.matched = 0;
-            shared.counters.progress_lowered.increment();
+            env.counters.progress_lowered.increment();
         }
     }
 
@@ -199,7 +216,13 @@ impl RaftMember {
 
     /// Tells the leader that this log ends before what it had acknowledged, which an idle one would not notice by
     /// itself.
-    pub(in crate::replica) fn reject_acknowledged(&self, to: NodeId, acknowledged: u64, shared: &mut Shared) {
+    pub(in crate::replica) fn reject_acknowledged(
+        &self,
+        to: NodeId,
+        acknowledged: u64,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) {
         let log = &self.raw.raft.raft_log;
         let last = log.last_index();
         let mut rejection = Message::default();
@@ -209,7 +232,7 @@ impl RaftMember {
         // Raft answers 0 for what it does not know, which the leader takes for an empty log.
         (rejection.reject_hint, rejection.log_term) = (last, log.term(last).unwrap_or(0));
         rejection.commit = log.committed;
-        rejection.priority = self.room.space(shared).to_priority();
-        shared.send(to, self.key, ReplicaMessage::Raft(rejection));
+        rejection.priority = self.room.space(env).to_priority();
+        outbox.send(to, self.key, ReplicaMessage::Raft(rejection), env.level);
     }
 }

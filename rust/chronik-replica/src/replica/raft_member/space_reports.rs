@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use super::RaftMember;
 use crate::disk_space::DiskSpace;
 use crate::ids::node_of;
-use crate::shared::Shared;
+use crate::shared::{Environment, Outbox};
 
 /// The members whose latest report was not [`DiskSpace::Available`].
 pub(super) type SpaceReports = SmallVec<[(NodeId, DiskSpace); 1]>;
@@ -28,10 +28,10 @@ impl RaftMember {
     }
 
     /// Adds the disk space to an outgoing message.
-    pub(super) fn attach_space(&mut self, to: NodeId, message: &mut Message, shared: &Shared) {
+    pub(super) fn attach_space(&mut self, to: NodeId, message: &mut Message, env: &Environment) {
         message.priority = match message.get_msg_type() {
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => {
-                self.room.report_space(shared).to_priority()
+                self.room.report_space(env).to_priority()
             }
             MessageType::MsgTimeoutNow => self.space_of(to).to_priority(),
             _ => return,
@@ -54,15 +54,15 @@ impl RaftMember {
     }
 
     /// Whether this is a `TimeoutNow` from a leader that assumed more disk space here than there is.
-    pub(in crate::replica) fn lacks_space_for_transfer(&self, message: &Message, shared: &Shared) -> bool {
+    pub(in crate::replica) fn lacks_space_for_transfer(&self, message: &Message, env: &Environment) -> bool {
         message.get_msg_type() == MessageType::MsgTimeoutNow
-            && self.room.space(shared) < DiskSpace::from_priority(message.priority)
+            && self.room.space(env) < DiskSpace::from_priority(message.priority)
     }
 
     /// Reports a change of the disk space from a hibernating follower, which has no heartbeat to respond to. The
     /// response has no context, so it confirms no read.
-    pub(in crate::replica) fn report_changed_space(&mut self, shared: &mut Shared) {
-        if !self.sleep.is_asleep() || self.other_leader().is_none() || self.room.is_space_reported(shared) {
+    pub(in crate::replica) fn report_changed_space(&mut self, env: &Environment, outbox: &mut Outbox) {
+        if !self.sleep.is_asleep() || self.other_leader().is_none() || self.room.is_space_reported(env) {
             return;
         }
         let raft = &self.raw.raft;
@@ -70,6 +70,6 @@ impl RaftMember {
         response.set_msg_type(MessageType::MsgHeartbeatResponse);
         (response.from, response.to) = (raft.id, raft.leader_id);
         (response.term, response.commit) = (raft.term, raft.raft_log.committed);
-        self.send_all(vec![response], shared);
+        self.send_all(vec![response], env, outbox);
     }
 }

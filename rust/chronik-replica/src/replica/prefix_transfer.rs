@@ -1,0 +1,177 @@
+//! Transfers the compacted prefix of a log to a follower.
+//!
+//! A replica that has to install a snapshot whose log begins compacted fetches those files first: raft sees the
+//! snapshot when they are there.
+
+use bytes::Bytes;
+use chronik_log::compaction::PrefixPlace;
+use chronik_log::{LogError, Snapshot};
+use chronik_wire::types::NodeId;
+use raft::eraftpb::{Message, MessageType};
+
+use super::raft_member::RaftMember;
+use super::room::is_disk_full;
+use crate::limits;
+use crate::message::ReplicaMessage;
+use crate::shared::{Environment, Outbox};
+
+/// Answers a member that fetches the compacted prefix; with nothing if it has changed since.
+///
+/// # Errors
+/// Why it cannot be read: the replica must stop.
+pub(super) fn serve_piece(
+    from: NodeId,
+    place: PrefixPlace,
+    member: &RaftMember,
+    env: &Environment,
+    outbox: &mut Outbox,
+) -> Result<(), LogError> {
+    match member.log().prefix_piece(place) {
+        Ok(piece) => {
+            let bytes = piece.unwrap_or_default();
+            env.counters.prefix_pieces_sent.increment();
+            outbox.send(from, member.key(), ReplicaMessage::PrefixPiece { place, bytes }, env.level);
+            Ok(())
+        }
+        Err(error) if error.is_passing() => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// A snapshot that waits for the compacted prefix it begins with.
+#[derive(Debug)]
+struct Transfer {
+    from: NodeId,
+    message: Message,
+    wanted: PrefixPlace,
+    asked_ms: u64,
+    /// Times the present piece was asked for again.
+    repeats: u32,
+}
+
+/// The prefix that is being fetched, if one is.
+#[derive(Debug, Default)]
+pub(super) struct PrefixTransfer(Option<Box<Transfer>>);
+
+impl PrefixTransfer {
+    pub(super) fn clear(&mut self) {
+        self.0 = None;
+    }
+
+    /// Whether a message has to wait: a snapshot whose log begins with compacted files that are not here. Asks for
+    /// them.
+    ///
+    /// # Errors
+    /// Why they cannot be written: the replica must stop.
+    pub(super) fn holds_back(
+        &mut self,
+        from: NodeId,
+        message: &Message,
+        member: &mut RaftMember,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) -> Result<bool, String> {
+        if message.get_msg_type() != MessageType::MsgSnapshot || message.term < member.term().0 {
+            return Ok(false);
+        }
+        let stored = Snapshot::decode(&message.get_snapshot().data).ok();
+        let new = stored.filter(|stored| stored.index > member.committed());
+        let Some(prefix) = new.map(|stored| stored.prefix).filter(|prefix| !prefix.is_empty()) else {
+            return Ok(false);
+        };
+        let received = member.log_mut().receive_prefix(&prefix);
+        if matches!(received, Ok(None)) {
+            self.clear();
+            return Ok(false);
+        }
+        let Some(wanted) = settle(received, member, env)? else {
+            self.clear();
+            return Ok(true);
+        };
+        let repeats = |transfer: &Transfer| transfer.wanted == wanted && transfer.from == from;
+        match self.0.take().filter(|transfer| repeats(transfer)) {
+            Some(mut transfer) => {
+                transfer.message = message.clone();
+                self.0 = Some(transfer);
+            }
+            None => self.ask(from, message.clone(), (wanted, 0), member, env, outbox),
+        }
+        Ok(true)
+    }
+
+    fn ask(
+        &mut self,
+        from: NodeId,
+        message: Message,
+        (wanted, repeats): (PrefixPlace, u32),
+        member: &RaftMember,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) {
+        outbox.send(from, member.key(), ReplicaMessage::PrefixRequest { place: wanted }, env.level);
+        self.0 = Some(Box::new(Transfer { from, message, wanted, asked_ms: env.now_ms, repeats }));
+    }
+
+    /// A piece came. With the last one the snapshot that waited for it is returned.
+    ///
+    /// # Errors
+    /// Why it cannot be written: the replica must stop.
+    pub(super) fn on_piece(
+        &mut self,
+        from: NodeId,
+        (place, bytes): (PrefixPlace, Bytes),
+        member: &mut RaftMember,
+        env: &Environment,
+        outbox: &mut Outbox,
+    ) -> Result<Option<Message>, String> {
+        let expected = |transfer: &mut Box<Transfer>| transfer.from == from && transfer.wanted == place;
+        let Some(transfer) = self.0.take_if(expected) else { return Ok(None) };
+        if bytes.is_empty() {
+            // The prefix was replaced: the leader sends another snapshot when it hears that this one went nowhere.
+            return Ok(None);
+        }
+        if !member.room.has_room_for_piece(bytes.len(), env) {
+            member.room.note_full(env);
+            return Ok(None);
+        }
+        let received = member.log_mut().take_prefix_piece(place, bytes);
+        let whole = matches!(received, Ok(None));
+        if let Some(wanted) = settle(received, member, env)? {
+            self.ask(from, transfer.message, (wanted, 0), member, env, outbox);
+            return Ok(None);
+        }
+        Ok(whole.then_some(transfer.message))
+    }
+
+    /// Asks again for a piece that did not come, a bounded number of times: the leader may be another by now.
+    pub(super) fn tick(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
+        let due_ms = env.config.round_timeout_ms();
+        let due = |transfer: &mut Box<Transfer>| env.now_ms.saturating_sub(transfer.asked_ms) >= due_ms;
+        let Some(transfer) = self.0.take_if(due) else { return };
+        if transfer.repeats < limits::PREFIX_REQUESTS_REPEATED_MAX {
+            let Transfer { from, message, wanted, repeats, .. } = *transfer;
+            self.ask(from, message, (wanted, repeats + 1), member, env, outbox);
+        }
+    }
+}
+
+/// What is wanted next, if something is and the disk is not in the way.
+fn settle(
+    received: Result<Option<PrefixPlace>, LogError>,
+    member: &mut RaftMember,
+    env: &Environment,
+) -> Result<Option<PrefixPlace>, String> {
+    match received {
+        Ok(wanted) => {
+            member.room.forget_full();
+            Ok(wanted)
+        }
+        Err(error) if is_disk_full(&error) => {
+            member.room.note_full(env);
+            Ok(None)
+        }
+        // What is no manifest comes from a node of another version.
+        Err(LogError::Corrupt { .. }) => Ok(None),
+        Err(error) => Err(format!("cannot write compacted files: {error}")),
+    }
+}

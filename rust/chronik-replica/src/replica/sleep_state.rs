@@ -1,0 +1,68 @@
+//! The hibernation state of one replica. `sleep` decides when it changes.
+
+/// Whether the group sleeps here, and for how long it has been quiet.
+#[derive(Debug, Default)]
+pub(super) struct SleepState {
+    asleep: bool,
+    quiet_ticks: usize,
+    /// When the first of these ticks came.
+    quiet_since_ms: u64,
+    /// A client has wanted something of the group since it last slept, and may want more.
+    in_use: bool,
+    /// Quiet for long enough: sleeps at the end of the next turn.
+    due: bool,
+}
+
+impl SleepState {
+    pub(super) fn is_asleep(&self) -> bool {
+        self.asleep
+    }
+
+    pub(super) fn note_use(&mut self) {
+        self.in_use = true;
+    }
+
+    pub(super) fn end_quiet(&mut self) {
+        self.quiet_ticks = 0;
+    }
+
+    /// True if the group slept.
+    pub(super) fn wake(&mut self) -> bool {
+        std::mem::take(&mut self.asleep)
+    }
+
+    pub(super) fn is_in_use(&self) -> bool {
+        self.in_use
+    }
+
+    /// Counts a tick without activity. Returns the number of consecutive quiet ticks.
+    pub(super) fn count_quiet_tick(&mut self, now_ms: u64) -> usize {
+        if self.quiet_ticks == 0 {
+            self.quiet_since_ms = now_ms;
+        }
+        self.quiet_ticks += 1;
+        self.quiet_ticks
+    }
+
+    pub(super) fn quiet_ticks(&self) -> usize {
+        self.quiet_ticks
+    }
+
+    /// The time since the first of the consecutive quiet ticks.
+    pub(super) fn quiet_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.quiet_since_ms)
+    }
+
+    /// Schedules hibernation for the end of the next turn.
+    pub(super) fn set_due(&mut self) {
+        self.due = true;
+    }
+
+    pub(super) fn take_due(&mut self) -> bool {
+        std::mem::take(&mut self.due)
+    }
+
+    pub(super) fn fall_asleep(&mut self) {
+        *self = SleepState { asleep: true, ..SleepState::default() };
+    }
+}

@@ -1,0 +1,122 @@
+//! What the replicas of a host can observe: configuration, time, the disk and the state of the other nodes.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use chronik_log::Disk;
+use chronik_wire::level::Level;
+use chronik_wire::types::NodeId;
+
+use crate::config::{HostConfig, VoterStatus};
+use crate::counters::ReplicaCounters;
+use crate::disk_space::DiskSpaceMonitor;
+use crate::ids::RoundIds;
+use crate::limits;
+use crate::snapshot_transfer::TransferBudget;
+
+/// What the disk said of its room. Asked for every append it would answer more often than it writes.
+#[derive(Clone, Copy, Debug, Default)]
+struct KnownRoom {
+    /// Free bytes beyond those that others on the same disk may take meanwhile.
+    ample_bytes: u64,
+    until_ms: u64,
+}
+
+/// The surroundings of a host's replicas. A shared reference is enough to count, draw ids and reserve memory, but
+/// cannot send a message or schedule work.
+pub(crate) struct Environment {
+    pub(crate) config: HostConfig,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) counters: Arc<ReplicaCounters>,
+    pub(crate) logger: slog::Logger,
+    pub(crate) now_ms: u64,
+    /// What this node's promises are worth.
+    pub(crate) voter_status: VoterStatus,
+    /// The cluster level, as far as this node has stored it. It gates new messages, entries and files.
+    pub(crate) level: Level,
+    /// Whether the disk was rolled back, so that replicas open with their votes suspended.
+    pub(crate) is_suspended: bool,
+    pub(crate) ids: RoundIds,
+    /// Nodes known to be down.
+    pub(crate) down: BTreeSet<NodeId>,
+    /// Memory for snapshots that are being sent in chunks.
+    pub(crate) snapshots_out: TransferBudget,
+    /// Memory for snapshots that are being received in chunks.
+    pub(crate) snapshots_in: TransferBudget,
+    /// No log line about a limit before this time.
+    next_limit_notice_ms: Cell<u64>,
+    /// How full the disk is.
+    pub(crate) disk_space: DiskSpaceMonitor,
+    room: Cell<KnownRoom>,
+    /// No log line about a write that waits before this time.
+    stall_untold_until_ms: u64,
+}
+
+impl Environment {
+    pub(super) fn new(
+        config: HostConfig,
+        disk: Arc<dyn Disk>,
+        counters: Arc<ReplicaCounters>,
+    ) -> Environment {
+        let ids = RoundIds::of_incarnation(config.incarnation);
+        let mut disk_space = DiskSpaceMonitor::default();
+        disk_space.check(&*disk, config.disk_reserve_bytes, 0);
+        Environment {
+            config,
+            disk,
+            counters,
+            logger: crate::logging::raft_logger(),
+            now_ms: 0,
+            voter_status: VoterStatus::default(),
+            level: Level::LATEST,
+            is_suspended: false,
+            ids,
+            down: BTreeSet::new(),
+            snapshots_out: TransferBudget::default(),
+            snapshots_in: TransferBudget::default(),
+            next_limit_notice_ms: Cell::new(0),
+            disk_space,
+            room: Cell::default(),
+            stall_untold_until_ms: 0,
+        }
+    }
+
+    /// Time never runs backwards here, whatever the I/O layer says.
+    pub(crate) fn see_time(&mut self, now_ms: u64) {
+        self.now_ms = self.now_ms.max(now_ms);
+    }
+
+    /// Whether the disk has room for `bytes` beside a reserve kept for raft's own records.
+    pub(crate) fn has_room(&self, bytes: usize, reserve_bytes: u64) -> bool {
+        let wanted_bytes = reserve_bytes.saturating_add(bytes as u64);
+        let known = self.room.get();
+        if self.now_ms < known.until_ms && known.ample_bytes >= wanted_bytes {
+            self.room.set(KnownRoom { ample_bytes: known.ample_bytes - bytes as u64, ..known });
+            return true;
+        }
+        // A disk that cannot be asked is left to the write, which names the real error.
+        let Some(free_bytes) = self.disk.available_bytes().ok().flatten() else { return true };
+        let ample_bytes = free_bytes.saturating_sub(limits::DISK_ROOM_AMPLE_BYTES);
+        self.room.set(KnownRoom { ample_bytes, until_ms: self.now_ms + limits::DISK_ROOM_KNOWN_MS });
+        free_bytes >= wanted_bytes
+    }
+
+    /// Thousands of replicas may wait for the disk, and try again with every tick.
+    pub(crate) fn is_time_to_tell_of_stall(&mut self) -> bool {
+        let is_time = self.now_ms >= self.stall_untold_until_ms;
+        if is_time {
+            self.stall_untold_until_ms = self.now_ms + limits::STALL_NOTICE_MS;
+        }
+        is_time
+    }
+
+    /// Whether to log that a limit was reached. Clients and Raft retry, so the same limit is reached many times.
+    pub(crate) fn should_log_limit(&self) -> bool {
+        let is_due = self.now_ms >= self.next_limit_notice_ms.get();
+        if is_due {
+            self.next_limit_notice_ms.set(self.now_ms + limits::LIMIT_NOTICE_MS);
+        }
+        is_due
+    }
+}

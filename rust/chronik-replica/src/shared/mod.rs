@@ -1,0 +1,65 @@
+//! The state that the replicas of a host share: the [`Environment`], the [`Outbox`] and the [`WorkQueues`].
+//!
+//! A function borrows only those that it uses, so its signature shows whether it can send a message or schedule work.
+
+mod environment;
+mod outbox;
+mod turn_signal;
+mod work_queues;
+
+use std::sync::Arc;
+
+use chronik_log::Disk;
+use chronik_wire::types::{NodeId, PartitionKey};
+
+use crate::config::HostConfig;
+use crate::counters::ReplicaCounters;
+use crate::message::ReplicaMessage;
+use turn_signal::TurnSignal;
+
+pub(crate) use environment::Environment;
+pub(crate) use outbox::Outbox;
+pub use outbox::{DiskActivity, LeaderChange};
+pub(crate) use work_queues::WorkQueues;
+
+/// All three together, for the host and for those methods of [`Replica`](crate::Replica) that need all of them. The
+/// parts of a replica never receive it.
+pub(crate) struct Shared {
+    pub(crate) env: Environment,
+    pub(crate) outbox: Outbox,
+    pub(crate) queues: WorkQueues,
+}
+
+impl Shared {
+    pub(crate) fn new(
+        config: HostConfig,
+        disk: Arc<dyn Disk>,
+        counters: Arc<ReplicaCounters>,
+        wake: Arc<dyn Fn() + Send + Sync>,
+    ) -> Shared {
+        let signal = Arc::new(TurnSignal::new(wake));
+        Shared {
+            env: Environment::new(config, disk, counters),
+            outbox: Outbox::new(Arc::clone(&signal)),
+            queues: WorkQueues::new(signal),
+        }
+    }
+
+    /// Whether a turn has something to do.
+    pub(crate) fn wants_turn(&self) -> bool {
+        !self.queues.dirty.is_empty() || self.outbox.has_messages()
+    }
+
+    /// The turn is over: takes its messages and wakes the I/O layer again if work is left.
+    pub(crate) fn end_turn(&mut self) -> Vec<(NodeId, PartitionKey, ReplicaMessage)> {
+        let messages = self.outbox.take_messages();
+        self.queues.end_turn();
+        messages
+    }
+
+    /// A replica is gone.
+    pub(crate) fn forget(&mut self, key: PartitionKey) {
+        self.queues.forget(key);
+        self.outbox.forget(key);
+    }
+}

@@ -1,0 +1,93 @@
+//! What the replicas of a host produce for others: messages to peers, and reports that the broker collects after a turn.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use chronik_wire::level::Level;
+use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
+
+use super::turn_signal::TurnSignal;
+use crate::message::ReplicaMessage;
+
+/// News about who leads a partition, for the cluster's metadata.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaderChange {
+    /// The partition.
+    pub key: PartitionKey,
+    /// This node if it leads and its term is confirmed; else the leader known here, if any.
+    pub leader: Option<NodeId>,
+    /// The confirmed leader epoch.
+    pub epoch: LeaderEpoch,
+    /// Members in sync, sorted; empty unless this node leads.
+    pub isr: Vec<NodeId>,
+}
+
+/// What the replicas of a host have done to its disk, or found out about it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DiskActivity {
+    /// A replica wrote entries.
+    pub has_written: bool,
+    /// A replica lacks synced entries that it had acknowledged.
+    pub has_lost_entries: bool,
+}
+
+/// Messages and reports that have not been collected yet.
+pub(crate) struct Outbox {
+    messages: Vec<(NodeId, PartitionKey, ReplicaMessage)>,
+    leader_changes: BTreeMap<PartitionKey, LeaderChange>,
+    /// Groups led here that have reached their target a short while ago.
+    pub(crate) arrivals: BTreeSet<PartitionKey>,
+    /// Replicas that have stopped because their data is damaged, until the I/O layer is told.
+    pub(crate) damaged: Vec<PartitionKey>,
+    pub(crate) disk_activity: DiskActivity,
+    signal: Arc<TurnSignal>,
+}
+
+impl Outbox {
+    pub(super) fn new(signal: Arc<TurnSignal>) -> Outbox {
+        Outbox {
+            messages: Vec::new(),
+            leader_changes: BTreeMap::new(),
+            arrivals: BTreeSet::new(),
+            damaged: Vec::new(),
+            disk_activity: DiskActivity::default(),
+            signal,
+        }
+    }
+
+    /// A message leaves with the next turn's output. A message above this node's level is dropped: it can only be a
+    /// response to a peer that stored the new level a moment earlier, and that peer retries.
+    pub(crate) fn send(&mut self, to: NodeId, key: PartitionKey, message: ReplicaMessage, level: Level) {
+        if message.level() > level {
+            tracing::debug!(?key, peer = to.0, "dropping a message above this node's cluster level");
+            return;
+        }
+        self.messages.push((to, key, message));
+        self.signal.request_turn();
+    }
+
+    pub(super) fn has_messages(&self) -> bool {
+        !self.messages.is_empty()
+    }
+
+    pub(super) fn take_messages(&mut self) -> Vec<(NodeId, PartitionKey, ReplicaMessage)> {
+        std::mem::take(&mut self.messages)
+    }
+
+    /// Notes the newest leadership of a partition, replacing an older note.
+    pub(crate) fn note_leader(&mut self, change: LeaderChange) {
+        self.leader_changes.insert(change.key, change);
+    }
+
+    /// Takes the notes.
+    pub(crate) fn take_leader_changes(&mut self) -> Vec<LeaderChange> {
+        std::iter::from_fn(|| self.leader_changes.pop_first()).map(|(_, change)| change).collect()
+    }
+
+    /// Drops the reports of a replica that was removed. Its messages are still sent.
+    pub(super) fn forget(&mut self, key: PartitionKey) {
+        self.arrivals.remove(&key);
+        self.damaged.retain(|damaged| *damaged != key);
+        self.leader_changes.remove(&key);
+    }
+}
