@@ -47,16 +47,17 @@ impl Broker {
         runtime: Rc<dyn Runtime>,
         hosts: Hosts,
     ) -> Result<Rc<Broker>, ReplicaError> {
-        membership::await_voter_status(&node, &mut hosts.own().borrow_mut());
-        hosts.own().borrow_mut().set_level(node.level());
+        membership::await_voter_status(&node.membership, &mut hosts.own().borrow_mut());
+        hosts.own().borrow_mut().set_level(node.membership.level());
         if shard == 0 {
+            let NodeState { config, membership, metadata, undecodable, replicas, .. } = &*node;
             let disk = Arc::clone(hosts.own().borrow().disk());
             data_directory::check_identity(&disk).map_err(|source| ReplicaError::Identity { source })?;
-            membership::open(&node, &hosts, DirectoryId(random_u128(&*runtime)))?;
+            membership::open(config.node, membership, &hosts, DirectoryId(random_u128(&*runtime)))?;
             let sync = hosts.own().borrow().config().sync;
-            data_directory::open(&node, &disk, sync)?;
-            rollback::open(&node, &hosts)?;
-            replica::open(&node, &mut hosts.own().borrow_mut())?;
+            replicas.set_registry(data_directory::open(config.node, membership, &disk, sync)?);
+            rollback::open(config, membership, &hosts)?;
+            replica::open(config, membership, metadata, undecodable, &mut hosts.own().borrow_mut())?;
         }
         let parts = BrokerParts::new(ShardContext { node, hosts, runtime }, shard, serve_here);
         Ok(Rc::new(Broker { parts, shard }))

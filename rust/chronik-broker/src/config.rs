@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_metadata::Endpoint;
+use chronik_metadata::{BrokerSettings, Endpoint, MetaImage};
 use chronik_security::SecurityProtocol;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
@@ -71,6 +71,11 @@ pub struct BrokerConfig {
 const IN_MEMORY: &str = "memory";
 
 impl BrokerConfig {
+    /// The broker settings that result from this configuration and the dynamic configuration in `image`.
+    pub(crate) fn settings(&self, image: &MetaImage) -> BrokerSettings {
+        image.broker_settings(self.node, &self.broker_config)
+    }
+
     /// The directory of this node's replicas, as clients are told: the first of `log.dirs`, which the I/O layer fills
     /// in for a node with a disk.
     pub(crate) fn log_dir(&self) -> String {

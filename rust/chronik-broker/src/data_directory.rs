@@ -14,10 +14,10 @@ use chronik_log::{
 };
 use chronik_replica::{ReplicaError, SyncMode};
 use chronik_wire::level::Level;
-use chronik_wire::types::{Offset, PartitionKey};
+use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
+use crate::cluster::node_membership::NodeMembership;
 use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
-use crate::node_state::NodeState;
 use crate::partitions::damaged_replicas::REPLICAS_MIN;
 use crate::partitions::reconcile::{directory_of, partition_of};
 use crate::stored::metadata_on;
@@ -58,14 +58,19 @@ pub fn check_identity(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
 }
 
 /// Opens the registry and registers the metadata replica. Runs after the identity is opened and before any log is.
-pub(crate) fn open(node: &NodeState, disk: &Arc<dyn Disk>, sync: SyncMode) -> Result<(), ReplicaError> {
-    let registry = DataDirectory { node, disk, sync }.open();
-    node.set_registry(registry.map_err(|source| ReplicaError::Log { key: PartitionKey::META, source })?);
-    Ok(())
+pub(crate) fn open(
+    node: NodeId,
+    membership: &NodeMembership,
+    disk: &Arc<dyn Disk>,
+    sync: SyncMode,
+) -> Result<ReplicaRegistry, ReplicaError> {
+    let registry = DataDirectory { node, membership, disk, sync }.open();
+    registry.map_err(|source| ReplicaError::Log { key: PartitionKey::META, source })
 }
 
 struct DataDirectory<'a> {
-    node: &'a NodeState,
+    node: NodeId,
+    membership: &'a NodeMembership,
     disk: &'a Arc<dyn Disk>,
     sync: SyncMode,
 }
@@ -123,7 +128,7 @@ impl DataDirectory<'_> {
         }
         if !content.is_empty() {
             tracing::warn!(
-                node = self.node.config.node.0,
+                node = self.node.0,
                 content,
                 "node/accept-data-loss must be empty or contain \"all\"; treating it as empty"
             );
@@ -133,7 +138,7 @@ impl DataDirectory<'_> {
 
     /// The number of nodes in the cluster, according to the identity and the readable part of the metadata log.
     fn node_count(&self) -> Result<usize, LogError> {
-        let mut nodes: BTreeSet<_> = self.node.initial_members().into_keys().collect();
+        let mut nodes: BTreeSet<_> = self.membership.initial_members().into_keys().collect();
         match metadata_on(self.disk) {
             Ok(image) => {
                 nodes.extend(image.brokers.keys().copied());
@@ -146,7 +151,7 @@ impl DataDirectory<'_> {
     }
 
     fn is_at_level_1(&self) -> bool {
-        self.node.bootstrap(|bootstrap| bootstrap.levels().active) == Level::V1
+        self.membership.bootstrap(|bootstrap| bootstrap.levels().active) == Level::V1
     }
 
     /// The level alone is no sufficient reason to rebuild the registry: a replica that was assigned just before a crash
@@ -176,9 +181,9 @@ impl DataDirectory<'_> {
         mut replicas: BTreeSet<ReplicaId>,
         cause: &str,
     ) -> Result<ReplicaRegistry, LogError> {
-        let own = self.node.config.node;
+        let own = self.node;
         // A disk that has not learned the members of its cluster has never voted.
-        if !self.node.bootstrap(|bootstrap| bootstrap.initial_members().is_empty()) {
+        if !self.membership.bootstrap(|bootstrap| bootstrap.initial_members().is_empty()) {
             self.require_metadata()?;
             let image = metadata_on(self.disk)?;
             let is_at_level_1 = self.is_at_level_1();
@@ -220,11 +225,7 @@ impl DataDirectory<'_> {
             if !self.disk.list(&dir)?.is_empty() {
                 self.salvage((key, generation))?;
             } else if registry.contains((key, generation)) {
-                tracing::warn!(
-                    node = self.node.config.node.0,
-                    dir,
-                    "accepting data loss: the replica restarts empty"
-                );
+                tracing::warn!(node = self.node.0, dir, "accepting data loss: the replica restarts empty");
                 lost.push((key, generation));
             }
         }
@@ -249,7 +250,7 @@ impl DataDirectory<'_> {
         if key == PartitionKey::META && kept.end == Offset::ZERO {
             return Err(cause);
         }
-        tracing::warn!(node = self.node.config.node.0, dir, start = kept.start.0, end = kept.end.0, %cause,
+        tracing::warn!(node = self.node.0, dir, start = kept.start.0, end = kept.end.0, %cause,
             "accepting data loss: the replica keeps only the offsets from start to end");
         salvage.apply()
     }

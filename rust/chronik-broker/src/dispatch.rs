@@ -131,7 +131,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     count(&broker.node.counters.requests);
     connection.unmuted(&*broker.runtime).await;
     if connection.login.awaits_bare_token() {
-        return take_bare_token(broker, connection, frame).await;
+        return take_bare_token(&broker.node.credentials, &*broker.runtime, connection, frame).await;
     }
     let frame_bytes = frame.len();
     let arrived_ms = broker.runtime.now_ms();
@@ -151,15 +151,15 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     if !connection.login.admits(header.api, arrived_ms) {
         return Err(CloseReason::NotLoggedIn(header.api));
     }
-    let is_judged = !connection.is_logged_in() || !Rights::are_full_on(&broker.node, connection);
-    if is_judged && !broker.node.has_caught_up() {
+    let is_judged = !connection.is_logged_in() || !Rights::are_full_on(&broker.node.access, connection);
+    if is_judged && !broker.node.membership.has_caught_up() {
         // Boxed, as it is rare and every request's future would have room for it.
         Box::pin(catch_up(&broker, header.api)).await?;
     }
     let arrived_us = broker.runtime.now_us();
     let under_way = begin_story(&broker, connection, &header, arrived_us);
     let context = Context {
-        rights: Rights::of(&broker.node, connection, header.api),
+        rights: Rights::of(&broker.node.access, connection, header.api),
         broker: Rc::clone(&broker),
         connection: connection.clone(),
         version: header.version,
@@ -241,7 +241,7 @@ async fn catch_up(broker: &BrokerParts, api: ApiKey) -> Result<(), CloseReason> 
         return Err(CloseReason::NotCaughtUp);
     }
     let deadline_ms = broker.runtime.now_ms() + broker.node.config.gate_cap_ms;
-    let registered = until(&*broker.runtime, deadline_ms, broker.node.start.registered_at()).await;
+    let registered = until(&*broker.runtime, deadline_ms, broker.node.membership.start.registered_at()).await;
     let at = registered.flatten().ok_or(CloseReason::NotCaughtUp)?;
     let has_caught_up = broker.controller.await_image(deadline_ms, |image| image.offset >= at).await;
     has_caught_up.then_some(()).ok_or(CloseReason::NotCaughtUp)

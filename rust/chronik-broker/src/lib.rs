@@ -53,12 +53,13 @@ mod undecodable;
 
 pub use admin::features::CLUSTER_LEVEL_FEATURE;
 pub use admin::topics::{Created, Deleted};
-pub use authorization::needed_rights;
+pub use authorization::{AccessControl, needed_rights};
 pub use broker::Broker;
 pub use chronik_coordinator::groups::{GroupControl, GroupControlError};
 pub use chronik_security as security;
-pub use cluster::levels::{NodeLevel, RaiseError};
+pub use cluster::levels::RaiseError;
 pub use cluster::lost_disk::{lost_disk_warning, survives_lost_disk};
+pub use cluster::node_membership::NodeMembership;
 pub use cluster::removal::{RemovalError, RemovalProgress};
 pub use cluster::view::{ClusterView, HeartbeatOutcome, Leadership};
 pub use config::BrokerConfig;
@@ -74,6 +75,7 @@ pub use interception::{
 pub use internal_rpc::controller::ControllerError;
 pub use internal_rpc::level_report::LevelReport;
 pub use internal_rpc::message::{ForwardedClient, NodeMessage, PeerDecodeError, PeerMessage};
+pub use internal_rpc::node_rpc::NodeRpc;
 pub use long_work::{LongWork, WorkKind};
 pub use metadata::state::MetadataState;
 pub use node_state::NodeState;

@@ -88,18 +88,29 @@ impl BrokerParts {
         let ShardContext { node, hosts, runtime } = context.clone();
         let cluster = Cluster::new(context.clone());
         let controller = ControllerClient::new(context.clone(), Rc::clone(&cluster));
-        let peers = Rc::new(PeerRequests::new(Arc::clone(&node), Rc::clone(&runtime), serve_here));
-        let topics = Rc::new(Topics::new(Arc::clone(&node), Rc::clone(&controller), Rc::clone(&runtime)));
-        let logs = Rc::new(LogReader::new(context.clone()));
-        let coordinators = Rc::new(CoordinatorFinder::new(
-            Arc::clone(&node),
+        let peers = Rc::new(PeerRequests::new(
+            node.config.node,
+            Arc::clone(&node.view),
+            Arc::clone(&node.rpc),
             Rc::clone(&runtime),
+            serve_here,
+        ));
+        let topics = Rc::new(Topics::new(
+            Arc::clone(&node.config),
+            Arc::clone(&node.metadata),
+            Arc::clone(&node.view),
+            Rc::clone(&controller),
+            Rc::clone(&runtime),
+        ));
+        let logs = Rc::new(LogReader::new(Arc::clone(&node.counters), hosts.clone(), Rc::clone(&runtime)));
+        let coordinators = Rc::new(CoordinatorFinder::new(
+            context.clone(),
             Rc::clone(&controller),
             Rc::clone(&topics),
             Rc::clone(&peers),
         ));
         let share_states = Rc::new(ShareCoordinatorClient::new(
-            Arc::clone(&node),
+            Arc::clone(&node.view),
             Rc::clone(&runtime),
             Rc::clone(&coordinators),
             Rc::clone(&peers),
@@ -114,13 +125,18 @@ impl BrokerParts {
             Rc::new(Coordinators::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers)));
         let damaged_replicas = DamagedReplicas::new(context.clone(), Rc::clone(&controller));
         BrokerParts {
-            lookup: TopicLookup::new(Arc::clone(&node), Rc::clone(&controller)),
+            lookup: TopicLookup::new(Arc::clone(&node.metadata), Rc::clone(&controller)),
             topic_configs: TopicConfigs::default(),
-            configs: Configs::new(Arc::clone(&node), Rc::clone(&controller)),
+            configs: Configs::new(
+                Arc::clone(&node.config),
+                Arc::clone(&node.metadata),
+                Rc::clone(&controller),
+            ),
             fetch_sessions: RefCell::new(SessionCache::new(runtime.random_u64())),
-            producer_ids: ProducerIds::new(Arc::clone(&node), Rc::clone(&controller)),
+            producer_ids: ProducerIds::new(Arc::clone(&node.config), Rc::clone(&controller)),
             transactions: TransactionVerifier::new(
-                Arc::clone(&node),
+                Arc::clone(&node.config),
+                Arc::clone(&node.metadata),
                 Rc::clone(&runtime),
                 Rc::clone(&coordinators),
                 Rc::clone(&peers),

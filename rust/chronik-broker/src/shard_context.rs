@@ -7,7 +7,8 @@ use crate::hosts::Hosts;
 use crate::node_state::NodeState;
 use crate::runtime::Runtime;
 
-/// The node's shared state, the way to its replicas, and time. A part takes it apart and keeps what it needs.
+/// The node-wide parts, access to the node's replicas, and the runtime. Only constructors receive it: a part stores the
+/// handles that it uses, so that its fields show what it can access.
 #[derive(Clone)]
 pub(crate) struct ShardContext {
     pub(crate) node: Arc<NodeState>,

@@ -412,7 +412,7 @@ fn settings_of_the_authorizer_count() {
     enter(&mut open, (Describe, Cluster), "", ALLOW);
     assert!(!is_refused(&mut open, &InitProducerIdRequest::default()));
     assert!(reads(&mut cluster(&[("super.users", "User:root;User:mallory")])));
-    let told = |cluster: &TestCluster| cluster.node(NODE).broker.node().describe_access();
+    let told = |cluster: &TestCluster| cluster.node(NODE).broker.node().access.describe();
     assert!(
         told(&open).is_some_and(|text| text.starts_with("ACLs (2 defined) apply to authenticated clients"))
     );
@@ -466,7 +466,8 @@ fn a_node_that_starts_decides_nothing_by_the_entries_that_it_had_before() {
     let answer = cluster.ask_on(&mallory(), late, 12, &all);
     assert_eq!(cluster.run(answer).err(), Some(CloseReason::NotCaughtUp));
     cluster.recover();
-    cluster.wait_for("the registration", |cluster| cluster.node(late).broker.node().is_registered());
+    cluster
+        .wait_for("the registration", |cluster| cluster.node(late).broker.node().membership.is_registered());
     let answer = cluster.ask_on(&mallory(), late, 12, &all);
     assert_eq!(cluster.run(answer).expect("open").expect("an answer").topics, []);
 }

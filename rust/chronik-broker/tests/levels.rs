@@ -167,7 +167,7 @@ fn an_oversized_command_that_release_0_1_left_in_the_log_does_not_stop_the_upgra
     append(&mut cluster, PartitionKey::META, None, &command);
     cluster.raise_level(ONE).unwrap();
     cluster.restart_with(ONE, Level::LATEST);
-    cluster.wait_for("the replay", |cluster| cluster.node(ONE).broker.node().has_caught_up());
+    cluster.wait_for("the replay", |cluster| cluster.node(ONE).broker.node().membership.has_caught_up());
 }
 
 #[cfg(feature = "mutants")]

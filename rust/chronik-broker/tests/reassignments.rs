@@ -2,7 +2,6 @@
 
 use crate::harness::client::values;
 use crate::harness::{Options, TestCluster};
-use chronik_broker::NodeState;
 use chronik_metadata::{Action, Assignment, DrainBroker, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_partition_reassignments::{
@@ -84,7 +83,7 @@ fn quorum(cluster: &TestCluster) -> Vec<i32> {
 }
 
 fn has_vote(cluster: &TestCluster, node: i32) -> bool {
-    NodeState::has_vote(cluster.node(NodeId(node)).broker.node())
+    cluster.node(NodeId(node)).broker.node().membership.has_vote()
 }
 
 #[test]

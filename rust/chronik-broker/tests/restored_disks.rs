@@ -24,7 +24,7 @@ fn rollbacks(cluster: &TestCluster) -> Vec<u64> {
 }
 
 fn is_recovering(cluster: &TestCluster, node: NodeId) -> bool {
-    cluster.node(node).broker.node().is_recovering_from_rollback()
+    cluster.node(node).broker.node().membership.is_recovering_from_rollback()
 }
 
 fn copy_stopped(cluster: &mut TestCluster, node: NodeId) -> DiskImage {

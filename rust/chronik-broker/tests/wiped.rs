@@ -44,8 +44,8 @@ fn a_wiped_node_catches_up_and_serves_reads_without_a_vote() {
     wipe_and_restart(&mut cluster, wiped);
     assert_eq!(cluster.send("t", "1"), 1);
     catches_up(&mut cluster, wiped, 2);
-    assert!(!cluster.node(wiped).broker.node().is_member());
-    assert!(cluster.node(NodeId(1)).broker.node().is_member());
+    assert!(!cluster.node(wiped).broker.node().membership.is_member());
+    assert!(cluster.node(NodeId(1)).broker.node().membership.is_member());
     let image = cluster.node(NodeId(1)).broker.node().image();
     let known: Vec<(NodeId, bool)> = image.brokers.values().map(|broker| (broker.id, broker.votes)).collect();
     assert_eq!(known, [(NodeId(1), true), (NodeId(2), true), (NodeId(3), false)]);
@@ -58,7 +58,7 @@ fn a_wiped_node_catches_up_and_serves_reads_without_a_vote() {
     assert_eq!(cluster.send("t", "2"), 2);
     cluster.restart(wiped);
     catches_up(&mut cluster, wiped, 3);
-    assert!(!cluster.node(wiped).broker.node().is_member());
+    assert!(!cluster.node(wiped).broker.node().membership.is_member());
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn every_node_in_turn_may_lose_its_disk_the_designated_one_included() {
         let produced = cluster.produce(leader, "t", one("1"));
         assert_eq!((produced.error_code, produced.base_offset), (ErrorCode::NONE, 1));
         catches_up(&mut cluster, wiped, 2);
-        assert!(!cluster.node(wiped).broker.node().is_member(), "node {wiped}");
+        assert!(!cluster.node(wiped).broker.node().membership.is_member(), "node {wiped}");
     }
 }
 
@@ -135,12 +135,15 @@ fn two_of_three_new_nodes_found_nothing_and_the_third_completes_them() {
     for late in [1, 2, 3].map(NodeId) {
         let mut cluster = TestCluster::boot(3, &Options::default(), &[late]);
         cluster.pass_ms(LONG_MS);
-        assert!(cluster.nodes.values().all(|node| !node.broker.node().is_member()), "without node {late}");
+        assert!(
+            cluster.nodes.values().all(|node| !node.broker.node().membership.is_member()),
+            "without node {late}"
+        );
         cluster.restart(late);
         cluster.wait_for("every node to know all nodes", |cluster| {
             cluster.nodes.values().all(|node| node.broker.node().image().brokers.len() == 3)
         });
-        assert!(cluster.nodes.values().all(|node| node.broker.node().is_member()));
+        assert!(cluster.nodes.values().all(|node| node.broker.node().membership.is_member()));
     }
 }
 
@@ -159,7 +162,7 @@ fn nodes_that_die_during_the_bootstrap_complete_it_when_they_return() {
             cluster.wait_for("every node to know all nodes", |cluster| {
                 cluster.nodes.values().all(|node| node.broker.node().image().brokers.len() == 3)
             });
-            assert!(cluster.nodes.values().all(|node| node.broker.node().is_member()));
+            assert!(cluster.nodes.values().all(|node| node.broker.node().membership.is_member()));
         }
     }
 }

@@ -17,7 +17,7 @@ pub(crate) fn not_ready(node: &NodeState) -> Option<String> {
         Some(format!(
             "node {id} has no controller: electing one requires a majority of the nodes to be connected"
         ))
-    } else if !node.has_caught_up() {
+    } else if !node.membership.has_caught_up() {
         Some(format!("node {id} is still catching up with the cluster metadata"))
     } else {
         None
@@ -40,7 +40,7 @@ pub(crate) fn ready(node: &NodeState) -> Response {
 /// `/healthz`: fails only where a restart may help, so neither during a start nor for want of other nodes.
 pub(crate) async fn alive(node: &dyn LocalNode) -> Response {
     let state = node.state();
-    let is_starting = !state.is_registered() || state.long_work.opening().is_some();
+    let is_starting = !state.membership.is_registered() || state.long_work.opening().is_some();
     let shards_answer = on_shard(node, async |broker| {
         for answer in broker.hosts().ask_each(|_| ()) {
             answer.await.ok()?;

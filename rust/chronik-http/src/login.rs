@@ -27,7 +27,7 @@ pub(crate) async fn principal(
             .because("authentication required; send a Kafka user's name and password, or a bearer token"));
     };
     // By older metadata it would let in who has been removed.
-    if !node.state().has_caught_up() {
+    if !node.state().membership.has_caught_up() {
         return Err(health::unavailable(node.state()));
     }
     match log_in(node.state(), settings, (mechanism, &token), node.wall_ms()) {

@@ -179,7 +179,7 @@ pub(crate) fn host(shard: &Rc<Shard>, plan: NodePlan, peers: Option<PeerStart>) 
     if let Some(PeerStart { plan, port }) = peers {
         let listeners = port.listen().map_err(|error| format!("cannot listen for peers: {error}"))?;
         let counters = Arc::clone(&hosted.counters.io);
-        let levels = hosted.state.subscribe_levels();
+        let levels = hosted.state.membership.subscribe_levels();
         let peers = Peers::start(plan, listeners, levels, &hosted.scope, counters, Rc::downgrade(shard));
         let follow =
             directory::follow(Rc::clone(&peers), Arc::clone(&hosted.state), Rc::clone(&hosted.scope));

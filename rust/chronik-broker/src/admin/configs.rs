@@ -14,9 +14,10 @@ use chronik_metadata::{
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
+use crate::config::BrokerConfig;
 use crate::errors;
 use crate::internal_rpc::controller::{ControllerClient, ControllerError};
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
 
 /// Kafka's number of a topic as a resource.
 pub(crate) const TOPIC: i8 = 2;
@@ -34,13 +35,18 @@ pub(crate) type Wish = Result<ConfigChange, ItemError>;
 
 /// Changes configuration by way of the controller.
 pub(crate) struct Configs {
-    node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    metadata: Arc<MetadataState>,
     controller: Rc<ControllerClient>,
 }
 
 impl Configs {
-    pub(crate) fn new(node: Arc<NodeState>, controller: Rc<ControllerClient>) -> Configs {
-        Configs { node, controller }
+    pub(crate) fn new(
+        config: Arc<BrokerConfig>,
+        metadata: Arc<MetadataState>,
+        controller: Rc<ControllerClient>,
+    ) -> Configs {
+        Configs { config, metadata, controller }
     }
 
     /// The resource that a request names.
@@ -65,7 +71,7 @@ impl Configs {
 
     /// A broker's own configuration is changed where it is: that is where clients send it.
     fn own_broker(&self, name: &str) -> Result<ConfigResource, ItemError> {
-        let own = self.node.config.node;
+        let own = self.config.node;
         match name.parse().map(NodeId) {
             Ok(node) if node == own => Ok(ConfigResource::Broker(Some(own))),
             Ok(_) => Err(refusal(format!(
@@ -78,7 +84,7 @@ impl Configs {
     /// The wish to change a resource. What a group asks for must keep within the bounds that this broker was started
     /// with; the controller knows only what all brokers share.
     pub(crate) fn wish(&self, resource: ConfigResource, mut change: Change) -> Wish {
-        let (image, config) = (self.node.image(), &self.node.config);
+        let (image, config) = (self.metadata.image(), &self.config);
         if let Change::Incremental(ops) = &mut change {
             // Nothing is left of a setting that nobody could make.
             ops.retain(|op| op.kind != OpKind::Delete || is_known(&resource, &op.name));

@@ -58,8 +58,11 @@ impl<'a> DelegationTokens<'a> {
         max_lifetime_ms: i64,
     ) -> Result<(String, DelegationToken), ErrorCode> {
         let broker = &self.context.broker;
-        let turn =
-            until(&*broker.runtime, self.context.admin_deadline_ms(), broker.node.token_creation.lock());
+        let turn = until(
+            &*broker.runtime,
+            self.context.admin_deadline_ms(),
+            broker.node.credentials.token_creation.lock(),
+        );
         let _turn = turn.await.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
         self.check_limit(&owner)?;
         let id = token_id(broker.runtime.secret_random());

@@ -50,7 +50,7 @@ impl Topics {
         validate_only: bool,
         deadline_ms: u64,
     ) -> Result<Vec<Result<(), ItemError>>, ItemError> {
-        let live = self.node.view(|view| view.live());
+        let live = self.view.with(|view| view.live());
         let action = Action::CreatePartitions(CreatePartitions { topics, live });
         let reply = if validate_only {
             self.controller.check(action, deadline_ms).await

@@ -9,9 +9,11 @@
 use std::collections::BTreeMap;
 
 use chronik_metadata::{EntityKind, MetaImage, QuotaEntity};
+use parking_lot::Mutex;
 
 use crate::config::BrokerConfig;
 use crate::limits;
+use crate::runtime::Runtime;
 
 /// What is limited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,9 +64,21 @@ struct Bucket {
     filled_at_ms: i64,
 }
 
-/// The buckets of one node.
 #[derive(Debug, Default)]
-pub(crate) struct Buckets(BTreeMap<BucketKey, Bucket>);
+struct Buckets(BTreeMap<BucketKey, Bucket>);
+
+/// The token buckets of a node's clients, shared by all its shards.
+#[derive(Debug, Default)]
+pub(crate) struct ClientQuotas(Mutex<Buckets>);
+
+impl ClientQuotas {
+    /// Charges `count` bytes or partitions to a quota, and returns the throttle time in milliseconds.
+    pub(crate) fn charge(&self, quota: &Quota, count: usize, runtime: &dyn Runtime) -> u64 {
+        // The clock is read under the lock, so that concurrent shards refill a bucket in time order.
+        let mut buckets = self.0.lock();
+        buckets.charge(quota, count, runtime.wall_ms())
+    }
+}
 
 /// A quota that applies to a request.
 #[derive(Debug, Clone, PartialEq)]
@@ -115,7 +129,7 @@ fn entity(user: Option<Option<&str>>, client: Option<Option<&str>>) -> QuotaEnti
 impl Buckets {
     /// Takes bytes or partitions out and returns how long the client must wait until its bucket is even, in
     /// milliseconds.
-    pub(crate) fn charge(&mut self, quota: &Quota, count: usize, now_ms: i64) -> u64 {
+    fn charge(&mut self, quota: &Quota, count: usize, now_ms: i64) -> u64 {
         if self.0.len() >= limits::QUOTA_BUCKETS_MAX && !self.0.contains_key(&quota.key) {
             self.make_room();
         }

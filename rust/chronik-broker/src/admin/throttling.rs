@@ -22,8 +22,8 @@ pub(crate) fn quota_of(context: &Context, direction: Direction) -> Option<Quota>
 /// Counts bytes or partitions against a quota. Returns the time to name in the answer, and has the connection wait as
 /// long.
 pub(crate) fn charge(context: &Context, quota: &Quota, count: usize) -> i32 {
-    let runtime = &context.broker.runtime;
-    let wait_ms = context.broker.node.buckets(|buckets| buckets.charge(quota, count, runtime.wall_ms()));
+    let runtime = &*context.broker.runtime;
+    let wait_ms = context.broker.node.quotas.charge(quota, count, runtime);
     if wait_ms > 0 {
         context.connection.mute_until(runtime.now_ms() + wait_ms);
     }
@@ -60,8 +60,8 @@ impl<'a> Mutations<'a> {
                 );
                 return Err(ItemError { code: ErrorCode::THROTTLING_QUOTA_EXCEEDED, message });
             }
-            let runtime = &self.context.broker.runtime;
-            self.context.broker.node.buckets(|buckets| buckets.charge(quota, partitions, runtime.wall_ms()));
+            let broker = &self.context.broker;
+            broker.node.quotas.charge(quota, partitions, &*broker.runtime);
         } else {
             self.throttle_time_ms = charge(self.context, quota, partitions);
         }

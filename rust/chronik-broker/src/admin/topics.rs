@@ -17,10 +17,12 @@ use chronik_mutants::{Mutant, planted};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
+use crate::cluster::shared_view::SharedView;
+use crate::config::BrokerConfig;
 use crate::errors;
 use crate::internal_rpc::controller::{ControllerClient, ControllerError};
+use crate::metadata::state::MetadataState;
 use crate::metadata::topics::is_internal;
-use crate::node_state::NodeState;
 use crate::runtime::{Runtime, random_u128};
 
 /// Per topic, in order of the request: what became of it.
@@ -65,18 +67,22 @@ pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(),
 
 /// Has the controller create, grow and delete topics.
 pub(crate) struct Topics {
-    pub(super) node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    metadata: Arc<MetadataState>,
+    pub(super) view: Arc<SharedView>,
     pub(super) controller: Rc<ControllerClient>,
     runtime: Rc<dyn Runtime>,
 }
 
 impl Topics {
     pub(crate) fn new(
-        node: Arc<NodeState>,
+        config: Arc<BrokerConfig>,
+        metadata: Arc<MetadataState>,
+        view: Arc<SharedView>,
         controller: Rc<ControllerClient>,
         runtime: Rc<dyn Runtime>,
     ) -> Topics {
-        Topics { node, controller, runtime }
+        Topics { config, metadata, view, controller, runtime }
     }
 
     /// Has the controller create `topics`, each on its own, and waits until every live node can serve them. A topic
@@ -142,10 +148,10 @@ impl Topics {
 
     /// The action that creates `topics` with this node's defaults, led by nodes that it sees alive.
     fn creation(&self, topics: Vec<NewTopic>) -> Action {
-        let settings = self.node.settings();
+        let settings = self.config.settings(&self.metadata.image());
         Action::CreateTopics(CreateTopics {
             topics,
-            live: self.node.view(|view| view.live()),
+            live: self.view.with(|view| view.live()),
             defaults: TopicDefaults {
                 partitions: settings.num_partitions,
                 replication_factor: settings.default_replication_factor,
@@ -189,7 +195,7 @@ impl Topics {
 
     /// Why each topic may not even be asked for, if so.
     fn check_deletion(&self, topics: &[TopicRef]) -> Vec<Option<ItemError>> {
-        let allowed = self.node.settings().delete_topics;
+        let allowed = self.config.settings(&self.metadata.image()).delete_topics;
         let mut times: HashMap<&TopicRef, usize> = HashMap::new();
         for topic in topics {
             *times.entry(topic).or_default() += 1;

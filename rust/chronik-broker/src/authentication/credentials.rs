@@ -7,7 +7,44 @@ use chronik_security::{
     Credentials, DelegationKey, KnownPasswords, Mechanism, SaslSettings, Secret, TokenRules, decoy_credential,
 };
 
-use crate::node_state::NodeState;
+use crate::config::BrokerConfig;
+use crate::metadata::state::MetadataState;
+
+/// The source of a node's credentials, shared by all its shards.
+pub(crate) struct CredentialStore {
+    config: Arc<BrokerConfig>,
+    metadata: Arc<MetadataState>,
+    /// A cache of verified passwords, for clients that reconnect.
+    known_passwords: Arc<KnownPasswords>,
+    /// Held while a delegation token is created, so that concurrent requests cannot exceed the limit per user.
+    pub(crate) token_creation: tokio::sync::Mutex<()>,
+}
+
+impl CredentialStore {
+    pub(crate) fn new(config: Arc<BrokerConfig>, metadata: Arc<MetadataState>) -> CredentialStore {
+        CredentialStore {
+            config,
+            metadata,
+            known_passwords: Arc::default(),
+            token_creation: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// The credentials that are valid at `wall_ms` on a listener with these settings.
+    pub(crate) fn for_listener(
+        &self,
+        settings: Option<&Arc<SaslSettings>>,
+        wall_ms: i64,
+    ) -> ClusterCredentials {
+        ClusterCredentials {
+            settings: settings.cloned(),
+            image: self.metadata.image(),
+            known_passwords: Arc::clone(&self.known_passwords),
+            delegation_key: DelegationKey::of(&self.config.broker_config),
+            wall_ms,
+        }
+    }
+}
 
 /// The credentials that count on one listener at this moment: those of its mechanisms. The web UI receives passwords in
 /// the clear whichever mechanisms are enabled, and relies on that restriction.
@@ -20,20 +57,6 @@ pub(crate) struct ClusterCredentials {
 }
 
 impl ClusterCredentials {
-    pub(crate) fn new(
-        node: &NodeState,
-        settings: Option<&Arc<SaslSettings>>,
-        wall_ms: i64,
-    ) -> ClusterCredentials {
-        ClusterCredentials {
-            settings: settings.cloned(),
-            image: node.image(),
-            known_passwords: Arc::clone(&node.known_passwords),
-            delegation_key: DelegationKey::of(&node.config.broker_config),
-            wall_ms,
-        }
-    }
-
     fn is_enabled(&self, mechanism: Mechanism) -> bool {
         self.settings.as_ref().is_some_and(|settings| settings.mechanisms.contains(&mechanism))
     }

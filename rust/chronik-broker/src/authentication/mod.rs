@@ -7,15 +7,12 @@
 mod credentials;
 mod login;
 
-use std::rc::Rc;
-
 use bytes::Bytes;
 use chronik_security::{LoginError, Step};
 
-pub(crate) use self::credentials::ClusterCredentials;
+pub(crate) use self::credentials::CredentialStore;
 pub(crate) use self::login::{Login, Refusal};
 use crate::connection::{CloseReason, Connection};
-use crate::parts::BrokerParts;
 use crate::request::Outcome;
 use crate::runtime::Runtime;
 
@@ -25,26 +22,26 @@ pub(crate) fn nonce(runtime: &dyn Runtime) -> String {
 }
 
 /// Lets a client that was refused wait for the answer, so that it cannot try passwords quickly.
-async fn refuse_slowly(broker: &BrokerParts, connection: &Connection, error: &LoginError) {
+async fn refuse_slowly(runtime: &dyn Runtime, connection: &Connection, error: &LoginError) {
     tracing::info!(client = %connection.peer, %error, "authentication failed");
     let delay_ms = connection.login.refusal_delay_ms();
-    broker.runtime.sleep_until(broker.runtime.now_ms() + delay_ms).await;
+    runtime.sleep_until(runtime.now_ms() + delay_ms).await;
 }
 
 /// Takes a client's token; the answer to it, and for how many milliseconds a login counts that is done.
 pub(crate) async fn take_token(
-    broker: &BrokerParts,
+    store: &CredentialStore,
+    runtime: &dyn Runtime,
     connection: &Connection,
     token: &[u8],
 ) -> Result<(Bytes, u64), Refusal> {
-    let credentials =
-        ClusterCredentials::new(&broker.node, connection.login.settings(), broker.runtime.wall_ms());
-    let taken = connection.login.take_token(token, &credentials, broker.runtime.now_ms());
+    let credentials = store.for_listener(connection.login.settings(), runtime.wall_ms());
+    let taken = connection.login.take_token(token, &credentials, runtime.now_ms());
     match &taken {
         // Logged and delayed at its challenge, which some clients never answer.
         Err(Refusal::Login(LoginError::Token(_))) => {}
         Ok((Step::ErrorChallenge(_, error), _)) | Err(Refusal::Login(error)) => {
-            refuse_slowly(broker, connection, error).await
+            refuse_slowly(runtime, connection, error).await
         }
         _ => {}
     }
@@ -55,11 +52,12 @@ pub(crate) async fn take_token(
 
 /// Takes a token that comes as a frame of its own, as after version 0 of SaslHandshake.
 pub(crate) async fn take_bare_token(
-    broker: Rc<BrokerParts>,
+    store: &CredentialStore,
+    runtime: &dyn Runtime,
     connection: &Connection,
     token: Bytes,
 ) -> Outcome {
-    match take_token(&broker, connection, &token).await {
+    match take_token(store, runtime, connection, &token).await {
         Ok((answer, _)) => Ok(Some(vec![answer])),
         Err(Refusal::Login(_)) => Err(CloseReason::LoginRefused { answer: Vec::new() }),
         Err(Refusal::State(message)) => Err(CloseReason::Unanswerable(message)),

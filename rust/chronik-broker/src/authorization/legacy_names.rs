@@ -3,10 +3,10 @@
 use chronik_metadata::EntityKind;
 use chronik_security::USER;
 
+use super::access_control::AccessControl;
 use crate::authentication::Login;
-use crate::node_state::NodeState;
 
-impl NodeState {
+impl AccessControl {
     /// The principal to send with a request that is forwarded to another node.
     ///
     /// The message holds one name, and the receiver may run release 0.1, which matches only that name. The legacy name is
@@ -16,7 +16,7 @@ impl NodeState {
         let Some(legacy) = login.granted_legacy_name().filter(|_| !self.authorizer.is_free(principal)) else {
             return principal;
         };
-        let acls = self.authorizer.acls(&self.image().acls);
+        let acls = self.authorizer.acls(&self.metadata.image().acls);
         let decides = self.authorizer.is_free(legacy) || (acls.mention(legacy) && !acls.mention(principal));
         if decides { legacy } else { principal }
     }
@@ -25,10 +25,10 @@ impl NodeState {
     pub(crate) fn warn_of_legacy_name(&self, login: &Login) {
         // A legacy name that grants nothing may be another user's, whose ACLs must not be renamed.
         let Some(legacy) = login.granted_legacy_name() else { return };
-        if !self.has_caught_up() || !login.is_first_legacy_check() {
+        if !self.membership.has_caught_up() || !login.is_first_legacy_check() {
             return;
         }
-        let image = self.image();
+        let image = self.metadata.image();
         let mut quota_entities = image.quotas.keys().flatten();
         if (self.authorizer.is_free(legacy) && !self.authorizer.is_free(login.principal()))
             || self.authorizer.acls(&image.acls).mention(legacy)

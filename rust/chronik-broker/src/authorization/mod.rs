@@ -6,6 +6,7 @@
 //! A request about several things loses only those that are refused. Fetches check partition by partition in their
 //! handlers, since a session goes on with partitions that were asked for when the client still had the right.
 
+mod access_control;
 mod audit;
 mod authorizer;
 mod legacy_names;
@@ -15,8 +16,8 @@ mod rights;
 mod screen;
 mod table;
 
+pub use self::access_control::AccessControl;
 pub(crate) use self::audit::AuditLog;
-pub(crate) use self::authorizer::Authorizer;
 pub(crate) use self::operations::{cluster_operations, group_operations, topic_operations};
 pub(crate) use self::rights::Rights;
 pub(crate) use self::screen::{Authorized, within_rights};

@@ -11,11 +11,11 @@ use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
 
+use super::access_control::AccessControl;
 use super::table::needed_rights;
 use crate::authentication::Login;
 use crate::connection::Connection;
 use crate::metadata::topics::find_topic;
-use crate::node_state::NodeState;
 
 /// The rights of the client of a request. Clones are the same rights.
 #[derive(Clone)]
@@ -24,7 +24,7 @@ pub(crate) struct Rights(Option<Rc<Limited>>);
 /// The rights of a client that may not do everything.
 struct Limited {
     api: ApiKey,
-    node: Arc<NodeState>,
+    access: Arc<AccessControl>,
     image: Arc<MetaImage>,
     acls: Arc<Acls>,
     login: Arc<Login>,
@@ -39,16 +39,16 @@ pub(crate) type Allowed = Result<(), ErrorCode>;
 
 impl Rights {
     /// The rights of whoever speaks on a connection. Other nodes may do everything, unless they say whom they ask for.
-    pub(crate) fn of(node: &Arc<NodeState>, connection: &Connection, api: ApiKey) -> Rights {
-        node.warn_of_legacy_name(&connection.login);
-        if Rights::are_full_on(node, connection) {
+    pub(crate) fn of(access: &Arc<AccessControl>, connection: &Connection, api: ApiKey) -> Rights {
+        access.warn_of_legacy_name(&connection.login);
+        if Rights::are_full_on(access, connection) {
             return Rights(None);
         }
-        let image = node.image();
+        let image = access.metadata.image();
         Rights(Some(Rc::new(Limited {
             api,
-            acls: node.authorizer.acls(&image.acls),
-            node: Arc::clone(node),
+            acls: access.authorizer.acls(&image.acls),
+            access: Arc::clone(access),
             image,
             login: Arc::clone(&connection.login),
             host: connection.peer.ip().to_canonical(),
@@ -56,8 +56,8 @@ impl Rights {
     }
 
     /// Whether whoever speaks on a connection may do everything, whatever entries there are.
-    pub(crate) fn are_full_on(node: &NodeState, connection: &Connection) -> bool {
-        connection.is_trusted || connection.login.names().any(|name| node.authorizer.is_free(name))
+    pub(crate) fn are_full_on(access: &AccessControl, connection: &Connection) -> bool {
+        connection.is_trusted || connection.login.names().any(|name| access.authorizer.is_free(name))
     }
 
     /// Whether there is nothing that the client may not do.
@@ -74,7 +74,7 @@ impl Rights {
     pub(crate) fn demand(&self, operation: Operation, kind: ResourceType, name: &str) -> Allowed {
         let Some(limited) = &self.0 else { return Ok(()) };
         limited.judge(operation, kind, name).map_err(|rule| {
-            limited.node.audit.denied(limited.asker(), (operation, kind, name), rule);
+            limited.access.audit.denied(limited.asker(), (operation, kind, name), rule);
             refusal(kind)
         })
     }
@@ -114,7 +114,7 @@ impl Rights {
         match topic {
             TopicName::Name(name) => self.topic(name),
             TopicName::Id(_) => {
-                let image = limited.node.image();
+                let image = limited.access.metadata.image();
                 let found = find_topic(&image, topic).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
                 self.topic(&found.name)
             }
@@ -129,10 +129,10 @@ impl Rights {
     /// The same for whenever it is asked, by the entries of that time.
     pub(crate) fn topic_filter(&self) -> TopicFilter {
         let Some(limited) = &self.0 else { return TopicFilter::default() };
-        let (node, login, host) = (Arc::clone(&limited.node), Arc::clone(&limited.login), limited.host);
+        let (access, login, host) = (Arc::clone(&limited.access), Arc::clone(&limited.login), limited.host);
         TopicFilter::new(move |name| {
-            let (acls, asker) = (node.authorizer.acls(&node.image().acls), login.asker(host));
-            node.authorizer.allows(acls.judge(asker, Operation::Describe, ResourceType::Topic, name))
+            let (acls, asker) = (access.authorizer.acls(&access.metadata.image().acls), login.asker(host));
+            access.authorizer.allows(acls.judge(asker, Operation::Describe, ResourceType::Topic, name))
         })
     }
 
@@ -141,9 +141,8 @@ impl Rights {
         let Some(limited) = &self.0 else { return true };
         match topic {
             TopicName::Name(name) => self.see_topic(name),
-            TopicName::Id(_) => {
-                find_topic(&limited.node.image(), topic).is_some_and(|topic| self.see_topic(&topic.name))
-            }
+            TopicName::Id(_) => find_topic(&limited.access.metadata.image(), topic)
+                .is_some_and(|topic| self.see_topic(&topic.name)),
         }
     }
 
@@ -212,6 +211,6 @@ impl Limited {
         name: &'a str,
     ) -> Result<(), Verdict<'a>> {
         let verdict = self.acls.judge(self.asker(), operation, kind, name);
-        if self.node.authorizer.allows(verdict) { Ok(()) } else { Err(verdict) }
+        if self.access.authorizer.allows(verdict) { Ok(()) } else { Err(verdict) }
     }
 }

@@ -10,13 +10,13 @@ use crate::limits;
 impl Cluster {
     /// Every heartbeat interval, on shard 0: says "alive", and notices who does not.
     pub(crate) fn on_interval(&self, now_ms: u64) {
-        let timeout_ms = self.node.config.peer_timeout_ms;
-        let gone = self.node.view(|view| view.expire(now_ms, timeout_ms));
+        let timeout_ms = self.config.peer_timeout_ms;
+        let gone = self.view.with(|view| view.expire(now_ms, timeout_ms));
         for node in gone {
             self.on_down(node, false);
         }
         self.answered.borrow_mut().clear();
-        self.node.audit.on_interval(now_ms);
+        self.audit.on_interval(now_ms);
         self.advance_level();
         self.send_heartbeats();
         self.ask_for_voter_status();
@@ -25,13 +25,13 @@ impl Cluster {
     /// Another node has said something, whatever it was.
     pub(crate) fn on_heard(&self, node: NodeId) {
         let now_ms = self.runtime.now_ms();
-        self.node.view(|view| view.on_heard(node, now_ms));
+        self.view.with(|view| view.on_heard(node, now_ms));
     }
 
     /// It is known for certain that a node has died or was stopped.
     pub(crate) fn on_stopped(&self, node: NodeId) {
         let now_ms = self.runtime.now_ms();
-        if self.node.view(|view| view.set_alive(node, false, now_ms)) {
+        if self.view.with(|view| view.set_alive(node, false, now_ms)) {
             self.on_down(node, true);
         }
     }
@@ -39,7 +39,7 @@ impl Cluster {
     /// Another node says "alive", and how much it has announced.
     pub(crate) fn on_heartbeat(&self, from: NodeId, incarnation: u64, version: u64) {
         let now_ms = self.runtime.now_ms();
-        let outcome = self.node.view(|view| view.on_heartbeat(from, incarnation, version, now_ms));
+        let outcome = self.view.with(|view| view.on_heartbeat(from, incarnation, version, now_ms));
         // Two nodes that have just met need not wait for an interval. A node that this one has not heard of gets no
         // heartbeats but these answers: without them it would soon take all others for dead, and not find the
         // controller. One answer an interval is enough, and two that have not heard of each other do not answer each
@@ -49,31 +49,31 @@ impl Cluster {
             self.send_heartbeat(from);
         }
         if outcome.came_up {
-            self.node.disk_history(|keeper| keeper.on_peer_up(from));
+            self.membership.disk_history(|keeper| keeper.on_peer_up(from));
             self.ask_for_voter_status();
             self.hosts.each(move |host| host.on_peer_up(from));
-            self.node.view_has_changed();
+            self.view.notify();
         }
         self.announce_disk_history(from);
         if outcome.stale {
-            self.node.send(from, NodeMessage::LeadershipRequest);
+            self.rpc.send(from, NodeMessage::LeadershipRequest);
         }
     }
 
     /// Tells the others what this node has come to lead, or leads no longer.
     pub(crate) fn announce(&self, changes: &[LeaderChange]) {
-        let (from_version, to_version) = self.node.view(|view| {
+        let (from_version, to_version) = self.view.with(|view| {
             let before = view.own_version();
             for change in changes {
                 view.on_own_change(change);
             }
             (before + 1, view.own_version())
         });
-        self.node.view_has_changed();
+        self.view.notify();
         for peer in self.others() {
             if changes.len() <= limits::LEADERSHIP_PER_MESSAGE_MAX {
                 let changes = changes.to_vec();
-                self.node.send(peer, NodeMessage::Leadership { from_version, to_version, changes });
+                self.rpc.send(peer, NodeMessage::Leadership { from_version, to_version, changes });
             } else {
                 self.send_leaderships(peer);
             }
@@ -88,26 +88,26 @@ impl Cluster {
         to_version: u64,
         changes: &[LeaderChange],
     ) {
-        if self.node.view(|view| view.on_announcement(from, from_version, to_version, changes)) {
-            self.node.view_has_changed();
+        if self.view.with(|view| view.on_announcement(from, from_version, to_version, changes)) {
+            self.view.notify();
         }
     }
 
     /// Tells another node everything that this one leads.
     pub(crate) fn send_leaderships(&self, to: NodeId) {
-        let (version, changes) = self.node.view(|view| view.own_leaderships());
+        let (version, changes) = self.view.with(|view| view.own_leaderships());
         let mut parts = changes.chunks(limits::LEADERSHIP_PER_MESSAGE_MAX).peekable();
         if parts.peek().is_none() {
             let message =
                 NodeMessage::Leadership { from_version: 0, to_version: version, changes: Vec::new() };
-            self.node.send(to, message);
+            self.rpc.send(to, message);
         }
         while let Some(part) = parts.next() {
             // Only the last part completes the version; if an earlier one is lost the stream is FIFO and so is the
             // rest.
             let to_version = if parts.peek().is_none() { version } else { 0 };
             let message = NodeMessage::Leadership { from_version: 0, to_version, changes: part.to_vec() };
-            self.node.send(to, message);
+            self.rpc.send(to, message);
         }
     }
 
@@ -118,17 +118,21 @@ impl Cluster {
     }
 
     fn send_heartbeat(&self, to: NodeId) {
-        let leadership_version = self.node.view(|view| view.own_version());
-        let incarnation = self.node.config.incarnation;
-        self.node.send(
+        let leadership_version = self.view.with(|view| view.own_version());
+        let incarnation = self.config.incarnation;
+        self.rpc.send(
             to,
-            NodeMessage::Heartbeat { incarnation, leadership_version, levels: self.node.level_report() },
+            NodeMessage::Heartbeat {
+                incarnation,
+                leadership_version,
+                levels: self.membership.level_report(),
+            },
         );
     }
 
     fn on_down(&self, node: NodeId, certain: bool) {
-        tracing::info!(node = self.node.config.node.0, peer = node.0, certain, "peer is down");
+        tracing::info!(node = self.config.node.0, peer = node.0, certain, "peer is down");
         self.hosts.each(move |host| host.on_peer_down(node, certain));
-        self.node.view_has_changed();
+        self.view.notify();
     }
 }

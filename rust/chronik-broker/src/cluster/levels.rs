@@ -16,22 +16,20 @@ use std::collections::BTreeMap;
 
 use chronik_log::{LogError, StoredLevels};
 use chronik_mutants::{Mutant, planted};
-use chronik_wire::level::{Level, LevelSupport};
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
 use super::{Cluster, LevelNotice};
-use crate::hosts::Hosts;
 use crate::internal_rpc::level_report::LevelReport;
 use crate::limits;
-use crate::node_state::NodeState;
 
 /// The levels of one node, as another node knows them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NodeLevel {
+struct NodeLevel {
     /// The node.
-    pub node: NodeId,
+    node: NodeId,
     /// Its last report; `None` if it is not reachable.
-    pub report: Option<LevelReport>,
+    report: Option<LevelReport>,
 }
 
 /// Why the cluster level was not raised.
@@ -73,25 +71,13 @@ pub enum RaiseError {
     TimedOut(Level),
 }
 
-impl NodeState {
-    /// What this node tells its peers; `None` if it stands in for release 0.1.
-    pub(crate) fn level_report(&self) -> Option<LevelReport> {
-        let max = self.config.max_level;
-        (max > Level::V1).then(|| {
-            self.bootstrap(|bootstrap| LevelReport {
-                support: LevelSupport { max, ..LevelSupport::CURRENT },
-                stored: bootstrap.levels(),
-                origin: bootstrap.origin().unwrap_or(DirectoryId(0)),
-            })
-        })
-    }
-
+impl Cluster {
     /// The levels of all nodes of the cluster, this one included, in order of their ids.
-    pub fn node_levels(&self) -> Vec<NodeLevel> {
-        let own = self.level_report().unwrap_or(LevelReport::RELEASE_0_1);
+    fn node_levels(&self) -> Vec<NodeLevel> {
+        let own = self.membership.level_report().unwrap_or(LevelReport::RELEASE_0_1);
         let mut nodes = vec![NodeLevel { node: self.config.node, report: Some(own) }];
-        for node in self.other_nodes(&self.image()) {
-            let report = self.view(|view| view.level_report(node).filter(|_| view.is_alive(node)));
+        for node in self.others() {
+            let report = self.view.with(|view| view.level_report(node).filter(|_| view.is_alive(node)));
             nodes.push(NodeLevel { node, report });
         }
         nodes.sort_unstable_by_key(|level| level.node);
@@ -99,32 +85,15 @@ impl NodeState {
     }
 
     /// The highest level that all nodes support; `None` while a node is not reachable.
-    pub fn supported_level(&self) -> Option<Level> {
+    fn supported_level(&self) -> Option<Level> {
         self.node_levels().iter().map(|node| node.report.map(|report| report.support.max)).min().flatten()
     }
 
-    /// Makes the levels that the disk stores known to all shards. Returns whether they have changed.
-    pub(super) fn publish_levels(&self, hosts: &Hosts) -> bool {
-        let stored = self.bootstrap(|bootstrap| bootstrap.levels());
-        let changed = self.levels.send_if_modified(|known| {
-            let before = *known;
-            *known = before.merged(stored);
-            *known != before
-        });
-        if changed {
-            // Two shards may publish concurrently, so their tasks can arrive in either order.
-            hosts.each(move |host| host.set_level(host.level().max(stored.active)));
-        }
-        changed
-    }
-}
-
-impl Cluster {
     /// A heartbeat carried the levels of its sender.
     pub(crate) fn on_level_report(&self, from: NodeId, report: Option<LevelReport>) {
         let report = report.unwrap_or(LevelReport::RELEASE_0_1);
-        self.node.view(|view| view.on_level_report(from, report));
-        let Some(own) = self.node.level_report() else { return };
+        self.view.with(|view| view.on_level_report(from, report));
+        let Some(own) = self.membership.level_report() else { return };
         // A rise cannot be undone, so a misconfigured node of another cluster must not cause one.
         if own.origin != DirectoryId(0) && report.origin == own.origin {
             self.store_or_log(report.stored);
@@ -134,17 +103,17 @@ impl Cluster {
 
     /// Runs every heartbeat interval: continues a rise, or logs that one is possible.
     pub(super) fn advance_level(&self) {
-        self.store_or_log(StoredLevels::at(self.node.image().level));
+        self.store_or_log(StoredLevels::at(self.metadata.image().level));
         self.activate_required_level();
-        let level = self.node.levels.borrow().required;
-        if level == self.node.config.max_level || !self.node.has_caught_up() {
+        let level = self.membership.levels().required;
+        if level == self.config.max_level || !self.membership.has_caught_up() {
             return;
         }
-        if let Some(supported) = self.node.supported_level().filter(|supported| *supported > level)
+        if let Some(supported) = self.supported_level().filter(|supported| *supported > level)
             && self.level_notice.replace(Some(LevelNotice::CanBeRaised)).is_none()
         {
             tracing::info!(
-                node = self.node.config.node.0,
+                node = self.config.node.0,
                 "all nodes support level {supported}, but the cluster is at level {level}; when you no longer \
                  need to roll back, run `chronik-server level --raise`"
             );
@@ -153,12 +122,12 @@ impl Cluster {
 
     /// Step 2. An unreachable node counts by its last report, because the required level of a disk never falls.
     fn activate_required_level(&self) {
-        let StoredLevels { required, active } = *self.node.levels.borrow();
-        if required == active || !self.node.has_caught_up() {
+        let StoredLevels { required, active } = self.membership.levels();
+        if required == active || !self.membership.has_caught_up() {
             return;
         }
         let has_stored = |node| {
-            let report = self.node.view(|view| view.level_report(node));
+            let report = self.view.with(|view| view.level_report(node));
             report.is_some_and(|report| report.stored.required >= required)
         };
         if self.others().all(has_stored) || planted(Mutant::LevelActiveBeforeAllRequireIt) {
@@ -171,15 +140,15 @@ impl Cluster {
         if let Err(error) = self.store(levels)
             && self.level_notice.replace(Some(LevelNotice::CannotStore)) != Some(LevelNotice::CannotStore)
         {
-            tracing::error!(node = self.node.config.node.0, %error, "cannot store the cluster level; retrying");
+            tracing::error!(node = self.config.node.0, %error, "cannot store the cluster level; retrying");
         }
     }
 
     fn store(&self, levels: StoredLevels) -> Result<(), LogError> {
-        self.node.bootstrap(|bootstrap| bootstrap.raise_levels(levels))?;
-        if self.node.publish_levels(&self.hosts) {
-            let node = self.node.config.node.0;
-            let StoredLevels { required, active } = *self.node.levels.borrow();
+        self.membership.bootstrap(|bootstrap| bootstrap.raise_levels(levels))?;
+        if self.membership.publish_levels(&self.hosts) {
+            let node = self.config.node.0;
+            let StoredLevels { required, active } = self.membership.levels();
             if required == active {
                 tracing::info!(node, "this node now runs at cluster level {active}");
             } else {
@@ -200,14 +169,14 @@ impl Cluster {
         validate_only: bool,
         deadline_ms: u64,
     ) -> Result<(), RaiseError> {
-        if !self.node.has_caught_up() {
-            return Err(RaiseError::NotReady(self.node.config.node));
+        if !self.membership.has_caught_up() {
+            return Err(RaiseError::NotReady(self.config.node));
         }
-        let current = self.node.levels.borrow().required;
+        let current = self.membership.levels().required;
         if level < current {
             return Err(RaiseError::Downgrade { requested: level, current });
         }
-        if level > self.node.image().level {
+        if level > self.metadata.image().level {
             self.check_support(level, deadline_ms).await?;
         }
         if validate_only {
@@ -217,8 +186,7 @@ impl Cluster {
         self.store(required).map_err(|error| RaiseError::Storage(error.to_string()))?;
         self.activate_required_level();
         let is_active = |node: &NodeLevel| node.report.is_none_or(|report| report.stored.active >= level);
-        let is_complete =
-            || self.node.image().level >= level && self.node.node_levels().iter().all(is_active);
+        let is_complete = || self.metadata.image().level >= level && self.node_levels().iter().all(is_active);
         if self.poll_until(deadline_ms, is_complete).await {
             Ok(())
         } else {
@@ -228,10 +196,10 @@ impl Cluster {
 
     /// Requires a new heartbeat from every node: one that stopped a moment ago may be in the middle of a rollback.
     async fn check_support(&self, level: Level, deadline_ms: u64) -> Result<(), RaiseError> {
-        let reports = |node| self.node.view(|view| view.level_reports(node));
+        let reports = |node| self.view.with(|view| view.level_reports(node));
         let before: BTreeMap<NodeId, u64> = self.others().map(|node| (node, reports(node))).collect();
         let has_reported = |node| before.get(&node).is_none_or(|before| reports(node) > *before);
-        let until_ms = deadline_ms.min(self.runtime.now_ms() + self.node.config.peer_timeout_ms);
+        let until_ms = deadline_ms.min(self.runtime.now_ms() + self.config.peer_timeout_ms);
         self.poll_until(until_ms, || self.others().all(has_reported)).await;
         let obstacle = |NodeLevel { node, report }| match report.filter(|_| has_reported(node)) {
             None => Some(format!("node {node} is not reachable")),
@@ -239,7 +207,7 @@ impl Cluster {
                 (!support.includes(level)).then(|| format!("node {node} runs {support}"))
             }
         };
-        let obstacles: Vec<String> = self.node.node_levels().into_iter().filter_map(obstacle).collect();
+        let obstacles: Vec<String> = self.node_levels().into_iter().filter_map(obstacle).collect();
         if obstacles.is_empty() { Ok(()) } else { Err(RaiseError::Unsupported { level, obstacles }) }
     }
 

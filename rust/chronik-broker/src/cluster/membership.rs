@@ -13,10 +13,10 @@ use chronik_wire::types::{DirectoryId, NodeId};
 
 use super::Cluster;
 use super::bootstrap::Progress;
+use super::node_membership::NodeMembership;
 use crate::hosts::Hosts;
 use crate::internal_rpc::level_report::LevelReport;
 use crate::internal_rpc::message::NodeMessage;
-use crate::node_state::NodeState;
 use crate::runtime::until;
 
 /// What a node on another disk than the one it is known by can do, and how it becomes a full one.
@@ -29,21 +29,26 @@ const UNASKED: u64 = 0;
 
 /// Looks at the node's disk, which gets the id `fresh` if it is new, and sets the voter status of the node's replicas
 /// on all its shards accordingly. Runs on shard 0 before the first replica is opened.
-pub(crate) fn open(node: &NodeState, hosts: &Hosts, fresh: DirectoryId) -> Result<(), ReplicaError> {
+pub(crate) fn open(
+    node: NodeId,
+    membership: &NodeMembership,
+    hosts: &Hosts,
+    fresh: DirectoryId,
+) -> Result<(), ReplicaError> {
     let disk = Arc::clone(hosts.own().borrow().disk());
-    let opened = NodeIdentity::open(disk, fresh, node.config.node)
-        .and_then(|identity| node.bootstrap(|bootstrap| bootstrap.open(identity)));
+    let opened = NodeIdentity::open(disk, fresh, node)
+        .and_then(|identity| membership.bootstrap(|bootstrap| bootstrap.open(identity)));
     opened.map_err(|source| ReplicaError::Identity { source })?;
-    node.publish_levels(hosts);
-    if node.is_member() {
+    membership.publish_levels(hosts);
+    if membership.is_member() {
         hosts.each(|host| host.set_voter_status(VoterStatus::Voter));
     }
     Ok(())
 }
 
 /// Until the node is known to be a member, its replicas follow.
-pub(crate) fn await_voter_status(node: &NodeState, host: &mut Host) {
-    if !node.is_member() && !planted(Mutant::WipedDiskVotes) {
+pub(crate) fn await_voter_status(membership: &NodeMembership, host: &mut Host) {
+    if !membership.is_member() && !planted(Mutant::WipedDiskVotes) {
         host.set_voter_status(VoterStatus::Learner);
     }
 }
@@ -51,18 +56,17 @@ pub(crate) fn await_voter_status(node: &NodeState, host: &mut Host) {
 impl Cluster {
     /// Asks whoever may know what this node is; does nothing once it is known.
     pub(crate) fn ask_for_voter_status(&self) {
-        let others = self.node.other_nodes(&self.node.image());
-        for peer in self.node.bootstrap(|bootstrap| bootstrap.to_ask(others)) {
-            self.node
-                .send(peer, NodeMessage::VoterStatusRequest { incarnation: self.node.config.incarnation });
+        let others = self.membership.other_nodes(&self.metadata.image());
+        for peer in self.membership.bootstrap(|bootstrap| bootstrap.to_ask(others)) {
+            self.rpc.send(peer, NodeMessage::VoterStatusRequest { incarnation: self.config.incarnation });
         }
     }
 
     /// Says what this node is, to another one that asked as `incarnation`.
     pub(crate) fn on_voter_status_request(&self, from: NodeId, incarnation: u64) {
-        if let Some((directory, members)) = self.node.bootstrap(|bootstrap| bootstrap.statement()) {
-            let levels = self.node.level_report();
-            self.node.send(from, NodeMessage::VoterStatusReply { incarnation, directory, members, levels });
+        if let Some((directory, members)) = self.membership.bootstrap(|bootstrap| bootstrap.statement()) {
+            let levels = self.membership.level_report();
+            self.rpc.send(from, NodeMessage::VoterStatusReply { incarnation, directory, members, levels });
         }
     }
 
@@ -77,16 +81,15 @@ impl Cluster {
     ) {
         let levels = levels.unwrap_or(LevelReport::RELEASE_0_1);
         let heard = self
-            .node
+            .membership
             .bootstrap(|bootstrap| bootstrap.on_statement(from, incarnation, directory, members, levels));
-        self.node.publish_levels(&self.hosts);
-        let node = self.node.config.node.0;
-        self.node.view_has_changed();
+        self.membership.publish_levels(&self.hosts);
+        let node = self.config.node.0;
+        self.view.notify();
         match heard {
             Ok(Progress::Wait) => {}
             Ok(Progress::Tell) => {
-                let nodes: Vec<String> =
-                    self.node.config.voters.iter().map(|voter| voter.0.to_string()).collect();
+                let nodes: Vec<String> = self.config.voters.iter().map(|voter| voter.0.to_string()).collect();
                 tracing::info!(node, "bootstrapped a new cluster with nodes {}", nodes.join(", "));
                 self.tell_everybody();
             }
@@ -99,9 +102,9 @@ impl Cluster {
             Ok(Progress::Excluded(known)) => match known {
                 Some(known) => tracing::warn!(node, %known, "{NO_VOTE}"),
                 // Its metadata begins with the wrong voters: it would wait for votes of members that there never were.
-                None if self.node.config.voters.contains(&NodeId(node)) => {
+                None if self.config.voters.contains(&NodeId(node)) => {
                     tracing::info!(node, "the peers already form a cluster; restarting this node to join it");
-                    self.node.start.start_again();
+                    self.membership.start.start_again();
                 }
                 None => tracing::info!(node, "joining an existing cluster"),
             },
@@ -114,10 +117,10 @@ impl Cluster {
     /// Waits until it is known what this node's disk is, and says so: the disk, and whether it votes. `None` when
     /// nobody has said by `deadline_ms`.
     pub(crate) async fn voter_status(&self, deadline_ms: u64) -> Option<(DirectoryId, bool)> {
-        let mut view_changes = self.node.subscribe_view();
+        let mut view_changes = self.view.subscribe();
         loop {
             view_changes.borrow_and_update();
-            let settled = self.node.bootstrap(|bootstrap| {
+            let settled = self.membership.bootstrap(|bootstrap| {
                 let directory = bootstrap.directory().filter(|_| bootstrap.is_settled());
                 directory.map(|directory| (directory, bootstrap.is_member()))
             });
@@ -131,13 +134,14 @@ impl Cluster {
     /// Says at every later start, too, that the cluster counts on another disk, unless this start asks it not to.
     pub(crate) async fn warn_without_vote(self: Rc<Self>) {
         // A disk without metadata is new, and what it is gets told when it is found out.
-        if self.node.config.asks_admission || !self.node.start.had_metadata() {
+        if self.config.asks_admission || !self.membership.start.had_metadata() {
             return;
         }
-        let Some(registered_at) = self.node.start.registered_at().await else { return };
-        let mut images = self.node.metadata.subscribe();
-        if images.wait_for(|image| image.offset >= registered_at).await.is_ok() && !self.node.has_vote() {
-            tracing::warn!(node = self.node.config.node.0, "{NO_VOTE}");
+        let Some(registered_at) = self.membership.start.registered_at().await else { return };
+        let mut images = self.metadata.subscribe();
+        if images.wait_for(|image| image.offset >= registered_at).await.is_ok() && !self.membership.has_vote()
+        {
+            tracing::warn!(node = self.config.node.0, "{NO_VOTE}");
         }
     }
 

@@ -6,10 +6,12 @@ mod heartbeats;
 pub(crate) mod levels;
 pub(crate) mod lost_disk;
 pub(crate) mod membership;
+pub(crate) mod node_membership;
 pub(crate) mod registration;
 pub(crate) mod removal;
 pub(crate) mod rollback;
 mod rollback_recovery;
+pub(crate) mod shared_view;
 pub(crate) mod start;
 pub(crate) mod view;
 
@@ -20,8 +22,14 @@ use std::sync::Arc;
 
 use chronik_wire::types::NodeId;
 
+use crate::authorization::AuditLog;
+use crate::cluster::node_membership::NodeMembership;
+use crate::cluster::shared_view::SharedView;
+use crate::config::BrokerConfig;
+use crate::counters::BrokerCounters;
 use crate::hosts::Hosts;
-use crate::node_state::NodeState;
+use crate::internal_rpc::node_rpc::NodeRpc;
+use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 
@@ -34,7 +42,13 @@ enum LevelNotice {
 
 /// This node's part in the cluster. Shard 0's does the talking.
 pub(crate) struct Cluster {
-    node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    counters: Arc<BrokerCounters>,
+    metadata: Arc<MetadataState>,
+    view: Arc<SharedView>,
+    membership: Arc<NodeMembership>,
+    rpc: Arc<NodeRpc>,
+    audit: Arc<AuditLog>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     /// Nodes this one has not heard of whose heartbeats were answered in this interval.
@@ -49,7 +63,13 @@ impl Cluster {
     pub(crate) fn new(context: ShardContext) -> Rc<Cluster> {
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(Cluster {
-            node,
+            config: Arc::clone(&node.config),
+            counters: Arc::clone(&node.counters),
+            metadata: Arc::clone(&node.metadata),
+            view: Arc::clone(&node.view),
+            membership: Arc::clone(&node.membership),
+            rpc: Arc::clone(&node.rpc),
+            audit: Arc::clone(&node.access.audit),
             hosts,
             runtime,
             answered: RefCell::default(),
@@ -60,11 +80,11 @@ impl Cluster {
 
     /// Whether a node belongs to the cluster, by what this one has heard. All others are still to register.
     pub(crate) fn knows(&self, node: NodeId) -> bool {
-        self.node.config.voters.contains(&node) || self.node.image().brokers.contains_key(&node)
+        self.config.voters.contains(&node) || self.metadata.image().brokers.contains_key(&node)
     }
 
     /// The nodes that this one has to do with.
     fn others(&self) -> impl Iterator<Item = NodeId> + use<> {
-        self.node.other_nodes(&self.node.image()).into_iter()
+        self.membership.other_nodes(&self.metadata.image()).into_iter()
     }
 }

@@ -11,15 +11,19 @@ use chronik_wire::types::Offset;
 
 use super::Cluster;
 use super::lost_disk::lost_disk_warning;
+use super::node_membership::NodeMembership;
+use crate::config::BrokerConfig;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::limits;
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 
 /// The registration of one start of a node.
 pub(crate) struct Registration {
-    node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    metadata: Arc<MetadataState>,
+    membership: Arc<NodeMembership>,
     runtime: Rc<dyn Runtime>,
     cluster: Rc<Cluster>,
     controller: Rc<ControllerClient>,
@@ -32,7 +36,14 @@ impl Registration {
         controller: Rc<ControllerClient>,
     ) -> Rc<Registration> {
         let ShardContext { node, runtime, .. } = context;
-        Rc::new(Registration { node, runtime, cluster, controller })
+        Rc::new(Registration {
+            config: Arc::clone(&node.config),
+            metadata: Arc::clone(&node.metadata),
+            membership: Arc::clone(&node.membership),
+            runtime,
+            cluster,
+            controller,
+        })
     }
 
     /// Registers this start of the node; repeats until the controller has answered.
@@ -42,8 +53,8 @@ impl Registration {
             if self.register(deadline_ms).await {
                 return self.forget_former_listeners().await;
             }
-            let node = self.node.config.node.0;
-            let missing = self.node.bootstrap(|bootstrap| bootstrap.missing());
+            let node = self.config.node.0;
+            let missing = self.membership.bootstrap(|bootstrap| bootstrap.missing());
             if missing.is_empty() {
                 tracing::warn!(node, "cannot reach a majority of the nodes; still trying to join");
             } else {
@@ -60,13 +71,13 @@ impl Registration {
     /// Records every later rise of this node's level in the metadata. All nodes do so, so that the rise completes even
     /// if the node that began it fails.
     pub(crate) async fn record_level_forever(self: Rc<Self>) {
-        let mut levels = self.node.subscribe_levels();
-        if self.node.start.registered_at().await.is_none() {
+        let mut levels = self.membership.subscribe_levels();
+        if self.membership.start.registered_at().await.is_none() {
             return;
         }
         // The registration has recorded the level that the node had then; its image may not show that yet.
-        let mut images = self.node.subscribe_image();
-        if images.wait_for(|image| self.node.start.registered_by(image.offset)).await.is_err() {
+        let mut images = self.metadata.subscribe();
+        if images.wait_for(|image| self.membership.start.registered_by(image.offset)).await.is_err() {
             return;
         }
         loop {
@@ -82,15 +93,15 @@ impl Registration {
 
     /// Raises the level in the metadata to this node's level. False if the controller did not respond.
     async fn record_level(&self, deadline_ms: u64) -> bool {
-        let level = self.node.level();
-        self.node.image().level >= level
+        let level = self.membership.level();
+        self.metadata.image().level >= level
             || self.controller.call(Action::RaiseLevel { level }, deadline_ms).await.is_ok()
     }
 
     /// After the readmission of a new disk, logs the partitions that were lost with the old one.
     async fn report_lost_partitions(self: Rc<Self>, readmitted_at: Offset) {
-        let node = self.node.config.node;
-        let mut images = self.node.metadata.subscribe();
+        let node = self.config.node;
+        let mut images = self.metadata.subscribe();
         let is_readmitted = |image: &Arc<MetaImage>| image.offset >= readmitted_at;
         let Ok(image) = images.wait_for(is_readmitted).await.map(|image| Arc::clone(&image)) else { return };
         // Readmission gives each lost replica a new generation; partitions created since then begin at 0.
@@ -101,7 +112,7 @@ impl Registration {
 
     /// Named listeners of an earlier start: only the metadata at the registration tells whether there were some.
     async fn forget_former_listeners(&self) {
-        let config = &self.node.config;
+        let config = &self.config;
         if !config.listeners.is_empty() {
             return;
         }
@@ -115,7 +126,7 @@ impl Registration {
                 continue;
             }
             let none = BrokerListeners { id: config.node, endpoints: BTreeMap::new() };
-            if self.node.image().listeners_of(config.node).is_none()
+            if self.metadata.image().listeners_of(config.node).is_none()
                 || self.controller.call(Action::NameListeners(none), deadline_ms).await.is_ok()
             {
                 return;
@@ -124,7 +135,7 @@ impl Registration {
     }
 
     async fn register(self: &Rc<Self>, deadline_ms: u64) -> bool {
-        let config = &self.node.config;
+        let config = &self.config;
         let Some((directory, votes)) = self.cluster.voter_status(deadline_ms).await else { return false };
         let identify = Action::SetClusterId { cluster_id: config.cluster_id_proposal.clone() };
         let register = Action::RegisterBroker(BrokerRegistration {
@@ -142,7 +153,7 @@ impl Registration {
             return false;
         }
         // The cluster keeps the first id it was given; only a cluster without one needs to hear it.
-        let anonymous = self.node.image().cluster_id.is_none();
+        let anonymous = self.metadata.image().cluster_id.is_none();
         if anonymous && self.controller.call(identify, deadline_ms).await.is_err() {
             return false;
         }
@@ -166,9 +177,9 @@ impl Registration {
                 }
                 if config.asks_admission {
                     let admitted =
-                        self.node.image().quorum_member(config.node).map(|member| member.directory);
+                        self.metadata.image().quorum_member(config.node).map(|member| member.directory);
                     let is_new_disk =
-                        admitted.map_or(!self.node.start.had_metadata(), |known| known != directory);
+                        admitted.map_or(!self.membership.start.had_metadata(), |known| known != directory);
                     let admit = Action::ReadmitBroker { id: config.node };
                     let Ok(reply) = self.controller.call(admit, deadline_ms).await else { return false };
                     reply.body.rejection().into_iter().for_each(refused);
@@ -176,7 +187,7 @@ impl Registration {
                         self.runtime.spawn(Box::pin(Rc::clone(self).report_lost_partitions(reply.at)));
                     }
                 }
-                self.node.start.set_registered(reply.at);
+                self.membership.start.set_registered(reply.at);
             }
         }
         true

@@ -14,12 +14,15 @@ use chronik_metadata::{Action, DrainBroker, MetaImage};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
+use super::shared_view::SharedView;
+use crate::config::BrokerConfig;
 use crate::hosts::Hosts;
 use crate::internal_rpc::calls::CallAnswer;
 use crate::internal_rpc::controller::{ControllerClient, ControllerError};
 use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
+use crate::partitions::local_replicas::LocalReplicas;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 
@@ -79,7 +82,10 @@ impl fmt::Display for RemovalProgress {
 
 /// Removes other nodes from the cluster.
 pub(crate) struct Removal {
-    node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    metadata: Arc<MetadataState>,
+    view: Arc<SharedView>,
+    replicas: Arc<LocalReplicas>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
@@ -88,18 +94,26 @@ pub(crate) struct Removal {
 impl Removal {
     pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Removal {
         let ShardContext { node, hosts, runtime } = context;
-        Removal { node, hosts, runtime, controller }
+        Removal {
+            config: Arc::clone(&node.config),
+            metadata: Arc::clone(&node.metadata),
+            view: Arc::clone(&node.view),
+            replicas: Arc::clone(&node.replicas),
+            hosts,
+            runtime,
+            controller,
+        }
     }
 
     /// Starts to remove a node if that is safe, and returns warnings about the consequences.
     pub(crate) async fn start(&self, node: NodeId, deadline_ms: u64) -> Result<Vec<String>, RemovalError> {
-        if node == self.node.config.node {
+        if node == self.config.node {
             return Err(RemovalError::Own(node));
         }
         let (live, warnings) = self.check(node, deadline_ms).await?;
         let at = self.send_command(Action::DrainBroker(DrainBroker { id: node, live }), deadline_ms).await?;
         for warning in &warnings {
-            tracing::warn!(node = self.node.config.node.0, "{warning}");
+            tracing::warn!(node = self.config.node.0, "{warning}");
         }
         self.controller.await_image(deadline_ms, |image| image.offset >= at).await;
         Ok(warnings)
@@ -107,7 +121,7 @@ impl Removal {
 
     /// Waits until no Raft group counts on a node whose removal has started, and then unregisters it.
     pub(crate) async fn finish(&self, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
-        if node == self.node.config.node {
+        if node == self.config.node {
             return Err(RemovalError::Own(node));
         }
         // The removal may have been started through another node.
@@ -115,8 +129,8 @@ impl Removal {
         let is_over =
             |image: &MetaImage| !image.is_draining(node) || image.partitions_of(node).next().is_none();
         let is_unused = self.controller.await_image(deadline_ms, is_over).await
-            && self.await_quorum(node, self.node.image().offset, deadline_ms).await?;
-        let image = self.node.image();
+            && self.await_quorum(node, self.metadata.image().offset, deadline_ms).await?;
+        let image = self.metadata.image();
         if !image.brokers.contains_key(&node) {
             return Ok(());
         }
@@ -155,12 +169,11 @@ impl Removal {
     ) -> Result<(Vec<NodeId>, Vec<String>), ControllerError> {
         self.catch_up(deadline_ms).await?;
         // A node that has just started counts as down until its first heartbeat arrives.
-        let retry_until_ms = deadline_ms.min(self.runtime.now_ms() + self.node.config.peer_timeout_ms);
+        let retry_until_ms = deadline_ms.min(self.runtime.now_ms() + self.config.peer_timeout_ms);
         loop {
-            let (image, live) = (self.node.image(), self.node.view(|view| view.live()));
+            let (image, live) = (self.metadata.image(), self.view.with(|view| view.live()));
             let may_improve = image.brokers.keys().any(|broker| !live.contains(broker));
-            let check =
-                RemovalCheck { image: &image, live: &live, initial_members: &self.node.config.voters };
+            let check = RemovalCheck { image: &image, live: &live, initial_members: &self.config.voters };
             match check.check(node) {
                 Ok(warnings) => return Ok((live, warnings)),
                 Err(_) if may_improve && self.runtime.now_ms() < retry_until_ms => {
@@ -172,12 +185,12 @@ impl Removal {
     }
 
     fn progress(&self, image: &MetaImage, node: NodeId) -> RemovalProgress {
-        let live = self.node.view(|view| view.live());
+        let live = self.view.with(|view| view.live());
         let mut progress = RemovalProgress::default();
         for (key, topic, assignment) in image.partitions_of(node) {
             progress.remaining.push(&topic.name, key);
             progress.down.extend(assignment.target_members().map(|member| member.node));
-            if self.node.view(|view| view.leader(key)).is_none() {
+            if self.view.with(|view| view.leader(key)).is_none() {
                 progress.leaderless.push(&topic.name, key);
             }
             if !assignment.removing.contains(&node) {
@@ -225,9 +238,9 @@ impl Removal {
         applied: Offset,
         deadline_ms: u64,
     ) -> Result<bool, ControllerError> {
-        while self.runtime.now_ms() < deadline_ms && self.node.image().is_draining(node) {
+        while self.runtime.now_ms() < deadline_ms && self.metadata.image().is_draining(node) {
             let settled = match self.controller.leader().await {
-                Some(leader) if leader == self.node.config.node => self.is_quorum_settled(applied),
+                Some(leader) if leader == self.config.node => self.is_quorum_settled(applied),
                 Some(leader) => {
                     let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
                     let question = |call| NodeMessage::QuorumQuestion { call, applied };
@@ -246,7 +259,7 @@ impl Removal {
     /// Whether this node leads the metadata group, which consists of the members wanted by the metadata at `applied`.
     pub(crate) fn is_quorum_settled(&self, applied: Offset) -> bool {
         let host = self.hosts.own().borrow();
-        self.node.has_placed(applied)
+        self.replicas.has_placed(applied)
             && host.replica(PartitionKey::META).is_some_and(|replica| replica.has_reached_target())
     }
 }

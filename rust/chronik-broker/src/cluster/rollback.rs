@@ -14,37 +14,43 @@ use chronik_wire::types::{DirectoryId, NodeId};
 
 use super::Cluster;
 use super::disk_history::HistoryKeeper;
+use super::node_membership::NodeMembership;
+use crate::config::BrokerConfig;
 use crate::counters::count;
 use crate::hosts::Hosts;
 use crate::internal_rpc::message::NodeMessage;
-use crate::node_state::NodeState;
 use crate::partitions::blocking;
 
 /// Loads the history of the disk. Runs on shard 0 before the first replica is opened.
-pub(crate) fn open(node: &NodeState, hosts: &Hosts) -> Result<(), ReplicaError> {
+pub(crate) fn open(
+    config: &BrokerConfig,
+    membership: &NodeMembership,
+    hosts: &Hosts,
+) -> Result<(), ReplicaError> {
     let disk = Arc::clone(hosts.own().borrow().disk());
     let history = match DiskHistory::load(&*disk) {
         Ok(history) => history,
         Err(error @ LogError::Corrupt { .. }) => {
-            tracing::warn!(node = node.config.node.0, %error,
+            tracing::warn!(node = config.node.0, %error,
                 "cannot read the disk history; the peers will treat this disk as restored from a copy");
             DiskHistory::default()
         }
         Err(source) => return Err(ReplicaError::Identity { source }),
     };
     // The identity also shows an earlier start, because the history may be missing or corrupt.
-    let has_joined = history.lineage.newest().is_some() || node.bootstrap(|bootstrap| bootstrap.is_settled());
-    let holds_peers = has_joined && node.level() >= Level::V2;
+    let has_joined =
+        history.lineage.newest().is_some() || membership.bootstrap(|bootstrap| bootstrap.is_settled());
+    let holds_peers = has_joined && membership.level() >= Level::V2;
     if holds_peers {
         hosts.each(Host::hold_peers);
     }
     if history.is_recovering {
-        tracing::warn!(node = node.config.node.0, "resuming the recovery from a disk rollback");
+        tracing::warn!(node = config.node.0, "resuming the recovery from a disk rollback");
         hosts.each(Host::suspend_votes);
     }
-    node.disk_history(|keeper| *keeper = HistoryKeeper::new(history, node.config.incarnation));
+    membership.disk_history(|keeper| *keeper = HistoryKeeper::new(history, config.incarnation));
     if holds_peers {
-        node.disk_history(HistoryKeeper::require_checks);
+        membership.disk_history(HistoryKeeper::require_checks);
     }
     Ok(())
 }
@@ -53,11 +59,11 @@ impl Cluster {
     /// At the start and every heartbeat interval, on shard 0: stores the history if that is due, and starts a recovery.
     pub(crate) fn maintain_disk_history(self: &Rc<Self>) {
         self.start_recovery_if_due();
-        if self.node.level() < Level::V2 {
+        if self.membership.level() < Level::V2 {
             return;
         }
         let now_ms = self.runtime.now_ms();
-        let Some(history) = self.node.disk_history(|keeper| keeper.begin_store(now_ms)) else { return };
+        let Some(history) = self.membership.disk_history(|keeper| keeper.begin_store(now_ms)) else { return };
         let host = self.hosts.own().borrow();
         let (disk, is_instant) = (Arc::clone(host.disk()), host.config().sync == SyncMode::Inline);
         drop(host);
@@ -75,10 +81,10 @@ impl Cluster {
     fn on_history_stored(&self, result: Option<Result<Lineage, LogError>>) {
         // The replicas report a full or failing disk; the write is retried.
         if let Some(Err(error)) = &result {
-            tracing::debug!(node = self.node.config.node.0, %error, "cannot store the disk history");
+            tracing::debug!(node = self.config.node.0, %error, "cannot store the disk history");
         }
-        self.node.disk_history(|keeper| keeper.on_stored(result.and_then(Result::ok)));
-        let live = self.node.view(|view| view.live_peers());
+        self.membership.disk_history(|keeper| keeper.on_stored(result.and_then(Result::ok)));
+        let live = self.view.with(|view| view.live_peers());
         live.into_iter().for_each(|peer| self.announce_disk_history(peer));
     }
 
@@ -89,11 +95,11 @@ impl Cluster {
 
     /// Sends the lineage of this disk to a peer that has not checked it yet.
     pub(super) fn announce_disk_history(&self, peer: NodeId) {
-        if let Some(lineage) = self.node.disk_history(|keeper| keeper.announcement_for(peer))
-            && let Some(directory) = self.node.bootstrap(|bootstrap| bootstrap.directory())
+        if let Some(lineage) = self.membership.disk_history(|keeper| keeper.announcement_for(peer))
+            && let Some(directory) = self.membership.directory()
         {
-            let incarnation = self.node.config.incarnation;
-            self.node.send(peer, NodeMessage::DiskHistory { incarnation, directory, lineage });
+            let incarnation = self.config.incarnation;
+            self.rpc.send(peer, NodeMessage::DiskHistory { incarnation, directory, lineage });
         }
     }
 
@@ -106,8 +112,9 @@ impl Cluster {
         lineage: &Lineage,
     ) {
         let checked = lineage.newest().unwrap_or_default();
-        let missing = self.node.disk_history(|keeper| keeper.check_peer(directory, incarnation, lineage));
-        self.node.send(from, NodeMessage::DiskHistoryReply { incarnation, checked, missing });
+        let missing =
+            self.membership.disk_history(|keeper| keeper.check_peer(directory, incarnation, lineage));
+        self.rpc.send(from, NodeMessage::DiskHistoryReply { incarnation, checked, missing });
         self.maintain_disk_history();
     }
 
@@ -119,15 +126,15 @@ impl Cluster {
         checked: DiskEpoch,
         missing: Option<DiskEpoch>,
     ) {
-        if incarnation != self.node.config.incarnation {
+        if incarnation != self.config.incarnation {
             return;
         }
-        if missing.is_some_and(|seen| self.node.disk_history(|keeper| keeper.confirm_rollback(seen))) {
+        if missing.is_some_and(|seen| self.membership.disk_history(|keeper| keeper.confirm_rollback(seen))) {
             self.on_rollback(&format!("node {from} has seen a later state of it"));
             self.maintain_disk_history();
         }
         // After the suspension, so that no held message gets a vote or an acknowledgement.
-        if self.node.disk_history(|keeper| keeper.on_checked(from, checked)) {
+        if self.membership.disk_history(|keeper| keeper.on_checked(from, checked)) {
             self.hosts.each(move |host| host.release_peer(from));
         }
     }
@@ -136,7 +143,7 @@ impl Cluster {
     pub(crate) fn note_disk_activity(&self) {
         let activity = self.hosts.own().borrow_mut().take_disk_activity();
         if activity.has_written {
-            self.node.disk_history(HistoryKeeper::note_written);
+            self.membership.disk_history(HistoryKeeper::note_written);
         }
         if activity.has_lost_entries {
             self.on_rollback("a replica lacks entries that it had acknowledged");
@@ -144,12 +151,12 @@ impl Cluster {
     }
 
     fn on_rollback(&self, evidence: &str) {
-        if !self.node.disk_history(HistoryKeeper::begin_recovery) {
+        if !self.membership.disk_history(HistoryKeeper::begin_recovery) {
             return;
         }
-        count(&self.node.counters.disk_rollbacks);
+        count(&self.counters.disk_rollbacks);
         tracing::error!(
-            node = self.node.config.node.0,
+            node = self.config.node.0,
             "this node's disk was restored from an older copy or cloned: {evidence}; its replicas do not vote until \
              they have caught up, which requires all other nodes to run; partitions with one replica have lost the \
              records written since the copy; if all nodes were restored, stop them, write the word all to the file \

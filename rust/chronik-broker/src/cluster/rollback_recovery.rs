@@ -62,21 +62,23 @@ impl Expected {
 impl Cluster {
     /// Starts the recovery task unless it runs or the disk needs none.
     pub(super) fn start_recovery_if_due(self: &Rc<Self>) {
-        if self.node.is_recovering_from_rollback() && !self.runs_recovery.replace(true) {
+        if self.membership.is_recovering_from_rollback() && !self.runs_recovery.replace(true) {
             self.runtime.spawn(Box::pin(Rc::clone(self).recover()));
         }
     }
 
     async fn recover(self: Rc<Self>) {
         loop {
-            let alarms = self.node.disk_history(|keeper| keeper.alarms());
-            if self.reinstate_all().await && self.node.disk_history(|keeper| keeper.end_recovery(alarms)) {
+            let alarms = self.membership.disk_history(|keeper| keeper.alarms());
+            if self.reinstate_all().await
+                && self.membership.disk_history(|keeper| keeper.end_recovery(alarms))
+            {
                 break;
             }
             self.runtime.sleep_until(self.runtime.now_ms() + limits::ROLLBACK_RECOVERY_PAUSE_MS).await;
         }
         tracing::info!(
-            node = self.node.config.node.0,
+            node = self.config.node.0,
             "recovered from the disk rollback; all replicas vote again"
         );
         self.runs_recovery.set(false);
@@ -84,9 +86,9 @@ impl Cluster {
 
     /// One pass over the replicas. Returns true if none is left.
     async fn reinstate_all(&self) -> bool {
-        let image = self.node.image();
+        let image = self.metadata.image();
         // Older metadata does not list all replicas that this disk has had.
-        let is_current = self.node.start.registered_by(image.offset);
+        let is_current = self.membership.start.registered_by(image.offset);
         let mut results = stream::iter(self.expected_replicas(&image, is_current))
             .map(|expected| self.reinstate(expected))
             .buffer_unordered(limits::REPLICAS_RECOVERING_MAX);
@@ -103,8 +105,8 @@ impl Cluster {
     }
 
     fn expected_replicas(&self, image: &MetaImage, is_current: bool) -> Vec<Expected> {
-        let own = self.node.config.node;
-        self.node.view(|view| {
+        let own = self.config.node;
+        self.view.with(|view| {
             let expected = |key, generation, nodes| {
                 let leader = view.leader(key).map(|(leader, _)| leader).filter(|leader| *leader != own);
                 Expected { key, generation, nodes, leader, live: view.live() }
@@ -125,7 +127,7 @@ impl Cluster {
             Ok(Step::Wait) | Err(_) => return false,
             Ok(Step::Reinstate) => {}
             Ok(Step::PassGate) => {
-                let deadline_ms = self.runtime.now_ms() + self.node.config.gate_cap_ms;
+                let deadline_ms = self.runtime.now_ms() + self.config.gate_cap_ms;
                 let entered = self.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)).await;
                 let Ok(gate) = entered else { return false };
                 if !matches!(gate.await, Ok(Ok(_))) {

@@ -7,15 +7,19 @@ use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::active::Verified;
+use super::active::{NodeCoordinators, Verified};
 use super::kinds::Kind;
 use super::topics::{self, InternalTopic, InternalTopics};
 use crate::admin::topics::Topics;
-use crate::counters::count;
+use crate::cluster::node_membership::NodeMembership;
+use crate::cluster::shared_view::SharedView;
+use crate::config::BrokerConfig;
+use crate::counters::{BrokerCounters, count};
 use crate::internal_rpc::controller::ControllerClient;
 use crate::internal_rpc::peer_requests::{Origin, PeerRequests};
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
 use crate::runtime::{Runtime, until};
+use crate::shard_context::ShardContext;
 
 /// Why this node cannot answer for a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +45,12 @@ impl NoCoordinator {
 
 /// Finds coordinators, and asks those that are active here.
 pub(crate) struct CoordinatorFinder {
-    node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    counters: Arc<BrokerCounters>,
+    metadata: Arc<MetadataState>,
+    view: Arc<SharedView>,
+    membership: Arc<NodeMembership>,
+    active: Arc<NodeCoordinators>,
     runtime: Rc<dyn Runtime>,
     internal: InternalTopics,
     peers: Rc<PeerRequests>,
@@ -49,19 +58,34 @@ pub(crate) struct CoordinatorFinder {
 
 impl CoordinatorFinder {
     pub(crate) fn new(
-        node: Arc<NodeState>,
-        runtime: Rc<dyn Runtime>,
+        context: ShardContext,
         controller: Rc<ControllerClient>,
         topics: Rc<Topics>,
         peers: Rc<PeerRequests>,
     ) -> CoordinatorFinder {
-        let internal = InternalTopics { node: Arc::clone(&node), controller, topics };
-        CoordinatorFinder { node, runtime, internal, peers }
+        let ShardContext { node, runtime, .. } = context;
+        let internal = InternalTopics {
+            config: Arc::clone(&node.config),
+            metadata: Arc::clone(&node.metadata),
+            controller,
+            topics,
+        };
+        CoordinatorFinder {
+            config: Arc::clone(&node.config),
+            counters: Arc::clone(&node.counters),
+            metadata: Arc::clone(&node.metadata),
+            view: Arc::clone(&node.view),
+            membership: Arc::clone(&node.membership),
+            active: Arc::clone(&node.coordinators),
+            runtime,
+            internal,
+            peers,
+        }
     }
 
     /// The node that leads a coordinator partition, as this node knows it.
     pub(crate) fn node_of(&self, key: PartitionKey) -> Option<NodeId> {
-        self.node.view(|view| view.leader(key)).map(|(leader, _)| leader)
+        self.view.with(|view| view.leader(key)).map(|(leader, _)| leader)
     }
 
     /// The partition that is responsible for a name, if its coordinator is active here.
@@ -70,12 +94,12 @@ impl CoordinatorFinder {
     /// Who has it instead.
     pub(crate) fn active_here<K: Kind>(&self, name: &str) -> Result<PartitionKey, NoCoordinator> {
         let key =
-            topics::partition_of(&self.node.image(), K::TOPIC, name).ok_or(NoCoordinator::Unavailable)?;
-        if K::active(&self.node).find(key).is_some() {
+            topics::partition_of(&self.metadata.image(), K::TOPIC, name).ok_or(NoCoordinator::Unavailable)?;
+        if K::active(&self.active).find(key).is_some() {
             return Ok(key);
         }
         match self.node_of(key) {
-            Some(node) if node == self.node.config.node => Err(NoCoordinator::Loading),
+            Some(node) if node == self.config.node => Err(NoCoordinator::Loading),
             Some(node) => Err(NoCoordinator::Elsewhere(node, key)),
             None => Err(NoCoordinator::Unavailable),
         }
@@ -90,7 +114,7 @@ impl CoordinatorFinder {
         name: &str,
         deadline_ms: u64,
     ) -> Result<PartitionKey, NoCoordinator> {
-        if let Some(key) = topics::partition_of(&self.node.image(), K::TOPIC, name) {
+        if let Some(key) = topics::partition_of(&self.metadata.image(), K::TOPIC, name) {
             self.await_started::<K>(key, deadline_ms).await;
         }
         self.active_here::<K>(name)
@@ -99,8 +123,8 @@ impl CoordinatorFinder {
     /// Waits while the partition is in its first election, or this node leads it and is still loading the coordinator.
     pub(crate) async fn await_started<K: Kind>(&self, key: PartitionKey, deadline_ms: u64) {
         self.await_view(deadline_ms, || {
-            K::active(&self.node).find(key).is_some()
-                || (!self.is_in_first_election(key) && self.node_of(key) != Some(self.node.config.node))
+            K::active(&self.active).find(key).is_some()
+                || (!self.is_in_first_election(key) && self.node_of(key) != Some(self.config.node))
         })
         .await;
     }
@@ -115,17 +139,17 @@ impl CoordinatorFinder {
     /// A node that restarts without contact to its peers knows no leaders either, but no election will reach it.
     fn is_in_first_election(&self, key: PartitionKey) -> bool {
         let is_isolated = || {
-            self.node.view(|view| view.live_peers().is_empty())
-                && !self.node.other_nodes(&self.node.image()).is_empty()
+            self.view.with(|view| view.live_peers().is_empty())
+                && !self.membership.other_nodes(&self.metadata.image()).is_empty()
         };
-        !self.node.view(|view| view.has_had_leader(key)) && !is_isolated()
+        !self.view.with(|view| view.has_had_leader(key)) && !is_isolated()
     }
 
     async fn await_view(&self, deadline_ms: u64, condition: impl Fn() -> bool) {
         if condition() {
             return;
         }
-        let mut view_changes = self.node.subscribe_view();
+        let mut view_changes = self.view.subscribe();
         while !condition() && until(&*self.runtime, deadline_ms, view_changes.changed()).await.is_some() {}
     }
 
@@ -142,13 +166,13 @@ impl CoordinatorFinder {
         request: K::Request,
         verified: Option<Verified>,
     ) -> Option<K::Reply> {
-        K::active(&self.node).ask(key, request, verified).await
+        K::active(&self.active).ask(key, request, verified).await
     }
 
     /// The node that coordinates a transactional id. The producer may have learned of a new `__transaction_state`
     /// before this node did, so a missing topic is confirmed at the metadata read gate.
     pub(crate) async fn of_transaction(&self, id: &str, deadline_ms: u64) -> Option<NodeId> {
-        let partition = || topics::partition_of(&self.node.image(), InternalTopic::TransactionState, id);
+        let partition = || topics::partition_of(&self.metadata.image(), InternalTopic::TransactionState, id);
         if partition().is_none() {
             self.internal.controller.barrier(deadline_ms).await.ok()?;
         }
@@ -167,7 +191,7 @@ impl CoordinatorFinder {
         let sent = self.peers.send_for(origin, node, version, request)?;
         let is_coordinator = || self.node_of(key) == Some(node);
         let response = self.peers.response_while(sent, is_coordinator).await?;
-        count(&self.node.counters.coordinator_forwards);
+        count(&self.counters.coordinator_forwards);
         Some(response)
     }
 

@@ -1,5 +1,7 @@
 //! The kinds of coordinators, and where each kind's partitions and active coordinators are.
 
+use std::sync::Arc;
+
 use chronik_coordinator::CoordinatorChange;
 use chronik_coordinator::coordinator::{Coordinator, CoordinatorRecord, MarkerOrder};
 use chronik_coordinator::groups::{GroupReply, GroupRequest, Groups, GroupsConfig};
@@ -7,14 +9,15 @@ use chronik_coordinator::share::{ShareConfig, ShareCoordinator, ShareReply, Shar
 use chronik_coordinator::transactions::{
     TransactionReply, TransactionRequest, Transactions, TransactionsConfig,
 };
+use chronik_metadata::MetaImage;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::PartitionIndex;
 
 use super::Coordinators;
-use super::active::ActiveCoordinators;
+use super::active::{ActiveCoordinators, NodeCoordinators};
 use super::partition::CoordinatorPartitions;
 use super::topics::InternalTopic;
-use crate::node_state::NodeState;
+use crate::config::BrokerConfig;
 
 /// A coordinator that can be active at this broker.
 pub(crate) trait Kind:
@@ -30,10 +33,10 @@ pub(crate) trait Kind:
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State>;
 
     /// Those that are active on one node.
-    fn active(node: &NodeState) -> &ActiveCoordinators<Self>;
+    fn active(all: &NodeCoordinators) -> &ActiveCoordinators<Self>;
 
     /// What it is made with now.
-    fn config(node: &NodeState) -> Self::Config;
+    fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> Self::Config;
 
     /// The reply to a request that says nothing but this error.
     fn refusal(request: &Self::Request, error_code: ErrorCode) -> Self::Reply;
@@ -53,13 +56,12 @@ impl Kind for Groups {
         &shard.groups
     }
 
-    fn active(node: &NodeState) -> &ActiveCoordinators<Self> {
-        &node.coordinators.groups
+    fn active(all: &NodeCoordinators) -> &ActiveCoordinators<Self> {
+        &all.groups
     }
 
-    fn config(node: &NodeState) -> GroupsConfig {
-        let config = &node.config;
-        let configured = GroupsConfig::from_image(&node.image(), config.node, &config.broker_config);
+    fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> GroupsConfig {
+        let configured = GroupsConfig::from_image(image, config.node, &config.broker_config);
         GroupsConfig { ages_from_ms: config.ages_from_ms, ..configured }
     }
 
@@ -80,13 +82,12 @@ impl Kind for Transactions {
         &shard.transactions
     }
 
-    fn active(node: &NodeState) -> &ActiveCoordinators<Self> {
-        &node.coordinators.transactions
+    fn active(all: &NodeCoordinators) -> &ActiveCoordinators<Self> {
+        &all.transactions
     }
 
-    fn config(node: &NodeState) -> TransactionsConfig {
-        let config = &node.config;
-        let configured = TransactionsConfig::from_image(&node.image(), config.node, &config.broker_config);
+    fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> TransactionsConfig {
+        let configured = TransactionsConfig::from_image(image, config.node, &config.broker_config);
         TransactionsConfig { ages_from_ms: config.ages_from_ms, ..configured }
     }
 
@@ -115,13 +116,12 @@ impl Kind for ShareCoordinator {
         &shard.share_states
     }
 
-    fn active(node: &NodeState) -> &ActiveCoordinators<Self> {
-        &node.coordinators.share_states
+    fn active(all: &NodeCoordinators) -> &ActiveCoordinators<Self> {
+        &all.share_states
     }
 
-    fn config(node: &NodeState) -> ShareConfig {
-        let config = &node.config;
-        ShareConfig::from_image(&node.image(), config.node, &config.broker_config)
+    fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> ShareConfig {
+        ShareConfig::from_image(image, config.node, &config.broker_config)
     }
 
     fn refusal(_: &ShareRequest, error_code: ErrorCode) -> ShareReply {

@@ -33,7 +33,7 @@ impl Coordinators {
         epoch: LeaderEpoch,
         order: MarkerOrder,
     ) {
-        let Some(handle) = K::active(&self.node).find(key) else { return };
+        let Some(handle) = K::active(&self.active).find(key) else { return };
         // Only a weak handle: the coordinator must be able to end.
         let handle = handle.downgrade();
         self.runtime.spawn(Box::pin(write_markers::<K>(Rc::clone(self), epoch, order, handle)));
@@ -48,7 +48,7 @@ async fn write_markers<K: Kind>(
 ) {
     let mut missing: Vec<Place> =
         order.partitions.iter().map(|(topic, partition)| (topic.to_string(), *partition)).collect();
-    let mut view_changes = shard.node.subscribe_view();
+    let mut view_changes = shard.view.subscribe();
     loop {
         view_changes.borrow_and_update();
         let written = write_once(&shard, epoch, &order, &missing).await;
@@ -67,7 +67,7 @@ async fn write_markers<K: Kind>(
         if missing.is_empty() {
             return;
         }
-        count(&shard.node.counters.marker_retries);
+        count(&shard.counters.marker_retries);
         let pause_ms = shard.runtime.now_ms() + limits::MARKER_RETRY_MS;
         crate::runtime::until(&*shard.runtime, pause_ms, view_changes.changed()).await;
     }
@@ -83,12 +83,12 @@ async fn write_once(
     let mut done = Vec::new();
     let mut by_leader: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
     let mut unknown = Vec::new();
-    let image = shard.node.image();
+    let image = shard.metadata.image();
     for place in missing {
         match image.topic(&place.0).filter(|topic| (place.1.0 as usize) < topic.partitions.len()) {
             Some(topic) => {
                 let key = PartitionKey::new(topic.id, place.1);
-                if let Some((leader, _)) = shard.node.view(|view| view.leader(key)) {
+                if let Some((leader, _)) = shard.view.with(|view| view.leader(key)) {
                     by_leader.entry(leader).or_default().push(place.clone());
                 }
             }
@@ -99,7 +99,7 @@ async fn write_once(
         && shard.controller.barrier(shard.runtime.now_ms() + limits::MARKER_CALL_MS).await.is_ok()
     {
         // A partition that is gone has nothing to be decided.
-        let image = shard.node.image();
+        let image = shard.metadata.image();
         done.extend(unknown.into_iter().filter(|(topic, _)| image.topic(topic).is_none()));
     }
     for (leader, places) in by_leader {

@@ -28,10 +28,13 @@ use chronik_metadata::Topic;
 use chronik_replica::Machine;
 use chronik_wire::types::PartitionKey;
 
+use crate::cluster::shared_view::SharedView;
+use crate::config::BrokerConfig;
+use crate::counters::BrokerCounters;
 use crate::hosts::Hosts;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::internal_rpc::peer_requests::PeerRequests;
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 
@@ -44,7 +47,11 @@ pub(crate) use topics::{InternalTopic, may_be_produced_to};
 
 /// The coordinator partitions of one shard, and the coordinators that are active there.
 pub(crate) struct Coordinators {
-    node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    counters: Arc<BrokerCounters>,
+    metadata: Arc<MetadataState>,
+    view: Arc<SharedView>,
+    active: Arc<NodeCoordinators>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
@@ -63,7 +70,20 @@ impl Coordinators {
     ) -> Coordinators {
         let ShardContext { node, hosts, runtime } = context;
         let (groups, transactions, share_states) = Default::default();
-        Coordinators { node, hosts, runtime, controller, peers, groups, transactions, share_states }
+        Coordinators {
+            config: Arc::clone(&node.config),
+            counters: Arc::clone(&node.counters),
+            metadata: Arc::clone(&node.metadata),
+            view: Arc::clone(&node.view),
+            active: Arc::clone(&node.coordinators),
+            hosts,
+            runtime,
+            controller,
+            peers,
+            groups,
+            transactions,
+            share_states,
+        }
     }
 
     /// The state machine for a partition of an internal topic that is about to be opened; `None` for any other topic.

@@ -44,12 +44,12 @@ impl Coordinators {
 
     fn on_leadership_of<K: Kind>(self: &Rc<Self>, change: &LeaderChange) {
         let Some(partition) = K::partitions(self).get(change.key) else { return };
-        let epoch = (change.leader == Some(self.node.config.node)).then_some(change.epoch);
+        let epoch = (change.leader == Some(self.config.node)).then_some(change.epoch);
         if partition.leader_epoch.get() == epoch {
             return;
         }
         // Also from one leader epoch to the next: another leader may have written in between.
-        K::active(&self.node).close(change.key);
+        K::active(&self.active).close(change.key);
         partition.leader_epoch.set(epoch);
         if epoch.is_some() && !partition.is_running.replace(true) {
             self.runtime.spawn(Box::pin(keep_coordinator::<K>(Rc::clone(self), change.key, partition)));
@@ -78,7 +78,7 @@ async fn keep_coordinator<K: Kind>(
             partition = key.partition.0,
             "coordinator failed; restarting it"
         );
-        K::active(&shard.node).close(key);
+        K::active(&shard.active).close(key);
         shard.runtime.sleep_until(shard.runtime.now_ms() + limits::COORDINATOR_RETRY_MS).await;
     }
 }
@@ -92,7 +92,7 @@ async fn run_coordinator<K: Kind>(
     while let Some(epoch) = partition.leader_epoch.get() {
         match CoordinatorRunner::<K>::open(&shard, key, &partition, epoch).await {
             Some(runner) => {
-                count(&shard.node.counters.coordinators_opened);
+                count(&shard.counters.coordinators_opened);
                 runner.serve().await;
             }
             None => shard.runtime.sleep_until(shard.runtime.now_ms() + limits::COORDINATOR_RETRY_MS).await,
@@ -163,7 +163,7 @@ impl<K: Kind> CoordinatorRunner<K> {
         partition: &CoordinatorPartition<K::State>,
         epoch: LeaderEpoch,
     ) -> Option<CoordinatorRunner<K>> {
-        let deadline_ms = shard.runtime.now_ms() + shard.node.config.gate_cap_ms;
+        let deadline_ms = shard.runtime.now_ms() + shard.config.gate_cap_ms;
         let gate = shard.hosts.own().borrow_mut().enter_gate(key, deadline_ms);
         if let Err(error) = gate.await.ok()? {
             if matches!(error.kind, GateErrorKind::Stopped | GateErrorKind::Removed) {
@@ -177,14 +177,14 @@ impl<K: Kind> CoordinatorRunner<K> {
         if !view.confirmed || view.leader_epoch != epoch || partition.leader_epoch.get() != Some(epoch) {
             return None;
         }
-        let mut images = shard.node.metadata.subscribe();
+        let mut images = shard.metadata.subscribe();
         images.mark_unchanged();
         let (state, markers) = partition.follow();
-        let machine = K::lead(state, K::config(&shard.node), shard.inputs());
+        let machine = K::lead(state, K::config(&shard.config, &shard.metadata.image()), shard.inputs());
         let (handle, inbox) = mpsc::channel(limits::COORDINATOR_REQUESTS_QUEUED_MAX);
-        K::active(&shard.node).open(key, handle);
+        K::active(&shard.active).open(key, handle);
         // Wakes the requests that wait for this coordinator to start.
-        shard.node.view_has_changed();
+        shard.view.notify();
         Some(CoordinatorRunner {
             shard: Rc::clone(shard),
             key,
@@ -206,7 +206,7 @@ impl<K: Kind> CoordinatorRunner<K> {
         while next == Next::Serve {
             next = self.step().await;
         }
-        K::active(&self.shard.node).close(self.key);
+        K::active(&self.shard.active).close(self.key);
         // Nobody is told anything that may not be so: whoever waits asks the next coordinator.
         self.waiting.clear();
         self.deferred = None;
@@ -239,7 +239,7 @@ impl<K: Kind> CoordinatorRunner<K> {
             // Before requests: whoever asks may know the newest metadata.
             changed = self.images.changed() => match changed {
                 Ok(()) => {
-                    self.machine.configure(K::config(&shard.node));
+                    self.machine.configure(K::config(&shard.config, &shard.metadata.image()));
                     Next::Serve
                 }
                 Err(_) => Next::Close,
@@ -270,7 +270,7 @@ impl<K: Kind> CoordinatorRunner<K> {
         {
             // What the machine would append now would open a transaction that has ended. Dropped: whoever asks again
             // has it verified again.
-            count(&self.shard.node.counters.verifications_lapsed);
+            count(&self.shard.counters.verifications_lapsed);
             return Next::Serve;
         }
         if self.waiting.len() >= limits::COORDINATOR_REQUESTS_WAITING_MAX {
@@ -291,7 +291,7 @@ impl<K: Kind> CoordinatorRunner<K> {
     /// Counts and logs a request that was rejected because of the size of the state.
     fn report_rejection(&mut self) {
         let Some(full) = self.machine.take_rejection() else { return };
-        count(&self.shard.node.counters.state_limit_rejections);
+        count(&self.shard.counters.state_limit_rejections);
         let now_ms = self.shard.runtime.now_ms();
         if now_ms >= self.next_limit_notice_ms {
             self.next_limit_notice_ms = now_ms + chronik_replica::limits::LIMIT_NOTICE_MS;
@@ -321,8 +321,8 @@ impl<K: Kind> CoordinatorRunner<K> {
                 );
                 return Next::Close;
             };
-            count(&self.shard.node.counters.coordinator_batches);
-            let config = &self.shard.node.config;
+            count(&self.shard.counters.coordinator_batches);
+            let config = &self.shard.config;
             if let Some(timeline) = &config.timeline {
                 for change in batch.records.iter().filter_map(K::CHANGE) {
                     timeline.note_coordinator(self.shard.runtime.now_us(), config.node, change);
@@ -350,7 +350,7 @@ impl<K: Kind> CoordinatorRunner<K> {
                 newest.orders.extend(orders);
             }
             _ => {
-                let deadline_ms = self.shard.runtime.now_ms() + self.shard.node.config.gate_cap_ms;
+                let deadline_ms = self.shard.runtime.now_ms() + self.shard.config.gate_cap_ms;
                 let proof = Proof::Gate(self.host().enter_gate(self.key, deadline_ms));
                 self.pending.push_back(Pending { proof, replies, orders });
             }
@@ -396,7 +396,7 @@ impl<K: Kind> CoordinatorRunner<K> {
                 Next::Serve
             }
             Outcome::NotAppended(error) => {
-                tracing::info!(node = self.shard.node.config.node.0, topic = K::TOPIC.name(),
+                tracing::info!(node = self.shard.config.node.0, topic = K::TOPIC.name(),
                     partition = self.key.partition.0, %error, "append failed; coordinator resigned");
                 Next::Close
             }

@@ -9,8 +9,9 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
 use crate::admin::topics::Topics;
+use crate::config::BrokerConfig;
 use crate::internal_rpc::controller::ControllerClient;
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
 
 /// The smallest value of `segment.bytes`.
 const SEGMENT_BYTES_MIN: i64 = 1 << 20;
@@ -97,7 +98,8 @@ fn segment_key(bytes: Option<i64>) -> &'static str {
 
 /// Creates the internal topics when they are needed.
 pub(super) struct InternalTopics {
-    pub(super) node: Arc<NodeState>,
+    pub(super) config: Arc<BrokerConfig>,
+    pub(super) metadata: Arc<MetadataState>,
     pub(super) controller: Rc<ControllerClient>,
     pub(super) topics: Rc<Topics>,
 }
@@ -113,14 +115,14 @@ impl InternalTopics {
         name: &str,
         deadline_ms: u64,
     ) -> Result<PartitionKey, ErrorCode> {
-        if let Some(key) = partition_of(&self.node.image(), topic, name) {
+        if let Some(key) = partition_of(&self.metadata.image(), topic, name) {
             return Ok(key);
         }
         self.controller.barrier(deadline_ms).await.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-        if partition_of(&self.node.image(), topic, name).is_none() {
+        if partition_of(&self.metadata.image(), topic, name).is_none() {
             self.create_internal(topic, deadline_ms).await;
         }
-        partition_of(&self.node.image(), topic, name).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
+        partition_of(&self.metadata.image(), topic, name).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
     /// Several may ask at a time: one creates it and the others are told that it exists.
@@ -129,14 +131,14 @@ impl InternalTopics {
         for (name, outcome) in self.topics.create(vec![new], false, deadline_ms).await {
             match outcome {
                 Ok(_) => {
-                    tracing::info!(node = self.node.config.node.0, topic = %name, "created internal topic")
+                    tracing::info!(node = self.config.node.0, topic = %name, "created internal topic")
                 }
                 Err(error) if error.code == ErrorCode::TOPIC_ALREADY_EXISTS => {
                     let exists = |image: &MetaImage| image.topic(topic.name()).is_some();
                     self.controller.await_image(deadline_ms, exists).await;
                 }
                 Err(error) => {
-                    tracing::warn!(node = self.node.config.node.0, topic = %name, error = error.message,
+                    tracing::warn!(node = self.config.node.0, topic = %name, error = error.message,
                         "cannot be created; groups and transactions have no coordinator until it is");
                 }
             }
@@ -144,8 +146,8 @@ impl InternalTopics {
     }
 
     fn internal_topic(&self, topic: InternalTopic) -> NewTopic {
-        let image = self.node.image();
-        let config = &self.node.config;
+        let image = self.metadata.image();
+        let config = &self.config;
         let number = |key: &str| {
             let resolved = image.broker_config(key, config.node, &config.broker_config)?;
             resolved.value?.trim().parse::<i64>().ok()

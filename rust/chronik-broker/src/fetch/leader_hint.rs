@@ -6,11 +6,11 @@ use chronik_metadata::MetaImage;
 use chronik_wire::messages::common::{LeaderIdAndEpoch, NodeEndpoint};
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use crate::parts::BrokerParts;
+use crate::cluster::shared_view::SharedView;
 
 /// The live, confirmed leader of a partition, or the "unknown" pair.
-pub(crate) fn hint(broker: &BrokerParts, key: PartitionKey) -> LeaderIdAndEpoch {
-    match broker.node.view(|view| view.leader(key)) {
+pub(crate) fn hint(view: &SharedView, key: PartitionKey) -> LeaderIdAndEpoch {
+    match view.with(|view| view.leader(key)) {
         Some((leader, epoch)) => LeaderIdAndEpoch { leader_id: leader.0, leader_epoch: epoch.0 },
         None => LeaderIdAndEpoch::default(),
     }

@@ -30,7 +30,7 @@ pub(crate) async fn handle(context: Context, _request: ApiVersionsRequest) -> An
         max_version_level: level,
     };
     let node = &context.broker.node;
-    let level = node.level();
+    let level = node.membership.level();
     let mut response = ApiVersionsResponse {
         api_keys: api_versions(release),
         supported_features: features(release).map(supported).collect(),

@@ -39,7 +39,7 @@ pub(crate) async fn handle(
         return Ok(Some(failed(error_code, message)));
     }
     let metadata = MetadataView::take(&context).await;
-    let listed = metadata.brokers(&context.broker, request.include_fenced_brokers).into_iter();
+    let listed = metadata.brokers(&context.broker.node.view, request.include_fenced_brokers).into_iter();
     let brokers = listed
         .map(|listed| DescribeClusterBroker {
             broker_id: listed.id.0,
@@ -55,7 +55,8 @@ pub(crate) async fn handle(
         failed(ErrorCode::LEADER_NOT_AVAILABLE, errors::METADATA_UNCONFIRMED)
     };
     response.cluster_id = metadata.image.cluster_id.clone().unwrap_or_default();
-    response.controller_id = metadata.controller_id(&context.broker).await;
+    response.controller_id =
+        metadata.controller_id(&context.broker.controller, &context.broker.node.view).await;
     response.brokers = brokers;
     response.cluster_authorized_operations =
         cluster_operations(&context.rights, request.include_cluster_authorized_operations);

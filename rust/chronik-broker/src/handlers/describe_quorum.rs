@@ -38,7 +38,7 @@ pub(crate) async fn handle(
         return Ok(Some(unknown(&request)));
     }
     let deadline_ms = context.metadata_deadline_ms();
-    let mut view_changes = context.broker.node.subscribe_view();
+    let mut view_changes = context.broker.node.view.subscribe();
     loop {
         view_changes.borrow_and_update();
         if let Some(answer) = describe(&context, &request, deadline_ms).await {

@@ -92,7 +92,7 @@ impl Page<'_> {
         let remaining = topic.partitions.len().saturating_sub(from);
         let taken = remaining.min(self.left);
         if taken > 0 || remaining == 0 {
-            let partitions = self.metadata.partitions(&self.context.broker, topic, from, taken);
+            let partitions = self.metadata.partitions(&self.context.broker.node.view, topic, from, taken);
             self.topics.push(DescribeTopicPartitionsResponseTopic {
                 error_code: ErrorCode::NONE,
                 name: Some(topic.name.to_string()),

@@ -246,7 +246,7 @@ fn take_over(
 
 async fn arrival(context: &Context, transfer: Transfer, deadline_ms: u64) -> ErrorCode {
     let broker = &context.broker;
-    let mut view_changes = broker.node.subscribe_view();
+    let mut view_changes = broker.node.view.subscribe();
     loop {
         view_changes.borrow_and_update();
         let leader = broker.node.view(|view| view.leader(transfer.key));

@@ -105,7 +105,7 @@ pub(crate) async fn handle(mut context: Context, request: MetadataRequest) -> An
     Ok(Some(MetadataResponse {
         brokers: brokers(&context, &metadata),
         cluster_id: metadata.image.cluster_id.clone(),
-        controller_id: metadata.controller_id(&context.broker).await,
+        controller_id: metadata.controller_id(&context.broker.controller, &context.broker.node.view).await,
         topics,
         cluster_authorized_operations: cluster_operations(
             &context.rights,
@@ -254,7 +254,7 @@ fn describe(
     metadata: &MetadataView,
     topic: &Topic,
 ) -> MetadataResponseTopic {
-    let partitions = metadata.partitions(&context.broker, topic, 0, usize::MAX);
+    let partitions = metadata.partitions(&context.broker.node.view, topic, 0, usize::MAX);
     MetadataResponseTopic {
         error_code: ErrorCode::NONE,
         name: Some(topic.name.to_string()),
@@ -292,7 +292,7 @@ fn failed(
 }
 
 fn brokers(context: &Context, metadata: &MetadataView) -> Vec<MetadataResponseBroker> {
-    let listed = metadata.brokers(&context.broker, false).into_iter();
+    let listed = metadata.brokers(&context.broker.node.view, false).into_iter();
     listed
         .map(|listed| MetadataResponseBroker {
             node_id: listed.id.0,

@@ -305,7 +305,7 @@ async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionPr
             let mut response = failed(partition, errors::append(&error).into());
             counters.count_code(response.error_code);
             if response.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-                response.current_leader = hint(&context.broker, target.key);
+                response.current_leader = hint(&context.broker.node.view, target.key);
             }
             response.error_message = Some(error.to_string());
             response

@@ -16,7 +16,10 @@ pub(crate) async fn handle(
     context: Context,
     request: SaslAuthenticateRequest,
 ) -> Answer<SaslAuthenticateResponse> {
-    let taken = take_token(&context.broker, &context.connection, &request.auth_bytes).await;
+    let broker = &context.broker;
+    let taken =
+        take_token(&broker.node.credentials, &*broker.runtime, &context.connection, &request.auth_bytes)
+            .await;
     let refused = |error_code, message: String| SaslAuthenticateResponse {
         error_code,
         error_message: Some(message),

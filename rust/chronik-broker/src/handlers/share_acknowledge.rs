@@ -58,7 +58,8 @@ pub(crate) async fn handle(
     };
     let results: Vec<_> = named.into_iter().zip(codes).map(told).collect();
     let (hints, node_endpoints) = share_hints(&context, results.iter().copied());
-    let lock_ms = ShareRules::of(&context.broker.node, &who.group).delivery.lock_duration_ms;
+    let node = &context.broker.node;
+    let lock_ms = ShareRules::of(&node.config, &node.image(), &who.group).delivery.lock_duration_ms;
     let mut response = ShareAcknowledgeResponse {
         error_code: ErrorCode::NONE,
         acquisition_lock_timeout_ms: i32::try_from(lock_ms).unwrap_or(i32::MAX),

@@ -292,7 +292,8 @@ fn respond(
     results.sort_by_key(|(partition, _)| *partition);
     let codes = results.iter().map(|(partition, data)| (*partition, worst(data)));
     let (hints, node_endpoints) = share_hints(context, codes);
-    let lock_ms = ShareRules::of(&context.broker.node, &who.group).delivery.lock_duration_ms;
+    let node = &context.broker.node;
+    let lock_ms = ShareRules::of(&node.config, &node.image(), &who.group).delivery.lock_duration_ms;
     let mut responses: Vec<ShareFetchableTopicResponse> = Vec::new();
     for (((topic_id, _), mut data), current_leader) in results.into_iter().zip(hints) {
         data.current_leader = current_leader;
@@ -339,7 +340,7 @@ fn begin(
     request: &ShareFetchRequest,
 ) -> Result<SessionPlan, ErrorCode> {
     let node = &context.broker.node;
-    let plan = node.share.begin_fetch(who, request, sessions_max(node))?;
+    let plan = node.share.begin_fetch(who, request, sessions_max(&node.config, &node.image()))?;
     if let Some(number) = plan.opened {
         count(&node.counters.share_sessions_opened);
         context.connection.share_sessions.tie(&node.share, who, number);

@@ -74,7 +74,7 @@ async fn update_cluster_level(
         (ErrorCode::INVALID_UPDATE_VERSION, reason)
     };
     let level = Level(u16::try_from(number).unwrap_or(0));
-    if update.upgrade_type != UPGRADE && level > context.broker.node.level() {
+    if update.upgrade_type != UPGRADE && level > context.broker.node.membership.level() {
         return Err(invalid(&"Can't downgrade to a newer version."));
     }
     let deadline_ms = context.deadline_ms(request.timeout_ms);

@@ -33,7 +33,8 @@ pub(crate) async fn handle(
     let deadline_ms = context.arrived_ms + limits::MARKER_WAIT_MS_MAX;
     // All are under way before any is waited for.
     let started = broker.lookup.find(deadline_ms, &wanted, |place, _, target| {
-        Some(write_marker(broker, target.key, *markers.get(place)?, deadline_ms))
+        let marker = *markers.get(place)?;
+        Some(write_marker(&broker.hosts, &broker.node.counters, target.key, marker, deadline_ms))
     });
     let mut codes = Vec::with_capacity(wanted.len());
     for started in started.await {

@@ -7,7 +7,7 @@ use chronik_security::{
 };
 use chronik_wire::api::ApiKey;
 
-use crate::authentication::{ClusterCredentials, Login};
+use crate::authentication::Login;
 use crate::authorization::Rights;
 use crate::connection::Connection;
 use crate::internal_rpc::message::ForwardedClient;
@@ -23,7 +23,7 @@ pub fn log_in(
     (mechanism, token): (Mechanism, &[u8]),
     wall_ms: i64,
 ) -> Result<String, LoginError> {
-    let credentials = ClusterCredentials::new(node, Some(settings), wall_ms);
+    let credentials = node.credentials.for_listener(Some(settings), wall_ms);
     match Exchange::new(mechanism, String::new()).step(token, &credentials)? {
         Step::Done { user, .. } => Ok(format!("{USER}{user}")),
         Step::ErrorChallenge(_, error) => Err(error),
@@ -36,8 +36,8 @@ pub fn log_in(
 /// The principal under which to serve the HTTP requests of a client whose certificate maps to `principal`.
 pub fn certificate_principal(node: &NodeState, principal: &str) -> String {
     let login = Login::known(principal, true);
-    node.warn_of_legacy_name(&login);
-    node.forwarded_principal(&login).to_owned()
+    node.access.warn_of_legacy_name(&login);
+    node.access.forwarded_principal(&login).to_owned()
 }
 
 /// What one client may know of.
@@ -45,9 +45,10 @@ pub struct Visibility(Rights);
 
 impl Visibility {
     /// `None` while the node does not know the rights of the time of its start.
-    pub fn of(node: &Arc<NodeState>, client: &ForwardedClient) -> Option<Visibility> {
-        let rights = Rights::of(node, &Connection::between_nodes(Some(client.clone())), ApiKey::Metadata);
-        (rights.are_full() || node.has_caught_up()).then_some(Visibility(rights))
+    pub fn of(node: &NodeState, client: &ForwardedClient) -> Option<Visibility> {
+        let rights =
+            Rights::of(&node.access, &Connection::between_nodes(Some(client.clone())), ApiKey::Metadata);
+        (rights.are_full() || node.membership.has_caught_up()).then_some(Visibility(rights))
     }
 
     /// Whether it may describe a topic.

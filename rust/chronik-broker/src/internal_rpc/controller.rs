@@ -14,13 +14,18 @@ use chronik_wire::codec::EncodeError;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use super::node_rpc::NodeRpc;
 use crate::cluster::Cluster;
-use crate::counters::count;
+use crate::cluster::node_membership::NodeMembership;
+use crate::cluster::shared_view::SharedView;
+use crate::config::BrokerConfig;
+use crate::counters::{BrokerCounters, count};
 use crate::hosts::Hosts;
 use crate::internal_rpc::calls::CallAnswer;
 use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
+use crate::partitions::local_replicas::LocalReplicas;
 use crate::runtime::{Runtime, until};
 use crate::shard_context::ShardContext;
 
@@ -59,7 +64,13 @@ impl ControllerError {
 
 /// The controller's client at this node.
 pub(crate) struct ControllerClient {
-    pub(super) node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    counters: Arc<BrokerCounters>,
+    pub(super) metadata: Arc<MetadataState>,
+    pub(super) view: Arc<SharedView>,
+    membership: Arc<NodeMembership>,
+    pub(super) rpc: Arc<NodeRpc>,
+    pub(super) replicas: Arc<LocalReplicas>,
     pub(super) hosts: Hosts,
     pub(super) runtime: Rc<dyn Runtime>,
     cluster: Rc<Cluster>,
@@ -68,7 +79,18 @@ pub(crate) struct ControllerClient {
 impl ControllerClient {
     pub(crate) fn new(context: ShardContext, cluster: Rc<Cluster>) -> Rc<ControllerClient> {
         let ShardContext { node, hosts, runtime } = context;
-        Rc::new(ControllerClient { node, hosts, runtime, cluster })
+        Rc::new(ControllerClient {
+            config: Arc::clone(&node.config),
+            counters: Arc::clone(&node.counters),
+            metadata: Arc::clone(&node.metadata),
+            view: Arc::clone(&node.view),
+            membership: Arc::clone(&node.membership),
+            rpc: Arc::clone(&node.rpc),
+            replicas: Arc::clone(&node.replicas),
+            hosts,
+            runtime,
+            cluster,
+        })
     }
 
     /// Has the controller apply `action` and returns what it replied.
@@ -77,15 +99,15 @@ impl ControllerClient {
         action: Action,
         deadline_ms: u64,
     ) -> Result<CommandReply, ControllerError> {
-        count(&self.node.counters.controller_calls);
+        count(&self.counters.controller_calls);
         // The image can be ahead of the stored level, for example while the disk is full.
-        let level = self.node.level().max(self.node.image().level);
+        let level = self.membership.level().max(self.metadata.image().level);
         action.check_level(level).map_err(ControllerError::Refused)?;
         let started_ms = self.runtime.now_ms();
-        let id = self.node.next_command_id();
+        let id = self.rpc.next_command_id();
         let bytes =
             Command { id, action }.encode().map_err(|error| ControllerError::TooLarge(error.to_string()))?;
-        let mut view_changes = self.node.subscribe_view();
+        let mut view_changes = self.view.subscribe();
         for attempt in 0.. {
             let now_ms = self.runtime.now_ms();
             if now_ms >= deadline_ms {
@@ -94,7 +116,7 @@ impl ControllerClient {
             view_changes.borrow_and_update();
             let asked = self.leader().await.or_else(|| self.relay_node(attempt));
             match asked {
-                Some(node) if node == self.node.config.node => {
+                Some(node) if node == self.config.node => {
                     if let Some(reply) = self.apply_here(id, bytes.clone(), deadline_ms).await {
                         return Ok(reply);
                     }
@@ -107,7 +129,7 @@ impl ControllerClient {
                 None => {}
             }
             // A reply that is too large for a message reaches this node with the metadata log.
-            if let Some(reply) = self.node.metadata.reply(id) {
+            if let Some(reply) = self.metadata.reply(id) {
                 return Ok(reply);
             }
             // Whoever was asked could not do it. Try again as soon as the view changes, or after a pause.
@@ -120,10 +142,10 @@ impl ControllerClient {
     /// Whoever may pass a command on. A node that is still to register hears of no leader but those it was told of at
     /// its start, and the controller need not be one of them.
     fn relay_node(&self, attempt: usize) -> Option<NodeId> {
-        let own = self.node.config.node;
-        let live = self.node.view(|view| view.live_peers());
+        let own = self.config.node;
+        let live = self.view.with(|view| view.live_peers());
         let turn = attempt.checked_rem(live.len())?;
-        live.get(turn).copied().filter(|_| !self.node.image().brokers.contains_key(&own))
+        live.get(turn).copied().filter(|_| !self.metadata.image().brokers.contains_key(&own))
     }
 
     /// What the controller would reply to `action` now, by its state at this node behind the gate. Changes nothing.
@@ -133,26 +155,26 @@ impl ControllerClient {
         deadline_ms: u64,
     ) -> Result<CommandReply, ControllerError> {
         let started_ms = self.runtime.now_ms();
-        let gate_ms = deadline_ms.min(started_ms + self.node.config.gate_cap_ms);
+        let gate_ms = deadline_ms.min(started_ms + self.config.gate_cap_ms);
         if self.barrier(gate_ms).await.is_err() {
             return Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms });
         }
-        Ok(self.node.metadata.check(&Command { id: self.node.next_command_id(), action }))
+        Ok(self.metadata.check(&Command { id: self.rpc.next_command_id(), action }))
     }
 
     /// The leader of the metadata group as this node knows it.
     pub(crate) async fn leader(&self) -> Option<NodeId> {
         let own = self.hosts.with(PartitionKey::META, |host| host.view(PartitionKey::META)).await.ok()?.ok();
         let raft_leader = own.and_then(|view| match view.role {
-            Role::Leader => Some(self.node.config.node),
+            Role::Leader => Some(self.config.node),
             Role::Follower => view.leader,
         });
-        raft_leader.or_else(|| self.node.view(|view| view.leader(PartitionKey::META)).map(|(node, _)| node))
+        raft_leader.or_else(|| self.view.with(|view| view.leader(PartitionKey::META)).map(|(node, _)| node))
     }
 
     /// Appends a command to the metadata log at this node, its leader. `None` if it is not, or no longer.
     async fn apply_here(&self, id: CommandId, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
-        if let Some(reply) = self.node.metadata.reply(id) {
+        if let Some(reply) = self.metadata.reply(id) {
             return Some(reply);
         }
         if let Some(rejection) = self.reject_if_full(&command) {
@@ -169,20 +191,18 @@ impl ControllerClient {
             .await
             .ok()?;
         match appended {
-            Ok(_) => self.node.metadata.reply(id),
-            Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => {
-                self.node.metadata.reply(id)
-            }
+            Ok(_) => self.metadata.reply(id),
+            Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => self.metadata.reply(id),
             Err(_) => None,
         }
     }
 
     /// The reply to a command that must not be appended, because the metadata would exceed its size limit.
     fn reject_if_full(&self, command: &Bytes) -> Option<CommandReply> {
-        let error = self.node.metadata.admit(&Command::decode(command).ok()?.action).err()?;
-        count(&self.node.counters.state_limit_rejections);
-        tracing::warn!(node = self.node.config.node.0, reason = error.message, "rejecting a metadata change");
-        Some(CommandReply { at: self.node.image().offset, body: ReplyBody::Rejected(error) })
+        let error = self.metadata.admit(&Command::decode(command).ok()?.action).err()?;
+        count(&self.counters.state_limit_rejections);
+        tracing::warn!(node = self.config.node.0, reason = error.message, "rejecting a metadata change");
+        Some(CommandReply { at: self.metadata.image().offset, body: ReplyBody::Rejected(error) })
     }
 
     /// Sends a command to another node. `None` when that node cannot do it or does not answer for a while.
@@ -208,10 +228,10 @@ impl ControllerClient {
         message: impl FnOnce(u64) -> NodeMessage,
     ) -> Result<Option<CallAnswer>, ControllerError> {
         let (call, answer) =
-            self.node.calls.open().ok_or(ControllerError::Overloaded(limits::PENDING_CALLS_MAX))?;
-        self.node.send(node, message(call));
+            self.rpc.calls.open().ok_or(ControllerError::Overloaded(limits::PENDING_CALLS_MAX))?;
+        self.rpc.send(node, message(call));
         let answer = until(&*self.runtime, until_ms, answer).await;
-        self.node.calls.close(call);
+        self.rpc.calls.close(call);
         Ok(answer.and_then(Result::ok))
     }
 
@@ -225,7 +245,7 @@ impl ControllerClient {
             },
             Err(error) => {
                 tracing::warn!(
-                    node = self.node.config.node.0,
+                    node = self.config.node.0,
                     from = from.0,
                     %error,
                     "cannot decode a controller request"
@@ -237,12 +257,12 @@ impl ControllerClient {
             tracing::warn!(from = from.0, %error, "controller reply is too large to send; the caller reads it from its log");
         };
         let reply = reply.and_then(|reply| reply.encode().inspect_err(too_large).ok());
-        self.node.send(from, NodeMessage::ControllerReply { call, reply });
+        self.rpc.send(from, NodeMessage::ControllerReply { call, reply });
     }
 
     /// Carries the command of a node that is still to register to the controller.
     async fn pass_on(&self, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
-        let own = self.node.config.node;
+        let own = self.config.node;
         let controller = self.leader().await.filter(|node| *node != own)?;
         self.apply_at(controller, command, deadline_ms).await.ok().flatten()
     }

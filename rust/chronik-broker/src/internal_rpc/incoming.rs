@@ -39,22 +39,22 @@ pub(crate) fn receive(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessa
             runtime.spawn(Box::pin(async move {
                 let deadline_ms = broker.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
                 if broker.controller.await_topics_here(applied, &topics, deadline_ms).await {
-                    broker.node.send(from, NodeMessage::AwaitTopicsReply { call });
+                    broker.node.rpc.send(from, NodeMessage::AwaitTopicsReply { call });
                 }
             }));
         }
         NodeMessage::QuorumQuestion { call, applied } => {
             let settled = removal.is_quorum_settled(applied);
-            node.send(from, NodeMessage::QuorumAnswer { call, settled });
+            node.rpc.send(from, NodeMessage::QuorumAnswer { call, settled });
         }
         NodeMessage::ForwardRequest { call, client, frame } => peers.on_request(from, call, client, frame),
-        NodeMessage::AwaitTopicsReply { call } => node.calls.answer(call, CallAnswer::Done),
+        NodeMessage::AwaitTopicsReply { call } => node.rpc.calls.answer(call, CallAnswer::Done),
         NodeMessage::QuorumAnswer { call, settled } => {
-            node.calls.answer(call, if settled { CallAnswer::Done } else { CallAnswer::Refused });
+            node.rpc.calls.answer(call, if settled { CallAnswer::Done } else { CallAnswer::Refused });
         }
         NodeMessage::ControllerReply { call, reply: bytes }
         | NodeMessage::ForwardReply { call, frame: bytes } => {
-            node.calls.answer(call, bytes.map_or(CallAnswer::Refused, CallAnswer::Bytes));
+            node.rpc.calls.answer(call, bytes.map_or(CallAnswer::Refused, CallAnswer::Bytes));
         }
     }
 }

@@ -11,7 +11,6 @@ use super::controller::ControllerClient;
 use super::message::NodeMessage;
 use crate::hosts::ShardGone;
 use crate::limits;
-use crate::node_state::NodeState;
 use crate::runtime::until;
 
 impl ControllerClient {
@@ -31,10 +30,10 @@ impl ControllerClient {
     /// Waits until every live node has applied metadata up to `applied`, has its replicas in line with it, and knows a
     /// leader for every partition of `topics`. False when a node did not get there in time.
     pub(crate) async fn await_topics(&self, applied: Offset, topics: &[TopicId], deadline_ms: u64) -> bool {
-        let mut view_changes = self.node.subscribe_view();
+        let mut view_changes = self.view.subscribe();
         let mut asked = Vec::new();
-        for node in self.node.view(|view| view.live_peers()) {
-            let Some((call, answer)) = self.node.calls.open() else { return false };
+        for node in self.view.with(|view| view.live_peers()) {
+            let Some((call, answer)) = self.rpc.calls.open() else { return false };
             self.ask_for_topics(node, call, applied, topics);
             asked.push((node, call, answer));
         }
@@ -52,7 +51,7 @@ impl ControllerClient {
                 match until(&*self.runtime, deadline_ms.min(resend_ms), answered).await {
                     Some(Some(arrived)) => break arrived,
                     // A node that dies meanwhile is not waited for: it will learn everything when it comes back.
-                    Some(None) if !self.node.view(|view| view.is_alive(node)) => break true,
+                    Some(None) if !self.view.with(|view| view.is_alive(node)) => break true,
                     Some(None) => {}
                     None if self.runtime.now_ms() >= deadline_ms => break false,
                     // The question or the answer was lost, or the node has given up waiting.
@@ -62,14 +61,14 @@ impl ControllerClient {
                     }
                 }
             };
-            self.node.calls.close(call);
+            self.rpc.calls.close(call);
             all &= arrived;
         }
         all
     }
 
     fn ask_for_topics(&self, node: NodeId, call: u64, applied: Offset, topics: &[TopicId]) {
-        self.node.send(node, NodeMessage::AwaitTopics { call, applied, topics: topics.to_vec() });
+        self.rpc.send(node, NodeMessage::AwaitTopics { call, applied, topics: topics.to_vec() });
     }
 
     /// The part of [`ControllerClient::await_topics`] that concerns this node.
@@ -79,12 +78,12 @@ impl ControllerClient {
         topics: &[TopicId],
         deadline_ms: u64,
     ) -> bool {
-        let mut images = self.node.metadata.subscribe();
-        let mut view_changes = self.node.subscribe_view();
+        let mut images = self.metadata.subscribe();
+        let mut view_changes = self.view.subscribe();
         loop {
             images.borrow_and_update();
             view_changes.borrow_and_update();
-            if self.node.knows_topics(applied, topics) {
+            if self.knows_topics(applied, topics) {
                 return true;
             }
             let changed = async {
@@ -106,19 +105,17 @@ impl ControllerClient {
         deadline_ms: u64,
         mut condition: impl FnMut(&chronik_metadata::MetaImage) -> bool,
     ) -> bool {
-        let mut images: watch::Receiver<Arc<_>> = self.node.metadata.subscribe();
+        let mut images: watch::Receiver<Arc<_>> = self.metadata.subscribe();
         let reached = until(&*self.runtime, deadline_ms, images.wait_for(|image| condition(image))).await;
         matches!(reached, Some(Ok(_)))
     }
-}
 
-impl NodeState {
     fn knows_topics(&self, applied: Offset, topics: &[TopicId]) -> bool {
-        let image = self.image();
-        if image.offset < applied || !self.has_placed(applied) {
+        let image = self.metadata.image();
+        if image.offset < applied || !self.replicas.has_placed(applied) {
             return false;
         }
-        self.view(|view| {
+        self.view.with(|view| {
             topics.iter().all(|id| {
                 image.topic_by_id(*id).is_none_or(|topic| {
                     (0..topic.partitions.len()).all(|partition| {

@@ -6,4 +6,5 @@ pub(crate) mod incoming;
 pub(crate) mod level_report;
 pub(crate) mod message;
 pub(crate) mod metadata_waits;
+pub(crate) mod node_rpc;
 pub(crate) mod peer_requests;

@@ -16,10 +16,11 @@ use chronik_wire::header::{RequestHeader, decode_response};
 use chronik_wire::types::NodeId;
 use tokio::sync::oneshot;
 
+use super::node_rpc::NodeRpc;
+use crate::cluster::shared_view::SharedView;
 use crate::internal_rpc::calls::CallAnswer;
 use crate::internal_rpc::message::{ForwardedClient, NodeMessage};
 use crate::limits;
-use crate::node_state::NodeState;
 use crate::runtime::{LocalFuture, Runtime, until};
 
 /// How much longer than the request's own time-out its answer is waited for.
@@ -47,15 +48,23 @@ pub(crate) struct PeerRequest<Q> {
 
 /// The way of whole requests between nodes.
 pub(crate) struct PeerRequests {
-    node: Arc<NodeState>,
+    node_id: NodeId,
+    view: Arc<SharedView>,
+    rpc: Arc<NodeRpc>,
     runtime: Rc<dyn Runtime>,
     serve_here: ServeHere,
     taken: RefCell<TakenRequests>,
 }
 
 impl PeerRequests {
-    pub(crate) fn new(node: Arc<NodeState>, runtime: Rc<dyn Runtime>, serve_here: ServeHere) -> PeerRequests {
-        PeerRequests { node, runtime, serve_here, taken: RefCell::default() }
+    pub(crate) fn new(
+        node_id: NodeId,
+        view: Arc<SharedView>,
+        rpc: Arc<NodeRpc>,
+        runtime: Rc<dyn Runtime>,
+        serve_here: ServeHere,
+    ) -> PeerRequests {
+        PeerRequests { node_id, view, rpc, runtime, serve_here, taken: RefCell::default() }
     }
 
     /// Sends a request to another node, in order with those sent before. `None` when nothing was sent.
@@ -72,8 +81,8 @@ impl PeerRequests {
         request: &Q,
     ) -> Option<PeerRequest<Q>> {
         let frame = request_frame(version, client_id, request)?;
-        let (call, answer) = self.node.calls.open()?;
-        self.node.send(to, NodeMessage::ForwardRequest { call, client, frame });
+        let (call, answer) = self.rpc.calls.open()?;
+        self.rpc.send(to, NodeMessage::ForwardRequest { call, client, frame });
         Some(PeerRequest { call, version, answer, request: PhantomData })
     }
 
@@ -100,7 +109,7 @@ impl PeerRequests {
         deadline_ms: u64,
     ) -> Option<CallAnswer> {
         let answer = until(&*self.runtime, deadline_ms + GRACE_MS, answer).await;
-        self.node.calls.close(call);
+        self.rpc.calls.close(call);
         answer?.ok()
     }
 
@@ -111,7 +120,7 @@ impl PeerRequests {
         is_the_one: impl Fn() -> bool,
     ) -> Option<Q::Response> {
         let version = sent.version;
-        let mut view_changes = self.node.subscribe_view();
+        let mut view_changes = self.view.subscribe();
         let mut answer = sent.answer;
         let answer = loop {
             view_changes.borrow_and_update();
@@ -124,7 +133,7 @@ impl PeerRequests {
                 _ = view_changes.changed() => {}
             }
         };
-        self.node.calls.close(sent.call);
+        self.rpc.calls.close(sent.call);
         response::<Q>(answer?, version)
     }
 
@@ -149,11 +158,11 @@ impl PeerRequests {
         frame: Bytes,
         deadline_ms: u64,
     ) -> Option<Bytes> {
-        if node == self.node.config.node {
+        if node == self.node_id {
             return until(&*self.runtime, deadline_ms, (self.serve_here)(client, frame)).await?;
         }
-        let (call, answer) = self.node.calls.open()?;
-        self.node.send(node, NodeMessage::ForwardRequest { call, client, frame });
+        let (call, answer) = self.rpc.calls.open()?;
+        self.rpc.send(node, NodeMessage::ForwardRequest { call, client, frame });
         let CallAnswer::Bytes(frame) = self.answer_of_call(call, answer, deadline_ms).await? else {
             return None;
         };
@@ -166,10 +175,10 @@ impl PeerRequests {
         if !self.taken.borrow_mut().take(from, call) {
             return;
         }
-        let (node, served) = (Arc::clone(&self.node), (self.serve_here)(client, frame));
+        let (rpc, served) = (Arc::clone(&self.rpc), (self.serve_here)(client, frame));
         self.runtime.spawn(Box::pin(async move {
             let frame = served.await;
-            node.send(from, NodeMessage::ForwardReply { call, frame });
+            rpc.send(from, NodeMessage::ForwardReply { call, frame });
         }));
     }
 }

@@ -9,9 +9,9 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
 use chronik_wire::types::{PartitionIndex, PartitionKey};
 
+use super::state::MetadataState;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::metadata::topics::find_topic;
-use crate::node_state::NodeState;
 
 /// A partition that exists.
 #[derive(Debug, Clone)]
@@ -41,13 +41,13 @@ pub(crate) enum Absent {
 
 /// Finds the partitions that requests name.
 pub(crate) struct TopicLookup {
-    node: Arc<NodeState>,
+    metadata: Arc<MetadataState>,
     controller: Rc<ControllerClient>,
 }
 
 impl TopicLookup {
-    pub(crate) fn new(node: Arc<NodeState>, controller: Rc<ControllerClient>) -> TopicLookup {
-        TopicLookup { node, controller }
+    pub(crate) fn new(metadata: Arc<MetadataState>, controller: Rc<ControllerClient>) -> TopicLookup {
+        TopicLookup { metadata, controller }
     }
 
     /// Finds each partition and hands it to `found` with its place in `wanted`. Those that are known already are
@@ -59,7 +59,7 @@ impl TopicLookup {
         wanted: &[(TopicName, i32)],
         mut found: impl FnMut(usize, &Arc<MetaImage>, Target) -> T,
     ) -> Vec<Result<T, Absent>> {
-        let image = self.node.image();
+        let image = self.metadata.image();
         let mut missing = Vec::new();
         let mut results = Vec::with_capacity(wanted.len());
         for (place, (topic, partition)) in wanted.iter().enumerate() {
@@ -75,7 +75,7 @@ impl TopicLookup {
         if missing.is_empty() || Box::pin(self.controller.barrier(deadline_ms)).await.is_err() {
             return results;
         }
-        let image = self.node.image();
+        let image = self.metadata.image();
         for place in missing {
             let (Some((topic, partition)), Some(result)) = (wanted.get(place), results.get_mut(place)) else {
                 continue;

@@ -7,38 +7,46 @@ use chronik_metadata::metadata_generation;
 use chronik_replica::{Host, Replica, ReplicaError, ReplicaSpec, TopicSettings, VoterStatus};
 use chronik_wire::types::{DirectoryId, PartitionKey};
 
-use crate::metadata::state::MetadataMachine;
-use crate::node_state::NodeState;
+use crate::cluster::node_membership::NodeMembership;
+use crate::config::BrokerConfig;
+use crate::metadata::state::{MetadataMachine, MetadataState};
 use crate::partitions::reconcile::directory_of;
+use crate::undecodable::Undecodable;
 
 /// Opens it with what the disk holds.
 ///
 /// # Errors
 /// Its log cannot be read.
-pub(crate) fn open(node: &Arc<NodeState>, host: &mut Host) -> Result<(), ReplicaError> {
-    let is_initial_member = node.config.voters.contains(&node.config.node);
-    let directory = node.bootstrap(|bootstrap| bootstrap.directory());
+pub(crate) fn open(
+    config: &BrokerConfig,
+    membership: &NodeMembership,
+    metadata: &Arc<MetadataState>,
+    undecodable: &Undecodable,
+    host: &mut Host,
+) -> Result<(), ReplicaError> {
+    let is_initial_member = config.voters.contains(&config.node);
+    let directory = membership.directory();
     let generation = metadata_generation(directory.unwrap_or(DirectoryId(0)));
-    let machine = MetadataMachine { state: Arc::clone(&node.metadata), max_level: node.config.max_level };
+    let machine = MetadataMachine { state: Arc::clone(metadata), max_level: config.max_level };
     let spec = ReplicaSpec {
         key: PartitionKey::META,
-        voters: node.config.voters.clone(),
+        voters: config.voters.clone(),
         // A node that the cluster was not bootstrapped with is the member that its disk is. An initial member on
         // another disk stands in for its former one, until the group takes the new one in.
         generation: if is_initial_member { 0 } else { generation },
         successor: Some(generation),
         voter_status: if is_initial_member { None } else { Some(VoterStatus::Voter) },
-        designated: node.config.designated,
+        designated: config.designated,
         dir: directory_of(PartitionKey::META, 0),
         log: Arc::new(LogConfig::default()),
         settings: TopicSettings { min_insync_replicas: 1, retention_ms: None, ..TopicSettings::default() },
-        machine: Some(node.undecodable.watch(Box::new(machine))),
+        machine: Some(undecodable.watch(Box::new(machine))),
     };
     let log = host.log_recovery(spec.key, &spec.dir, &spec.log).existing().run();
     host.create_replica_on(spec, log)?;
     let log_is_empty = |replica: &Replica| replica.log().last_index() == Index::ZERO;
     if !host.replica(PartitionKey::META).is_none_or(log_is_empty) {
-        node.start.set_had_metadata();
+        membership.start.set_had_metadata();
     }
     Ok(())
 }

@@ -10,7 +10,8 @@ use chronik_metadata::{Assignment, Broker as Registration, Endpoint, MetaImage, 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
-use crate::parts::BrokerParts;
+use crate::cluster::shared_view::SharedView;
+use crate::internal_rpc::controller::ControllerClient;
 use crate::request::Context;
 
 /// What one request is told about the cluster.
@@ -19,6 +20,8 @@ pub(crate) struct MetadataView {
     pub(crate) image: Arc<MetaImage>,
     /// Whether the gate was passed: only then is absence, or this node being live, known to be true.
     pub(crate) confirmed: bool,
+    /// The node that serves the request.
+    node: NodeId,
     pinned: bool,
     listener: Option<Arc<str>>,
 }
@@ -56,19 +59,20 @@ impl MetadataView {
         MetadataView {
             image: context.broker.node.image(),
             confirmed: passed.is_ok(),
+            node: context.broker.node.config.node,
             pinned: context.connection.pinned,
             listener: context.connection.listener.clone(),
         }
     }
 
     /// The live brokers, by id. With `with_dead` the others as well.
-    pub(crate) fn brokers(&self, broker: &BrokerParts, with_dead: bool) -> Vec<ListedBroker> {
-        let own = broker.node.config.node;
+    pub(crate) fn brokers(&self, view: &SharedView, with_dead: bool) -> Vec<ListedBroker> {
+        let own = self.node;
         if self.pinned {
             let named = self.listener.as_deref().and_then(|name| self.image.endpoint_of(own, Some(name)));
             return self.image.brokers.get(&own).map(|own| pinned(own, named)).into_iter().collect();
         }
-        let live = broker.node.view(|view| view.live());
+        let live = view.with(|view| view.live());
         let list = |registration: &Registration, is_live| ListedBroker {
             id: registration.id,
             endpoint: self
@@ -94,12 +98,12 @@ impl MetadataView {
     }
 
     /// The controller's id, or -1.
-    pub(crate) async fn controller_id(&self, broker: &BrokerParts) -> i32 {
+    pub(crate) async fn controller_id(&self, controller: &ControllerClient, view: &SharedView) -> i32 {
         if self.pinned {
-            return broker.node.config.node.0;
+            return self.node.0;
         }
-        match broker.controller.leader().await {
-            Some(node) if self.confirmed && broker.node.view(|view| view.is_alive(node)) => node.0,
+        match controller.leader().await {
+            Some(node) if self.confirmed && view.with(|view| view.is_alive(node)) => node.0,
             _ => NOBODY,
         }
     }
@@ -107,25 +111,25 @@ impl MetadataView {
     /// The partitions of a topic from index `from` on, at most `count`.
     pub(crate) fn partitions(
         &self,
-        broker: &BrokerParts,
+        view: &SharedView,
         topic: &Topic,
         from: usize,
         count: usize,
     ) -> Vec<ListedPartition> {
         let indexed = (0..).zip(&topic.partitions).skip(from).take(count);
-        indexed.map(|(index, assignment)| self.partition(broker, topic, index, assignment)).collect()
+        indexed.map(|(index, assignment)| self.partition(view, topic, index, assignment)).collect()
     }
 
     fn partition(
         &self,
-        broker: &BrokerParts,
+        view: &SharedView,
         topic: &Topic,
         index: i32,
         assignment: &Assignment,
     ) -> ListedPartition {
         let key = PartitionKey::new(topic.id, PartitionIndex(index));
-        let own = broker.node.config.node;
-        broker.node.view(|view| {
+        let own = self.node;
+        view.with(|view| {
             let known = view.leadership(key);
             let leader_epoch = known.map_or(NOBODY, |known| known.epoch.0);
             let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();

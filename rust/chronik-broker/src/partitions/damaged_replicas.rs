@@ -15,11 +15,14 @@ use chronik_metadata::{Action, DamagedReplica, MetaImage};
 use chronik_replica::LogTaskReport;
 use chronik_wire::types::{LeaderEpoch, PartitionKey};
 
-use crate::counters::count;
+use crate::cluster::node_membership::NodeMembership;
+use crate::cluster::shared_view::SharedView;
+use crate::config::BrokerConfig;
+use crate::counters::{BrokerCounters, count};
 use crate::hosts::Hosts;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::limits;
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
 use crate::runtime::{Runtime, until};
 use crate::shard_context::ShardContext;
 use crate::single_task::SingleTask;
@@ -38,7 +41,11 @@ struct Damaged {
 
 /// Damaged replicas of one shard, and whether somebody sees to them.
 pub(crate) struct DamagedReplicas {
-    node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    counters: Arc<BrokerCounters>,
+    metadata: Arc<MetadataState>,
+    view: Arc<SharedView>,
+    membership: Arc<NodeMembership>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
@@ -50,7 +57,18 @@ impl DamagedReplicas {
     pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<DamagedReplicas> {
         let ShardContext { node, hosts, runtime } = context;
         let (due, task) = (RefCell::default(), SingleTask::default());
-        Rc::new(DamagedReplicas { node, hosts, runtime, controller, due, task })
+        Rc::new(DamagedReplicas {
+            config: Arc::clone(&node.config),
+            counters: Arc::clone(&node.counters),
+            metadata: Arc::clone(&node.metadata),
+            view: Arc::clone(&node.view),
+            membership: Arc::clone(&node.membership),
+            hosts,
+            runtime,
+            controller,
+            due,
+            task,
+        })
     }
 
     /// A replica could not be opened because its data is damaged.
@@ -63,7 +81,7 @@ impl DamagedReplicas {
 
     /// Tells the operator how to continue where the cluster cannot replace a replica.
     fn report_if_irreplaceable(&self, key: PartitionKey) {
-        let (node, image) = (self.node.config.node.0, self.node.image());
+        let (node, image) = (self.config.node.0, self.metadata.image());
         if key == PartitionKey::META {
             tracing::error!(
                 node,
@@ -106,10 +124,10 @@ impl DamagedReplicas {
     }
 
     async fn replace_until_done(self: Rc<Self>) {
-        let mut view_changes = self.node.subscribe_view();
+        let mut view_changes = self.view.subscribe();
         loop {
             view_changes.borrow_and_update();
-            let image = self.node.image();
+            let image = self.metadata.image();
             let is_member =
                 |key: &PartitionKey, damaged: &mut Damaged| self.is_member(&image, *key, damaged.generation);
             self.due.borrow_mut().retain(is_member);
@@ -120,15 +138,15 @@ impl DamagedReplicas {
             if !replicas.is_empty() {
                 let replaced = replicas.len();
                 let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-                let action = Action::ReplaceReplicas { broker: self.node.config.node, replicas };
+                let action = Action::ReplaceReplicas { broker: self.config.node, replicas };
                 if let Ok(reply) = self.controller.call(action, deadline_ms).await {
                     self.controller.await_image(deadline_ms, |image| image.offset >= reply.at).await;
                     tracing::warn!(
-                        node = self.node.config.node.0,
+                        node = self.config.node.0,
                         replaced,
                         "replacing corrupt replicas with empty ones, which will catch up from their leaders"
                     );
-                    count(&self.node.counters.replicas_replaced);
+                    count(&self.counters.replicas_replaced);
                 }
             }
             let pause_ms = self.runtime.now_ms() + limits::REPAIR_PAUSE_MS;
@@ -138,22 +156,22 @@ impl DamagedReplicas {
 
     /// Whether the partition still counts on this very member, on this disk.
     fn is_member(&self, image: &MetaImage, key: PartitionKey, generation: u32) -> bool {
-        let member = image.assignment(key).and_then(|assignment| assignment.member(self.node.config.node));
-        let own = self.node.bootstrap(|bootstrap| bootstrap.directory());
+        let member = image.assignment(key).and_then(|assignment| assignment.member(self.config.node));
+        let own = self.membership.directory();
         member.is_some_and(|member| member.generation == generation && Some(member.directory) == own)
     }
 
     /// The damaged replicas whose peers do without them, within the bound of a command.
     fn replaceable(&self, image: &MetaImage) -> Vec<DamagedReplica> {
-        let own = self.node.config.node;
-        if !self.node.start.registered_by(image.offset) {
+        let own = self.config.node;
+        if !self.membership.start.registered_by(image.offset) {
             return Vec::new();
         }
         let now_ms = self.runtime.now_ms();
-        let patience_ms = limits::REPAIR_PATIENCE_TIMEOUTS * self.node.config.peer_timeout_ms;
+        let patience_ms = limits::REPAIR_PATIENCE_TIMEOUTS * self.config.peer_timeout_ms;
         let mut due = self.due.borrow_mut();
         for (key, damaged) in due.iter_mut() {
-            let leader = self.node.view(|view| view.leader(*key)).filter(|(leader, _)| *leader != own);
+            let leader = self.view.with(|view| view.leader(*key)).filter(|(leader, _)| *leader != own);
             damaged.led = leader.map(|(_, epoch)| match damaged.led {
                 Some((known, since_ms)) if known == epoch => (epoch, since_ms),
                 _ => (epoch, now_ms),

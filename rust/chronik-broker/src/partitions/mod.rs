@@ -2,6 +2,7 @@
 
 pub(crate) mod blocking;
 pub(crate) mod damaged_replicas;
+pub(crate) mod local_replicas;
 mod opening;
 mod orphaned_data;
 pub(crate) mod reassignment_reports;
@@ -13,16 +14,28 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use crate::cluster::node_membership::NodeMembership;
+use crate::cluster::shared_view::SharedView;
+use crate::config::BrokerConfig;
 use crate::coordinators::Coordinators;
 use crate::hosts::Hosts;
-use crate::node_state::NodeState;
+use crate::long_work::LongWork;
+use crate::metadata::state::MetadataState;
+use crate::partitions::local_replicas::LocalReplicas;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
+use crate::undecodable::Undecodable;
 use damaged_replicas::DamagedReplicas;
 
 /// What one shard does about its partitions.
 pub(crate) struct Partitions {
-    node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    long_work: Arc<LongWork>,
+    undecodable: Undecodable,
+    metadata: Arc<MetadataState>,
+    view: Arc<SharedView>,
+    membership: Arc<NodeMembership>,
+    replicas: Arc<LocalReplicas>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     shard: usize,
@@ -41,7 +54,13 @@ impl Partitions {
     ) -> Rc<Partitions> {
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(Partitions {
-            node,
+            config: Arc::clone(&node.config),
+            long_work: Arc::clone(&node.long_work),
+            undecodable: node.undecodable.clone(),
+            metadata: Arc::clone(&node.metadata),
+            view: Arc::clone(&node.view),
+            membership: Arc::clone(&node.membership),
+            replicas: Arc::clone(&node.replicas),
             hosts,
             runtime,
             shard,

@@ -82,12 +82,12 @@ impl Partitions {
         let NewReplica { topic, mut spec, target } = new;
         let (key, generation) = (spec.key, spec.generation);
         spec.machine =
-            self.coordinators.machine_for(&topic, key).map(|machine| self.node.undecodable.watch(machine));
+            self.coordinators.machine_for(&topic, key).map(|machine| self.undecodable.watch(machine));
         let mut host = self.hosts.own().borrow_mut();
         let log = log.unwrap_or_else(|| host.log_recovery(key, &spec.dir, &spec.log).existing().run());
         let created = host.create_replica_on(spec, log);
         if let Err(error) = &created {
-            tracing::error!(node = self.node.config.node.0, topic = %topic.name, partition = key.partition.0, %error,
+            tracing::error!(node = self.config.node.0, topic = %topic.name, partition = key.partition.0, %error,
                 "cannot open replica; this node does not serve the partition");
             if error.is_damage() {
                 self.damaged_replicas.note(key, generation);

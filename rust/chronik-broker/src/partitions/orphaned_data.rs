@@ -23,7 +23,7 @@ impl Partitions {
         let Some(first) = directories.first().cloned() else { return };
         let replicas = directories.iter().filter_map(|directory| partition_of(directory)).collect();
         if let Some(Err(error)) = self.remove_directories(directories).await {
-            tracing::warn!(node = self.node.config.node.0, first, %error,
+            tracing::warn!(node = self.config.node.0, first, %error,
                 "cannot delete the data of a partition that this node no longer hosts");
         }
         self.unregister(replicas).await;
@@ -32,7 +32,7 @@ impl Partitions {
     /// All in one go and away from the shard: hundreds take a disk a while.
     async fn remove_directories(&self, directories: Vec<String>) -> Option<Result<(), DiskError>> {
         let disk = Arc::clone(self.hosts.own().borrow().disk());
-        let node = self.node.config.node.0;
+        let node = self.config.node.0;
         let remove = move || {
             let mut unwanted = Vec::new();
             for directory in directories {
@@ -54,7 +54,7 @@ impl Partitions {
     /// Removes what this shard is responsible for. The image must be of this start. A log that is being read is judged
     /// when that is done.
     pub(super) async fn remove_orphaned_data(&self, image: &MetaImage, openings: &Openings) {
-        let node = self.node.config.node;
+        let node = self.config.node;
         let unused = self.hosts.own().borrow().unused_directories();
         let mut directories = match unused {
             Ok(directories) => directories,
@@ -68,12 +68,12 @@ impl Partitions {
             // since is another member.
             let here = image.assignment(*key).and_then(|assignment| assignment.member(node));
             *key != PartitionKey::META
-                && Hosts::shard_of(*key, self.node.config.shards) == self.shard
+                && Hosts::shard_of(*key, self.config.shards) == self.shard
                 && here.is_none_or(|member| member.generation != *generation)
         };
         directories.retain(|name| partition_of(name).filter(is_orphaned).is_some() && !openings.uses(name));
         let (Some(first), count) = (directories.first().cloned(), directories.len()) else { return };
-        if !self.node.start.had_metadata() {
+        if !self.membership.start.had_metadata() {
             // Its metadata was lost or never there: then a missing topic is no proof that it was deleted.
             tracing::warn!(
                 node = node.0,

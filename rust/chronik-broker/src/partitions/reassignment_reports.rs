@@ -14,14 +14,14 @@ use chronik_wire::types::PartitionKey;
 use crate::hosts::Hosts;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::limits;
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 use crate::single_task::SingleTask;
 
 /// What one shard has to report.
 pub(crate) struct ReassignmentReports {
-    node: Arc<NodeState>,
+    metadata: Arc<MetadataState>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
@@ -34,7 +34,14 @@ impl ReassignmentReports {
     pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<ReassignmentReports> {
         let ShardContext { node, hosts, runtime } = context;
         let (due, task) = (RefCell::default(), SingleTask::default());
-        Rc::new(ReassignmentReports { node, hosts, runtime, controller, due, task })
+        Rc::new(ReassignmentReports {
+            metadata: Arc::clone(&node.metadata),
+            hosts,
+            runtime,
+            controller,
+            due,
+            task,
+        })
     }
 
     /// After a turn: takes in which groups have arrived, and reports them beside everything else.
@@ -43,7 +50,7 @@ impl ReassignmentReports {
         if arrived.is_empty() {
             return;
         }
-        let image = self.node.image();
+        let image = self.metadata.image();
         let moves =
             |key: &PartitionKey| image.assignment(*key).is_some_and(|assignment| assignment.is_moving());
         let mut due = self.due.borrow_mut();
@@ -73,7 +80,7 @@ impl ReassignmentReports {
     /// that arrives while it is reported is due again: it may have been sent elsewhere meanwhile, and the report be out
     /// of date.
     fn next_report(&self) -> Vec<ArrivedPartition> {
-        let image = self.node.image();
+        let image = self.metadata.image();
         let host = self.hosts.own().borrow();
         let mut due = self.due.borrow_mut();
         due.retain(|key| {

@@ -47,17 +47,17 @@ pub(crate) struct Reconciled {
 impl Partitions {
     /// Follows the image until the node stops.
     pub(crate) async fn reconcile_forever(self: Rc<Self>) {
-        let mut images = self.node.metadata.subscribe();
+        let mut images = self.metadata.subscribe();
         let found = self.found_directories();
         let keys = found.iter().filter_map(|directory| partition_of(directory)).map(|(key, _)| key);
         let is_own = |key: &PartitionKey| {
-            *key != PartitionKey::META && Hosts::shard_of(*key, self.node.config.shards) == self.shard
+            *key != PartitionKey::META && Hosts::shard_of(*key, self.config.shards) == self.shard
         };
-        self.node.long_work.begin_opening(self.shard, keys.filter(is_own).count() as u64);
+        self.long_work.begin_opening(self.shard, keys.filter(is_own).count() as u64);
         let mut done = Reconciled { found, ..Reconciled::default() };
         loop {
             let image = Arc::clone(&images.borrow_and_update());
-            if !done.is_current && self.node.start.registered_by(image.offset) {
+            if !done.is_current && self.membership.start.registered_by(image.offset) {
                 // From now on the image decides, also about what was opened by an older one.
                 done.is_current = true;
                 done.topics.clear();
@@ -71,7 +71,7 @@ impl Partitions {
             self.start_replicas(missing, &mut done).await;
             self.remove_unwanted().await;
             if done.held_back.is_empty() {
-                self.node.set_placed(self.shard, image.offset);
+                self.replicas.set_placed(self.shard, image.offset);
             }
             self.tell_progress(&done);
             let again_at_ms = self.runtime.now_ms() + limits::REOPEN_MS;
@@ -80,7 +80,7 @@ impl Partitions {
                     biased;
                     changed = images.changed() => if changed.is_ok() { break } else { return },
                     // Another thread may have registered the node since it was asked above.
-                    registered = self.node.start.registers_by(image.offset), if !done.is_current => {
+                    registered = self.membership.start.registers_by(image.offset), if !done.is_current => {
                         if registered { break } else { return }
                     }
                     Some(opened) = done.openings.next(&*self.runtime) => opened,
@@ -102,7 +102,7 @@ impl Partitions {
         done: &mut Reconciled,
     ) {
         let topic = new.topic.id;
-        if !new.is_in(image, self.node.config.node) {
+        if !new.is_in(image, self.config.node) {
             drop(log);
             if done.is_current {
                 self.unwanted.borrow_mut().push(new.spec.dir);
@@ -110,7 +110,7 @@ impl Partitions {
         } else if self.create_replica(new, log).is_err_and(|error| error.is_passing()) {
             done.unopened.insert(topic);
         }
-        self.node.long_work.note_opened(self.shard, 1);
+        self.long_work.note_opened(self.shard, 1);
         if done.openings.is_empty() {
             self.tell_progress(done);
         }
@@ -118,18 +118,18 @@ impl Partitions {
 
     /// To whoever waits for the start, and to the repair of what was found damaged.
     fn tell_progress(&self, done: &Reconciled) {
-        self.node.long_work.set_reading(self.shard, !done.openings.is_empty());
+        self.long_work.set_reading(self.shard, !done.openings.is_empty());
         if done.is_current && done.openings.is_empty() {
             // What is not open by now belongs to no topic any more.
-            self.node.long_work.note_opened(self.shard, u64::MAX);
+            self.long_work.note_opened(self.shard, u64::MAX);
         }
         self.damaged_replicas.replace();
-        self.node.wake();
+        self.replicas.wake_io_layer();
     }
 
     fn found_directories(&self) -> BTreeSet<String> {
         let directories = self.hosts.own().borrow().directories().inspect_err(|error| {
-            tracing::warn!(node = self.node.config.node.0, %error, "cannot list the partition directories");
+            tracing::warn!(node = self.config.node.0, %error, "cannot list the partition directories");
         });
         directories.unwrap_or_default().into_iter().collect()
     }
@@ -139,12 +139,12 @@ impl Partitions {
         let (registered, failed) = self.register(replicas, &done.found).await;
         done.unopened.extend(failed.iter().map(|new| new.topic.id));
         // Registration waits for the disk, and a topic may have been deleted meanwhile.
-        let image = self.node.image();
+        let image = self.metadata.image();
         for new in registered {
             let topic = new.topic.id;
             if done.found.contains(&new.spec.dir) {
                 done.openings.add(new, &self.hosts.own().borrow());
-            } else if !new.is_in(&image, self.node.config.node) {
+            } else if !new.is_in(&image, self.config.node) {
                 self.unwanted.borrow_mut().push(new.spec.dir);
             } else if self.create_replica(new, None).is_err_and(|error| error.is_passing()) {
                 done.unopened.insert(topic);
@@ -165,7 +165,7 @@ impl Partitions {
         if self.shard == 0 && done.is_current {
             self.want_quorum(image);
         }
-        let node = self.node.config.node;
+        let node = self.config.node;
         let overrides = [None, Some(node)].map(|whose| image.broker_overrides(whose).clone());
         if done.overrides != overrides {
             changed.extend(done.topics.keys());
@@ -186,7 +186,7 @@ impl Partitions {
 
     /// Removes the replicas that were opened by an image of the past and are not here any more.
     fn remove_unplaced(&self, image: &MetaImage) {
-        let own = self.node.config.node;
+        let own = self.config.node;
         let mut host = self.hosts.own().borrow_mut();
         let mut unplaced: BTreeMap<TopicId, Vec<PartitionKey>> = BTreeMap::new();
         for key in host.keys().filter(|key| *key != PartitionKey::META) {
@@ -203,7 +203,7 @@ impl Partitions {
 
     /// Says who shall belong to the metadata group.
     fn want_quorum(&self, image: &MetaImage) {
-        let wanted = image.target_quorum(&self.node.config.voters);
+        let wanted = image.target_quorum(&self.config.voters);
         let named =
             |(member, votes): (chronik_metadata::Member, bool)| TargetMember { id: id_of(&member), votes };
         let wanted = wanted.into_iter().map(named).collect();
@@ -212,7 +212,7 @@ impl Partitions {
 
     /// Removes the replicas that have moved away from this node, or that are members no more.
     fn leave_partitions(&self, before: &Topic, now: &Topic) {
-        let own = self.node.config.node;
+        let own = self.config.node;
         let leaves = |(key, assignment): &(PartitionKey, &Assignment)| {
             let stays = now.partition(key.partition).and_then(|now| now.member(own));
             stays.map(id_of) != assignment.member(own).map(id_of)
@@ -223,10 +223,10 @@ impl Partitions {
 
     /// Removes replicas of one topic; their directories are unwanted from now on.
     fn remove_replicas(&self, host: &mut Host, keys: impl IntoIterator<Item = PartitionKey>, topic: &str) {
-        let node = self.node.config.node;
+        let node = self.config.node;
         for key in keys {
             self.coordinators.remove(key);
-            if let Some(timeline) = &self.node.config.timeline
+            if let Some(timeline) = &self.config.timeline
                 && let Some(replica) = host.replica(key).filter(|replica| replica.leads())
             {
                 let change =
@@ -242,12 +242,12 @@ impl Partitions {
     /// image of the past none is missing whose directory was not found, and none is removed.
     fn place_topic(&self, image: &MetaImage, topic: &Arc<Topic>, done: &mut Reconciled) -> Vec<NewReplica> {
         let mut missing = Vec::new();
-        let own = &self.node.config;
+        let own = &self.config;
         let config = image.effective_topic_config(topic, own.node, &own.broker_config);
         let lag_max_ms = image.broker_settings(own.node, &own.broker_config).replica_lag_time_max_ms;
         let settings = topic_settings(&config, lag_max_ms);
         let log = Arc::new(log_config(&config, own.ages_from_ms));
-        let directory = self.node.bootstrap(|bootstrap| bootstrap.directory());
+        let directory = self.membership.directory();
         let mut host = self.hosts.own().borrow_mut();
         for (key, assignment) in self.own_partitions(topic) {
             let Some(member) = assignment.member(own.node) else { continue };
@@ -297,7 +297,7 @@ impl Partitions {
     fn remove_topic(&self, topic: &Topic) {
         let keys = self.own_partitions(topic).map(|(key, _)| key);
         self.remove_replicas(&mut self.hosts.own().borrow_mut(), keys, &topic.name);
-        self.node.view(|view| {
+        self.view.with(|view| {
             for partition in 0..topic.partitions.len() {
                 view.forget(PartitionKey::new(topic.id, PartitionIndex(partition as i32)));
             }
@@ -309,7 +309,7 @@ impl Partitions {
         &'a self,
         topic: &'a Topic,
     ) -> impl Iterator<Item = (PartitionKey, &'a Assignment)> {
-        let config = &self.node.config;
+        let config = &self.config;
         topic.keyed_partitions().filter(move |(key, assignment)| {
             assignment.replicas.contains(&config.node) && Hosts::shard_of(*key, config.shards) == self.shard
         })

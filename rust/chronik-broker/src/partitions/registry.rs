@@ -31,7 +31,7 @@ impl Partitions {
             // A replica on a disk that the cluster has not admitted never votes, so it can restart empty.
             let may_restart =
                 new.spec.voter_status == Some(VoterStatus::Learner) || planted(Mutant::MissingReplicaIsNew);
-            !self.node.registry().contains(id(new)) || (may_restart && !found.contains(&new.spec.dir))
+            !self.replicas.registry().contains(id(new)) || (may_restart && !found.contains(&new.spec.dir))
         };
         let batch: Vec<_> =
             replicas.iter().filter(|new| is_new(new)).map(|new| (id(new), new.spec.dir.clone())).collect();
@@ -43,7 +43,7 @@ impl Partitions {
         match self.change_registry(move |registry| add_using_reserve(registry, &batch, &*disk)).await {
             Some(Ok(())) => return (replicas, Vec::new()),
             Some(Err(error)) => {
-                tracing::warn!(node = self.node.config.node.0, count, %error, "cannot create replicas; retrying");
+                tracing::warn!(node = self.config.node.0, count, %error, "cannot create replicas; retrying");
             }
             None => {}
         }
@@ -55,20 +55,21 @@ impl Partitions {
         if !replicas.is_empty()
             && let Some(Err(error)) = self.change_registry(move |registry| registry.remove(replicas)).await
         {
-            tracing::warn!(node = self.node.config.node.0, %error, "cannot unregister deleted replicas");
+            tracing::warn!(node = self.config.node.0, %error, "cannot unregister deleted replicas");
         }
     }
 
     /// Unregisters this shard's replicas that `image`, which must be of this start, does not assign to this node.
     pub(super) async fn unregister_unassigned(&self, image: &MetaImage) {
-        let config = &self.node.config;
+        let config = &self.config;
         let is_unassigned = |(key, generation): &ReplicaId| {
             let member = image.assignment(*key).and_then(|assignment| assignment.member(config.node));
             *key != PartitionKey::META
                 && Hosts::shard_of(*key, config.shards) == self.shard
                 && member.is_none_or(|member| member.generation != *generation)
         };
-        self.unregister(self.node.registry().replicas().into_iter().filter(is_unassigned).collect()).await;
+        self.unregister(self.replicas.registry().replicas().into_iter().filter(is_unassigned).collect())
+            .await;
     }
 
     /// Runs `change` on another thread, unless the disk syncs instantly. `None` if no thread has run it.
@@ -77,9 +78,9 @@ impl Partitions {
         change: impl FnOnce(&ReplicaRegistry) -> Result<(), LogError> + Send + 'static,
     ) -> Option<Result<(), LogError>> {
         if self.hosts.own().borrow().config().sync == SyncMode::Inline {
-            return Some(change(self.node.registry()));
+            return Some(change(self.replicas.registry()));
         }
-        let registry = Arc::clone(self.node.registry());
+        let registry = Arc::clone(self.replicas.registry());
         blocking::run(&*self.runtime, move || change(&registry)).await
     }
 }

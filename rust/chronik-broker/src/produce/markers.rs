@@ -3,13 +3,15 @@
 //! Requests of other brokers and of administrators come in as WriteTxnMarkers; a coordinator on this node uses the same
 //! call. Who repeats a marker that failed is up to them: markers that come twice end a transaction once.
 
+use std::sync::Arc;
+
 use chronik_replica::{AppendError, EndMarker};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::PartitionKey;
 
-use crate::counters::count;
+use crate::counters::{BrokerCounters, count};
 use crate::errors;
-use crate::parts::BrokerParts;
+use crate::hosts::Hosts;
 
 /// Kafka's transaction version from which on the end of a transaction raises the producer's epoch (KIP-890).
 const EPOCH_RAISED_FROM: i8 = 2;
@@ -22,13 +24,14 @@ pub(crate) fn bumps_epoch(transaction_version: i8) -> bool {
 /// Writes a marker into a partition that this node leads. No error: it is committed, so every later read at any
 /// replica knows how the transaction ended. It is under way when this returns.
 pub(crate) fn write_marker(
-    broker: &BrokerParts,
+    hosts: &Hosts,
+    counters: &Arc<BrokerCounters>,
     key: PartitionKey,
     marker: EndMarker,
     deadline_ms: u64,
 ) -> impl Future<Output = ErrorCode> + use<> {
-    let reply = broker.hosts.with(key, move |host| host.append_marker(key, marker, deadline_ms));
-    let counters = std::sync::Arc::clone(&broker.node.counters);
+    let reply = hosts.with(key, move |host| host.append_marker(key, marker, deadline_ms));
+    let counters = Arc::clone(counters);
     async move {
         let outcome = match reply.await {
             Ok(answer) => answer.await.unwrap_or(Err(AppendError::TimedOut)),

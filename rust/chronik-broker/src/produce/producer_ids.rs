@@ -10,12 +10,12 @@ use std::sync::Arc;
 use chronik_metadata::{Action, ReplyBody};
 use tokio::sync::Mutex;
 
+use crate::config::BrokerConfig;
 use crate::internal_rpc::controller::{ControllerClient, ControllerError};
-use crate::node_state::NodeState;
 
 /// This shard's producer ids.
 pub(crate) struct ProducerIds {
-    node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
     controller: Rc<ControllerClient>,
     /// What is left of the current block.
     block: RefCell<Range<i64>>,
@@ -24,8 +24,8 @@ pub(crate) struct ProducerIds {
 }
 
 impl ProducerIds {
-    pub(crate) fn new(node: Arc<NodeState>, controller: Rc<ControllerClient>) -> ProducerIds {
-        ProducerIds { node, controller, block: RefCell::default(), refill: Mutex::default() }
+    pub(crate) fn new(config: Arc<BrokerConfig>, controller: Rc<ControllerClient>) -> ProducerIds {
+        ProducerIds { config, controller, block: RefCell::default(), refill: Mutex::default() }
     }
 
     /// A producer id that nobody has.
@@ -39,10 +39,10 @@ impl ProducerIds {
             if !self.block.borrow().is_empty() {
                 continue;
             }
-            let reserve = Action::AllocateProducerIds { broker: self.node.config.node };
+            let reserve = Action::AllocateProducerIds { broker: self.config.node };
             match self.controller.call(reserve, deadline_ms).await?.body {
                 ReplyBody::ProducerIds { first, count } => {
-                    let block = self.node.config.producer_id_base.block(first, count);
+                    let block = self.config.producer_id_base.block(first, count);
                     let used = self.block.replace(block.clone());
                     assert!(
                         !block.is_empty() && used.end <= block.start,

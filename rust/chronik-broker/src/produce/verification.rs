@@ -13,11 +13,12 @@ use chronik_wire::messages::add_partitions_to_txn::{
 use chronik_wire::messages::produce::ProduceRequest;
 use chronik_wire::types::PartitionKey;
 
+use crate::config::BrokerConfig;
 use crate::coordinators::CoordinatorFinder;
 use crate::errors::PRODUCE_ADDS_PARTITIONS;
 use crate::internal_rpc::peer_requests::PeerRequests;
 use crate::limits;
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
 
 /// The version in which leaders of partitions ask: the first that can only ask, with all errors.
@@ -58,7 +59,8 @@ pub(crate) struct TransactionCheck {
 
 /// Asks the coordinators of transactions on behalf of the partitions that this node leads.
 pub(crate) struct TransactionVerifier {
-    node: Arc<NodeState>,
+    config: Arc<BrokerConfig>,
+    metadata: Arc<MetadataState>,
     runtime: Rc<dyn Runtime>,
     coordinators: Rc<CoordinatorFinder>,
     peers: Rc<PeerRequests>,
@@ -66,12 +68,13 @@ pub(crate) struct TransactionVerifier {
 
 impl TransactionVerifier {
     pub(crate) fn new(
-        node: Arc<NodeState>,
+        config: Arc<BrokerConfig>,
+        metadata: Arc<MetadataState>,
         runtime: Rc<dyn Runtime>,
         coordinators: Rc<CoordinatorFinder>,
         peers: Rc<PeerRequests>,
     ) -> TransactionVerifier {
-        TransactionVerifier { node, runtime, coordinators, peers }
+        TransactionVerifier { config, metadata, runtime, coordinators, peers }
     }
 
     /// What the coordinator says of each partition, in order; the codes are those of AddPartitionsToTxn.
@@ -100,8 +103,8 @@ impl TransactionVerifier {
 
     /// Whether transactions are verified where clients add the partitions themselves.
     pub(crate) fn is_enabled(&self) -> bool {
-        let config = &self.node.config;
-        let resolved = self.node.image().broker_config(ENABLED, config.node, &config.broker_config);
+        let config = &self.config;
+        let resolved = self.metadata.image().broker_config(ENABLED, config.node, &config.broker_config);
         resolved
             .and_then(|config| config.value)
             .is_none_or(|value| !value.trim().eq_ignore_ascii_case("false"))

@@ -40,9 +40,9 @@ impl ShareLeaders {
                 Err(code) => code,
             };
             if code == ErrorCode::NONE {
-                count(&self.node.counters.share_acknowledgements);
+                count(&self.counters.share_acknowledgements);
             } else {
-                count(&self.node.counters.share_acknowledgements_refused);
+                count(&self.counters.share_acknowledgements_refused);
             }
             codes.push(code);
         }
@@ -57,7 +57,7 @@ impl ShareLeaders {
     ) -> Result<oneshot::Receiver<ErrorCode>, ErrorCode> {
         let key = PartitionKey::new(topic, PartitionIndex(partition));
         let absent = || self.absent_leader(key);
-        let handle = self.node.share.handle(&who.group, key).ok_or_else(absent)?;
+        let handle = self.share.handle(&who.group, key).ok_or_else(absent)?;
         let (reply, answer) = oneshot::channel();
         let member = Arc::clone(&who.member);
         let ask = ShareAsk::Acknowledge { member, said, reply };
@@ -68,13 +68,13 @@ impl ShareLeaders {
     /// Why there is no leader of a share-partition here: the partition is led elsewhere or nowhere, or nothing of it
     /// has been handed out since it came here.
     fn absent_leader(&self, key: PartitionKey) -> ErrorCode {
-        let image = self.node.image();
+        let image = self.metadata.image();
         let Some(topic) = image.topic_by_id(key.topic) else { return ErrorCode::UNKNOWN_TOPIC_ID };
         if usize::try_from(key.partition.0).is_ok_and(|index| index >= topic.partitions.len()) {
             return ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
         }
         match self.coordinators.node_of(key) {
-            Some(node) if node == self.node.config.node => ErrorCode::INVALID_RECORD_STATE,
+            Some(node) if node == self.config.node => ErrorCode::INVALID_RECORD_STATE,
             _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         }
     }

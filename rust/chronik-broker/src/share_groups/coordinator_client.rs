@@ -22,10 +22,10 @@ use chronik_wire::messages::write_share_group_state::{self as write, WriteShareG
 use chronik_wire::types::{LeaderEpoch, NodeId};
 
 use super::state_requests::StateRequest;
+use crate::cluster::shared_view::SharedView;
 use crate::coordinators::{CoordinatorFinder, InternalTopic, NoCoordinator};
 use crate::internal_rpc::peer_requests::PeerRequests;
 use crate::limits;
-use crate::node_state::NodeState;
 use crate::runtime::{Runtime, until};
 
 const SUMMARY_VERSION: i16 = 1;
@@ -34,7 +34,7 @@ const ONLY_VERSION: i16 = 0;
 
 /// Asks the share coordinators, wherever they are.
 pub(crate) struct ShareCoordinatorClient {
-    node: Arc<NodeState>,
+    view: Arc<SharedView>,
     runtime: Rc<dyn Runtime>,
     coordinators: Rc<CoordinatorFinder>,
     peers: Rc<PeerRequests>,
@@ -42,12 +42,12 @@ pub(crate) struct ShareCoordinatorClient {
 
 impl ShareCoordinatorClient {
     pub(crate) fn new(
-        node: Arc<NodeState>,
+        view: Arc<SharedView>,
         runtime: Rc<dyn Runtime>,
         coordinators: Rc<CoordinatorFinder>,
         peers: Rc<PeerRequests>,
     ) -> ShareCoordinatorClient {
-        ShareCoordinatorClient { node, runtime, coordinators, peers }
+        ShareCoordinatorClient { view, runtime, coordinators, peers }
     }
 
     /// Asks the share coordinator of a share-partition.
@@ -56,7 +56,7 @@ impl ShareCoordinatorClient {
     /// What it says, or 15 if nobody has said anything by `deadline_ms`.
     pub(crate) async fn ask(&self, key: &ShareKey, call: &ShareCall, deadline_ms: u64) -> ShareReply {
         let name = key.name();
-        let mut view_changes = self.node.subscribe_view();
+        let mut view_changes = self.view.subscribe();
         loop {
             view_changes.borrow_and_update();
             if let Some(reply) = self.ask_once(&name, key, call, deadline_ms).await {

@@ -22,13 +22,14 @@ use super::asks::{Acquired, ShareAsk};
 use super::coordinator_client::ShareCoordinatorClient;
 use super::log_read::{LogRead, batches_with, read_log};
 use super::rules::ShareRules;
-use super::table::ShareHandle;
+use super::table::{ShareHandle, ShareTable};
+use crate::config::BrokerConfig;
 use crate::coordinators::CoordinatorFinder;
-use crate::counters::count;
+use crate::counters::{BrokerCounters, count};
 use crate::fetch::cold_reads::LogReader;
 use crate::hosts::Hosts;
 use crate::limits;
-use crate::node_state::NodeState;
+use crate::metadata::state::MetadataState;
 use crate::runtime::{LocalFuture, Runtime, clock_reaches};
 use crate::shard_context::ShardContext;
 
@@ -37,7 +38,10 @@ const ANY_STATE_EPOCH: i32 = -1;
 
 /// The leaders of share-partitions that run on one shard.
 pub(crate) struct ShareLeaders {
-    pub(super) node: Arc<NodeState>,
+    pub(super) config: Arc<BrokerConfig>,
+    pub(super) counters: Arc<BrokerCounters>,
+    pub(super) metadata: Arc<MetadataState>,
+    pub(super) share: Arc<ShareTable>,
     pub(super) coordinators: Rc<CoordinatorFinder>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
@@ -53,7 +57,17 @@ impl ShareLeaders {
         states: Rc<ShareCoordinatorClient>,
     ) -> ShareLeaders {
         let ShardContext { node, hosts, runtime } = context;
-        ShareLeaders { node, coordinators, hosts, runtime, logs, states }
+        ShareLeaders {
+            config: Arc::clone(&node.config),
+            counters: Arc::clone(&node.counters),
+            metadata: Arc::clone(&node.metadata),
+            share: Arc::clone(&node.share),
+            coordinators,
+            hosts,
+            runtime,
+            logs,
+            states,
+        }
     }
 
     /// The leader of a share-partition in an epoch in which this node leads the partition.
@@ -65,15 +79,15 @@ impl ShareLeaders {
     ) -> ShareHandle {
         let (inbox, asks) = mpsc::channel(limits::SHARE_ASKS_QUEUED_MAX);
         let (changes, changed) = watch::channel(0);
-        let number = self.node.share.next_number();
+        let number = self.share.next_number();
         let new = || ShareHandle { epoch, number, inbox, changes: changed };
-        let (handle, is_new) = self.node.share.handle_or(group, key, new, epoch);
+        let (handle, is_new) = self.share.handle_or(group, key, new, epoch);
         if is_new {
             let share = ShareKey { group: group.clone(), topic: key.topic, partition: key.partition };
             let (leaders, inside) = (Rc::clone(self), (asks, changes));
             self.runtime.spawn(Box::pin(async move {
                 lead(&leaders, &share, key, epoch, inside).await;
-                leaders.node.share.close(&share.group, key, number);
+                leaders.share.close(&share.group, key, number);
             }));
         }
         handle
@@ -92,12 +106,12 @@ async fn lead(
     let persisted = match load(leaders, id, key, epoch, deadline_ms).await {
         Ok(persisted) => persisted,
         Err(code) => {
-            tracing::info!(node = leaders.node.config.node.0, group = %id.group, partition = ?key, code = code.0,
+            tracing::info!(node = leaders.config.node.0, group = %id.group, partition = ?key, code = code.0,
                 "cannot load share-partition state");
             return;
         }
     };
-    count(&leaders.node.counters.share_partitions_loaded);
+    count(&leaders.counters.share_partitions_loaded);
     let leader = ShareLeader {
         leaders: Rc::clone(leaders),
         id: id.clone(),
@@ -152,7 +166,7 @@ async fn beginning(
     key: PartitionKey,
     epoch: LeaderEpoch,
 ) -> Result<Offset, ErrorCode> {
-    let beginning = ShareRules::of(&leaders.node, group).beginning;
+    let beginning = ShareRules::of(&leaders.config, &leaders.metadata.image(), group).beginning;
     let wall_ms = leaders.runtime.wall_ms();
     let found = leaders.hosts.with(key, move |host| {
         let view = host.view(key).map_err(|error| crate::errors::replica(&error))?;
@@ -228,7 +242,7 @@ impl ShareLeader {
     }
 
     fn rules(&self) -> ShareRules {
-        ShareRules::of(&self.leaders.node, &self.id.group)
+        ShareRules::of(&self.leaders.config, &self.leaders.metadata.image(), &self.id.group)
     }
 
     async fn take(&mut self, asked: ShareAsk) {
@@ -294,7 +308,7 @@ impl ShareLeader {
             self.share.acknowledge(member, said, &rules.delivery, now_ms)
         };
         if renews && accepted.is_ok() {
-            count(&self.leaders.node.counters.share_locks_renewed);
+            count(&self.leaders.counters.share_locks_renewed);
         }
         // Whoever asked may have gone; what it said counts all the same.
         match accepted {
@@ -310,7 +324,7 @@ impl ShareLeader {
         if self.share.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= now_ms)
             && self.share.on_time(&self.rules().delivery, now_ms)
         {
-            count(&self.leaders.node.counters.share_locks_expired);
+            count(&self.leaders.counters.share_locks_expired);
             self.note_change();
         }
     }
@@ -318,7 +332,7 @@ impl ShareLeader {
     /// Begins to write what the coordinator does not know, unless a write is under way.
     fn write_down(&mut self) {
         let Some(write) = self.share.take_write() else { return };
-        count(&self.leaders.node.counters.share_state_writes);
+        count(&self.leaders.counters.share_state_writes);
         let call = ShareCall::Write {
             state_epoch: self.state_epoch,
             leader_epoch: self.epoch,
@@ -351,7 +365,7 @@ impl ShareLeader {
             let _ = reply.send(told);
         }
         if told == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-            tracing::info!(node = self.leaders.node.config.node.0, group = %self.id.group, partition = ?self.key,
+            tracing::info!(node = self.leaders.config.node.0, group = %self.id.group, partition = ?self.key,
                 code = code.0, "share-partition leadership has moved to another node");
         }
         goes_on

@@ -10,9 +10,8 @@ use tokio::sync::oneshot;
 use super::sessions::SharedPartition;
 use crate::errors;
 use crate::fetch::leader_hint::{endpoints, hint};
-use crate::hosts::HostReply;
+use crate::hosts::{HostReply, Hosts};
 use crate::metadata::lookup::Absent;
-use crate::parts::BrokerParts;
 use crate::request::Context;
 
 /// The version of the codes of a gate that could not be passed: those that every client of share groups knows.
@@ -31,13 +30,13 @@ pub(crate) async fn led_here(
         partitions.iter().map(|(topic, partition)| (TopicName::Id(*topic), *partition)).collect();
     let broker = &context.broker;
     let enter = |_, _: &_, target: crate::metadata::lookup::Target| {
-        (target.key, enter(broker, target.key, deadline_ms))
+        (target.key, enter(&broker.hosts, target.key, deadline_ms))
     };
     let gates = broker.lookup.find(deadline_ms, &wanted, enter).await;
     let mut led = Vec::with_capacity(gates.len());
     for gate in gates {
         led.push(match gate {
-            Ok((key, gate)) => pass(broker, key, gate).await.map(|epoch| (key, epoch)),
+            Ok((key, gate)) => pass(&broker.hosts, key, gate).await.map(|epoch| (key, epoch)),
             Err(Absent::Unknown(code)) => Err(code),
             Err(Absent::Unconfirmed) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         });
@@ -58,15 +57,15 @@ pub(crate) fn share_hints(
                 // Unlike Produce and Fetch, these answers have no value for "unknown".
                 return LeaderIdAndEpoch { leader_id: 0, leader_epoch: 0 };
             }
-            hint(&context.broker, PartitionKey::new(topic, PartitionIndex(partition)))
+            hint(&context.broker.node.view, PartitionKey::new(topic, PartitionIndex(partition)))
         })
         .collect();
     let named: Vec<LeaderIdAndEpoch> = hints.iter().filter(|hint| hint.leader_epoch > 0).cloned().collect();
     (hints, endpoints(&context.broker.node.image(), &named, context.connection.listener.as_deref()))
 }
 
-fn enter(broker: &BrokerParts, key: PartitionKey, deadline_ms: u64) -> Gate {
-    broker.hosts.with(key, move |host| {
+fn enter(hosts: &Hosts, key: PartitionKey, deadline_ms: u64) -> Gate {
+    hosts.with(key, move |host| {
         let view = host.view(key).map_err(|error| errors::replica(&error))?;
         if view.role != Role::Leader {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -75,12 +74,12 @@ fn enter(broker: &BrokerParts, key: PartitionKey, deadline_ms: u64) -> Gate {
     })
 }
 
-async fn pass(broker: &BrokerParts, key: PartitionKey, gate: Gate) -> Result<LeaderEpoch, ErrorCode> {
+async fn pass(hosts: &Hosts, key: PartitionKey, gate: Gate) -> Result<LeaderEpoch, ErrorCode> {
     let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let gate = gate.await.map_err(|_| gone)??;
     let passed = gate.await.map_err(|_| gone)?;
     passed.map_err(|error| errors::fetch_gate(error.kind, GATE_CODES_OF_FETCH))?;
-    let led = broker.hosts.with(key, move |host| {
+    let led = hosts.with(key, move |host| {
         let view = host.view(key).map_err(|error| errors::replica(&error))?;
         let leads = view.role == Role::Leader && view.confirmed && !view.stopped;
         if leads { Ok(view.leader_epoch) } else { Err(gone) }

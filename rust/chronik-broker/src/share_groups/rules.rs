@@ -1,11 +1,12 @@
 //! The rules of a share group, as they are configured now.
 
 use chronik_coordinator::share::DeliveryRules;
+use chronik_metadata::MetaImage;
 use chronik_metadata::config_catalogue::AutoOffsetReset;
 use chronik_metadata::group_settings::{Isolation, ShareSettings};
 
+use crate::config::BrokerConfig;
 use crate::limits;
-use crate::node_state::NodeState;
 
 /// What a group's configuration says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,9 +23,8 @@ pub(crate) struct ShareRules {
 
 impl ShareRules {
     /// The rules of a group.
-    pub(crate) fn of(node: &NodeState, group: &str) -> ShareRules {
-        let config = &node.config;
-        let settings = ShareSettings::of(&node.image(), config.node, &config.broker_config, group);
+    pub(crate) fn of(config: &BrokerConfig, image: &MetaImage, group: &str) -> ShareRules {
+        let settings = ShareSettings::of(image, config.node, &config.broker_config, group);
         ShareRules {
             delivery: DeliveryRules {
                 lock_duration_ms: settings.record_lock_duration_ms,
@@ -39,9 +39,8 @@ impl ShareRules {
 }
 
 /// How many share sessions this node keeps.
-pub(crate) fn sessions_max(node: &NodeState) -> usize {
-    let (name, config) = ("group.share.max.share.sessions", &node.config);
-    let resolved = node.image().broker_config(name, config.node, &config.broker_config);
+pub(crate) fn sessions_max(config: &BrokerConfig, image: &MetaImage) -> usize {
+    let resolved = image.broker_config("group.share.max.share.sessions", config.node, &config.broker_config);
     let set = resolved.and_then(|resolved| resolved.value?.trim().parse().ok());
     set.unwrap_or(limits::SHARE_SESSIONS_MAX).min(limits::SHARE_SESSIONS_MAX)
 }

@@ -336,7 +336,9 @@ impl TestCluster {
         let mut cluster = TestCluster::start(count, &Options { old_nodes, ..options.clone() });
         for node in (1..=count).map(NodeId) {
             cluster.restart_with(node, Level::LATEST);
-            cluster.wait_for("the upgraded node", |cluster| cluster.node(node).broker.node().has_caught_up());
+            cluster.wait_for("the upgraded node", |cluster| {
+                cluster.node(node).broker.node().membership.has_caught_up()
+            });
         }
         cluster
     }
@@ -417,7 +419,7 @@ impl TestCluster {
                 node.broker.announce_leader_changes();
                 moved = true;
             }
-            let messages = node.broker.node().take_messages();
+            let messages = node.broker.node().rpc.take_messages();
             out.extend(messages.into_iter().map(|(to, message)| (to, PeerMessage::Node(message))));
             moved |= !out.is_empty();
             for (to, message) in out {

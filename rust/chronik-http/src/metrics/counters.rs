@@ -65,10 +65,10 @@ const CERTIFICATE_EXPIRY: Metric = (
 
 pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
     out.add_with(BUILD, &[("version", env!("CARGO_PKG_VERSION"))], &1);
-    out.add(LEVEL, node.state().level().0);
+    out.add(LEVEL, node.state().membership.level().0);
     out.add(MAX_LEVEL, node.state().config.max_level.0);
     out.add(READY, u8::from(health::not_ready(node.state()).is_none()));
-    out.add(RECOVERING, u8::from(node.state().is_recovering_from_rollback()));
+    out.add(RECOVERING, u8::from(node.state().membership.is_recovering_from_rollback()));
     for ((listener, store), seconds) in node.certificate_expiries() {
         out.add_with(CERTIFICATE_EXPIRY, &[("listener", &listener), ("store", store)], &seconds);
     }

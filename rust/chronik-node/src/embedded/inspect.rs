@@ -118,7 +118,7 @@ impl Cluster {
     pub fn node(&self, node: NodeId) -> Result<NodeInfo, ClusterError> {
         let record = self.nodes.get(node)?;
         let (running, frozen, votes) = match &*record.presence() {
-            Presence::Running { frozen, state } => (true, *frozen, state.has_vote()),
+            Presence::Running { frozen, state } => (true, *frozen, state.membership.has_vote()),
             Presence::Down(_) => (false, false, false),
         };
         Ok(NodeInfo {

@@ -28,7 +28,7 @@ impl Quorums {
     /// [`ClusterError::NobodyToAsk`] if every node is down or frozen.
     pub(super) fn of(runner: &NodeRunner) -> Result<Quorums, ClusterError> {
         let image = runner.nodes.image().ok_or(ClusterError::NobodyToAsk)?;
-        let voters = runner.nodes.awake().into_iter().filter(|state| state.has_vote());
+        let voters = runner.nodes.awake().into_iter().filter(|state| state.membership.has_vote());
         let voters = voters.map(|state| (state.config.node, state)).collect();
         let mut severed = BTreeSet::new();
         if runner.links.are_faulty() {

@@ -90,7 +90,8 @@ impl NodeRunner {
     /// Whether every running node can be expected to hear of every other.
     pub(super) fn expects_all_to_join(&self) -> bool {
         let records = self.nodes.all();
-        let votes = |record: &&Arc<NodeRecord>| record.awake().is_some_and(|state| state.has_vote());
+        let votes =
+            |record: &&Arc<NodeRecord>| record.awake().is_some_and(|state| state.membership.has_vote());
         let voters = records.iter().filter(votes).count();
         let frozen =
             records.iter().any(|record| matches!(*record.presence(), Presence::Running { frozen: true, .. }));

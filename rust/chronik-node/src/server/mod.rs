@@ -259,7 +259,7 @@ impl NodeServer {
 
     /// Whom the cluster's access control entries restrict; `None` if there are none.
     pub fn describe_access(&self) -> Option<String> {
-        self.state.describe_access()
+        self.state.access.describe()
     }
 
     /// Waits until this node has opened its logs, is registered and knows a controller. False when that takes longer
@@ -333,7 +333,7 @@ impl NodeServer {
 
     /// The cluster level at which this node runs.
     pub fn level(&self) -> Level {
-        self.state.level()
+        self.state.membership.level()
     }
 
     /// The address that Metadata gives to clients.
@@ -361,14 +361,14 @@ impl NodeServer {
     /// Waits until the node has to be stopped and started again: its peers turned out to be a cluster already, and it
     /// had begun to found one with them.
     pub async fn must_start_again(&self) {
-        self.state.must_start_again().await;
+        self.state.membership.must_start_again().await;
     }
 
     /// The nodes that belong to this one's cluster and that it cannot reach, since it has no Raft listener.
     pub fn out_of_reach(&self) -> Vec<NodeId> {
         match self.raft {
             Some(_) => Vec::new(),
-            None => self.state.other_nodes(&self.state.image()).into_iter().collect(),
+            None => self.state.membership.other_nodes(&self.state.image()).into_iter().collect(),
         }
     }
 

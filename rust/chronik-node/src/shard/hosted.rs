@@ -198,7 +198,7 @@ impl HostedNode {
 
     /// Messages for other nodes that are not about one replica.
     pub(crate) fn take_node_messages(&self) -> Vec<(NodeId, chronik_broker::NodeMessage)> {
-        if self.shard == 0 { self.state.take_messages() } else { Vec::new() }
+        if self.shard == 0 { self.state.rpc.take_messages() } else { Vec::new() }
     }
 
     /// One turn of the host, if it wants one.

@@ -237,7 +237,7 @@ impl Simulation {
             self.servers.stop_if_powerless(id);
             let Some(node) = self.servers.node(id) else { continue };
             let incarnation = node.incarnation;
-            let messages = node.broker.node().take_messages();
+            let messages = node.broker.node().rpc.take_messages();
             if node.host.borrow().is_dirty() && !node.turn_entered.replace(true) {
                 let after_us = 1 + self.random.below(node.turn_us.get());
                 self.board.after(after_us, Event::Turn(id, incarnation));

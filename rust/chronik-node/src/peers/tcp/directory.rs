@@ -40,7 +40,7 @@ fn align(
     scope: &Rc<TaskScope>,
 ) {
     peers.cluster_id.set(image.cluster_id.as_deref().map_or(0, key_of));
-    *peers.initial_members.borrow_mut() = state.initial_members();
+    *peers.initial_members.borrow_mut() = state.membership.initial_members();
     for (node, broker) in image.brokers.iter().filter(|(node, _)| **node != peers.plan.node) {
         peers.newcomers.borrow_mut().remove(node);
         peers.removed.borrow_mut().remove(node);
@@ -54,7 +54,7 @@ fn align(
     gone.into_iter().for_each(|node| peers.dismiss(node));
     *registered = image.brokers.keys().copied().filter(|node| *node != peers.plan.node).collect();
     // Initial members that left before this node was started are still in its configuration.
-    let wanted = state.other_nodes(image);
+    let wanted = state.membership.other_nodes(image);
     let unwanted = |node: &&NodeId| !wanted.contains(node) && !peers.newcomers.borrow().contains(node);
     let unwanted: Vec<NodeId> = peers.known.borrow().keys().filter(unwanted).copied().collect();
     for node in unwanted {
@@ -69,7 +69,7 @@ fn align(
 /// places to which others have moved meanwhile, the leader among them.
 async fn look_around(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScope>) {
     let mut addresses = peers.plan.joins.clone();
-    while !state.is_registered() {
+    while !state.membership.is_registered() {
         for address in &addresses {
             let answer =
                 questions::ask(address, peers.hello(ANYBODY), &peers.plan.security, &Question::Join).await;

@@ -329,7 +329,7 @@ impl Changes {
             }
             Wish::Repaired(id) => return self.advance_repair(id, change, servers, image),
             Wish::LevelRaised => {
-                let is_raised = |node: &Node| node.broker.node().level() == Level::LATEST;
+                let is_raised = |node: &Node| node.broker.node().membership.level() == Level::LATEST;
                 if image.level == Level::LATEST && servers.running().all(|(_, node)| is_raised(node)) {
                     self.sights.saw("levels_raised");
                     return false;

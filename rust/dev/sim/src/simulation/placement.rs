@@ -122,7 +122,7 @@ impl Servers {
 
     /// Whether a node runs a voting replica of the metadata and of every partition that is assigned to it.
     pub(super) fn votes_everywhere(&self, image: &MetaImage, id: NodeId) -> bool {
-        let node = self.node(id).filter(|node| !node.broker.node().is_recovering_from_rollback());
+        let node = self.node(id).filter(|node| !node.broker.node().membership.is_recovering_from_rollback());
         let Some(host) = node.map(|node| node.host.borrow()) else { return false };
         image.partitions_of(id).map(|(key, ..)| key).chain([PartitionKey::META]).all(|key| {
             let replica = host.replica(key).filter(|replica| replica.stop_reason().is_none());

@@ -46,7 +46,7 @@ pub(super) fn what_is_known_at(servers: &Servers, id: NodeId, key: PartitionKey)
     let image = node.image();
     format!(
         "node {id} is registered: {}, has the metadata up to {}, which says {:?}; {}",
-        node.is_registered(),
+        node.membership.is_registered(),
         image.offset,
         image.assignment(key),
         everybody_at(servers, key)

@@ -43,7 +43,9 @@ pub(in crate::simulation) fn are_connected(
     let Some((previous, other)) = [(from, to), (to, from)].into_iter().find(|(id, _)| is_previous(id)) else {
         return true;
     };
-    let Some(levels) = servers.node(other).map(|node| *node.broker.node().subscribe_levels().borrow()) else {
+    let Some(levels) =
+        servers.node(other).map(|node| *node.broker.node().membership.subscribe_levels().borrow())
+    else {
         return true;
     };
     // A node that has lost its disk has also lost the level that it required.

@@ -1,0 +1,32 @@
+//! The authorization state that all shards of a node share.
+
+use std::sync::Arc;
+
+use super::audit::AuditLog;
+use super::authorizer::Authorizer;
+use crate::cluster::node_membership::NodeMembership;
+use crate::config::BrokerConfig;
+use crate::metadata::state::MetadataState;
+
+/// A node's authorizer, the metadata that holds the ACLs, and the log of denials.
+pub struct AccessControl {
+    pub(super) authorizer: Authorizer,
+    pub(crate) audit: Arc<AuditLog>,
+    pub(super) metadata: Arc<MetadataState>,
+    pub(super) membership: Arc<NodeMembership>,
+}
+
+impl AccessControl {
+    pub(crate) fn new(
+        config: &BrokerConfig,
+        metadata: Arc<MetadataState>,
+        membership: Arc<NodeMembership>,
+    ) -> AccessControl {
+        AccessControl { authorizer: Authorizer::new(config), audit: Arc::default(), metadata, membership }
+    }
+
+    /// Describes which clients the cluster's ACLs restrict, for the startup log; `None` if there are no ACLs.
+    pub fn describe(&self) -> Option<String> {
+        self.authorizer.describe(&self.metadata.image().acls)
+    }
+}

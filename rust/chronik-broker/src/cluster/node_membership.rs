@@ -1,0 +1,161 @@
+//! A node's own standing in the cluster, shared by all its shards: the identity and history of its disk, its cluster
+//! level, and its registration.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use chronik_log::{Members, StoredLevels};
+use chronik_metadata::MetaImage;
+use chronik_wire::level::{Level, LevelSupport};
+use chronik_wire::types::{DirectoryId, NodeId};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::bootstrap::Bootstrap;
+use super::disk_history::HistoryKeeper;
+use super::start::Start;
+use crate::config::BrokerConfig;
+use crate::hosts::Hosts;
+use crate::internal_rpc::level_report::LevelReport;
+use crate::metadata::state::MetadataState;
+
+/// Whether a node belongs to the cluster, with which disk, and at which cluster level.
+pub struct NodeMembership {
+    config: Arc<BrokerConfig>,
+    metadata: Arc<MetadataState>,
+    pub(crate) start: Start,
+    bootstrap: Mutex<Bootstrap>,
+    disk_history: Mutex<HistoryKeeper>,
+    /// The cluster level as this node's disk stores it.
+    levels: watch::Sender<StoredLevels>,
+}
+
+impl NodeMembership {
+    pub(crate) fn new(config: Arc<BrokerConfig>, metadata: Arc<MetadataState>) -> NodeMembership {
+        let bootstrap = Bootstrap::new(
+            config.node,
+            &config.voters,
+            config.designated,
+            config.incarnation,
+            config.max_level,
+        );
+        NodeMembership {
+            config,
+            metadata,
+            start: Start::default(),
+            bootstrap: Mutex::new(bootstrap),
+            disk_history: Mutex::default(),
+            levels: watch::Sender::new(StoredLevels::at(Level::V1)),
+        }
+    }
+
+    /// The peers of this node according to `image`: the initial members that have not left, and all registered nodes.
+    /// Until `image` contains this node's registration, its configured contacts are included too.
+    pub fn other_nodes(&self, image: &MetaImage) -> BTreeSet<NodeId> {
+        let config = &self.config;
+        let initial_members = config.voters.iter().filter(|node| !image.has_left(**node));
+        let mut others: BTreeSet<NodeId> = initial_members.chain(image.brokers.keys()).copied().collect();
+        if !self.start.registered_by(image.offset) {
+            others.extend(config.contacts.iter().copied());
+        }
+        others.remove(&config.node);
+        others
+    }
+
+    /// The disks that the cluster was bootstrapped with; empty while this node does not know them.
+    pub fn initial_members(&self) -> Members {
+        self.bootstrap(|bootstrap| bootstrap.initial_members())
+    }
+
+    /// Whether the cluster was bootstrapped with this node's disk. A node with a wiped or new disk starts as a learner.
+    pub fn is_member(&self) -> bool {
+        self.bootstrap(|bootstrap| bootstrap.is_member())
+    }
+
+    /// Whether this node's disk counts toward quorums: the cluster was bootstrapped with it, or has admitted it since.
+    pub fn has_vote(&self) -> bool {
+        let directory = self.directory();
+        match self.metadata.image().quorum_member(self.config.node) {
+            Some(member) => directory == Some(member.directory),
+            None => self.is_member(),
+        }
+    }
+
+    /// The id of this node's disk; `None` until the disk has been opened.
+    pub(crate) fn directory(&self) -> Option<DirectoryId> {
+        self.bootstrap(|bootstrap| bootstrap.directory())
+    }
+
+    /// Reads or changes this node's part in the bootstrap of the cluster.
+    pub(crate) fn bootstrap<R>(&self, change: impl FnOnce(&mut Bootstrap) -> R) -> R {
+        change(&mut self.bootstrap.lock())
+    }
+
+    /// Reads or changes the history of this node's disk.
+    pub(super) fn disk_history<R>(&self, change: impl FnOnce(&mut HistoryKeeper) -> R) -> R {
+        change(&mut self.disk_history.lock())
+    }
+
+    /// Whether this node's disk was restored from an older copy and some of its replicas do not vote yet.
+    pub fn is_recovering_from_rollback(&self) -> bool {
+        self.disk_history(|keeper| keeper.is_recovering())
+    }
+
+    /// Whether the node has registered with the controller since it started.
+    pub fn is_registered(&self) -> bool {
+        self.start.is_registered()
+    }
+
+    /// Whether the node has applied the metadata up to its registration, and so every change from before its start.
+    pub fn has_caught_up(&self) -> bool {
+        self.start.registered_by(self.metadata.image().offset)
+    }
+
+    /// Waits until the node must restart, because it was configured as an initial member of a cluster that was
+    /// bootstrapped without it. Its disk now records the actual initial members.
+    pub async fn must_start_again(&self) {
+        self.start.must_start_again().await;
+    }
+
+    /// The cluster level whose formats this node may write. It is durable on this node's disk.
+    pub fn level(&self) -> Level {
+        self.levels.borrow().active
+    }
+
+    /// The required and the active level, as last published.
+    pub(super) fn levels(&self) -> StoredLevels {
+        *self.levels.borrow()
+    }
+
+    /// The stored levels, now and whenever they rise.
+    pub fn subscribe_levels(&self) -> watch::Receiver<StoredLevels> {
+        self.levels.subscribe()
+    }
+
+    /// The levels that this node reports to its peers; `None` if it stands in for release 0.1.
+    pub(super) fn level_report(&self) -> Option<LevelReport> {
+        let max = self.config.max_level;
+        (max > Level::V1).then(|| {
+            self.bootstrap(|bootstrap| LevelReport {
+                support: LevelSupport { max, ..LevelSupport::CURRENT },
+                stored: bootstrap.levels(),
+                origin: bootstrap.origin().unwrap_or(DirectoryId(0)),
+            })
+        })
+    }
+
+    /// Makes the levels that the disk stores known to all shards. Returns whether they have changed.
+    pub(super) fn publish_levels(&self, hosts: &Hosts) -> bool {
+        let stored = self.bootstrap(|bootstrap| bootstrap.levels());
+        let changed = self.levels.send_if_modified(|known| {
+            let before = *known;
+            *known = before.merged(stored);
+            *known != before
+        });
+        if changed {
+            // Two shards may publish concurrently, so their tasks can arrive in either order.
+            hosts.each(move |host| host.set_level(host.level().max(stored.active)));
+        }
+        changed
+    }
+}

@@ -1,0 +1,74 @@
+//! A node's end of the internal RPC, shared by all its shards: outgoing messages, open calls and command ids.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use chronik_log::StoredLevels;
+use chronik_metadata::CommandId;
+use chronik_wire::types::NodeId;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::calls::Calls;
+use super::message::NodeMessage;
+use crate::config::BrokerConfig;
+use crate::limits;
+
+/// Queues messages for other nodes until the I/O layer takes them, and matches responses to calls.
+pub struct NodeRpc {
+    node: NodeId,
+    incarnation: u64,
+    levels: watch::Receiver<StoredLevels>,
+    outbox: Mutex<Vec<(NodeId, NodeMessage)>>,
+    wake: Arc<dyn Fn() + Send + Sync>,
+    pub(super) calls: Calls,
+    next_command: AtomicU64,
+}
+
+impl NodeRpc {
+    /// `levels` limits which messages are sent, and `wake` notifies the I/O layer that the outbox is not empty.
+    pub(crate) fn new(
+        config: &BrokerConfig,
+        levels: watch::Receiver<StoredLevels>,
+        wake: Arc<dyn Fn() + Send + Sync>,
+    ) -> NodeRpc {
+        NodeRpc {
+            node: config.node,
+            incarnation: config.incarnation,
+            levels,
+            outbox: Mutex::default(),
+            wake,
+            calls: Calls::new(config.incarnation),
+            next_command: AtomicU64::new(1),
+        }
+    }
+
+    /// Queues a message for another node. A full outbox drops the message, because every sender retries or recovers. A
+    /// message above this node's level is dropped too: it can only be a response to a peer that stored the level earlier.
+    pub(crate) fn send(&self, to: NodeId, message: NodeMessage) {
+        if message.level() > self.levels.borrow().active {
+            tracing::debug!(peer = to.0, "dropping a message above this node's cluster level");
+            return;
+        }
+        let mut outbox = self.outbox.lock();
+        if outbox.len() < limits::NODE_OUTBOX_MAX {
+            outbox.push((to, message));
+        }
+        drop(outbox);
+        (self.wake)();
+    }
+
+    /// Removes and returns all messages that are queued for other nodes.
+    pub fn take_messages(&self) -> Vec<(NodeId, NodeMessage)> {
+        std::mem::take(&mut self.outbox.lock())
+    }
+
+    /// A command id that was never used before.
+    pub(super) fn next_command_id(&self) -> CommandId {
+        CommandId {
+            node: self.node,
+            incarnation: self.incarnation,
+            sequence: self.next_command.fetch_add(1, Ordering::Relaxed),
+        }
+    }
+}

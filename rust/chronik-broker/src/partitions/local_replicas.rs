@@ -1,0 +1,57 @@
+//! What the shards of a node share about its replicas: the registry on disk, and the progress of reconciliation.
+
+use std::sync::{Arc, OnceLock};
+
+use chronik_log::ReplicaRegistry;
+use chronik_wire::types::Offset;
+use parking_lot::Mutex;
+
+use crate::cluster::shared_view::SharedView;
+
+/// The replicas of one node, over all its shards.
+pub(crate) struct LocalReplicas {
+    registry: OnceLock<Arc<ReplicaRegistry>>,
+    /// Per shard: the metadata offset that its replicas have been reconciled with.
+    placed: Mutex<Vec<Offset>>,
+    view: Arc<SharedView>,
+    wake: Arc<dyn Fn() + Send + Sync>,
+}
+
+impl LocalReplicas {
+    pub(crate) fn new(
+        shards: usize,
+        view: Arc<SharedView>,
+        wake: Arc<dyn Fn() + Send + Sync>,
+    ) -> LocalReplicas {
+        let placed = Mutex::new(vec![Offset::UNKNOWN; shards.max(1)]);
+        LocalReplicas { registry: OnceLock::new(), placed, view, wake }
+    }
+
+    /// Sets the replica registry. Shard 0 does so once, before it opens the metadata replica.
+    pub(crate) fn set_registry(&self, registry: ReplicaRegistry) {
+        assert!(self.registry.set(Arc::new(registry)).is_ok(), "a node opens its data directory once");
+    }
+
+    /// The replicas that this node has created on its disk. Available as soon as there is any metadata.
+    pub(super) fn registry(&self) -> &Arc<ReplicaRegistry> {
+        self.registry.get().expect("the registry is opened before the metadata replica")
+    }
+
+    /// Records that the replicas of `shard` match the metadata at `offset`, and notifies the subscribers of the view.
+    pub(super) fn set_placed(&self, shard: usize, offset: Offset) {
+        if let Some(placed) = self.placed.lock().get_mut(shard) {
+            *placed = offset;
+        }
+        self.view.notify();
+    }
+
+    /// Whether all shards have been reconciled with the metadata at `offset` or later.
+    pub(crate) fn has_placed(&self, offset: Offset) -> bool {
+        self.placed.lock().iter().all(|placed| *placed >= offset)
+    }
+
+    /// Wakes the I/O layer, where a task may be waiting for the replicas of another shard.
+    pub(super) fn wake_io_layer(&self) {
+        (self.wake)();
+    }
+}
