@@ -10,6 +10,8 @@ use std::ops::ControlFlow;
 use bytes::BytesMut;
 
 use super::PartitionLog;
+use super::dir::LogDir;
+use super::segments::Segments;
 use super::walk::EntryFiles;
 use crate::Index;
 use crate::entry::ENTRY_HEADER_BYTES;
@@ -17,53 +19,62 @@ use crate::error::LogError;
 use crate::limits::SCAN_WINDOW_BYTES;
 use crate::segment::SegmentHeader;
 use crate::state::LogState;
+use crate::terms::TermTable;
 
-/// Syncs what was found, and writes down that it is synced. The entries from `doubtful_from` on may belong to a
-/// sync that failed.
-///
-/// What the state file says is believed here, but not what entries say: without fsync they call persisted
-/// what was only written.
-pub(super) fn adopt(log: &mut PartitionLog, doubtful_from: Index) -> Result<(), LogError> {
-    let last = log.last_index();
-    let state = log.state.get();
-    let is_synced = last > Index::ZERO && last == state.synced_through && doubtful_from > last;
-    if is_synced && !log.recovery.has_repaired() {
-        if log.terms.term_at(last) == state.hard.term {
-            // As after a clean stop. The entry keeps the term through a power cut, and a vote in it counts no more:
-            // the term has its leader, and no other candidate of it has a log as new as this one.
-            return Ok(());
+impl PartitionLog {
+    /// Syncs what was found, and writes down that it is synced. The entries from `doubtful_from` on may belong to a
+    /// sync that failed.
+    ///
+    /// What the state file says is believed here, but not what entries say: without fsync they call persisted
+    /// what was only written.
+    pub(super) fn adopt_recovered(&mut self, doubtful_from: Index) -> Result<(), LogError> {
+        let last = self.last_index();
+        let state = self.state.get();
+        let is_synced = last > Index::ZERO && last == state.synced_through && doubtful_from > last;
+        if is_synced && !self.recovery.has_repaired() {
+            if self.terms.term_at(last) == state.hard.term {
+                // As after a clean stop. The entry keeps the term through a power cut, and a vote in it counts no more:
+                // the term has its leader, and no other candidate of it has a log as new as this one.
+                return Ok(());
+            }
+            // Only the promises of the state file may be newer than the last sync: they go with the next one.
+            self.state.mark_dirty();
+            return self.write_state(state);
         }
-        // Only the promises of the state file may be newer than the last sync: they go with the next one.
-        log.state.mark_dirty();
-        return log.write_state(state);
-    }
-    for at in log.segments.of_index(state.synced_through.next())..log.segments.all().len() {
-        if log.segments.all()[at].next_index > doubtful_from {
-            write_again(log, at, doubtful_from)?;
+        for at in self.segments.of_index(state.synced_through.next())..self.segments.all().len() {
+            if self.segments.all()[at].next_index > doubtful_from {
+                write_again(&self.segments, &self.terms, &self.dir, at, doubtful_from)?;
+            }
+            self.segments.open(at, &self.dir)?.sync()?;
         }
-        log.segments.open(at, &log.dir)?.sync()?;
+        self.dir.sync()?;
+        self.write_state_durably(LogState { synced_through: last, ..state })
     }
-    log.dir.sync()?;
-    log.write_state_durably(LogState { synced_through: last, ..state })
 }
 
 /// Writes the entries of segment `at` from `from` on where they are, and its header with the first of them.
-fn write_again(log: &PartitionLog, at: usize, from: Index) -> Result<(), LogError> {
-    let file = log.segments.open(at, &log.dir)?;
-    let id = log.segments.id(at);
-    let segment = &log.segments.all()[at];
+fn write_again(
+    segments: &Segments,
+    terms: &TermTable,
+    dir: &LogDir,
+    at: usize,
+    from: Index,
+) -> Result<(), LogError> {
+    let file = segments.open(at, dir)?;
+    let id = segments.id(at);
+    let segment = &segments.all()[at];
     if segment.first_index >= from {
         let header = SegmentHeader {
             first_index: segment.first_index,
             base_offset: segment.base_offset,
-            previous_term: log.terms.term_at(segment.first_index.prev()),
+            previous_term: terms.term_at(segment.first_index.prev()),
             generation: id.generation,
         };
         file.write_at(0, &header.encode())?;
     }
     let mut encoded = BytesMut::with_capacity(ENTRY_HEADER_BYTES);
     let position = segment.position_before_index(from);
-    log.segments.walk(at, position, SCAN_WINDOW_BYTES, &log.dir, |met| {
+    segments.walk(at, position, SCAN_WINDOW_BYTES, dir, |met| {
         if met.header.index >= segment.next_index {
             return Ok(ControlFlow::Break(()));
         }

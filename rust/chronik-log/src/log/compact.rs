@@ -2,50 +2,115 @@
 
 use std::sync::Arc;
 
+use chronik_wire::types::Offset;
+
 use super::PartitionLog;
 use super::walk::EntryFiles;
 use crate::compaction::{
-    Aborted, AbortedRecords, CompactionDone, CompactionJob, CompactionPlan, JobInput, Prefix, Source,
+    self, Aborted, AbortedRecords, CompactionDone, CompactionJob, CompactionPlan, CompactionRules, JobInput,
+    Prefix, Source,
 };
 use crate::error::LogError;
 use crate::limits::MANIFEST_TERMS_MAX;
 use crate::segment::Segment;
 
-/// The job that carries out `plan`; see [`PartitionLog::begin_compaction`].
-pub(super) fn begin(
-    log: &PartitionLog,
-    plan: CompactionPlan,
-    aborted: impl IntoIterator<Item = AbortedRecords>,
-) -> Result<Option<CompactionJob>, LogError> {
-    log.dir.check_writable()?;
-    if log.compacted.covers(plan.up_to, plan.tombstones_below) || plan.up_to <= log.log_start() {
-        return Ok(None);
+impl PartitionLog {
+    /// Up to where the log should be compacted now, if it should: the end of a closed segment, not beyond `limit`,
+    /// behind which a replica can start.
+    pub fn compaction_candidate(
+        &self,
+        now_ms: i64,
+        rules: &CompactionRules,
+        limit: Offset,
+    ) -> Option<Offset> {
+        let (clean_end, clean_bytes) =
+            self.compacted().map_or((Offset::ZERO, 0), |compacted| (compacted.up_to, compacted.size_bytes));
+        let clean_end = clean_end.max(self.log_start());
+        let closed = self.segments.closed().iter();
+        let dirty = closed
+            .skip_while(|segment| segment.end_offset <= clean_end)
+            .take_while(|segment| segment.end_offset <= limit);
+        let can_start_behind = |segment: &Segment| self.snapshots.is_taken(segment.last_index());
+        compaction::candidate(now_ms, rules, clean_bytes, dirty, can_start_behind)
     }
-    let compacted_to = log.compacted.end();
-    assert!(
-        plan.up_to >= compacted_to && plan.up_to <= log.log_end(),
-        "{} cannot be compacted up to {}: it is up to {compacted_to} and ends at {}",
-        log.dir(),
-        plan.up_to,
-        log.log_end()
-    );
-    let files = log.compacted.prefix().into_iter().flat_map(|prefix| sources(prefix, true, |_| true));
-    let needed = |segment: &Segment| segment.end_offset > compacted_to && segment.base_offset < plan.up_to;
-    // A manifest holds a bounded number of terms. Without the oldest, only their leader epochs become unknown.
-    let mut terms = log.terms.begun_below(plan.up_to);
-    terms.drain(..terms.len().saturating_sub(MANIFEST_TERMS_MAX));
-    Ok(Some(CompactionJob::new(JobInput {
-        disk: Arc::clone(log.dir.disk()),
-        dir: log.dir().into(),
-        generation: log.segments.generation(),
-        plan,
-        log_start: log.log_start(),
-        compacted_to,
-        aborted: Aborted::new(aborted),
-        sources: files.chain(sources(&log.segments, false, needed)).collect(),
-        terms,
-        interval: log.config.index_interval_bytes,
-    })))
+
+    /// Closes the active segment if it holds batches and the first of them is older than `age_ms`, so that it can be
+    /// compacted although nothing more is appended.
+    pub fn roll_older_than(&mut self, now_ms: i64, age_ms: u64) {
+        let is_aged =
+            self.segments.active().is_some_and(|segment| compaction::is_aged(segment, now_ms, age_ms));
+        if is_aged && self.config.allows_age(age_ms, now_ms) {
+            self.segments.close_active();
+        }
+    }
+
+    /// Whether the active segment holds records below `offset`.
+    pub fn is_active_below(&self, offset: Offset) -> bool {
+        self.segments.active().is_some_and(|segment| segment.has_batches() && segment.base_offset < offset)
+    }
+
+    /// Closes the active segment, so that it can be compacted. The next append begins a new one.
+    pub fn roll(&mut self) {
+        self.segments.close_active();
+    }
+
+    /// The job that carries out `plan`; `None` if that is done already. `aborted` are the transactions with records
+    /// below the plan's end that were aborted. The log goes on meanwhile.
+    ///
+    /// # Panics
+    /// If no batch of this log ends at the plan's `up_to`, or it is not committed.
+    pub fn begin_compaction(
+        &self,
+        plan: CompactionPlan,
+        aborted: impl IntoIterator<Item = AbortedRecords>,
+    ) -> Result<Option<CompactionJob>, LogError> {
+        self.dir.check_writable()?;
+        if self.compacted.covers(plan.up_to, plan.tombstones_below) || plan.up_to <= self.log_start() {
+            return Ok(None);
+        }
+        let compacted_to = self.compacted.end();
+        assert!(
+            plan.up_to >= compacted_to && plan.up_to <= self.log_end(),
+            "{} cannot be compacted up to {}: it is up to {compacted_to} and ends at {}",
+            self.dir(),
+            plan.up_to,
+            self.log_end()
+        );
+        let files = self.compacted.prefix().into_iter().flat_map(|prefix| sources(prefix, true, |_| true));
+        let needed =
+            |segment: &Segment| segment.end_offset > compacted_to && segment.base_offset < plan.up_to;
+        // A manifest holds a bounded number of terms. Without the oldest, only their leader epochs become unknown.
+        let mut terms = self.terms.begun_below(plan.up_to);
+        terms.drain(..terms.len().saturating_sub(MANIFEST_TERMS_MAX));
+        Ok(Some(CompactionJob::new(JobInput {
+            disk: Arc::clone(self.dir.disk()),
+            dir: self.dir().into(),
+            generation: self.segments.generation(),
+            plan,
+            log_start: self.log_start(),
+            compacted_to,
+            aborted: Aborted::new(aborted),
+            sources: files.chain(sources(&self.segments, false, needed)).collect(),
+            terms,
+            interval: self.config.index_interval_bytes,
+        })))
+    }
+
+    /// Puts the result of a job in its place; false if the log went another way meanwhile and the result was thrown
+    /// away. [Another job](Self::begin_snapshot_job) makes that durable and removes what it replaces.
+    pub fn finish_compaction(&mut self, done: CompactionDone) -> Result<bool, LogError> {
+        self.dir.check_writable()?;
+        let CompactionDone { generation, manifest, files } = done;
+        let prefix = Prefix { manifest, files };
+        if generation != self.segments.generation() || is_outdated(&prefix, self.compacted.prefix()) {
+            self.compacted.throw_away(&prefix, &self.dir);
+            return Ok(false);
+        }
+        let old = self.compacted.replace(prefix, &mut self.dir)?;
+        self.leftovers.add(old);
+        self.drop_segments_below_log_start()?;
+        Ok(true)
+    }
 }
 
 fn sources(
@@ -59,21 +124,6 @@ fn sources(
         size_bytes: known.size_bytes,
         compacted,
     })
-}
-
-/// Puts the result of a job in its place; see [`PartitionLog::finish_compaction`].
-pub(super) fn finish(log: &mut PartitionLog, done: CompactionDone) -> Result<bool, LogError> {
-    log.dir.check_writable()?;
-    let CompactionDone { generation, manifest, files } = done;
-    let prefix = Prefix { manifest, files };
-    if generation != log.segments.generation() || is_outdated(&prefix, log.compacted.prefix()) {
-        log.compacted.throw_away(&prefix, &log.dir);
-        return Ok(false);
-    }
-    let old = log.compacted.replace(prefix, &mut log.dir)?;
-    log.leftovers.add(old);
-    log.drop_segments_below_log_start()?;
-    Ok(true)
 }
 
 /// Whether the present prefix is the new one, or is compacted farther in any way.

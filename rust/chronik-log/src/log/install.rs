@@ -3,70 +3,110 @@
 use bytes::Bytes;
 use chronik_wire::types::Offset;
 
-use super::{PartitionLog, compacted, snapshots};
+use super::compacted::{self, Compacted};
+use super::dir::LogDir;
+use super::{PartitionLog, snapshots};
 use crate::Index;
+use crate::compaction::{Prefix, PrefixPlace};
 use crate::error::LogError;
 use crate::snapshot::{Snapshot, SnapshotMark};
 use crate::state::LogState;
 
-/// Replaces the whole log by a state; see [`PartitionLog::install_snapshot`].
-pub(super) fn install(log: &mut PartitionLog, snapshot: &Snapshot) -> Result<(), LogError> {
-    log.dir.check_writable()?;
-    let (index, commit) = (snapshot.index, log.hard_state().commit);
-    assert!(
-        index >= commit && index > Index::ZERO,
-        "snapshot at {index} of {} is below commit {commit}",
-        log.dir()
-    );
-    log.ensure_created()?;
-    adopt_prefix(log, &snapshot.prefix)?;
-    log.compacted.forget_incoming(&log.dir);
-    let snapshot = &Snapshot { prefix: Bytes::new(), ..snapshot.clone() };
-    if !log.snapshots.has(index) {
-        snapshots::store(snapshot, &mut log.dir)?;
+impl PartitionLog {
+    /// Begins to receive the prefix that a manifest names, or goes on with it; says what is needed next, `None` if the
+    /// log has everything: then a snapshot with this manifest may be installed.
+    ///
+    /// [`LogError::Corrupt`] if the bytes are no manifest.
+    pub fn receive_prefix(&mut self, manifest: &Bytes) -> Result<Option<PrefixPlace>, LogError> {
+        self.dir.check_writable()?;
+        let manifest = compacted::decode_manifest(manifest, &self.dir)?;
+        if self.compacted.covers(manifest.up_to, manifest.tombstones_below) {
+            return Ok(None);
+        }
+        if !self.compacted.is_receiving(&manifest) {
+            self.compacted.forget_incoming(&self.dir);
+            self.ensure_created()?;
+            self.compacted.receive(manifest);
+        }
+        Ok(self.compacted.wants())
     }
-    // From this write on the old segments are leftovers: their names carry another generation.
-    let old = log.state.get();
-    let mut state = LogState {
-        log_start: log_start_behind(log, snapshot),
-        first_index: index.next(),
-        synced_through: index,
-        generation: old.generation + 1,
-        ..old
-    };
-    state.hard.commit = index;
-    log.write_state_durably(state)?;
-    log.terms.reset(index, snapshot.term, snapshot.next_offset);
-    if let Some(prefix) = log.compacted.prefix() {
-        log.terms.precede(&prefix.manifest.terms, index);
+
+    /// Takes bytes of the prefix that is being received; says what is needed next, `None` if that is everything. Bytes
+    /// of any other place are ignored. On [`LogError::DiskFull`] the piece may be asked for again.
+    pub fn take_prefix_piece(
+        &mut self,
+        place: PrefixPlace,
+        bytes: Bytes,
+    ) -> Result<Option<PrefixPlace>, LogError> {
+        self.dir.check_writable()?;
+        self.compacted.take_piece(place, bytes, self.config.index_interval_bytes, &mut self.dir)?;
+        Ok(self.compacted.wants())
     }
-    log.tail.clear();
-    log.segments.replace_all(state.generation, index, snapshot.next_offset, &mut log.dir)?;
-    log.snapshots.replace_all(SnapshotMark::from(snapshot), &mut log.dir)?;
-    log.drop_segments_below_log_start()?;
-    Ok(())
+
+    /// Replaces the whole log by a state: it has no entry after the snapshot's index, and everything at or below
+    /// it is committed. Durable when the call returns.
+    ///
+    /// # Panics
+    /// If the snapshot lies below the commit index, or its compacted prefix was not
+    /// [received](Self::receive_prefix).
+    pub fn install_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
+        self.dir.check_writable()?;
+        let (index, commit) = (snapshot.index, self.hard_state().commit);
+        assert!(
+            index >= commit && index > Index::ZERO,
+            "snapshot at {index} of {} is below commit {commit}",
+            self.dir()
+        );
+        self.ensure_created()?;
+        adopt_prefix(&mut self.compacted, &mut self.dir, &snapshot.prefix)?;
+        self.compacted.forget_incoming(&self.dir);
+        let snapshot = &Snapshot { prefix: Bytes::new(), ..snapshot.clone() };
+        if !self.snapshots.has(index) {
+            snapshots::store(snapshot, &mut self.dir)?;
+        }
+        // From this write on the old segments are leftovers: their names carry another generation.
+        let old = self.state.get();
+        let mut state = LogState {
+            log_start: log_start_behind(snapshot, self.log_start(), self.compacted.prefix()),
+            first_index: index.next(),
+            synced_through: index,
+            generation: old.generation + 1,
+            ..old
+        };
+        state.hard.commit = index;
+        self.write_state_durably(state)?;
+        self.terms.reset(index, snapshot.term, snapshot.next_offset);
+        if let Some(prefix) = self.compacted.prefix() {
+            self.terms.precede(&prefix.manifest.terms, index);
+        }
+        self.tail.clear();
+        self.segments.replace_all(state.generation, index, snapshot.next_offset, &mut self.dir)?;
+        self.snapshots.replace_all(SnapshotMark::from(snapshot), &mut self.dir)?;
+        self.drop_segments_below_log_start()?;
+        Ok(())
+    }
 }
 
 /// The prefix that the snapshot rests on becomes this log's. First that, then the log begins behind the
 /// snapshot: a crash between the two leaves a log whose beginning is compacted, and nothing else.
-fn adopt_prefix(log: &mut PartitionLog, manifest: &Bytes) -> Result<(), LogError> {
+fn adopt_prefix(compacted: &mut Compacted, dir: &mut LogDir, manifest: &Bytes) -> Result<(), LogError> {
     if manifest.is_empty() {
         return Ok(());
     }
-    let manifest = compacted::decode_manifest(manifest, &log.dir)?;
-    if log.compacted.covers(manifest.up_to, manifest.tombstones_below) {
-        return if log.compacted.unsynced().is_some() { log.dir.sync() } else { Ok(()) };
+    let manifest = compacted::decode_manifest(manifest, dir)?;
+    if compacted.covers(manifest.up_to, manifest.tombstones_below) {
+        return if compacted.unsynced().is_some() { dir.sync() } else { Ok(()) };
     }
-    log.compacted.adopt_incoming(&manifest, &mut log.dir)
+    compacted.adopt_incoming(&manifest, dir)
 }
 
 /// What is readable once `snapshot` is installed: nothing below its end but what is compacted.
-fn log_start_behind(log: &PartitionLog, snapshot: &Snapshot) -> Offset {
-    let oldest = match log.compacted.prefix() {
+fn log_start_behind(snapshot: &Snapshot, log_start: Offset, prefix: Option<&Prefix>) -> Offset {
+    let oldest = match prefix {
         Some(prefix) if prefix.manifest.up_to >= snapshot.next_offset => {
             prefix.manifest.starts_at.min(snapshot.next_offset)
         }
         _ => snapshot.next_offset,
     };
-    log.log_start().max(snapshot.log_start).max(oldest)
+    log_start.max(snapshot.log_start).max(oldest)
 }

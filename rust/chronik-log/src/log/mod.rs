@@ -3,10 +3,9 @@
 //! [`PartitionLog`] puts parts together, each of which owns its state: [`dir`] is the directory on the disk,
 //! [`small_state`] what the state file holds, [`segments`] the entries, [`compacted`] what comes before them
 //! in a compacted log, [`snapshots`] the replica's saved states, and [`leftovers`] the files that are to go. This file
-//! opens the log, keeps its small state, and says what must be synced; [`read`] answers questions, and
-//! [`write`](mod@write) changes the log.
+//! has the methods for the small state and for syncing, and [`read`] has the queries.
 //!
-//! What concerns several parts has an order, which stands in one place each: [`recovery`] and [`adopt`] for
+//! Each operation that changes several parts has its methods in a file of its own: [`recovery`] and [`adopt`] for
 //! opening, [`append`] and [`truncate`] for entries, [`retention`] for old segments, [`install`] for a
 //! snapshot that replaces the log, [`compact`], [`segment_jobs`] and [`snapshot_jobs`] for jobs.
 //! Must not: look into records, decide what is committed, or know the time.
@@ -22,6 +21,7 @@ mod leftovers;
 mod raft_read;
 mod read;
 mod recovery;
+mod recovery_report;
 mod retention;
 mod salvage;
 mod segment_jobs;
@@ -32,12 +32,6 @@ mod snapshots;
 pub(crate) mod tear;
 mod truncate;
 mod walk;
-mod write;
-
-#[cfg(test)]
-mod missing_file_tests;
-#[cfg(test)]
-mod tests;
 
 use std::sync::Arc;
 
@@ -45,7 +39,6 @@ use chronik_wire::types::Offset;
 
 use crate::Index;
 use crate::config::LogConfig;
-use crate::disk::Disk;
 use crate::error::LogError;
 use crate::segment::{Segment, SegmentInfo};
 use crate::state::{HardState, LogState};
@@ -54,7 +47,7 @@ use crate::tail::Tail;
 use crate::terms::TermTable;
 
 pub use kafka_read::{BatchAt, ReadResult};
-pub use recovery::RecoveryReport;
+pub use recovery_report::RecoveryReport;
 pub use salvage::Salvage;
 
 /// The log of one partition, which is its Raft log and its Kafka log at once.
@@ -75,27 +68,6 @@ pub struct PartitionLog {
 }
 
 impl PartitionLog {
-    /// Opens the log in directory `dir`, recovering what is there. Nothing is created before the first write.
-    ///
-    /// The log may be [dirty](Self::dirty) then: what it says was read, and a power cut may still take the vote in it
-    /// back.
-    ///
-    /// A torn tail that was never synced is cut. [`LogError::Corrupt`] if bytes that were synced are damaged
-    /// or missing: then the log must be fetched from the peers.
-    pub fn open(disk: Arc<dyn Disk>, dir: &str, config: Arc<LogConfig>) -> Result<PartitionLog, LogError> {
-        recovery::open(disk, dir, config, false)
-    }
-
-    /// Opens a log that is [registered](crate::ReplicaRegistry::add). As [`open`](Self::open), but a missing directory
-    /// or state file is [`LogError::Corrupt`].
-    pub fn open_existing(
-        disk: Arc<dyn Disk>,
-        dir: &str,
-        config: Arc<LogConfig>,
-    ) -> Result<PartitionLog, LogError> {
-        recovery::open(disk, dir, config, true)
-    }
-
     /// Removes the log and its directory, durably.
     pub fn destroy(self) -> Result<(), LogError> {
         drop(self.leftovers);
@@ -262,3 +234,8 @@ impl PartitionLog {
         self.state.ensure_created(&mut self.dir, self.config.fsync)
     }
 }
+
+#[cfg(test)]
+mod missing_file_tests;
+#[cfg(test)]
+mod tests;

@@ -22,10 +22,10 @@ use std::sync::Arc;
 use chronik_mutants::{Mutant, planted};
 use chronik_wire::types::Offset;
 
-use super::adopt::adopt;
 use super::compacted::Compacted;
 use super::dir::LogDir;
 use super::leftovers::Leftovers;
+use super::recovery_report::RecoveryReport;
 use super::segments::{FoundSegments, Segments};
 use super::small_state::SmallState;
 use super::snapshots::Snapshots;
@@ -49,23 +49,26 @@ use crate::tail::Tail;
 use crate::terms::TermTable;
 use crate::{Index, Term};
 
-/// What opening a log had to repair.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RecoveryReport {
-    /// Bytes of a torn tail, never synced, that were cut.
-    pub cut_bytes: u64,
-    /// Files of earlier states, removals that a crash had prevented, that were removed.
-    pub leftover_files: u32,
-    /// Closed segments that were not read, since an index file describes them.
-    pub unread_segments: u32,
-    /// Index files that were damaged or described something else: their segments were read.
-    pub refused_index_files: u32,
-}
+impl PartitionLog {
+    /// Opens the log in directory `dir`, recovering what is there. Nothing is created before the first write.
+    ///
+    /// The log may be [dirty](Self::dirty) then: what it says was read, and a power cut may still take the vote in it
+    /// back.
+    ///
+    /// A torn tail that was never synced is cut. [`LogError::Corrupt`] if bytes that were synced are damaged
+    /// or missing: then the log must be fetched from the peers.
+    pub fn open(disk: Arc<dyn Disk>, dir: &str, config: Arc<LogConfig>) -> Result<PartitionLog, LogError> {
+        recover(disk, dir, config, false)
+    }
 
-impl RecoveryReport {
-    /// Whether files were changed.
-    pub(super) fn has_repaired(&self) -> bool {
-        self.cut_bytes > 0 || self.leftover_files > 0
+    /// Opens a log that is [registered](crate::ReplicaRegistry::add). As [`open`](Self::open), but a missing directory
+    /// or state file is [`LogError::Corrupt`].
+    pub fn open_existing(
+        disk: Arc<dyn Disk>,
+        dir: &str,
+        config: Arc<LogConfig>,
+    ) -> Result<PartitionLog, LogError> {
+        recover(disk, dir, config, true)
     }
 }
 
@@ -78,7 +81,7 @@ struct Damage {
     may_be_torn: bool,
 }
 
-pub(super) fn open(
+fn recover(
     disk: Arc<dyn Disk>,
     dir: &str,
     config: Arc<LogConfig>,
@@ -589,7 +592,7 @@ impl Recovery {
             log.write_state(log.state.get())?;
         }
         if log.config.fsync && !is_new {
-            adopt(&mut log, self.doubtful_from)?;
+            log.adopt_recovered(self.doubtful_from)?;
         }
         Ok(log)
     }

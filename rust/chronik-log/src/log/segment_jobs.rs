@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use chronik_mutants::{Mutant, planted};
 
+use super::PartitionLog;
 use super::walk::EntryFiles;
-use super::{PartitionLog, snapshots};
+use crate::Index;
 use crate::compaction;
 use crate::entry::ENTRY_HEADER_BYTES;
 use crate::error::LogError;
@@ -15,138 +16,156 @@ use crate::limits::{ACTIVE_GROWTH_PARTS, ACTIVE_UNINDEXED_BYTES_MAX, RESTING_BYT
 use crate::segment::{Segment, SegmentHeader, SegmentId};
 use crate::segment_job::{SegmentDone, SegmentJob, SegmentReport, Work, temporary_name};
 
-/// What is to be done about a segment or the compacted prefix; see [`PartitionLog::begin_segment_job`].
-pub(super) fn begin(log: &PartitionLog) -> Option<SegmentJob> {
-    if log.dir.is_poisoned() {
-        return None;
-    }
-    let (all, closed) = (log.segments.all(), log.segments.closed());
-    let unindexed = closed[..rested_segments(log)].iter().position(|known| !known.index.is_stored());
-    let grown = || active_has_grown(log).then_some(closed.len());
-    let unread = || all.iter().position(|known| known.unread);
-    let work = if let Some(at) = unindexed.or_else(grown) {
-        Work::Index {
-            summary: summary_of(log, &all[at]),
-            points: all[at].index.all().unwrap_or_default().to_vec(),
-            unsynced: !log.config.fsync,
+impl PartitionLog {
+    /// What is to be done about a closed segment, the oldest first, or about the compacted prefix; `None` if there is
+    /// nothing. The log goes on meanwhile.
+    pub fn begin_segment_job(&self) -> Option<SegmentJob> {
+        if self.dir.is_poisoned() {
+            return None;
         }
-    } else if let Some(at) = unread() {
-        Work::Check { summary: summary_of(log, &all[at]), checked: None }
-    } else {
-        Work::CheckPrefix(Box::new(log.compacted.prefix()?.next_check()?))
-    };
-    Some(SegmentJob {
-        disk: Arc::clone(log.dir.disk()),
-        dir: log.dir().into(),
-        truncations: log.segments.truncations(),
-        is_of_active: unindexed.is_none() && matches!(work, Work::Index { .. }),
-        work,
-        state: None,
-        moved_bytes: 0,
-    })
-}
-
-/// Whether the active segment shall have an index file, or a newer one.
-fn active_has_grown(log: &PartitionLog) -> bool {
-    let Some(segment) = log.segments.active() else { return false };
-    let rests = segment.last_index() <= log.rest_behind;
-    let is_durable =
-        if log.config.fsync { log.last_index() <= log.state.get().synced_through } else { rests };
-    let grown = segment.size_bytes - segment.indexed_bytes;
-    let least = ACTIVE_UNINDEXED_BYTES_MAX.min(log.config.segment_bytes_bounded() / 8);
-    is_durable && grown > least && (rests || grown > segment.indexed_bytes / ACTIVE_GROWTH_PARTS)
-}
-
-/// How many closed segments may get an index file.
-fn rested_segments(log: &PartitionLog) -> usize {
-    let closed = log.segments.closed();
-    if log.config.fsync {
-        let synced_through = log.state.get().synced_through;
-        return closed.partition_point(|known| known.last_index() <= synced_through);
-    }
-    let mut resting_bytes = 0;
-    let rests = |known: &&Segment| {
-        resting_bytes += known.size_bytes;
-        known.last_index() > log.rest_behind && resting_bytes <= RESTING_BYTES_MAX
-    };
-    closed.len() - closed.iter().rev().take_while(rests).count()
-}
-
-fn summary_of(log: &PartitionLog, segment: &Segment) -> SegmentSummary {
-    SegmentSummary {
-        header: SegmentHeader {
-            first_index: segment.first_index,
-            base_offset: segment.base_offset,
-            previous_term: log.terms.term_at(segment.first_index.prev()),
-            generation: log.segments.generation(),
-        },
-        next_index: segment.next_index,
-        end_offset: segment.end_offset,
-        size_bytes: segment.size_bytes,
-        max_timestamp: segment.max_timestamp,
-        first_timestamp: segment.first_timestamp(),
-        last_entry_at: segment.last_entry_at,
-        last_entry: [0; ENTRY_HEADER_BYTES],
-        terms: if planted(Mutant::IndexFileForgetsTerms) {
-            Vec::new()
+        let (all, closed) = (self.segments.all(), self.segments.closed());
+        let unindexed = closed[..self.rested_segments()].iter().position(|known| !known.index.is_stored());
+        let grown = || self.active_has_grown().then_some(closed.len());
+        let unread = || all.iter().position(|known| known.unread);
+        let work = if let Some(at) = unindexed.or_else(grown) {
+            Work::Index {
+                summary: self.summary_of(&all[at]),
+                points: all[at].index.all().unwrap_or_default().to_vec(),
+                unsynced: !self.config.fsync,
+            }
+        } else if let Some(at) = unread() {
+            Work::Check { summary: self.summary_of(&all[at]), checked: None }
         } else {
-            log.terms.begun_between(segment.first_index, segment.next_index)
-        },
+            Work::CheckPrefix(Box::new(self.compacted.prefix()?.next_check()?))
+        };
+        Some(SegmentJob {
+            disk: Arc::clone(self.dir.disk()),
+            dir: self.dir().into(),
+            truncations: self.segments.truncations(),
+            is_of_active: unindexed.is_none() && matches!(work, Work::Index { .. }),
+            work,
+            state: None,
+            moved_bytes: 0,
+        })
     }
-}
 
-/// Whether [`begin`] may bring a job.
-pub(super) fn may_want(log: &PartitionLog) -> bool {
-    !log.segments.closed().is_empty()
-        || log.compacted.prefix().is_some()
-        || log.segments.all().last().is_some_and(|segment| segment.unread)
-        || active_has_grown(log)
-}
+    /// Whether the active segment shall have an index file, or a newer one.
+    fn active_has_grown(&self) -> bool {
+        let Some(segment) = self.segments.active() else { return false };
+        let rests = segment.last_index() <= self.rest_behind;
+        let is_durable =
+            if self.config.fsync { self.last_index() <= self.state.get().synced_through } else { rests };
+        let grown = segment.size_bytes - segment.indexed_bytes;
+        let least = ACTIVE_UNINDEXED_BYTES_MAX.min(self.config.segment_bytes_bounded() / 8);
+        is_durable && grown > least && (rests || grown > segment.indexed_bytes / ACTIVE_GROWTH_PARTS)
+    }
 
-/// Has a job read the file in which a read met damage; false if that is none of those that jobs read.
-pub(super) fn recheck(log: &mut PartitionLog, file: &str) -> bool {
-    // The disk names a missing file by its whole path.
-    let name = file.rsplit('/').next();
-    if let Some(id) = name.and_then(compaction::id_of_file) {
-        return log.compacted.set_unread(id, true);
-    }
-    let segments = &mut log.segments;
-    let at = (0..segments.all().len()).find(|at| name == Some(&segments.name(*at)));
-    at.map(|at| segments.set_unread(at, true)).is_some()
-}
-
-/// Takes note of what a job did.
-pub(super) fn finish(log: &mut PartitionLog, report: SegmentReport) -> Result<(), LogError> {
-    log.dir.check_writable()?;
-    if log.compacted.set_unread(report.id, report.result.is_err()) {
-        return report.result.map(drop);
-    }
-    if let Some(state) = report.state {
-        snapshots::adopt(log, state);
-    }
-    let SegmentId { generation, first_index } = report.id;
-    let temporary = temporary_name(generation, first_index);
-    let known = log.segments.all().binary_search_by_key(&first_index, |segment| segment.first_index);
-    let same = (generation, report.truncations) == (log.segments.generation(), log.segments.truncations());
-    let Some(at) = known.ok().filter(|_| same) else {
-        // The log went another way meanwhile.
-        return log.dir.remove_if_there(&temporary);
-    };
-    match report.result? {
-        SegmentDone::Indexed(file, indexed_bytes) => {
-            log.dir.rename(&temporary, &index_file::file_name(generation, first_index))?;
-            log.segments.note_indexed(at, indexed_bytes, file);
+    /// How many closed segments may get an index file.
+    fn rested_segments(&self) -> usize {
+        let closed = self.segments.closed();
+        if self.config.fsync {
+            let synced_through = self.state.get().synced_through;
+            return closed.partition_point(|known| known.last_index() <= synced_through);
         }
-        SegmentDone::Checked => log.segments.set_unread(at, false),
+        let mut resting_bytes = 0;
+        let rests = |known: &&Segment| {
+            resting_bytes += known.size_bytes;
+            known.last_index() > self.rest_behind && resting_bytes <= RESTING_BYTES_MAX
+        };
+        closed.len() - closed.iter().rev().take_while(rests).count()
     }
-    Ok(())
+
+    fn summary_of(&self, segment: &Segment) -> SegmentSummary {
+        SegmentSummary {
+            header: SegmentHeader {
+                first_index: segment.first_index,
+                base_offset: segment.base_offset,
+                previous_term: self.terms.term_at(segment.first_index.prev()),
+                generation: self.segments.generation(),
+            },
+            next_index: segment.next_index,
+            end_offset: segment.end_offset,
+            size_bytes: segment.size_bytes,
+            max_timestamp: segment.max_timestamp,
+            first_timestamp: segment.first_timestamp(),
+            last_entry_at: segment.last_entry_at,
+            last_entry: [0; ENTRY_HEADER_BYTES],
+            terms: if planted(Mutant::IndexFileForgetsTerms) {
+                Vec::new()
+            } else {
+                self.terms.begun_between(segment.first_index, segment.next_index)
+            },
+        }
+    }
+
+    /// Whether [`begin_segment_job`](Self::begin_segment_job) may bring one.
+    pub fn may_want_segment_job(&self) -> bool {
+        !self.segments.closed().is_empty()
+            || self.compacted.prefix().is_some()
+            || self.segments.all().last().is_some_and(|segment| segment.unread)
+            || self.active_has_grown()
+    }
+
+    /// A read met damage in `file`: if that is a segment or of the compacted prefix, a job shall read it. Whether it is
+    /// one.
+    pub fn recheck(&mut self, file: &str) -> bool {
+        // The disk names a missing file by its whole path.
+        let name = file.rsplit('/').next();
+        if let Some(id) = name.and_then(compaction::id_of_file) {
+            return self.compacted.set_unread(id, true);
+        }
+        let segments = &mut self.segments;
+        let at = (0..segments.all().len()).find(|at| name == Some(&segments.name(*at)));
+        at.map(|at| segments.set_unread(at, true)).is_some()
+    }
+
+    /// Takes note of what a job did. [`LogError::Corrupt`] if it found damage.
+    pub fn finish_segment_job(&mut self, report: SegmentReport) -> Result<(), LogError> {
+        self.dir.check_writable()?;
+        if self.compacted.set_unread(report.id, report.result.is_err()) {
+            return report.result.map(drop);
+        }
+        if let Some(state) = report.state {
+            self.on_snapshot_stored(state);
+        }
+        let SegmentId { generation, first_index } = report.id;
+        let temporary = temporary_name(generation, first_index);
+        let known = self.segments.all().binary_search_by_key(&first_index, |segment| segment.first_index);
+        let same =
+            (generation, report.truncations) == (self.segments.generation(), self.segments.truncations());
+        let Some(at) = known.ok().filter(|_| same) else {
+            // The log went another way meanwhile.
+            return self.dir.remove_if_there(&temporary);
+        };
+        match report.result? {
+            SegmentDone::Indexed(file, indexed_bytes) => {
+                self.dir.rename(&temporary, &index_file::file_name(generation, first_index))?;
+                self.segments.note_indexed(at, indexed_bytes, file);
+            }
+            SegmentDone::Checked => self.segments.set_unread(at, false),
+        }
+        Ok(())
+    }
+
+    /// Says that what lies behind `index` was written a moment ago; the caller moves it on as time passes. In a log
+    /// that does not sync, segments rest until then: an index file needs a segment that is on the disk, and to sync one
+    /// that was just written holds up whoever writes to the same file system.
+    pub fn rest_behind(&mut self, index: Index) {
+        self.rest_behind = index;
+    }
+
+    /// Removes all index files: the next opening reads everything.
+    pub fn remove_index_files(&mut self) -> Result<(), LogError> {
+        self.compacted.remove_index_files(&mut self.dir)?;
+        self.segments.remove_index_files(&mut self.dir)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::tests::{DIR, entries, filled, open};
     use super::*;
-    use crate::{Disk, Index, LogConfig, MemDisk, Offset, Term};
+    use crate::{Disk, LogConfig, MemDisk, Offset, Term};
 
     const LAST: u64 = 60;
 

@@ -2,65 +2,135 @@
 
 use std::sync::Arc;
 
-use super::{PartitionLog, retention, snapshots};
+use super::PartitionLog;
+use crate::Index;
 use crate::error::LogError;
+use crate::segment::Segment;
+use crate::snapshot::{Snapshot, SnapshotMark};
 use crate::snapshot_job::{SnapshotJob, SnapshotReport, SyncFirst};
 
-/// Whether [`begin`] brings a job.
-pub(super) fn wants(log: &PartitionLog) -> bool {
-    let is_done =
-        log.leftovers.is_empty() && log.snapshots.waiting().is_empty() && log.compacted.unsynced().is_none();
-    !is_done && !log.dir.is_poisoned()
-}
-
-/// See [`PartitionLog::begin_snapshot_job`].
-pub(super) fn begin(log: &mut PartitionLog) -> Option<SnapshotJob> {
-    if !wants(log) {
-        return None;
+impl PartitionLog {
+    /// The last index of the first closed segment, at or above `applied`, that has no snapshot yet.
+    ///
+    /// Ask after every append and stop applying there: the state as of that index exists only until the next
+    /// entry is applied. Missing one costs disk space, since its segment is dropped only with a later one.
+    pub fn wants_boundary_snapshot(&self, applied: Index) -> Option<Index> {
+        let closed = self.segments.closed();
+        let from = closed.partition_point(|segment| segment.last_index() < applied);
+        closed[from..].iter().map(Segment::last_index).find(|index| !self.snapshots.is_taken(*index))
     }
-    let (leftovers, log_is_open) = log.leftovers.take();
-    let prefix = log.compacted.unsynced();
-    let state = if leftovers.is_empty() && prefix.is_none() { None } else { log.state.hand_out() };
-    Some(SnapshotJob {
-        disk: Arc::clone(log.dir.disk()),
-        dir: log.dir().into(),
-        sync: state.map(|state| SyncFirst { state, prefix }),
-        leftovers,
-        log_is_open,
-        snapshots: log.snapshots.waiting().iter().cloned().collect(),
-        synced_prefix: None,
-        stored: Vec::new(),
-    })
-}
 
-/// Takes note of what a job did. What it did not do is left for the next.
-pub(super) fn finish(log: &mut PartitionLog, report: SnapshotReport) -> Result<(), LogError> {
-    let SnapshotReport { synced_prefix, leftovers, stored, result } = report;
-    log.dir.check_writable()?;
-    log.compacted.note_synced(synced_prefix);
-    log.leftovers.add(leftovers);
-    stored.into_iter().for_each(|mark| snapshots::adopt(log, mark));
-    match log.dir.poisoning_unless_passing(result) {
-        Ok(()) => retention::drop_segments(log).map(drop),
-        // What the next job removes may give a full disk the room that it lacked.
-        Err(error) if error.is_passing() && !log.dir.is_poisoned() && retention::drop_segments(log)? > 0 => {
-            Ok(())
+    /// Has [a job](Self::begin_snapshot_job) store the replica's state as of an index of this log. Older snapshots that
+    /// are neither at a boundary nor needed go then.
+    ///
+    /// # Panics
+    /// If the snapshot contradicts the log.
+    pub fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
+        self.dir.check_writable()?;
+        if self.snapshots.is_taken(snapshot.index) {
+            return Ok(());
         }
-        Err(error) => Err(error),
+        self.check_snapshot(snapshot)?;
+        self.ensure_created()?;
+        self.snapshots.add_waiting(snapshot.clone());
+        Ok(())
     }
-}
 
-/// Runs jobs until none is wanted.
-pub(super) fn run_all(log: &mut PartitionLog) -> Result<(), LogError> {
-    while let Some(mut job) = begin(log) {
-        let report = loop {
-            if let Some(report) = job.step() {
-                break report;
-            }
-        };
-        finish(log, report)?;
+    /// Whether [`begin_snapshot_job`](Self::begin_snapshot_job) brings one.
+    pub fn wants_snapshot_job(&self) -> bool {
+        let is_done = self.leftovers.is_empty()
+            && self.snapshots.waiting().is_empty()
+            && self.compacted.unsynced().is_none();
+        !is_done && !self.dir.is_poisoned()
     }
-    Ok(())
+
+    /// The job that removes the files of dropped segments and of a replaced prefix, and stores the snapshots that were
+    /// saved; `None` if there is nothing to do. One at a time; the log goes on meanwhile.
+    pub fn begin_snapshot_job(&mut self) -> Option<SnapshotJob> {
+        if !self.wants_snapshot_job() {
+            return None;
+        }
+        let (leftovers, log_is_open) = self.leftovers.take();
+        let prefix = self.compacted.unsynced();
+        let state = if leftovers.is_empty() && prefix.is_none() { None } else { self.state.hand_out() };
+        Some(SnapshotJob {
+            disk: Arc::clone(self.dir.disk()),
+            dir: self.dir().into(),
+            sync: state.map(|state| SyncFirst { state, prefix }),
+            leftovers,
+            log_is_open,
+            snapshots: self.snapshots.waiting().iter().cloned().collect(),
+            synced_prefix: None,
+            stored: Vec::new(),
+        })
+    }
+
+    /// Takes note of what a job did, and drops the segments that waited for its snapshots. After an error that
+    /// [passes](LogError::is_passing) the next job goes on; any other poisons the log.
+    pub fn finish_snapshot_job(&mut self, report: SnapshotReport) -> Result<(), LogError> {
+        let SnapshotReport { synced_prefix, leftovers, stored, result } = report;
+        self.dir.check_writable()?;
+        self.compacted.note_synced(synced_prefix);
+        self.leftovers.add(leftovers);
+        stored.into_iter().for_each(|mark| self.on_snapshot_stored(mark));
+        match self.dir.poisoning_unless_passing(result) {
+            Ok(()) => self.drop_segments_below_log_start().map(drop),
+            // What the next job removes may give a full disk the room that it lacked.
+            Err(error)
+                if error.is_passing()
+                    && !self.dir.is_poisoned()
+                    && self.drop_segments_below_log_start()? > 0 =>
+            {
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Runs these jobs at once, until none is wanted.
+    pub fn run_snapshot_jobs(&mut self) -> Result<(), LogError> {
+        while let Some(mut job) = self.begin_snapshot_job() {
+            let report = loop {
+                if let Some(report) = job.step() {
+                    break report;
+                }
+            };
+            self.finish_snapshot_job(report)?;
+        }
+        Ok(())
+    }
+
+    /// Takes note of a snapshot that a job has stored.
+    pub(super) fn on_snapshot_stored(&mut self, stored: SnapshotMark) {
+        let newest = self.snapshots.newest();
+        if self.snapshots.note_stored(stored) {
+            // Any other was looked at when it ceased to be the newest.
+            newest
+                .into_iter()
+                .chain([stored.index])
+                .for_each(|index| self.forget_snapshot_if_superseded(index));
+        }
+    }
+
+    /// Keeps the newest snapshot, the one before the first entry, and those at boundaries.
+    fn forget_snapshot_if_superseded(&mut self, index: Index) {
+        let before = self.first_index().prev();
+        if Some(index) != self.snapshots.newest() && index != before && !self.segments.is_boundary(index) {
+            self.leftovers.add([self.snapshots.forget(index)]);
+        }
+    }
+
+    fn check_snapshot(&self, snapshot: &Snapshot) -> Result<(), LogError> {
+        let Snapshot { index, term, next_offset, .. } = snapshot;
+        let (known_term, known_offset) = (self.term(*index)?, self.offset_after_index(*index)?);
+        assert!(
+            (known_term, known_offset) == (*term, *next_offset),
+            "snapshot at {index} of {} says term {term} and offset {next_offset}, the log {known_term} and {known_offset}",
+            self.dir()
+        );
+        assert!(snapshot.is_storable(), "snapshot at {index} of {} is too large", self.dir());
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -68,7 +138,7 @@ mod tests {
     use super::super::tests::{DIR, entries, filled, open, state_at};
     use super::*;
     use crate::limits::SNAPSHOTS_WAITING_MAX;
-    use crate::{Disk, Index, MemDisk, UnsyncedPolicy};
+    use crate::{Disk, MemDisk, UnsyncedPolicy};
 
     const LAST: u64 = 60;
 

@@ -1,6 +1,5 @@
 //! Snapshots of the replica's state, of which the log keeps those at segment boundaries.
 
-use super::PartitionLog;
 use super::dir::LogDir;
 use crate::Index;
 use crate::error::LogError;
@@ -41,14 +40,26 @@ impl Snapshots {
 
     /// Where the disk cannot keep up, the newest takes the place of the one before, whose segment then goes with the
     /// next.
-    fn add_waiting(&mut self, snapshot: Snapshot) {
+    pub(super) fn add_waiting(&mut self, snapshot: Snapshot) {
         self.waiting.truncate(SNAPSHOTS_WAITING_MAX - 1);
         self.waiting.push(snapshot);
     }
 
-    fn insert(&mut self, mark: SnapshotMark) {
+    /// Records that a job has stored this snapshot. Returns false if it was on the disk already.
+    pub(super) fn note_stored(&mut self, mark: SnapshotMark) -> bool {
+        self.waiting.retain(|snapshot| snapshot.index != mark.index);
+        if self.has(mark.index) {
+            return false;
+        }
         let at = self.marks.partition_point(|known| known.index < mark.index);
         self.marks.insert(at, mark);
+        true
+    }
+
+    /// Forgets the snapshot at `index` and returns the name of its file.
+    pub(super) fn forget(&mut self, index: Index) -> String {
+        self.marks.retain(|mark| mark.index != index);
+        snapshot::file_name(index)
     }
 
     /// Forgets those before the one at `index`; the names of their files.
@@ -77,45 +88,4 @@ pub(super) fn store(snapshot: &Snapshot, dir: &mut LogDir) -> Result<(), LogErro
     dir.poisoning_unless_passing(stored)?;
     dir.mark_synced();
     Ok(())
-}
-
-/// Has the next job store the replica's state as of an index of this log, which has none yet.
-pub(super) fn save(log: &mut PartitionLog, snapshot: &Snapshot) -> Result<(), LogError> {
-    check(log, snapshot)?;
-    log.ensure_created()?;
-    log.snapshots.add_waiting(snapshot.clone());
-    Ok(())
-}
-
-/// Takes note of a snapshot that a job has stored.
-pub(super) fn adopt(log: &mut PartitionLog, stored: SnapshotMark) {
-    log.snapshots.waiting.retain(|snapshot| snapshot.index != stored.index);
-    if log.snapshots.has(stored.index) {
-        return;
-    }
-    let newest = log.snapshots.newest();
-    log.snapshots.insert(stored);
-    // Any other was looked at when it ceased to be the newest.
-    newest.into_iter().chain([stored.index]).for_each(|index| forget_if_superseded(log, index));
-}
-
-fn check(log: &PartitionLog, snapshot: &Snapshot) -> Result<(), LogError> {
-    let Snapshot { index, term, next_offset, .. } = snapshot;
-    let (known_term, known_offset) = (log.term(*index)?, log.offset_after_index(*index)?);
-    assert!(
-        (known_term, known_offset) == (*term, *next_offset),
-        "snapshot at {index} of {} says term {term} and offset {next_offset}, the log {known_term} and {known_offset}",
-        log.dir()
-    );
-    assert!(snapshot.is_storable(), "snapshot at {index} of {} is too large", log.dir());
-    Ok(())
-}
-
-/// Keeps the newest snapshot, the one before the first entry, and those at boundaries.
-fn forget_if_superseded(log: &mut PartitionLog, index: Index) {
-    let before = log.first_index().prev();
-    if Some(index) != log.snapshots.newest() && index != before && !log.segments.is_boundary(index) {
-        log.snapshots.marks.retain(|mark| mark.index != index);
-        log.leftovers.add([snapshot::file_name(index)]);
-    }
 }

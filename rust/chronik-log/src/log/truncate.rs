@@ -11,31 +11,33 @@ use crate::Index;
 use crate::error::LogError;
 use crate::state::LogState;
 
-/// Removes the entries from `index` on. An error other than a full disk poisons the log.
-pub(super) fn truncate_from(log: &mut PartitionLog, index: Index) -> Result<(), LogError> {
-    let last = index.prev();
-    assert!(
-        index >= log.first_index() && last <= log.last_index(),
-        "no entry {index} to cut in {}",
-        log.dir()
-    );
-    let end_offset = log.offset_after_index(last)?;
-    log.segments.open_what_is_cut(index, &mut log.dir)?;
-    let lowered = log.state.lower_last_segment(last, &mut log.dir)?;
-    let known = log.state.get();
-    if lowered || known.synced_through > last || known.hard.commit > last {
-        let mut state = LogState { synced_through: known.synced_through.min(last), ..known };
-        state.hard.commit = state.hard.commit.min(last);
-        if log.config.fsync { log.write_state_durably(state)? } else { log.write_state(state)? }
+impl PartitionLog {
+    /// Removes the entries from `index` on. An error other than a full disk poisons the log.
+    pub(super) fn truncate_from(&mut self, index: Index) -> Result<(), LogError> {
+        let last = index.prev();
+        assert!(
+            index >= self.first_index() && last <= self.last_index(),
+            "no entry {index} to cut in {}",
+            self.dir()
+        );
+        let end_offset = self.offset_after_index(last)?;
+        self.segments.open_what_is_cut(index, &mut self.dir)?;
+        let lowered = self.state.lower_last_segment(last, &mut self.dir)?;
+        let known = self.state.get();
+        if lowered || known.synced_through > last || known.hard.commit > last {
+            let mut state = LogState { synced_through: known.synced_through.min(last), ..known };
+            state.hard.commit = state.hard.commit.min(last);
+            if self.config.fsync { self.write_state_durably(state)? } else { self.write_state(state)? }
+        }
+        self.segments.cut_from(index, end_offset, &mut self.dir, &self.config)?;
+        if !planted(Mutant::CacheNotTruncated) {
+            self.tail.truncate_from(index);
+        }
+        if !planted(Mutant::TermsNotTruncated) {
+            self.terms.truncate_from(index);
+        }
+        Ok(())
     }
-    log.segments.cut_from(index, end_offset, &mut log.dir, &log.config)?;
-    if !planted(Mutant::CacheNotTruncated) {
-        log.tail.truncate_from(index);
-    }
-    if !planted(Mutant::TermsNotTruncated) {
-        log.terms.truncate_from(index);
-    }
-    Ok(())
 }
 
 #[cfg(test)]
