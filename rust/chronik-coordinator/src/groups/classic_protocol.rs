@@ -13,7 +13,7 @@ use chronik_wire::messages::{
     SyncGroupRequest,
 };
 
-use super::classic::{self, JoinRequest, join_error, sync_error};
+use super::classic::{JoinRequest, join_error, sync_error};
 use super::classics::{Classics, group_exists};
 use super::consumer::classic_member;
 use super::context::Context;
@@ -45,7 +45,7 @@ pub(crate) fn join(
     // A streams group without members makes room.
     let former = ctx.state.streams(&name).map(|streams| streams.tombstones(&name)).unwrap_or_default();
     former.into_iter().for_each(|record| ctx.write(record.into()));
-    classics.step(ctx, &name, |group, ctx| classic::join(group, ctx, request));
+    classics.step(ctx, &name, |group, ctx| group.join(ctx, request));
 }
 
 fn check_join(
@@ -120,7 +120,7 @@ pub(crate) fn sync(
         let synced = classic_member::sync(ctx, &name, &request);
         ctx.reply(request_id, synced.map_or_else(sync_error, GroupReply::Sync));
     } else if classics.get(&name).is_some() {
-        classics.step(ctx, &name, |group, ctx| classic::sync(group, ctx, request_id, request));
+        classics.step(ctx, &name, |group, ctx| group.sync(ctx, request_id, request));
     } else {
         ctx.reply(request_id, sync_error(ErrorCode::UNKNOWN_MEMBER_ID));
     }
@@ -136,7 +136,7 @@ pub(crate) fn heartbeat(
     let result = if ctx.state.consumer(&name).is_some() {
         classic_member::heartbeat(ctx, &name, request)
     } else if let Some(group) = classics.get(&name) {
-        classic::heartbeat(group, ctx, request)
+        group.heartbeat(ctx, request)
     } else {
         Err(ErrorCode::UNKNOWN_MEMBER_ID)
     };
@@ -161,7 +161,7 @@ pub(crate) fn leave(
     if ctx.state.consumer(&name).is_some() {
         results = classic_member::leave(ctx, classics, &name, &leaving);
     } else if classics.get(&name).is_some() {
-        classics.step(ctx, &name, |group, ctx| results = classic::leave(group, ctx, &leaving));
+        classics.step(ctx, &name, |group, ctx| results = group.leave(ctx, &leaving));
     }
     leave_response(leaving, &results, batched)
 }

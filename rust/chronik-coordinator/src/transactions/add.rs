@@ -23,83 +23,88 @@ const FENCED_SINCE: i16 = 2;
 /// The first version of AddPartitionsToTxn that leaders of partitions send, for producers of transaction version 2.
 const BROKERS_SINCE: i16 = 4;
 
-pub(super) fn add_partitions(
-    machine: &mut Transactions,
-    request_id: RequestId,
-    request: &AddPartitionsToTxnTransaction,
-    version: i16,
-    inputs: Inputs,
-) -> TransactionOutput {
-    let transaction_version = if version >= BROKERS_SINCE { EPOCH_RAISING_VERSION } else { 0 };
-    let producer = (request.producer_id, request.producer_epoch);
-    let added = add(
-        machine,
-        &request.transactional_id,
-        producer,
-        requested(request),
-        version,
-        transaction_version,
-        inputs,
-    );
-    let (code, output) = match added {
-        Ok(output) => (ErrorCode::NONE, output),
-        Err(code) => (code, Output::default()),
-    };
-    let reply = TransactionReply::AddPartitions(partitions_answered(request, |_, _| code));
-    output.and(Output::reply(request_id, reply))
-}
+impl Transactions {
+    pub(super) fn add_partitions(
+        &mut self,
+        request_id: RequestId,
+        request: &AddPartitionsToTxnTransaction,
+        version: i16,
+        inputs: Inputs,
+    ) -> TransactionOutput {
+        let transaction_version = if version >= BROKERS_SINCE { EPOCH_RAISING_VERSION } else { 0 };
+        let producer = (request.producer_id, request.producer_epoch);
+        let added = self.add(
+            &request.transactional_id,
+            producer,
+            requested(request),
+            version,
+            transaction_version,
+            inputs,
+        );
+        let (code, output) = match added {
+            Ok(output) => (ErrorCode::NONE, output),
+            Err(code) => (code, Output::default()),
+        };
+        let reply = TransactionReply::AddPartitions(partitions_answered(request, |_, _| code));
+        output.and(Output::reply(request_id, reply))
+    }
 
-/// Says of each partition whether the open transaction reaches it.
-pub(super) fn verify_partitions(
-    state: &TransactionsState,
-    request: &AddPartitionsToTxnTransaction,
-    version: i16,
-) -> TransactionReply {
-    let producer = (request.producer_id, request.producer_epoch);
-    let present = open_to(state, &request.transactional_id, producer, version);
-    TransactionReply::AddPartitions(partitions_answered(request, |topic, partition| match present {
-        Err(code) => code,
-        Ok((_, present)) if present.partitions.contains(&(Arc::from(topic), partition)) => ErrorCode::NONE,
-        Ok(_) => ErrorCode::TRANSACTION_ABORTABLE,
-    }))
-}
+    pub(super) fn add_offsets(
+        &mut self,
+        request_id: RequestId,
+        request: &AddOffsetsToTxnRequest,
+        version: i16,
+        offsets_partition: PartitionIndex,
+        inputs: Inputs,
+    ) -> TransactionOutput {
+        let producer = (request.producer_id, request.producer_epoch);
+        let partitions = Partitions::from([(Arc::from(OFFSETS_TOPIC), offsets_partition)]);
+        match self.add(&request.transactional_id, producer, partitions, version, 0, inputs) {
+            Ok(output) => output.and(Output::reply(request_id, offsets_answered(ErrorCode::NONE))),
+            Err(code) => Output::reply(request_id, offsets_answered(code)),
+        }
+    }
 
-pub(super) fn add_offsets(
-    machine: &mut Transactions,
-    request_id: RequestId,
-    request: &AddOffsetsToTxnRequest,
-    version: i16,
-    offsets_partition: PartitionIndex,
-    inputs: Inputs,
-) -> TransactionOutput {
-    let producer = (request.producer_id, request.producer_epoch);
-    let partitions = Partitions::from([(Arc::from(OFFSETS_TOPIC), offsets_partition)]);
-    match add(machine, &request.transactional_id, producer, partitions, version, 0, inputs) {
-        Ok(output) => output.and(Output::reply(request_id, offsets_answered(ErrorCode::NONE))),
-        Err(code) => Output::reply(request_id, offsets_answered(code)),
+    fn add(
+        &mut self,
+        transactional_id: &str,
+        producer: (i64, i16),
+        partitions: Partitions,
+        version: i16,
+        transaction_version: i16,
+        inputs: Inputs,
+    ) -> Result<TransactionOutput, ErrorCode> {
+        let (id, present) = open_to(self.state(), transactional_id, producer, version)?;
+        let open = present.status == TransactionStatus::Ongoing;
+        if open && partitions.is_subset(&present.partitions) {
+            return Ok(Output::default());
+        }
+        let next = present.with_partitions(partitions, transaction_version, inputs.wall_ms);
+        let id = id.clone();
+        if !fits(&next.partitions) || !self.admits(&id, &next.partitions) {
+            return Err(ErrorCode::POLICY_VIOLATION);
+        }
+        Ok(self.put(&id, next, inputs))
     }
 }
 
-fn add(
-    machine: &mut Transactions,
-    transactional_id: &str,
-    producer: (i64, i16),
-    partitions: Partitions,
-    version: i16,
-    transaction_version: i16,
-    inputs: Inputs,
-) -> Result<TransactionOutput, ErrorCode> {
-    let (id, present) = open_to(machine.state(), transactional_id, producer, version)?;
-    let open = present.status == TransactionStatus::Ongoing;
-    if open && partitions.is_subset(&present.partitions) {
-        return Ok(Output::default());
+impl TransactionsState {
+    /// Says of each partition whether the open transaction reaches it.
+    pub(super) fn verify_partitions(
+        &self,
+        request: &AddPartitionsToTxnTransaction,
+        version: i16,
+    ) -> TransactionReply {
+        let producer = (request.producer_id, request.producer_epoch);
+        let present = open_to(self, &request.transactional_id, producer, version);
+        TransactionReply::AddPartitions(partitions_answered(request, |topic, partition| match present {
+            Err(code) => code,
+            Ok((_, present)) if present.partitions.contains(&(Arc::from(topic), partition)) => {
+                ErrorCode::NONE
+            }
+            Ok(_) => ErrorCode::TRANSACTION_ABORTABLE,
+        }))
     }
-    let next = present.with_partitions(partitions, transaction_version, inputs.wall_ms);
-    let id = id.clone();
-    if !fits(&next.partitions) || !machine.admits(&id, &next.partitions) {
-        return Err(ErrorCode::POLICY_VIOLATION);
-    }
-    Ok(machine.put(&id, next, inputs))
 }
 
 /// The transactional id, if this producer may write under it now.

@@ -17,10 +17,10 @@ use std::sync::Arc;
 
 use chronik_mutants::{Mutant, planted};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use chronik_wire::messages::end_txn::EndTxnRequest;
 
 use super::machine::{TransactionOutput, Transactions, is_fresh};
-use super::request::{TransactionReply, end_refused, fenced};
+use super::request::{TransactionReply, end_refused, ended, fenced};
 use super::transaction::{EPOCH_RAISING_VERSION, LAST_EPOCH, NO_PRODUCER_ID, Transaction, TransactionStatus};
 use crate::coordinator::{Inputs, Output, RequestId};
 
@@ -37,62 +37,60 @@ enum Verdict {
     Ended,
 }
 
-pub(super) fn end_txn(
-    machine: &mut Transactions,
-    request_id: RequestId,
-    request: &EndTxnRequest,
-    version: i16,
-    fresh: Option<i64>,
-    inputs: Inputs,
-) -> TransactionOutput {
-    if request.transactional_id.is_empty() {
-        return Output::reply(request_id, end_refused(ErrorCode::INVALID_REQUEST));
-    }
-    let Some((id, present)) = machine.state().entry(&request.transactional_id) else {
-        return Output::reply(request_id, end_refused(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
-    };
-    let (id, present) = (id.clone(), present.clone());
-    let raising = version >= EPOCH_RAISED_SINCE;
-    let verdict = if raising { judge_raising(&present, request) } else { judge(&present, request, version) };
-    let fresh = fresh.filter(|id| is_fresh(*id));
-    match verdict {
-        Err(code) => Output::reply(request_id, end_refused(code)),
-        Ok(Verdict::Ended) if raising && present.producer_epoch > LAST_EPOCH => {
-            ended_anew(machine, request_id, &id, &present, fresh, inputs)
+impl Transactions {
+    pub(super) fn end_txn(
+        &mut self,
+        request_id: RequestId,
+        request: &EndTxnRequest,
+        version: i16,
+        fresh: Option<i64>,
+        inputs: Inputs,
+    ) -> TransactionOutput {
+        if request.transactional_id.is_empty() {
+            return Output::reply(request_id, end_refused(ErrorCode::INVALID_REQUEST));
         }
-        Ok(Verdict::Ended) => Output::reply(request_id, ended(&present)),
-        Ok(Verdict::Decide) => {
-            let next_id = match fresh {
-                _ if !raising || !present.is_exhausted() => NO_PRODUCER_ID,
-                Some(fresh) => fresh,
-                None => return Output::reply(request_id, TransactionReply::ProducerIdNeeded),
-            };
-            let transaction_version = if raising { EPOCH_RAISING_VERSION } else { 0 };
-            let decided = present.decided(request.committed, transaction_version, next_id, inputs.wall_ms);
-            machine.decide(&id, decided, Some(request_id), inputs)
+        let Some((id, present)) = self.state().entry(&request.transactional_id) else {
+            return Output::reply(request_id, end_refused(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
+        };
+        let (id, present) = (id.clone(), present.clone());
+        let raising = version >= EPOCH_RAISED_SINCE;
+        let verdict =
+            if raising { judge_raising(&present, request) } else { judge(&present, request, version) };
+        let fresh = fresh.filter(|id| is_fresh(*id));
+        match verdict {
+            Err(code) => Output::reply(request_id, end_refused(code)),
+            Ok(Verdict::Ended) if raising && present.producer_epoch > LAST_EPOCH => {
+                self.ended_anew(request_id, &id, &present, fresh, inputs)
+            }
+            Ok(Verdict::Ended) => Output::reply(request_id, ended(&present)),
+            Ok(Verdict::Decide) => {
+                let next_id = match fresh {
+                    _ if !raising || !present.is_exhausted() => NO_PRODUCER_ID,
+                    Some(fresh) => fresh,
+                    None => return Output::reply(request_id, TransactionReply::ProducerIdNeeded),
+                };
+                let transaction_version = if raising { EPOCH_RAISING_VERSION } else { 0 };
+                let decided =
+                    present.decided(request.committed, transaction_version, next_id, inputs.wall_ms);
+                self.decide(&id, decided, Some(request_id), inputs)
+            }
         }
     }
-}
 
-/// The coordinator itself has aborted, and has used the last epoch to do so. The producer goes on under a new id.
-fn ended_anew(
-    machine: &mut Transactions,
-    request_id: RequestId,
-    id: &Arc<str>,
-    present: &Transaction,
-    fresh: Option<i64>,
-    inputs: Inputs,
-) -> TransactionOutput {
-    let Some(fresh) = fresh else { return Output::reply(request_id, TransactionReply::ProducerIdNeeded) };
-    let next = present.completed_under(fresh, inputs.wall_ms);
-    let reply = ended(&next);
-    machine.put(id, next, inputs).and(Output::reply(request_id, reply))
-}
-
-/// The answer to an EndTxn that has been carried out.
-pub(super) fn ended(transaction: &Transaction) -> TransactionReply {
-    let (producer_id, producer_epoch) = transaction.producer();
-    TransactionReply::EndTxn(EndTxnResponse { producer_id, producer_epoch, ..Default::default() })
+    /// The coordinator itself has aborted, and has used the last epoch to do so. The producer goes on under a new id.
+    fn ended_anew(
+        &mut self,
+        request_id: RequestId,
+        id: &Arc<str>,
+        present: &Transaction,
+        fresh: Option<i64>,
+        inputs: Inputs,
+    ) -> TransactionOutput {
+        let Some(fresh) = fresh else { return Output::reply(request_id, TransactionReply::ProducerIdNeeded) };
+        let next = present.completed_under(fresh, inputs.wall_ms);
+        let reply = ended(&next);
+        self.put(id, next, inputs).and(Output::reply(request_id, reply))
+    }
 }
 
 /// Up to version 4.

@@ -37,39 +37,82 @@ impl From<Refusal> for TransactionReply {
     }
 }
 
-pub(super) fn init_producer_id(
-    machine: &mut Transactions,
-    request_id: RequestId,
-    request: InitProducerIdRequest,
-    version: i16,
-    fresh: Option<i64>,
-    inputs: Inputs,
-) -> TransactionOutput {
-    let claim = match checked(machine.config(), &request) {
-        Ok(claim) => claim,
-        Err(code) => return Output::reply(request_id, init_refused(code)),
-    };
-    let name = request.transactional_id.unwrap_or_default();
-    let fresh = fresh.filter(|id| is_fresh(*id)).ok_or(Refusal::ProducerIdNeeded);
-    let timeout_ms = request.transaction_timeout_ms;
-    let Some((id, present)) = machine.state().entry(&name) else {
-        return first_day(machine, request_id, Arc::from(name), fresh, timeout_ms, inputs);
-    };
-    let (id, present) = (id.clone(), present.clone());
-    let next = match claim {
-        _ if present.status.is_prepared() => Err(Refusal::Code(ErrorCode::CONCURRENT_TRANSACTIONS)),
-        _ if present.status == TransactionStatus::Ongoing => {
-            return abort_first(machine, request_id, &id, &present, claim, version, inputs);
+impl Transactions {
+    pub(super) fn init_producer_id(
+        &mut self,
+        request_id: RequestId,
+        request: InitProducerIdRequest,
+        version: i16,
+        fresh: Option<i64>,
+        inputs: Inputs,
+    ) -> TransactionOutput {
+        let claim = match checked(self.config(), &request) {
+            Ok(claim) => claim,
+            Err(code) => return Output::reply(request_id, init_refused(code)),
+        };
+        let name = request.transactional_id.unwrap_or_default();
+        let fresh = fresh.filter(|id| is_fresh(*id)).ok_or(Refusal::ProducerIdNeeded);
+        let timeout_ms = request.transaction_timeout_ms;
+        let Some((id, present)) = self.state().entry(&name) else {
+            return self.first_day(request_id, Arc::from(name), fresh, timeout_ms, inputs);
+        };
+        let (id, present) = (id.clone(), present.clone());
+        let next = match claim {
+            _ if present.status.is_prepared() => Err(Refusal::Code(ErrorCode::CONCURRENT_TRANSACTIONS)),
+            _ if present.status == TransactionStatus::Ongoing => {
+                return self.abort_first(request_id, &id, &present, claim, version, inputs);
+            }
+            None => taken_over(&present, fresh, timeout_ms, inputs),
+            Some(claim) => continued(&present, claim, fresh, timeout_ms, version, inputs),
+        };
+        match next {
+            Ok(next) => {
+                let reply = initialised(&next);
+                self.put(&id, next, inputs).and(Output::reply(request_id, reply))
+            }
+            Err(refusal) => Output::reply(request_id, refusal.into()),
         }
-        None => taken_over(&present, fresh, timeout_ms, inputs),
-        Some(claim) => continued(&present, claim, fresh, timeout_ms, version, inputs),
-    };
-    match next {
-        Ok(next) => {
-            let reply = initialised(&next);
-            machine.put(&id, next, inputs).and(Output::reply(request_id, reply))
+    }
+
+    /// A transactional id nobody knows, or one that has expired: whatever the producer claims, it gets a new producer
+    /// id.
+    fn first_day(
+        &mut self,
+        request_id: RequestId,
+        id: Arc<str>,
+        fresh: Result<i64, Refusal>,
+        timeout_ms: i32,
+        inputs: Inputs,
+    ) -> TransactionOutput {
+        if self.state().len() >= limits::TRANSACTIONAL_IDS_MAX || !self.admits(&id, &Partitions::new()) {
+            return Output::reply(request_id, init_refused(ErrorCode::POLICY_VIOLATION));
         }
-        Err(refusal) => Output::reply(request_id, refusal.into()),
+        match fresh {
+            Ok(producer_id) => {
+                let next = Transaction::new(producer_id, timeout_ms, inputs.wall_ms);
+                let reply = initialised(&next);
+                self.put(&id, next, inputs).and(Output::reply(request_id, reply))
+            }
+            Err(refusal) => Output::reply(request_id, refusal.into()),
+        }
+    }
+
+    /// Aborts the open transaction. A producer that claims to be an older one than the present is fenced instead: Kafka
+    /// would let it abort the transaction of its successor before it told it so.
+    fn abort_first(
+        &mut self,
+        request_id: RequestId,
+        id: &Arc<str>,
+        present: &Transaction,
+        claim: Option<Claim>,
+        version: i16,
+        inputs: Inputs,
+    ) -> TransactionOutput {
+        if claim.is_some_and(|claim| claim != present.producer()) {
+            return Output::reply(request_id, init_refused(fenced(version, FENCED_SINCE)));
+        }
+        let aborted = self.decide(id, present.fenced(inputs.wall_ms), None, inputs);
+        aborted.and(Output::reply(request_id, init_refused(ErrorCode::CONCURRENT_TRANSACTIONS)))
     }
 }
 
@@ -88,47 +131,6 @@ fn checked(config: &TransactionsConfig, request: &InitProducerIdRequest) -> Resu
         return Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT);
     }
     Ok(claim)
-}
-
-/// A transactional id nobody knows, or one that has expired: whatever the producer claims, it gets a new producer
-/// id.
-fn first_day(
-    machine: &mut Transactions,
-    request_id: RequestId,
-    id: Arc<str>,
-    fresh: Result<i64, Refusal>,
-    timeout_ms: i32,
-    inputs: Inputs,
-) -> TransactionOutput {
-    if machine.state().len() >= limits::TRANSACTIONAL_IDS_MAX || !machine.admits(&id, &Partitions::new()) {
-        return Output::reply(request_id, init_refused(ErrorCode::POLICY_VIOLATION));
-    }
-    match fresh {
-        Ok(producer_id) => {
-            let next = Transaction::new(producer_id, timeout_ms, inputs.wall_ms);
-            let reply = initialised(&next);
-            machine.put(&id, next, inputs).and(Output::reply(request_id, reply))
-        }
-        Err(refusal) => Output::reply(request_id, refusal.into()),
-    }
-}
-
-/// Aborts the open transaction. A producer that claims to be an older one than the present is fenced instead: Kafka
-/// would let it abort the transaction of its successor before it told it so.
-fn abort_first(
-    machine: &mut Transactions,
-    request_id: RequestId,
-    id: &Arc<str>,
-    present: &Transaction,
-    claim: Option<Claim>,
-    version: i16,
-    inputs: Inputs,
-) -> TransactionOutput {
-    if claim.is_some_and(|claim| claim != present.producer()) {
-        return Output::reply(request_id, init_refused(fenced(version, FENCED_SINCE)));
-    }
-    let aborted = machine.decide(id, present.fenced(inputs.wall_ms), None, inputs);
-    aborted.and(Output::reply(request_id, init_refused(ErrorCode::CONCURRENT_TRANSACTIONS)))
 }
 
 /// Another producer begins.

@@ -17,12 +17,11 @@ use chronik_wire::types::PartitionIndex;
 
 use super::agenda::Agenda;
 use super::config::TransactionsConfig;
-use super::end::ended;
 use super::markers::Markers;
-use super::request::{TransactionReply, TransactionRequest, end_refused};
+use super::request::{TransactionReply, TransactionRequest, end_refused, ended};
 use super::state::{TransactionsState, stored_bytes};
 use super::transaction::{NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
-use super::{add, end, init, limits, query, record};
+use super::{limits, query, record};
 use crate::capacity::{Growth, StateFull};
 use crate::coordinator::{
     Coordinator, CoordinatorBatch, CoordinatorRecord, Inputs, MarkerOrder, OpenTransaction, Output, RequestId,
@@ -207,19 +206,19 @@ impl Coordinator for Transactions {
     ) -> TransactionOutput {
         match request {
             TransactionRequest::InitProducerId { request, version, fresh_producer_id } => {
-                init::init_producer_id(self, request_id, request, version, fresh_producer_id, inputs)
+                self.init_producer_id(request_id, request, version, fresh_producer_id, inputs)
             }
             TransactionRequest::AddPartitions { transaction, version } if transaction.verify_only => {
-                Output::reply(request_id, add::verify_partitions(&self.state, &transaction, version))
+                Output::reply(request_id, self.state.verify_partitions(&transaction, version))
             }
             TransactionRequest::AddPartitions { transaction, version } => {
-                add::add_partitions(self, request_id, &transaction, version, inputs)
+                self.add_partitions(request_id, &transaction, version, inputs)
             }
             TransactionRequest::AddOffsets { request, version, offsets_partition } => {
-                add::add_offsets(self, request_id, &request, version, offsets_partition, inputs)
+                self.add_offsets(request_id, &request, version, offsets_partition, inputs)
             }
             TransactionRequest::EndTxn { request, version, fresh_producer_id } => {
-                end::end_txn(self, request_id, &request, version, fresh_producer_id, inputs)
+                self.end_txn(request_id, &request, version, fresh_producer_id, inputs)
             }
             TransactionRequest::Describe { transactional_id } => {
                 Output::reply(request_id, query::describe(&self.state, transactional_id))

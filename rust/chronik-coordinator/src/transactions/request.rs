@@ -15,7 +15,7 @@ use chronik_wire::messages::init_producer_id::{InitProducerIdRequest, InitProduc
 use chronik_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 use chronik_wire::types::PartitionIndex;
 
-use super::transaction::{NO_EPOCH, NO_PRODUCER_ID};
+use super::transaction::{NO_EPOCH, NO_PRODUCER_ID, Transaction};
 
 /// A request to the coordinator of one partition of `__transaction_state`.
 #[derive(Debug, Clone, PartialEq)]
@@ -181,4 +181,10 @@ pub(crate) fn partitions_answered(
 /// [`ErrorCode::PRODUCER_FENCED`].
 pub(crate) fn fenced(version: i16, since: i16) -> ErrorCode {
     if version < since { ErrorCode::INVALID_PRODUCER_EPOCH } else { ErrorCode::PRODUCER_FENCED }
+}
+
+/// The answer to an EndTxn that has been carried out.
+pub(super) fn ended(transaction: &Transaction) -> TransactionReply {
+    let (producer_id, producer_epoch) = transaction.producer();
+    TransactionReply::EndTxn(EndTxnResponse { producer_id, producer_epoch, ..Default::default() })
 }

@@ -73,226 +73,228 @@ impl JoinRequest {
     }
 }
 
-/// Somebody joins, for the first time or again.
-pub(crate) fn join(group: &mut ClassicGroup, ctx: &mut Context<'_>, request: JoinRequest) {
-    if !has_room_for(group, ctx, &request.member_id) || !has_room_for_metadata(group, &request) {
-        ctx.reply(request.request_id, join_error("", ErrorCode::GROUP_MAX_SIZE_REACHED));
-        return;
-    }
-    if !supports_protocols(group, &request) {
-        let error = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;
-        ctx.reply(request.request_id, join_error(&request.member_id, error));
-        return;
-    }
-    if request.member_id.is_empty() {
-        join_new(group, ctx, request);
-    } else {
-        join_known(group, ctx, request);
-    }
-}
-
-fn has_room_for(group: &ClassicGroup, ctx: &Context<'_>, member_id: &str) -> bool {
-    let members_max = ctx.config.classic.members_max;
-    let known = group.members.all().get(member_id);
-    match group.state {
-        ClassicState::Empty => members_max > 0 && pending_has_room(group, ctx, member_id),
-        // Who is first to join the next generation is in; others may have to stay outside.
-        ClassicState::PreparingRebalance => {
-            known.is_some_and(|member| member.join.is_some())
-                || group.members.joined().count() < members_max && pending_has_room(group, ctx, member_id)
+impl ClassicGroup {
+    /// Somebody joins, for the first time or again.
+    pub(crate) fn join(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
+        if !self.has_room_for(ctx, &request.member_id) || !self.has_room_for_metadata(&request) {
+            ctx.reply(request.request_id, join_error("", ErrorCode::GROUP_MAX_SIZE_REACHED));
+            return;
         }
-        ClassicState::CompletingRebalance | ClassicState::Stable => {
-            known.is_some()
-                || group.members.all().len() < members_max && pending_has_room(group, ctx, member_id)
-        }
-    }
-}
-
-fn has_room_for_metadata(group: &ClassicGroup, request: &JoinRequest) -> bool {
-    let bytes = |protocols: &[(String, Bytes)]| -> usize {
-        protocols.iter().map(|(name, metadata)| name.len() + metadata.len()).sum()
-    };
-    let others = group.members.all().iter().filter(|(id, _)| ***id != *request.member_id);
-    let others: usize = others.map(|(_, member)| bytes(&member.protocols)).sum();
-    others + bytes(&request.protocols) <= limits::GROUP_METADATA_BYTES_MAX
-}
-
-/// Ids that were given out are bounded like members, whether or not anybody comes back with them.
-fn pending_has_room(group: &ClassicGroup, ctx: &Context<'_>, member_id: &str) -> bool {
-    !member_id.is_empty() || group.pending.len() < ctx.config.classic.members_max
-}
-
-fn supports_protocols(group: &ClassicGroup, request: &JoinRequest) -> bool {
-    if group.state == ClassicState::Empty {
-        return !request.protocol_type.is_empty() && !request.protocols.is_empty();
-    }
-    group.protocol_type.as_ref() == Some(&request.protocol_type)
-        && request.protocols.iter().any(|(name, _)| group.members.all_support(name))
-}
-
-fn join_new(group: &mut ClassicGroup, ctx: &mut Context<'_>, request: JoinRequest) {
-    let id = request.new_member_id(ctx);
-    let present = request.instance_id.as_ref().and_then(|instance| group.members.static_member(instance));
-    if let Some(present) = present.cloned() {
-        replace_static_member(group, ctx, &present, id.into(), request);
-    } else if request.must_return() {
-        let timeout_ms = i64::from(request.session_timeout_ms);
-        ctx.reply(request.request_id, join_error(&id, ErrorCode::MEMBER_ID_REQUIRED));
-        let id: Arc<str> = id.into();
-        group.pending.insert(id.clone());
-        ctx.set_timer(&group.name, Timer::PendingMember(id), timeout_ms);
-    } else {
-        add_member(group, ctx, id.into(), request);
-    }
-}
-
-fn join_known(group: &mut ClassicGroup, ctx: &mut Context<'_>, request: JoinRequest) {
-    if let Some(id) = group.pending.take(request.member_id.as_str()) {
-        ctx.timers.cancel(&group.name, Timer::PendingMember(id.clone()));
-        add_member(group, ctx, id, request);
-        return;
-    }
-    if let Err(error) = group.members.check(&request.member_id, request.instance_id.as_deref()) {
-        ctx.reply(request.request_id, join_error(&request.member_id, error));
-        return;
-    }
-    let Some((id, member)) = group.members.all().get_key_value(request.member_id.as_str()) else { return };
-    let id = id.clone();
-    let unchanged = member.protocols == request.protocols;
-    match group.state {
-        ClassicState::PreparingRebalance => update_member(group, ctx, &id, request),
-        // It missed the answer: here it is again.
-        ClassicState::CompletingRebalance if unchanged => answer_join(group, ctx, &id, request.request_id),
-        ClassicState::Stable if unchanged && !group.members.is_leader(&id) => {
-            answer_join(group, ctx, &id, request.request_id);
-        }
-        ClassicState::CompletingRebalance | ClassicState::Stable => {
-            update_member(group, ctx, &id, request);
-        }
-        ClassicState::Empty => {
-            let error = ErrorCode::UNKNOWN_MEMBER_ID;
+        if !self.supports_protocols(&request) {
+            let error = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;
             ctx.reply(request.request_id, join_error(&request.member_id, error));
+            return;
+        }
+        if request.member_id.is_empty() {
+            self.join_new(ctx, request);
+        } else {
+            self.join_known(ctx, request);
         }
     }
-}
 
-fn add_member(group: &mut ClassicGroup, ctx: &mut Context<'_>, id: Arc<str>, request: JoinRequest) {
-    if group.members.is_empty() {
-        group.protocol_type = Some(request.protocol_type.clone());
-    }
-    group.members.add(id.clone(), request.into_member());
-    group.more_members = true;
-    ctx.set_timer(&group.name, Timer::Session(id), limits::NEW_MEMBER_JOIN_TIMEOUT_MS);
-    group.rebalance_or_complete(ctx);
-}
-
-fn update_member(group: &mut ClassicGroup, ctx: &mut Context<'_>, id: &Arc<str>, request: JoinRequest) {
-    take_over(group, ctx, id, request);
-    group.rebalance_or_complete(ctx);
-}
-
-/// Puts what a request says in the place of what was known of its member, and lets it wait.
-fn take_over(group: &mut ClassicGroup, ctx: &mut Context<'_>, id: &Arc<str>, request: JoinRequest) {
-    let Some(member) = group.members.get_mut(id) else { return };
-    member.protocols = request.protocols;
-    member.rebalance_timeout_ms = request.rebalance_timeout_ms;
-    member.session_timeout_ms = request.session_timeout_ms;
-    member.client_id = request.client_id;
-    member.client_host = request.client_host;
-    let former = member.join.replace(request.request_id);
-    if let Some(request_id) = former {
-        // Its client has given up on that request, or it would not have sent another.
-        ctx.reply(request_id, join_error(id, ErrorCode::REBALANCE_IN_PROGRESS));
-    }
-    if !member.is_new {
-        ctx.timers.cancel(&group.name, Timer::Session(id.clone()));
-    }
-}
-
-/// A static client came back as another process: it takes the place of its former self.
-fn replace_static_member(
-    group: &mut ClassicGroup,
-    ctx: &mut Context<'_>,
-    present: &Arc<str>,
-    id: Arc<str>,
-    request: JoinRequest,
-) {
-    let Some(member) = group.members.get_mut(present) else { return };
-    member.is_new = false;
-    let error = ErrorCode::FENCED_INSTANCE_ID;
-    let join = member.join.take().map(|request_id| (request_id, join_error(present, error)));
-    let sync = member.sync.take().map(|request_id| (request_id, super::sync_error(error)));
-    for (request_id, reply) in join.into_iter().chain(sync) {
-        ctx.reply(request_id, reply);
-    }
-    ctx.timers.cancel(&group.name, Timer::Session(present.clone()));
-    if group.unsynced.remove(present) {
-        group.unsynced.insert(id.clone());
-    }
-    let led = group.members.is_leader(present);
-    group.members.rename(present, &id);
-    let (request_id, version) = (request.request_id, request.version);
-    take_over(group, ctx, &id, request);
-    match group.state {
-        ClassicState::Stable if group.members.select_protocol() == group.protocol => {
-            if let Some(member) = group.members.get_mut(&id) {
-                member.join = None;
+    fn has_room_for(&self, ctx: &Context<'_>, member_id: &str) -> bool {
+        let members_max = ctx.config.classic.members_max;
+        let known = self.members.all().get(member_id);
+        match self.state {
+            ClassicState::Empty => members_max > 0 && self.pending_has_room(ctx, member_id),
+            // Who is first to join the next generation is in; others may have to stay outside.
+            ClassicState::PreparingRebalance => {
+                known.is_some_and(|member| member.join.is_some())
+                    || self.members.joined().count() < members_max && self.pending_has_room(ctx, member_id)
             }
-            ctx.write(group.to_record());
-            group.restart_session(ctx, &id);
-            answer_static_join(group, ctx, &id, present, led, request_id, version);
-        }
-        _ => group.rebalance_or_complete(ctx),
-    }
-}
-
-/// Tells a static client that came back where its group stands. Before version 9 a leader that came back would take
-/// the list of members as an order to assign, so it is told that its former self still leads.
-fn answer_static_join(
-    group: &ClassicGroup,
-    ctx: &mut Context<'_>,
-    id: &Arc<str>,
-    former: &Arc<str>,
-    led: bool,
-    request_id: RequestId,
-    version: i16,
-) {
-    let mut response = join_response(group, id);
-    if version >= SKIP_ASSIGNMENT_FROM {
-        response.skip_assignment = led;
-    } else {
-        response.members.clear();
-        if led {
-            response.leader = former.to_string();
+            ClassicState::CompletingRebalance | ClassicState::Stable => {
+                known.is_some()
+                    || self.members.all().len() < members_max && self.pending_has_room(ctx, member_id)
+            }
         }
     }
-    ctx.reply(request_id, GroupReply::Join(response));
-}
 
-/// Tells a member of this generation where it stands.
-pub(super) fn answer_join(group: &ClassicGroup, ctx: &mut Context<'_>, id: &Arc<str>, request_id: RequestId) {
-    ctx.reply(request_id, GroupReply::Join(join_response(group, id)));
-}
+    fn has_room_for_metadata(&self, request: &JoinRequest) -> bool {
+        let bytes = |protocols: &[(String, Bytes)]| -> usize {
+            protocols.iter().map(|(name, metadata)| name.len() + metadata.len()).sum()
+        };
+        let others = self.members.all().iter().filter(|(id, _)| ***id != *request.member_id);
+        let others: usize = others.map(|(_, member)| bytes(&member.protocols)).sum();
+        others + bytes(&request.protocols) <= limits::GROUP_METADATA_BYTES_MAX
+    }
 
-fn join_response(group: &ClassicGroup, id: &Arc<str>) -> JoinGroupResponse {
-    let protocol = group.protocol.as_deref().unwrap_or_default();
-    let member = |(id, member): (&Arc<str>, &ClassicMember)| JoinGroupResponseMember {
-        member_id: id.to_string(),
-        group_instance_id: member.instance_id.clone(),
-        metadata: member.metadata(protocol),
-    };
-    let members = if group.members.is_leader(id) {
-        group.members.all().iter().map(member).collect()
-    } else {
-        Vec::new()
-    };
-    JoinGroupResponse {
-        generation_id: group.generation,
-        protocol_type: group.protocol_type.clone(),
-        protocol_name: group.protocol.clone(),
-        leader: group.members.leader().map(|leader| leader.to_string()).unwrap_or_default(),
-        member_id: id.to_string(),
-        members,
-        ..Default::default()
+    /// Ids that were given out are bounded like members, whether or not anybody comes back with them.
+    fn pending_has_room(&self, ctx: &Context<'_>, member_id: &str) -> bool {
+        !member_id.is_empty() || self.pending.len() < ctx.config.classic.members_max
+    }
+
+    fn supports_protocols(&self, request: &JoinRequest) -> bool {
+        if self.state == ClassicState::Empty {
+            return !request.protocol_type.is_empty() && !request.protocols.is_empty();
+        }
+        self.protocol_type.as_ref() == Some(&request.protocol_type)
+            && request.protocols.iter().any(|(name, _)| self.members.all_support(name))
+    }
+
+    fn join_new(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
+        let id = request.new_member_id(ctx);
+        let present = request.instance_id.as_ref().and_then(|instance| self.members.static_member(instance));
+        if let Some(present) = present.cloned() {
+            self.replace_static_member(ctx, &present, id.into(), request);
+        } else if request.must_return() {
+            let timeout_ms = i64::from(request.session_timeout_ms);
+            ctx.reply(request.request_id, join_error(&id, ErrorCode::MEMBER_ID_REQUIRED));
+            let id: Arc<str> = id.into();
+            self.pending.insert(id.clone());
+            ctx.set_timer(&self.name, Timer::PendingMember(id), timeout_ms);
+        } else {
+            self.add_member(ctx, id.into(), request);
+        }
+    }
+
+    fn join_known(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
+        if let Some(id) = self.pending.take(request.member_id.as_str()) {
+            ctx.timers.cancel(&self.name, Timer::PendingMember(id.clone()));
+            self.add_member(ctx, id, request);
+            return;
+        }
+        if let Err(error) = self.members.check(&request.member_id, request.instance_id.as_deref()) {
+            ctx.reply(request.request_id, join_error(&request.member_id, error));
+            return;
+        }
+        let Some((id, member)) = self.members.all().get_key_value(request.member_id.as_str()) else { return };
+        let id = id.clone();
+        let unchanged = member.protocols == request.protocols;
+        match self.state {
+            ClassicState::PreparingRebalance => self.update_member(ctx, &id, request),
+            // It missed the answer: here it is again.
+            ClassicState::CompletingRebalance if unchanged => self.answer_join(ctx, &id, request.request_id),
+            ClassicState::Stable if unchanged && !self.members.is_leader(&id) => {
+                self.answer_join(ctx, &id, request.request_id);
+            }
+            ClassicState::CompletingRebalance | ClassicState::Stable => {
+                self.update_member(ctx, &id, request);
+            }
+            ClassicState::Empty => {
+                let error = ErrorCode::UNKNOWN_MEMBER_ID;
+                ctx.reply(request.request_id, join_error(&request.member_id, error));
+            }
+        }
+    }
+
+    fn add_member(&mut self, ctx: &mut Context<'_>, id: Arc<str>, request: JoinRequest) {
+        if self.members.is_empty() {
+            self.protocol_type = Some(request.protocol_type.clone());
+        }
+        self.members.add(id.clone(), request.into_member());
+        self.more_members = true;
+        ctx.set_timer(&self.name, Timer::Session(id), limits::NEW_MEMBER_JOIN_TIMEOUT_MS);
+        self.rebalance_or_complete(ctx);
+    }
+
+    fn update_member(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, request: JoinRequest) {
+        self.take_over(ctx, id, request);
+        self.rebalance_or_complete(ctx);
+    }
+
+    /// Puts what a request says in the place of what was known of its member, and lets it wait.
+    fn take_over(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, request: JoinRequest) {
+        let Some(member) = self.members.get_mut(id) else { return };
+        member.protocols = request.protocols;
+        member.rebalance_timeout_ms = request.rebalance_timeout_ms;
+        member.session_timeout_ms = request.session_timeout_ms;
+        member.client_id = request.client_id;
+        member.client_host = request.client_host;
+        let former = member.join.replace(request.request_id);
+        if let Some(request_id) = former {
+            // Its client has given up on that request, or it would not have sent another.
+            ctx.reply(request_id, join_error(id, ErrorCode::REBALANCE_IN_PROGRESS));
+        }
+        if !member.is_new {
+            ctx.timers.cancel(&self.name, Timer::Session(id.clone()));
+        }
+    }
+
+    /// A static client came back as another process: it takes the place of its former self.
+    fn replace_static_member(
+        &mut self,
+        ctx: &mut Context<'_>,
+        present: &Arc<str>,
+        id: Arc<str>,
+        request: JoinRequest,
+    ) {
+        let Some(member) = self.members.get_mut(present) else { return };
+        member.is_new = false;
+        let error = ErrorCode::FENCED_INSTANCE_ID;
+        let join = member.join.take().map(|request_id| (request_id, join_error(present, error)));
+        let sync = member.sync.take().map(|request_id| (request_id, super::sync_error(error)));
+        for (request_id, reply) in join.into_iter().chain(sync) {
+            ctx.reply(request_id, reply);
+        }
+        ctx.timers.cancel(&self.name, Timer::Session(present.clone()));
+        if self.unsynced.remove(present) {
+            self.unsynced.insert(id.clone());
+        }
+        let led = self.members.is_leader(present);
+        self.members.rename(present, &id);
+        let (request_id, version) = (request.request_id, request.version);
+        self.take_over(ctx, &id, request);
+        match self.state {
+            ClassicState::Stable if self.members.select_protocol() == self.protocol => {
+                if let Some(member) = self.members.get_mut(&id) {
+                    member.join = None;
+                }
+                ctx.write(self.to_record());
+                self.restart_session(ctx, &id);
+                self.answer_static_join(ctx, &id, present, led, request_id, version);
+            }
+            _ => self.rebalance_or_complete(ctx),
+        }
+    }
+
+    /// Tells a static client that came back where its group stands. Before version 9 a leader that came back would take
+    /// the list of members as an order to assign, so it is told that its former self still leads.
+    fn answer_static_join(
+        &self,
+        ctx: &mut Context<'_>,
+        id: &Arc<str>,
+        former: &Arc<str>,
+        led: bool,
+        request_id: RequestId,
+        version: i16,
+    ) {
+        let mut response = self.join_response(id);
+        if version >= SKIP_ASSIGNMENT_FROM {
+            response.skip_assignment = led;
+        } else {
+            response.members.clear();
+            if led {
+                response.leader = former.to_string();
+            }
+        }
+        ctx.reply(request_id, GroupReply::Join(response));
+    }
+
+    /// Tells a member of this generation where it stands.
+    pub(super) fn answer_join(&self, ctx: &mut Context<'_>, id: &Arc<str>, request_id: RequestId) {
+        ctx.reply(request_id, GroupReply::Join(self.join_response(id)));
+    }
+
+    fn join_response(&self, id: &Arc<str>) -> JoinGroupResponse {
+        let protocol = self.protocol.as_deref().unwrap_or_default();
+        let member = |(id, member): (&Arc<str>, &ClassicMember)| JoinGroupResponseMember {
+            member_id: id.to_string(),
+            group_instance_id: member.instance_id.clone(),
+            metadata: member.metadata(protocol),
+        };
+        let members = if self.members.is_leader(id) {
+            self.members.all().iter().map(member).collect()
+        } else {
+            Vec::new()
+        };
+        JoinGroupResponse {
+            generation_id: self.generation,
+            protocol_type: self.protocol_type.clone(),
+            protocol_name: self.protocol.clone(),
+            leader: self.members.leader().map(|leader| leader.to_string()).unwrap_or_default(),
+            member_id: id.to_string(),
+            members,
+            ..Default::default()
+        }
     }
 }

@@ -19,10 +19,9 @@ use chronik_mutants::{Mutant, planted};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::group_records::{GroupMetadataMember, GroupMetadataValue};
 
-pub(crate) use join::{JoinRequest, join, join_error};
-pub(crate) use leave::leave;
+pub(crate) use join::{JoinRequest, join_error};
 pub(crate) use member::ClassicMember;
-pub(crate) use sync::{heartbeat, sync, sync_error};
+pub(crate) use sync::sync_error;
 
 use super::consumer_protocol;
 use super::context::Context;

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use chronik_mutants::{Mutant, planted};
 use chronik_wire::error_code::ErrorCode;
 
-use super::join::answer_join;
 use super::{ClassicGroup, ClassicState, join_error, sync_error};
 use crate::groups::context::Context;
 use crate::groups::timers::Timer;
@@ -114,7 +113,7 @@ impl ClassicGroup {
             let Some(member) = self.members.get_mut(&id) else { continue };
             member.is_new = false;
             if let Some(request_id) = member.join.take() {
-                answer_join(self, ctx, &id, request_id);
+                self.answer_join(ctx, &id, request_id);
             }
             self.restart_session(ctx, &id);
         }

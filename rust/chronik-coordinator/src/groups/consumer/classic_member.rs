@@ -16,7 +16,7 @@ use super::heartbeat::move_in;
 use super::leave::remove_members;
 use super::{restart_session, subscribe, update};
 use crate::groups::admin::CONSUMER;
-use crate::groups::classic::{self, JoinRequest, join_error};
+use crate::groups::classic::{JoinRequest, join_error};
 use crate::groups::classics::Classics;
 use crate::groups::config::MigrationPolicy;
 use crate::groups::consumer_protocol;
@@ -30,7 +30,7 @@ use crate::groups::topic_filter::TopicFilter;
 /// A classic client joins a group of the newer protocol.
 pub(crate) fn join(ctx: &mut Context<'_>, classics: &mut Classics, group: &Arc<str>, request: JoinRequest) {
     if becomes_classic(ctx, classics, group, &request) {
-        classics.step(ctx, group, |group, ctx| classic::join(group, ctx, request));
+        classics.step(ctx, group, |group, ctx| group.join(ctx, request));
         return;
     }
     let request_id = request.request_id;
