@@ -19,141 +19,145 @@ use crate::limits;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
 
-/// Lets a caller in whose hello fits.
-pub(super) fn admit(
-    peers: &Rc<Peers>,
-    theirs: &Hello,
-    shard: &Weak<Shard>,
-    scope: &Rc<TaskScope>,
-) -> Result<(), HelloError> {
-    let from = theirs.from;
-    check_id(peers, theirs, shard)?;
-    if !peers.known.borrow().contains_key(&from) {
-        if theirs.address.is_empty() {
-            return Err(HelloError::Unknown { from });
+impl Peers {
+    /// Lets a caller in whose hello fits.
+    pub(super) fn admit(
+        self: &Rc<Self>,
+        theirs: &Hello,
+        shard: &Weak<Shard>,
+        scope: &Rc<TaskScope>,
+    ) -> Result<(), HelloError> {
+        let from = theirs.from;
+        self.check_id(theirs, shard)?;
+        if !self.known.borrow().contains_key(&from) {
+            if theirs.address.is_empty() {
+                return Err(HelloError::Unknown { from });
+            }
+            let mut newcomers = self.newcomers.borrow_mut();
+            if newcomers.len() >= limits::PEER_NEWCOMERS_MAX {
+                return Err(HelloError::TooManyNewcomers(limits::PEER_NEWCOMERS_MAX));
+            }
+            newcomers.insert(from);
+            tracing::info!(
+                peer = from.0,
+                address = theirs.address,
+                "connection from a node that is not yet a member"
+            );
         }
-        let mut newcomers = peers.newcomers.borrow_mut();
-        if newcomers.len() >= limits::PEER_NEWCOMERS_MAX {
-            return Err(HelloError::TooManyNewcomers(limits::PEER_NEWCOMERS_MAX));
+        self.meet(from, Source::Itself, &theirs.address, scope);
+        Ok(())
+    }
+
+    /// Refuses an id that a living process has, at another address.
+    fn check_id(&self, theirs: &Hello, shard: &Weak<Shard>) -> Result<(), HelloError> {
+        let from = theirs.from;
+        let in_use = |address: String| Err(HelloError::IdInUse { from, address });
+        if from == self.plan.node {
+            return in_use(self.plan.own_address.clone());
         }
-        newcomers.insert(from);
-        tracing::info!(
-            peer = from.0,
-            address = theirs.address,
-            "connection from a node that is not yet a member"
-        );
+        // Two processes cannot listen at one address. A peer that is called through a configured address may know another
+        // one for itself; only who asks to join is doubted then.
+        let known = self.known.borrow().get(&from).map(|known| Rc::clone(&known.outbound));
+        let configured = theirs.to != ANYBODY && self.plan.addresses.contains_key(&from);
+        let elsewhere = known.filter(|known| !known.may_be_at(&theirs.address) && !configured);
+        let hosted = shard.upgrade().and_then(|shard| shard.hosted(self.plan.node));
+        let alive = hosted.is_some_and(|hosted| hosted.state.view(|view| view.is_alive(from)));
+        match elsewhere.filter(|_| alive) {
+            Some(known) => in_use(known.address()),
+            None => Ok(()),
+        }
     }
-    peers.meet(from, Source::Itself, &theirs.address, scope);
-    Ok(())
-}
 
-/// Refuses an id that a living process has, at another address.
-fn check_id(peers: &Peers, theirs: &Hello, shard: &Weak<Shard>) -> Result<(), HelloError> {
-    let from = theirs.from;
-    let in_use = |address: String| Err(HelloError::IdInUse { from, address });
-    if from == peers.plan.node {
-        return in_use(peers.plan.own_address.clone());
-    }
-    // Two processes cannot listen at one address. A peer that is called through a configured address may know another
-    // one for itself; only who asks to join is doubted then.
-    let known = peers.known.borrow().get(&from).map(|known| Rc::clone(&known.outbound));
-    let configured = theirs.to != ANYBODY && peers.plan.addresses.contains_key(&from);
-    let elsewhere = known.filter(|known| !known.may_be_at(&theirs.address) && !configured);
-    let hosted = shard.upgrade().and_then(|shard| shard.hosted(peers.plan.node));
-    let alive = hosted.is_some_and(|hosted| hosted.state.view(|view| view.is_alive(from)));
-    match elsewhere.filter(|_| alive) {
-        Some(known) => in_use(known.address()),
-        None => Ok(()),
-    }
-}
-
-/// Hears a question and answers it.
-pub(super) async fn answer(
-    peers: &Peers,
-    stream: &mut PeerStream,
-    asker: &Hello,
-    shard: &Weak<Shard>,
-) -> Result<(), HelloError> {
-    let heard = tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, Question::receive(stream)).await;
-    let Ok(question) = heard else { return Ok(()) };
-    let question = question?;
-    if let Err(error) = peers.hello(asker.from).check_support(asker) {
-        let reason = match asker.from {
-            ANYBODY => format!("the cluster does not accept admin commands from {}", asker.support),
-            _ => error.to_string(),
+    /// Hears a question and answers it.
+    pub(super) async fn answer(
+        &self,
+        stream: &mut PeerStream,
+        asker: &Hello,
+        shard: &Weak<Shard>,
+    ) -> Result<(), HelloError> {
+        let heard = tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, Question::receive(stream)).await;
+        let Ok(question) = heard else { return Ok(()) };
+        let question = question?;
+        if let Err(error) = self.hello(asker.from).check_support(asker) {
+            let reason = match asker.from {
+                ANYBODY => format!("the cluster does not accept admin commands from {}", asker.support),
+                _ => error.to_string(),
+            };
+            tracing::warn!(error = reason, "peer connection rejected");
+            return Ok(Answer::No(reason).send(stream).await?);
+        }
+        let answer = match question {
+            Question::RaiseLevel(level) => self.raise_level(level, shard).await,
+            Question::Join => match self.check_id(asker, shard) {
+                Ok(()) => self.accept_join(),
+                Err(error) => Answer::No(error.to_string()),
+            },
+            question => self
+                .handle_removal(question, shard)
+                .await
+                .unwrap_or_else(|| Answer::No("this node is stopping".to_owned())),
         };
-        tracing::warn!(error = reason, "peer connection rejected");
-        return Ok(Answer::No(reason).send(stream).await?);
+        Ok(answer.send(stream).await?)
     }
-    let answer = match question {
-        Question::RaiseLevel(level) => raise_level(peers, level, shard).await,
-        Question::Join => match check_id(peers, asker, shard) {
-            Ok(()) => accept(peers),
+
+    async fn raise_level(&self, level: Level, shard: &Weak<Shard>) -> Answer {
+        let running = shard.upgrade().and_then(|shard| {
+            Some((Rc::clone(&shard.hosted(self.plan.node)?.broker), shard.clock().now_ms()))
+        });
+        let Some((broker, now_ms)) = running else { return Answer::No("this node is stopping".to_owned()) };
+        match broker.raise_level(level, false, now_ms + limits::RAISE_LEVEL_TIMEOUT.as_millis() as u64).await
+        {
+            Ok(()) => Answer::LevelRaised,
             Err(error) => Answer::No(error.to_string()),
-        },
-        question => handle_removal(peers, question, shard)
-            .await
-            .unwrap_or_else(|| Answer::No("this node is stopping".to_owned())),
-    };
-    Ok(answer.send(stream).await?)
-}
-
-async fn raise_level(peers: &Peers, level: Level, shard: &Weak<Shard>) -> Answer {
-    let running = shard
-        .upgrade()
-        .and_then(|shard| Some((Rc::clone(&shard.hosted(peers.plan.node)?.broker), shard.clock().now_ms())));
-    let Some((broker, now_ms)) = running else { return Answer::No("this node is stopping".to_owned()) };
-    match broker.raise_level(level, false, now_ms + limits::RAISE_LEVEL_TIMEOUT.as_millis() as u64).await {
-        Ok(()) => Answer::LevelRaised,
-        Err(error) => Answer::No(error.to_string()),
-    }
-}
-
-fn accept(peers: &Peers) -> Answer {
-    let initial_members = peers.initial_members.borrow().clone();
-    if initial_members.is_empty() {
-        return Answer::No(format!("node {} has not joined a cluster yet", peers.plan.node));
-    }
-    let known = peers.known.borrow();
-    let newcomers = peers.newcomers.borrow();
-    let settled = known.iter().filter(|(node, _)| !newcomers.contains(node));
-    let nodes: BTreeMap<NodeId, String> =
-        settled.map(|(node, known)| (*node, known.outbound.address())).collect();
-    Answer::Members { initial_members, nodes }
-}
-
-/// Handles a request about a removal. `None` if this node is stopping.
-async fn handle_removal(peers: &Peers, question: Question, shard: &Weak<Shard>) -> Option<Answer> {
-    let (broker, now_ms) = {
-        let shard = shard.upgrade()?;
-        (Rc::clone(&shard.hosted(peers.plan.node)?.broker), shard.clock().now_ms())
-    };
-    let after = |limit: Duration| now_ms + limit.as_millis() as u64;
-    let outcome = match question {
-        Question::Join | Question::RaiseLevel(_) => return None,
-        Question::Remove(node) => match broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await {
-            Ok(_) => {
-                broker.finish_removal(node, after(limits::DRAIN_TIMEOUT)).await.map(|()| Answer::Removed)
-            }
-            Err(error) => Err(error),
-        },
-        Question::StartRemoval(node) => {
-            broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await.map(Answer::Accepted)
         }
-        Question::FinishRemoval(node) => {
-            match broker.finish_removal(node, after(limits::REMOVAL_PROGRESS_INTERVAL)).await {
-                Ok(()) => Ok(Answer::Removed),
-                Err(RemovalError::Unfinished(progress)) => Ok(Answer::Pending(progress.to_string())),
-                Err(RemovalError::Controller(ControllerError::TimedOut { .. })) => Ok(Answer::Pending(
-                    "waiting for the controller; a majority of the nodes may be down".to_owned(),
-                )),
+    }
+
+    fn accept_join(&self) -> Answer {
+        let initial_members = self.initial_members.borrow().clone();
+        if initial_members.is_empty() {
+            return Answer::No(format!("node {} has not joined a cluster yet", self.plan.node));
+        }
+        let known = self.known.borrow();
+        let newcomers = self.newcomers.borrow();
+        let settled = known.iter().filter(|(node, _)| !newcomers.contains(node));
+        let nodes: BTreeMap<NodeId, String> =
+            settled.map(|(node, known)| (*node, known.outbound.address())).collect();
+        Answer::Members { initial_members, nodes }
+    }
+
+    /// Handles a request about a removal. `None` if this node is stopping.
+    async fn handle_removal(&self, question: Question, shard: &Weak<Shard>) -> Option<Answer> {
+        let (broker, now_ms) = {
+            let shard = shard.upgrade()?;
+            (Rc::clone(&shard.hosted(self.plan.node)?.broker), shard.clock().now_ms())
+        };
+        let after = |limit: Duration| now_ms + limit.as_millis() as u64;
+        let outcome = match question {
+            Question::Join | Question::RaiseLevel(_) => return None,
+            Question::Remove(node) => match broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await {
+                Ok(_) => {
+                    broker.finish_removal(node, after(limits::DRAIN_TIMEOUT)).await.map(|()| Answer::Removed)
+                }
                 Err(error) => Err(error),
+            },
+            Question::StartRemoval(node) => {
+                broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await.map(Answer::Accepted)
             }
-        }
-        Question::CancelRemoval(node) => broker
-            .cancel_removal(node, after(limits::ADMIN_TIMEOUT))
-            .await
-            .map(|()| Answer::Accepted(Vec::new())),
-    };
-    Some(outcome.unwrap_or_else(|error| Answer::No(error.to_string())))
+            Question::FinishRemoval(node) => {
+                match broker.finish_removal(node, after(limits::REMOVAL_PROGRESS_INTERVAL)).await {
+                    Ok(()) => Ok(Answer::Removed),
+                    Err(RemovalError::Unfinished(progress)) => Ok(Answer::Pending(progress.to_string())),
+                    Err(RemovalError::Controller(ControllerError::TimedOut { .. })) => Ok(Answer::Pending(
+                        "waiting for the controller; a majority of the nodes may be down".to_owned(),
+                    )),
+                    Err(error) => Err(error),
+                }
+            }
+            Question::CancelRemoval(node) => broker
+                .cancel_removal(node, after(limits::ADMIN_TIMEOUT))
+                .await
+                .map(|()| Answer::Accepted(Vec::new())),
+        };
+        Some(outcome.unwrap_or_else(|error| Answer::No(error.to_string())))
+    }
 }

@@ -15,7 +15,7 @@ use super::outbound::Outbound;
 use super::secret::Caller;
 use super::silence::silence;
 use super::stream::PeerStream;
-use super::{ANYBODY, Hello, HelloError, Peers, answering, dial};
+use super::{ANYBODY, Hello, HelloError, Peers, dial};
 use crate::limits;
 use crate::network::connection::input::Input;
 use crate::network::ports::OpenPort;
@@ -35,7 +35,7 @@ pub(crate) async fn accept(peers: Rc<Peers>, listener: OpenPort, scope: Rc<TaskS
                 let (peers, shard, served) = (Rc::clone(&peers), Weak::clone(&shard), Rc::clone(&scope));
                 scope.spawn(async move {
                     let _open = open;
-                    if let Err(error) = serve(&peers, stream, address, &shard, &served).await {
+                    if let Err(error) = peers.serve_inbound(stream, address, &shard, &served).await {
                         tracing::debug!(%address, %error, "peer connection ended");
                     }
                 });
@@ -64,141 +64,144 @@ impl Drop for Open {
     }
 }
 
-async fn serve(
-    peers: &Rc<Peers>,
-    socket: TcpStream,
-    address: SocketAddr,
-    shard: &Weak<Shard>,
-    scope: &Rc<TaskScope>,
-) -> Result<(), HelloError> {
-    let greeting = tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, greet(peers, socket, shard, scope));
-    let (mut stream, hello) = match greeting.await {
-        Ok(Ok(greeted)) => greeted,
-        Ok(Err(HelloError::Socket(error))) => return Err(error.into()),
-        Ok(Err(error)) => {
-            tracing::warn!(%address, %error, "peer connection rejected");
-            return Ok(());
+impl Peers {
+    async fn serve_inbound(
+        self: &Rc<Self>,
+        socket: TcpStream,
+        address: SocketAddr,
+        shard: &Weak<Shard>,
+        scope: &Rc<TaskScope>,
+    ) -> Result<(), HelloError> {
+        let greeting =
+            tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, self.greet_caller(socket, shard, scope));
+        let (mut stream, hello) = match greeting.await {
+            Ok(Ok(greeted)) => greeted,
+            Ok(Err(HelloError::Socket(error))) => return Err(error.into()),
+            Ok(Err(error)) => {
+                tracing::warn!(%address, %error, "peer connection rejected");
+                return Ok(());
+            }
+            Err(_) => return Err(io::Error::from(io::ErrorKind::TimedOut).into()),
+        };
+        if hello.to == ANYBODY {
+            return self.answer(&mut stream, &hello, shard).await;
         }
-        Err(_) => return Err(io::Error::from(io::ErrorKind::TimedOut).into()),
-    };
-    if hello.to == ANYBODY {
-        return answering::answer(peers, &mut stream, &hello, shard).await;
+        let from = hello.from;
+        let number = self.next_number();
+        let newest = self.known.borrow().get(&from).map(|known| {
+            known.incarnation.set(Some(hello.incarnation));
+            known.newest_inbound.send_replace(number);
+            known.outbound.on_call(hello.incarnation);
+            (known.newest_inbound.subscribe(), Rc::clone(&known.outbound))
+        });
+        let Some((mut newest, outbound)) = newest else { return Ok(()) };
+        let ended = self.receive_messages(&mut stream, &outbound, shard, async {
+            tokio::select! {
+                // Also ends when the peer is parted from.
+                _ = newest.wait_for(|newest| *newest != number) => {}
+                () = self.outgrows(&hello) => {}
+                () = silence(self.plan.silence_limit, || outbound.heard()) => {
+                    tracing::debug!(peer = from.0, "the peer says nothing; ending its connection");
+                }
+            }
+        });
+        let ended = ended.await;
+        let still_newest =
+            self.known.borrow().get(&from).is_some_and(|known| *known.newest_inbound.borrow() == number);
+        if still_newest && self.newcomers.borrow().contains(&from) {
+            self.part(from);
+        }
+        ended
     }
-    let from = hello.from;
-    let number = peers.next_number();
-    let newest = peers.known.borrow().get(&from).map(|known| {
-        known.incarnation.set(Some(hello.incarnation));
-        known.newest_inbound.send_replace(number);
-        known.outbound.on_call(hello.incarnation);
-        (known.newest_inbound.subscribe(), Rc::clone(&known.outbound))
-    });
-    let Some((mut newest, outbound)) = newest else { return Ok(()) };
-    let ended = hear(peers, &mut stream, &outbound, shard, async {
-        tokio::select! {
-            // Also ends when the peer is parted from.
-            _ = newest.wait_for(|newest| *newest != number) => {}
-            () = peers.outgrows(&hello) => {}
-            () = silence(peers.plan.silence_limit, || outbound.heard()) => {
-                tracing::debug!(peer = from.0, "the peer says nothing; ending its connection");
+
+    /// Hands on what the peer says until the connection ends, or `over` does.
+    async fn receive_messages(
+        &self,
+        stream: &mut PeerStream,
+        peer: &Outbound,
+        shard: &Weak<Shard>,
+        over: impl Future<Output = ()>,
+    ) -> Result<(), HelloError> {
+        let mut over = pin!(over);
+        let mut input = Input::for_peer(FrameLimits { max_frame_bytes: limits::PEER_FRAME_BYTES_MAX });
+        let mut bytes_in_a_row = 0;
+        loop {
+            if bytes_in_a_row >= limits::PEER_READ_BYTES {
+                bytes_in_a_row = 0;
+                tokio::task::yield_now().await;
+            }
+            let count = tokio::select! {
+                biased;
+                () = &mut over => return Ok(()),
+                count = poll_fn(|context| input.poll_read(context, stream)) => count?,
+            };
+            if count == 0 {
+                return Ok(());
+            }
+            bytes_in_a_row += count;
+            peer.on_heard();
+            self.counters.peer_bytes_in.add(count as u64);
+            let Some(shard) = shard.upgrade() else { return Ok(()) };
+            if let Some(hosted) = shard.hosted(self.plan.node) {
+                hosted.broker.on_peer_heard(peer.peer);
+            }
+            if !self.take_frames(&mut input, peer.peer, &shard) {
+                return Ok(());
             }
         }
-    });
-    let ended = ended.await;
-    let still_newest =
-        peers.known.borrow().get(&from).is_some_and(|known| *known.newest_inbound.borrow() == number);
-    if still_newest && peers.newcomers.borrow().contains(&from) {
-        peers.part(from);
     }
-    ended
-}
 
-/// Hands on what the peer says until the connection ends, or `over` does.
-async fn hear(
-    peers: &Peers,
-    stream: &mut PeerStream,
-    peer: &Outbound,
-    shard: &Weak<Shard>,
-    over: impl Future<Output = ()>,
-) -> Result<(), HelloError> {
-    let mut over = pin!(over);
-    let mut input = Input::for_peer(FrameLimits { max_frame_bytes: limits::PEER_FRAME_BYTES_MAX });
-    let mut bytes_in_a_row = 0;
-    loop {
-        if bytes_in_a_row >= limits::PEER_READ_BYTES {
-            bytes_in_a_row = 0;
-            tokio::task::yield_now().await;
-        }
-        let count = tokio::select! {
-            biased;
-            () = &mut over => return Ok(()),
-            count = poll_fn(|context| input.poll_read(context, stream)) => count?,
+    /// Hears who calls, and answers.
+    async fn greet_caller(
+        self: &Rc<Self>,
+        socket: TcpStream,
+        shard: &Weak<Shard>,
+        scope: &Rc<TaskScope>,
+    ) -> Result<(PeerStream, Hello), HelloError> {
+        socket.set_nodelay(true)?;
+        dial::limit_retries(&socket, self.plan.silence_limit);
+        let mut stream = match &self.plan.security.tls {
+            Some(tls) => tls.accept(socket).await?,
+            None => PeerStream::Plain(socket),
         };
-        if count == 0 {
-            return Ok(());
+        let caller = match &self.plan.security.secret {
+            Some(secret) => secret.check(&mut stream).await?,
+            None => Caller::Proved,
+        };
+        let theirs = match caller {
+            Caller::Proved => Hello::receive(&mut stream).await?,
+            Caller::Plain(length) => Hello::receive_rest(length, &mut stream).await?,
+        };
+        let removed = self.removed.borrow().get(&theirs.from) == Some(&theirs.incarnation);
+        let own = Hello { removed, ..self.hello(theirs.from) };
+        // Our own hello goes out in any case: the caller then sees for itself what does not fit.
+        own.send(&mut stream).await?;
+        own.check(&theirs)?;
+        if removed {
+            return Err(HelloError::CallerRemoved { from: theirs.from });
         }
-        bytes_in_a_row += count;
-        peer.on_heard();
-        peers.counters.peer_bytes_in.add(count as u64);
-        let Some(shard) = shard.upgrade() else { return Ok(()) };
-        if let Some(hosted) = shard.hosted(peers.plan.node) {
-            hosted.broker.on_peer_heard(peer.peer);
+        if theirs.to != ANYBODY {
+            self.admit(&theirs, shard, scope)?;
         }
-        if !take_frames(peers, &mut input, peer.peer, &shard) {
-            return Ok(());
-        }
+        Ok((stream, theirs))
     }
-}
 
-/// Hears who calls, and answers.
-async fn greet(
-    peers: &Rc<Peers>,
-    socket: TcpStream,
-    shard: &Weak<Shard>,
-    scope: &Rc<TaskScope>,
-) -> Result<(PeerStream, Hello), HelloError> {
-    socket.set_nodelay(true)?;
-    dial::limit_retries(&socket, peers.plan.silence_limit);
-    let mut stream = match &peers.plan.security.tls {
-        Some(tls) => tls.accept(socket).await?,
-        None => PeerStream::Plain(socket),
-    };
-    let caller = match &peers.plan.security.secret {
-        Some(secret) => secret.check(&mut stream).await?,
-        None => Caller::Proved,
-    };
-    let theirs = match caller {
-        Caller::Proved => Hello::receive(&mut stream).await?,
-        Caller::Plain(length) => Hello::receive_rest(length, &mut stream).await?,
-    };
-    let removed = peers.removed.borrow().get(&theirs.from) == Some(&theirs.incarnation);
-    let own = Hello { removed, ..peers.hello(theirs.from) };
-    // Our own hello goes out in any case: the caller then sees for itself what does not fit.
-    own.send(&mut stream).await?;
-    own.check(&theirs)?;
-    if removed {
-        return Err(HelloError::CallerRemoved { from: theirs.from });
-    }
-    if theirs.to != ANYBODY {
-        answering::admit(peers, &theirs, shard, scope)?;
-    }
-    Ok((stream, theirs))
-}
-
-/// Hands every whole frame to its replica. False ends the connection.
-fn take_frames(peers: &Peers, input: &mut Input, from: NodeId, shard: &Shard) -> bool {
-    loop {
-        match input.next_frame() {
-            Ok(None) => return true,
-            Ok(Some(frame)) => match PeerMessage::decode(frame) {
-                Ok(message) => shard.deliver(from, peers.plan.node, message),
+    /// Hands every whole frame to its replica. False ends the connection.
+    fn take_frames(&self, input: &mut Input, from: NodeId, shard: &Shard) -> bool {
+        loop {
+            match input.next_frame() {
+                Ok(None) => return true,
+                Ok(Some(frame)) => match PeerMessage::decode(frame) {
+                    Ok(message) => shard.deliver(from, self.plan.node, message),
+                    Err(error) => {
+                        tracing::warn!(peer = from.0, %error, "closing peer connection: cannot decode a message");
+                        return false;
+                    }
+                },
                 Err(error) => {
-                    tracing::warn!(peer = from.0, %error, "closing peer connection: cannot decode a message");
+                    tracing::warn!(peer = from.0, %error, "closing peer connection: invalid frame");
                     return false;
                 }
-            },
-            Err(error) => {
-                tracing::warn!(peer = from.0, %error, "closing peer connection: invalid frame");
-                return false;
             }
         }
     }
