@@ -92,11 +92,6 @@ impl Simulation {
         }
     }
 
-    /// No fault begins from now on, and those under way end, but for nodes that cannot come back.
-    pub(crate) fn heal(&mut self) {
-        faults::heal(self);
-    }
-
     /// How often each kind of fault took effect.
     pub(crate) fn faults_played(&self) -> BTreeMap<&'static str, u64> {
         self.faults.played().clone()
@@ -214,9 +209,9 @@ impl Simulation {
                 self.board.note(6, number, digest);
                 self.board.deliver_answer(number, answer);
             }
-            Event::FaultBegins(number) => faults::begin(self, number),
-            Event::FaultEnds(number) => faults::end(self, number),
-            Event::Check(number) => faults::check(self, number),
+            Event::FaultBegins(number) => self.begin_fault(number),
+            Event::FaultEnds(number) => self.end_fault(number),
+            Event::Check(number) => self.check_fault(number),
             Event::Start(id) => self.servers.start(id),
             Event::Membership => self.changes.look(&mut self.servers),
             Event::Restart(id) => {
