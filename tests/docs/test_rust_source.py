@@ -46,7 +46,7 @@ def test_headers_name_tests_that_exist():
 
 
 # Crates whose files import each other in one direction only.
-WITHOUT_CIRCLES = ["chronik-broker", "chronik-replica"]
+WITHOUT_CIRCLES = ["chronik-broker", "chronik-log", "chronik-replica"]
 # Types whose methods are spread over child modules, some of which also declare the type of one of its fields.
 SPLIT_TYPES = {"chronik-replica": ["Replica", "RaftMember"]}
 

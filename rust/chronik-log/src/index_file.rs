@@ -24,8 +24,7 @@ use crate::disk::{Disk, DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
 use crate::limits::INDEX_HEAD_BYTES_MAX;
-use crate::segment::{self, SegmentHeader, SegmentId};
-use crate::sparse_index::{BLOCK_POINTS, Point};
+use crate::segment_header::{SegmentHeader, SegmentId, file_stem, parse_file_stem};
 use crate::terms::TermStart;
 use crate::{Index, Term, sealed};
 
@@ -35,6 +34,18 @@ const SUFFIX: &str = ".index";
 const FIXED_BYTES: usize = 172;
 const POINT_BYTES: usize = 20;
 const CRC_BYTES: usize = 4;
+
+/// Points of one block of an index file, the first of which stays in memory.
+pub(crate) const BLOCK_POINTS: usize = 256;
+
+/// An entry, where it lies, and the largest timestamp *before* it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Point {
+    pub(crate) index_delta: u32,
+    pub(crate) offset_delta: u32,
+    pub(crate) position: u32,
+    pub(crate) max_timestamp_before: i64,
+}
 
 /// What is known of a closed segment without reading it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,12 +90,12 @@ impl SegmentSummary {
 
 /// Name of the index file of the segment that begins at `first_index`.
 pub(crate) fn file_name(generation: u64, first_index: Index) -> String {
-    format!("{}{SUFFIX}", segment::file_stem(generation, first_index))
+    format!("{}{SUFFIX}", file_stem(generation, first_index))
 }
 
 /// Generation and first index of the segment whose index file has this name; `None` for any other file.
 pub(crate) fn parse_file_name(name: &str) -> Option<(u64, Index)> {
-    segment::parse_file_stem(name.strip_suffix(SUFFIX)?)
+    parse_file_stem(name.strip_suffix(SUFFIX)?)
 }
 
 /// The bytes of an index file.

@@ -70,6 +70,7 @@ mod registry;
 mod sealed;
 mod search;
 mod segment;
+mod segment_header;
 mod segment_job;
 mod snapshot;
 mod snapshot_job;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::disk::{DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
-use crate::segment::SegmentId;
+use crate::segment_header::SegmentId;
 
 /// Why an entry could not be read.
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use crate::disk::{DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, ENTRY_MAGIC, EntryHeader};
 use crate::limits::{SCAN_WINDOW_BYTES, TAIL_WINDOW_BYTES};
-use crate::segment::{SEGMENT_HEADER_BYTES, SegmentId};
+use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentId};
 
 /// Calls `visit` for every header from byte `from` on, with its position, until it breaks.
 pub(crate) fn visit_headers<B>(

@@ -8,12 +8,12 @@ use crate::compaction::PrefixCheck;
 use crate::disk::Disk;
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
-use crate::index_file::{self, IndexFile, SegmentSummary};
+use crate::index_file::{self, IndexFile, Point, SegmentSummary};
 use crate::limits::SCAN_WINDOW_BYTES;
 use crate::reader::{ReadFault, SegmentReader};
-use crate::segment::{self, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
+use crate::segment;
+use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
 use crate::snapshot::{self, Snapshot, SnapshotMark, TEMPORARY_SUFFIX, Writer};
-use crate::sparse_index::Point;
 
 /// Work on one closed segment. May be dropped at any time; what it wrote is then removed when the log is next opened.
 #[derive(Debug)]

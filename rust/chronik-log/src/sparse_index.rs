@@ -3,19 +3,7 @@
 //! All its points are in memory until the segment's index file is written. From then on there is one for every
 //! [`BLOCK_POINTS`], and the others are read from that file when they are asked for. Must not know what an entry is.
 
-use crate::index_file::IndexFile;
-
-/// Points of one block of an index file, the first of which stays in memory.
-pub(crate) const BLOCK_POINTS: usize = 256;
-
-/// An entry, where it lies, and the largest timestamp *before* it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Point {
-    pub(crate) index_delta: u32,
-    pub(crate) offset_delta: u32,
-    pub(crate) position: u32,
-    pub(crate) max_timestamp_before: i64,
-}
+use crate::index_file::{BLOCK_POINTS, IndexFile, Point};
 
 /// The index of one segment.
 #[derive(Debug, Default)]
@@ -86,7 +74,7 @@ mod tests {
     use super::*;
     use crate::disk::{Disk, MemDisk};
     use crate::index_file::{self, SegmentSummary};
-    use crate::segment::{SegmentHeader, SegmentId};
+    use crate::segment_header::{SegmentHeader, SegmentId};
     use crate::terms::TermStart;
     use crate::{Index, Offset, Term};
 

@@ -21,7 +21,7 @@ use crate::entry::{EntryHeader, EntryKind};
 use crate::error::LogError;
 use crate::limits::{COMPACTION_KEYS_MAX, SCAN_WINDOW_BYTES};
 use crate::reader::{ReadFault, SegmentReader};
-use crate::segment::{SEGMENT_HEADER_BYTES, SegmentId};
+use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentId};
 use crate::snapshot::TEMPORARY_SUFFIX;
 use crate::terms::TermStart;
 

@@ -7,7 +7,7 @@ use chronik_wire::types::Offset;
 use crate::disk::Disk;
 use crate::error::LogError;
 use crate::limits::{COMPACTED_FILES_MAX, MANIFEST_BYTES_MAX, MANIFEST_TERMS_MAX};
-use crate::segment::SegmentId;
+use crate::segment_header::SegmentId;
 use crate::terms::TermStart;
 use crate::{Index, sealed};
 

@@ -17,7 +17,8 @@ use crate::error::LogError;
 use crate::index_file::{self, IndexFile, SegmentSummary};
 use crate::limits::SCAN_WINDOW_BYTES;
 use crate::reader::{ReadFault, SegmentReader};
-use crate::segment::{SEGMENT_HEADER_BYTES, Segment, SegmentHeader, SegmentId};
+use crate::segment::Segment;
+use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
 use crate::sparse_index::SparseIndex;
 use crate::{Index, Term};
 

@@ -13,7 +13,8 @@ use crate::disk::{Disk, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
 use crate::limits::{COMPACTED_FILES_MAX, COMPACTION_WRITE_BYTES};
-use crate::segment::{SEGMENT_HEADER_BYTES, Segment};
+use crate::segment::Segment;
+use crate::segment_header::SEGMENT_HEADER_BYTES;
 
 /// The file that is being written.
 struct Open {

@@ -7,8 +7,8 @@ use std::path::Path;
 use parking_lot::Mutex;
 
 use super::DiskError;
+use super::error::{cannot_sync_directories, lacks_descriptors};
 use super::open_files::open_directory;
-use super::system_error::{cannot_sync_directories, lacks_descriptors};
 
 /// Syncs the directories below one root.
 #[derive(Debug)]

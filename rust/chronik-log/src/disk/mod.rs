@@ -11,6 +11,7 @@
 
 mod at_hand;
 mod directory_syncs;
+mod error;
 #[allow(clippy::disallowed_methods, reason = "the way to files")]
 mod file;
 mod mem;
@@ -24,22 +25,19 @@ mod removal;
 mod reserve;
 #[allow(clippy::disallowed_methods, reason = "the way to files")]
 mod sharing;
-mod system_error;
 
 use std::fmt;
-use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 pub use at_hand::{ColdBytes, at_hand};
+pub(crate) use error::lacks_descriptors;
+pub use error::{DiskError, Shortage};
 pub use file::FileDisk;
 pub use mem::{BitFlip, DiskFault, DiskImage, FaultPlan, FileScope, MemDisk, UnsyncedPolicy};
 pub use open_files::limit_open_files;
 pub use read_only::ReadOnlyDisk;
-use system_error::Remedy;
-pub use system_error::Shortage;
-pub(crate) use system_error::lacks_descriptors;
 
 /// The names that an open file has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -174,69 +172,4 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {
         Ok(None)
     }
-}
-
-/// A failed disk operation; names the file.
-#[derive(Debug, thiserror::Error)]
-pub enum DiskError {
-    /// No room left. Nothing was written.
-    #[error("{}", .shortage.told(.file))]
-    Full {
-        /// The file that could not grow.
-        file: String,
-        /// What there is too little of.
-        shortage: Shortage,
-    },
-    /// No such file.
-    #[error("file {file} does not exist")]
-    NotFound {
-        /// The missing file.
-        file: String,
-    },
-    /// A file of that name is there already.
-    #[error("file {file} already exists; remove it first")]
-    AlreadyExists {
-        /// The file in the way.
-        file: String,
-    },
-    /// A read past the end of a file.
-    #[error("cannot read {wanted} bytes at position {position} of {file}: the file has {length} bytes")]
-    PastEnd {
-        /// The file.
-        file: String,
-        /// Its length, bytes.
-        length: u64,
-        /// Where the read begins.
-        position: u64,
-        /// How many bytes it wants at least.
-        wanted: usize,
-    },
-    /// A sync of this file failed before. Never retried.
-    #[error("an earlier sync of {file} failed; stop the replica")]
-    SyncFailed {
-        /// The file.
-        file: String,
-    },
-    /// The bytes are not in memory, and the reader [does not wait](at_hand).
-    #[error("the requested bytes of {file} are not cached; read them from disk and retry")]
-    NotAtHand {
-        /// The file.
-        file: String,
-    },
-    /// The handle belongs to a node that was killed or crashed since.
-    #[error("file {file} was opened before the node went down; reopen the log")]
-    Stale {
-        /// The file.
-        file: String,
-    },
-    /// Any other error of the operating system.
-    #[error("cannot {action} {file}: {source}{}", Remedy(.source))]
-    Io {
-        /// The file or directory.
-        file: String,
-        /// What was tried.
-        action: &'static str,
-        /// The operating system's answer.
-        source: io::Error,
-    },
 }

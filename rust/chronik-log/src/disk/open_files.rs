@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::system_error::lacks_descriptors;
+use super::error::lacks_descriptors;
 
 /// Files that are looked at to find one that can be closed.
 const LOOKED_AT_MAX: usize = 1024;

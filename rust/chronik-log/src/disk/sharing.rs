@@ -6,8 +6,8 @@ use std::io::{self, ErrorKind, Seek};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use super::error::cannot_sync_directories;
 use super::open_files::{Descriptor, open_directory, with_descriptor};
-use super::system_error::cannot_sync_directories;
 use super::{DiskError, Links};
 use crate::snapshot::TEMPORARY_SUFFIX;
 

@@ -13,7 +13,8 @@ use crate::error::LogError;
 use crate::index_file;
 use crate::limits::SCAN_WINDOW_BYTES;
 use crate::reader::{ReadFault, SegmentReader};
-use crate::segment::{SEGMENT_HEADER_BYTES, Segment, SegmentId};
+use crate::segment::Segment;
+use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentId};
 use crate::sparse_index::SparseIndex;
 use crate::{Entry, search};
 

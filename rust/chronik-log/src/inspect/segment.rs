@@ -13,7 +13,7 @@ use crate::limits::ENTRIES_WITHOUT_BATCH_MAX;
 use crate::log::tear;
 use crate::reader::{ReadFault, SegmentReader};
 use crate::search;
-use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
+use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
 use crate::{Index, Term};
 
 /// One segment, or one file of a compacted prefix.

@@ -17,7 +17,7 @@ use crate::Index;
 use crate::entry::ENTRY_HEADER_BYTES;
 use crate::error::LogError;
 use crate::limits::SCAN_WINDOW_BYTES;
-use crate::segment::SegmentHeader;
+use crate::segment_header::SegmentHeader;
 use crate::state::LogState;
 use crate::terms::TermTable;
 

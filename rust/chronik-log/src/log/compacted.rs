@@ -15,7 +15,8 @@ use crate::compaction::{
 };
 use crate::error::LogError;
 use crate::limits::PREFIX_PIECE_BYTES_MAX;
-use crate::segment::{Segment, SegmentId};
+use crate::segment::Segment;
+use crate::segment_header::SegmentId;
 use crate::snapshot::TEMPORARY_SUFFIX;
 
 /// What comes before the segments, if the log was compacted, and what another member sends of such a prefix.

@@ -13,7 +13,8 @@ use crate::entry::ENTRY_HEADER_BYTES;
 use crate::error::LogError;
 use crate::index_file::{self, SegmentSummary};
 use crate::limits::{ACTIVE_GROWTH_PARTS, ACTIVE_UNINDEXED_BYTES_MAX, RESTING_BYTES_MAX};
-use crate::segment::{Segment, SegmentHeader, SegmentId};
+use crate::segment::Segment;
+use crate::segment_header::{SegmentHeader, SegmentId};
 use crate::segment_job::{SegmentDone, SegmentJob, SegmentReport, Work, temporary_name};
 
 impl PartitionLog {

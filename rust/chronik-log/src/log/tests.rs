@@ -558,7 +558,7 @@ fn times_in_no_order_are_found_in_many_segments() {
         }
     };
     check(&log, 120);
-    super::truncate::truncate_from(&mut log, Index(101)).unwrap();
+    log.truncate_from(Index(101)).unwrap();
     check(&log, 100);
     (101..=120).for_each(|index| log.append(&[timed(index)]).unwrap());
     log.sync_now().unwrap();

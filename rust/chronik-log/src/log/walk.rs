@@ -11,7 +11,8 @@ use crate::disk::DiskFile;
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
 use crate::reader::{ReadFault, SegmentReader};
-use crate::segment::{SEGMENT_HEADER_BYTES, Segment, SegmentId};
+use crate::segment::Segment;
+use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentId};
 
 /// An entry met on a walk; its payload is read only on demand.
 pub(super) struct Met<'a> {

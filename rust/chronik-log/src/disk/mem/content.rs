@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::random::SplitMix;
 use crate::limits::{PACKED_APPEND_BYTES_MAX, SECTOR_BYTES, SLAB_BYTES, UNSYNCED_OVERWRITES_MAX};
@@ -451,6 +452,12 @@ fn sectors(start: u64, end: u64) -> impl Iterator<Item = (u64, u64)> {
 /// A count below `bound`.
 fn below(random: &mut SplitMix, bound: usize) -> usize {
     usize::try_from(random.below(bound as u64)).unwrap_or(0)
+}
+
+/// A file's bytes, whatever its name.
+#[derive(Debug, Default)]
+pub(super) struct Node {
+    pub(super) content: Mutex<Content>,
 }
 
 #[cfg(test)]

@@ -5,10 +5,9 @@
 //! Counts the handles of the node's present incarnation; those of earlier ones went with their process.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{DiskError, Shared};
+use crate::disk::DiskError;
 
 /// How many files are open, and how many may be.
 #[derive(Debug)]
@@ -34,6 +33,16 @@ impl Descriptors {
         self.refusals.load(Ordering::Relaxed)
     }
 
+    pub(super) fn open_one(&self) {
+        self.open.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn close_one(&self) {
+        let one_less = |open: u64| open.checked_sub(1);
+        // None are open if the process ends at this moment.
+        let _ = self.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
+    }
+
     /// The process has ended, and its files are closed.
     pub(super) fn close_all(&self) {
         self.open.store(0, Ordering::Relaxed);
@@ -47,31 +56,6 @@ impl Descriptors {
         self.refusals.fetch_add(1, Ordering::Relaxed);
         let source = io::Error::from_raw_os_error(rustix::io::Errno::MFILE.raw_os_error());
         Err(DiskError::Io { file: path.to_owned(), action, source })
-    }
-}
-
-/// An open file's descriptor, which is free again when this is dropped.
-#[derive(Debug)]
-pub(super) struct Descriptor {
-    shared: Arc<Shared>,
-    incarnation: u64,
-}
-
-impl Descriptor {
-    pub(super) fn take(shared: &Arc<Shared>, incarnation: u64) -> Arc<Descriptor> {
-        shared.device.descriptors.open.fetch_add(1, Ordering::Relaxed);
-        Arc::new(Descriptor { shared: Arc::clone(shared), incarnation })
-    }
-}
-
-impl Drop for Descriptor {
-    fn drop(&mut self) {
-        let device = &self.shared.device;
-        if device.incarnation.load(Ordering::Relaxed) == self.incarnation {
-            let one_less = |open: u64| open.checked_sub(1);
-            // None are open if the process ends at this moment.
-            let _ = device.descriptors.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
-        }
     }
 }
 

@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::{DiskError, SplitMix};
+use super::random::SplitMix;
+use crate::disk::DiskError;
 use crate::limits::FAULT_PLANS_MAX;
 
 /// An operation that fails, and how.

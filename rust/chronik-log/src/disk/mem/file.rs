@@ -4,20 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::MutexGuard;
 
-use super::content::Content;
-use super::descriptors::Descriptor;
+use super::content::{Content, Node};
 use super::faults::DiskFault;
-use super::{DiskError, DiskFile, Shared};
-use crate::disk::Shortage;
+use super::shared::{Descriptor, Shared};
 use crate::disk::at_hand::{self, ColdBytes};
-
-/// A file's bytes, whatever its name.
-#[derive(Debug, Default)]
-pub(super) struct Node {
-    pub(super) content: Mutex<Content>,
-}
+use crate::disk::{DiskError, DiskFile, Shortage};
 
 /// An open file of one incarnation of the node. A clone shares its descriptor.
 #[derive(Clone, Debug)]

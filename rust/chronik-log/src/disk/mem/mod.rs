@@ -8,17 +8,18 @@ mod descriptors;
 mod faults;
 mod file;
 mod random;
+mod shared;
 mod tree;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
-use parking_lot::Mutex;
-
-use self::descriptors::{Descriptor, Descriptors};
+use self::content::Node;
+use self::descriptors::Descriptors;
 use self::faults::Faults;
-use self::file::{MemFile, Node};
+use self::file::MemFile;
 use self::random::SplitMix;
+use self::shared::{Descriptor, Shared};
 use self::tree::Tree;
 use super::{Disk, DiskError, DiskFile};
 
@@ -61,36 +62,6 @@ pub struct DiskImage(Tree);
 #[derive(Clone, Debug, Default)]
 pub struct MemDisk {
     shared: Arc<Shared>,
-}
-
-#[derive(Debug, Default)]
-struct Shared {
-    tree: Mutex<Tree>,
-    device: Device,
-}
-
-/// What all files of the disk share: room, faults, and how often the node went down.
-#[derive(Debug)]
-struct Device {
-    incarnation: AtomicU64,
-    used_bytes: AtomicU64,
-    quota_bytes: AtomicU64,
-    descriptors: Descriptors,
-    faults: Faults,
-    syncs: AtomicU64,
-}
-
-impl Default for Device {
-    fn default() -> Self {
-        Device {
-            incarnation: AtomicU64::new(0),
-            used_bytes: AtomicU64::new(0),
-            quota_bytes: AtomicU64::new(u64::MAX),
-            descriptors: Descriptors::default(),
-            faults: Faults::default(),
-            syncs: AtomicU64::new(0),
-        }
-    }
 }
 
 impl MemDisk {

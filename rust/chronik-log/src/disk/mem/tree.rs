@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::DiskError;
-use super::file::Node;
+use super::content::Node;
 use super::random::SplitMix;
+use crate::disk::DiskError;
 use crate::limits::UNSYNCED_DIRECTORY_OPERATIONS_MAX;
 
 type Names = Vec<(Box<str>, Arc<Node>)>;

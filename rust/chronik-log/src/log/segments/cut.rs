@@ -11,7 +11,8 @@ use crate::limits::SCAN_WINDOW_BYTES;
 use crate::log::dir::LogDir;
 use crate::log::walk::EntryFiles;
 use crate::reader::SegmentReader;
-use crate::segment::{self, SEGMENT_HEADER_BYTES};
+use crate::segment;
+use crate::segment_header::SEGMENT_HEADER_BYTES;
 
 impl Segments {
     /// The segment that `index` lies within is opened while nothing has changed yet: there may be no descriptor for it.

@@ -16,7 +16,8 @@ use crate::Index;
 use crate::disk::DiskFile;
 use crate::error::LogError;
 use crate::index_file::IndexFile;
-use crate::segment::{self, Segment, SegmentId};
+use crate::segment::{self, Segment};
+use crate::segment_header::SegmentId;
 
 /// The segments of one log.
 #[derive(Debug)]

@@ -12,7 +12,8 @@ use crate::entry::{ENTRY_HEADER_BYTES, Entry, EntryHeader};
 use crate::error::LogError;
 use crate::log::dir::LogDir;
 use crate::log::walk::EntryFiles;
-use crate::segment::{self, SEGMENT_HEADER_BYTES, Segment, SegmentHeader, SegmentId};
+use crate::segment::{self, Segment};
+use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
 use crate::{Index, Term};
 
 impl Segments {

@@ -1,3 +1,5 @@
+//! The errors of a disk.
+//!
 //! What an error of the operating system means for a disk, and what people can do about it: disks of file servers, of
 //! FUSE and with quotas fail in ways that their few words do not explain. Pure: codes in, texts out.
 
@@ -7,7 +9,70 @@ use std::path::Path;
 
 use rustix::io::Errno;
 
-use super::DiskError;
+/// A failed disk operation; names the file.
+#[derive(Debug, thiserror::Error)]
+pub enum DiskError {
+    /// No room left. Nothing was written.
+    #[error("{}", .shortage.told(.file))]
+    Full {
+        /// The file that could not grow.
+        file: String,
+        /// What there is too little of.
+        shortage: Shortage,
+    },
+    /// No such file.
+    #[error("file {file} does not exist")]
+    NotFound {
+        /// The missing file.
+        file: String,
+    },
+    /// A file of that name is there already.
+    #[error("file {file} already exists; remove it first")]
+    AlreadyExists {
+        /// The file in the way.
+        file: String,
+    },
+    /// A read past the end of a file.
+    #[error("cannot read {wanted} bytes at position {position} of {file}: the file has {length} bytes")]
+    PastEnd {
+        /// The file.
+        file: String,
+        /// Its length, bytes.
+        length: u64,
+        /// Where the read begins.
+        position: u64,
+        /// How many bytes it wants at least.
+        wanted: usize,
+    },
+    /// A sync of this file failed before. Never retried.
+    #[error("an earlier sync of {file} failed; stop the replica")]
+    SyncFailed {
+        /// The file.
+        file: String,
+    },
+    /// The bytes are not in memory, and the reader [does not wait](super::at_hand).
+    #[error("the requested bytes of {file} are not cached; read them from disk and retry")]
+    NotAtHand {
+        /// The file.
+        file: String,
+    },
+    /// The handle belongs to a node that was killed or crashed since.
+    #[error("file {file} was opened before the node went down; reopen the log")]
+    Stale {
+        /// The file.
+        file: String,
+    },
+    /// Any other error of the operating system.
+    #[error("cannot {action} {file}: {source}{}", Remedy(.source))]
+    Io {
+        /// The file or directory.
+        file: String,
+        /// What was tried.
+        action: &'static str,
+        /// The operating system's answer.
+        source: io::Error,
+    },
+}
 
 /// Why there was no room for a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,7 +146,7 @@ fn code(error: &io::Error) -> Option<Errno> {
 }
 
 /// The remedy behind an error's own words, if there is one.
-pub(super) struct Remedy<'a>(pub(super) &'a io::Error);
+struct Remedy<'a>(&'a io::Error);
 
 impl fmt::Display for Remedy<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
