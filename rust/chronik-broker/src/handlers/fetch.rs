@@ -21,6 +21,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll};
 
+use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, planted};
 use chronik_replica::{GateErrorKind, Host, Role};
 use chronik_wire::api::ApiKey;
@@ -67,7 +68,7 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Answe
     if plan.wanted.len() > limits::FETCH_PARTITIONS_MAX {
         return Err(CloseReason::Unanswerable("too many partitions in Fetch request"));
     }
-    let faults = intercept(&mut context, ApiKey::Fetch, &|node| subject(node, &plan.wanted)).await;
+    let faults = intercept(&mut context, ApiKey::Fetch, &|image| subject(image, &plan.wanted)).await;
     let mut fetch = Fetch::new(context, &request, plan.wanted);
 
     // 1. Find the partitions in this node's metadata and authorize the client.
@@ -446,10 +447,10 @@ impl Fetch {
 }
 
 /// The partitions of the session, for interceptions: an incremental request lists only those that have changed.
-fn subject(node: &NodeState, partitions: &[Wanted]) -> Subject {
-    let (mut subject, image) = (Subject::default(), node.image());
+fn subject(image: &MetaImage, partitions: &[Wanted]) -> Subject {
+    let mut subject = Subject::default();
     for (topic, requested) in partitions {
-        subject.add_partitions(&image, topic, vec![requested.partition]);
+        subject.add_partitions(image, topic, vec![requested.partition]);
     }
     subject
 }

@@ -63,8 +63,8 @@ pub(crate) async fn handle(mut context: Context, request: MetadataRequest) -> An
         return Err(CloseReason::Unanswerable("too many topics in Metadata request"));
     }
     let asked = asked(&request, context.version);
-    let faults = intercept(&mut context, ApiKey::Metadata, &|node| {
-        Subject::of(&node.image(), &request, &named(asked.as_deref()))
+    let faults = intercept(&mut context, ApiKey::Metadata, &|image| {
+        Subject::of(image, &request, &named(asked.as_deref()))
     })
     .await;
     let mut metadata = MetadataView::take(&context).await;

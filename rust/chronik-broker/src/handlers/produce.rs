@@ -60,10 +60,9 @@ struct Common {
 
 pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Answer<ProduceResponse> {
     let version = context.version;
-    let faults = intercept(&mut context, ApiKey::Produce, &|node| {
-        Subject::of(&node.image(), &request, &Named::Nothing)
-    })
-    .await;
+    let faults =
+        intercept(&mut context, ApiKey::Produce, &|image| Subject::of(image, &request, &Named::Nothing))
+            .await;
     let quota = quota_of(&context, Direction::Produce);
     let throttle_time_ms = quota.map_or(0, |quota| charge(&context, &quota, context.frame_bytes));
     let acks = match request.acks {

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::rc::Rc;
 
+use chronik_metadata::MetaImage;
 use chronik_wire::api::ApiKey;
 use chronik_wire::codec::Reader;
 use chronik_wire::error_code::ErrorCode;
@@ -13,9 +14,8 @@ use super::faults::Faults;
 use super::rule::Envelope;
 use super::subject::Subject;
 use crate::connection::CloseReason;
-use crate::node_state::NodeState;
 use crate::request::Context;
-use crate::share_groups::ShareMember;
+use crate::share_groups::{ShareMember, ShareTable};
 
 /// Fails if the test has made the cluster unreachable for the client of this request.
 pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), CloseReason> {
@@ -31,13 +31,13 @@ pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), Clos
 pub(crate) async fn intercept(
     context: &mut Context,
     api: ApiKey,
-    subject: &dyn Fn(&NodeState) -> Subject,
+    subject: &dyn Fn(&MetaImage) -> Subject,
 ) -> Faults {
     if !has_rules(context) {
         return Faults::default();
     }
     let node = &context.broker.node;
-    let faults = node.config.interceptions.faults(&envelope(context, api), &subject(node));
+    let faults = node.config.interceptions.faults(&envelope(context, api), &subject(&node.image()));
     if faults.delay_ms > 0 {
         context.step("is delayed by the test");
         let runtime = Rc::clone(&context.broker.runtime);
@@ -83,7 +83,8 @@ impl Interceptor {
         request: &dyn Any,
         named: Named,
     ) -> bool {
-        self.faults = intercept(context, api, &|node| subject_of(node, request, &named)).await;
+        let share = &self.context.broker.node.share;
+        self.faults = intercept(context, api, &|image| subject_of(image, share, request, &named)).await;
         self.faults.has_rejection()
     }
 
@@ -109,14 +110,13 @@ fn envelope(context: &Context, api: ApiKey) -> Envelope<'_> {
 }
 
 /// The subject of a request. An incremental share fetch lists only what has changed, so its session supplies the rest.
-fn subject_of(node: &NodeState, request: &dyn Any, named: &Named) -> Subject {
-    let image = node.image();
-    let mut subject = Subject::of(&image, request, named);
+fn subject_of(image: &MetaImage, share: &ShareTable, request: &dyn Any, named: &Named) -> Subject {
+    let mut subject = Subject::of(image, request, named);
     if let Some(ShareFetchRequest { group_id, member_id, .. }) = request.downcast_ref()
         && let Ok(member) = ShareMember::named(group_id.as_ref(), member_id.as_ref())
     {
-        for (topic, partition) in node.share.session_partitions(&member) {
-            subject.add_partitions(&image, &TopicName::Id(topic), vec![partition]);
+        for (topic, partition) in share.session_partitions(&member) {
+            subject.add_partitions(image, &TopicName::Id(topic), vec![partition]);
         }
     }
     subject
