@@ -6,10 +6,19 @@ from typing import Any, final
 from ._cluster.client_faults import InterceptOptions
 
 __all__ = [
+    "CertifiedKey",
+    "CheckResult",
     "Cluster",
+    "InterceptedRequest",
     "Interception",
+    "KafkaNames",
+    "LogRecord",
+    "Membership",
+    "NodeInfo",
+    "PartitionLeader",
     "PendingResponse",
     "Snapshot",
+    "SnapshotFile",
     "__version__",
     "broker_settings",
     "check_history",
@@ -55,14 +64,125 @@ class Snapshot:
             cluster.snapshot().save("orders.chronik")
         """
 
+@final
+class CertifiedKey:
+    """A certificate and its private key, both in PEM format."""
+
+    @property
+    def certificate(self) -> str: ...
+    @property
+    def key(self) -> str: ...
+
+@final
+class CheckResult:
+    """The result of a consistency check: the number of events, the violations by rule, and a report."""
+
+    @property
+    def events(self) -> int: ...
+    @property
+    def anomalies(self) -> dict[str, int]: ...
+    @property
+    def report(self) -> str: ...
+
+@final
+class InterceptedRequest:
+    """A request that an interception has matched. `at_ms` is in milliseconds since the Unix epoch."""
+
+    @property
+    def api(self) -> str: ...
+    @property
+    def version(self) -> int: ...
+    @property
+    def client_id(self) -> str | None: ...
+    @property
+    def topics(self) -> list[str]: ...
+    @property
+    def node(self) -> int: ...
+    @property
+    def at_ms(self) -> int: ...
+
+@final
+class KafkaNames:
+    """The names of Kafka's APIs and errors."""
+
+    @property
+    def apis(self) -> list[str]: ...
+    @property
+    def errors(self) -> list[str]: ...
+
+@final
+class LogRecord:
+    """A log line and its origin. `at_ms` is in milliseconds since the Unix epoch."""
+
+    @property
+    def at_ms(self) -> int: ...
+    @property
+    def cluster(self) -> str: ...
+    @property
+    def node(self) -> int | None: ...
+    @property
+    def level(self) -> str: ...
+    @property
+    def target(self) -> str: ...
+    @property
+    def text(self) -> str: ...
+
+@final
+class Membership:
+    """The subscribed topics and the assigned partitions, by topic, of a member of a classic consumer group."""
+
+    @property
+    def subscription(self) -> list[str]: ...
+    @property
+    def assignment(self) -> list[tuple[str, list[int]]]: ...
+
+@final
+class NodeInfo:
+    """The addresses of a node, and its state at the time of the call."""
+
+    @property
+    def id(self) -> int: ...
+    @property
+    def rack(self) -> str: ...
+    @property
+    def host(self) -> str: ...
+    @property
+    def port(self) -> int: ...
+    @property
+    def pinned_port(self) -> int: ...
+    @property
+    def is_running(self) -> bool: ...
+    @property
+    def has_vote(self) -> bool: ...
+
+@final
+class PartitionLeader:
+    """A partition and the ID of its leader, if one is known."""
+
+    @property
+    def topic(self) -> str: ...
+    @property
+    def partition(self) -> int: ...
+    @property
+    def leader(self) -> int | None: ...
+
+@final
+class SnapshotFile:
+    """The contents of a snapshot file."""
+
+    @property
+    def snapshot(self) -> Snapshot: ...
+    @property
+    def node_count(self) -> int: ...
+
 def broker_settings() -> dict[str, bool]:
     """Maps the name of every broker setting to whether the setting has an effect."""
 
-def read_snapshot(path: str | os.PathLike[str]) -> tuple[Snapshot, int]:
-    """The snapshot in a file, and how many nodes it has."""
+def read_snapshot(path: str | os.PathLike[str]) -> SnapshotFile:
+    """Reads a file that `Snapshot.save` wrote."""
 
-def kafka_names() -> tuple[list[str], list[str]]:
-    """The names of Kafka's APIs, and those of its errors."""
+def kafka_names() -> KafkaNames:
+    """Returns the names that an interception accepts."""
 
 @final
 class Interception:
@@ -74,8 +194,8 @@ class Interception:
     def count(self) -> int:
         """How many requests it has intercepted."""
 
-    def requests(self) -> list[tuple[str, int, str | None, list[str], int, int]]:
-        """API, version, client id, topics, node and Unix milliseconds of the newest requests, oldest first."""
+    def requests(self) -> list[InterceptedRequest]:
+        """Returns the most recent requests that it has intercepted, oldest first."""
 
     def is_active(self) -> bool:
         """True until it is removed or has intercepted `times` requests."""
@@ -139,11 +259,11 @@ class Cluster:
     def node_ids(self) -> list[int]:
         """The ids of all nodes."""
 
-    def node(self, id: int) -> tuple[int, str, str, int, int, bool, bool]:
-        """Id, rack, host, port, pinned port, whether it runs, and whether it votes."""
+    def node(self, id: int) -> NodeInfo:
+        """Returns the addresses and the current state of a node."""
 
-    def leaders(self) -> list[tuple[str, int, int | None]]:
-        """Topic, partition and leader, as the cluster knows them now; does not wait."""
+    def leaders(self) -> list[PartitionLeader]:
+        """Returns the currently known leader of every partition, without waiting."""
 
     def leader(self, topic: str, partition: int) -> int:
         """The leader's node id; waits for one, bounded."""
@@ -193,8 +313,8 @@ class Cluster:
     def revocation_list(self) -> str:
         """Returns the CA's revocation list in PEM format."""
 
-    def client_certificate(self, user: str, kind: str) -> tuple[str, str]:
-        """A certificate for a client, and its key, in PEM."""
+    def client_certificate(self, user: str, kind: str) -> CertifiedKey:
+        """Issues a client certificate."""
 
     def token(self, user: str, lifetime_ms: int) -> str:
         """Returns a signed token for ``user``."""
@@ -301,8 +421,8 @@ class Cluster:
     def node_stats(self, node: int) -> dict[str, int]:
         """The node's counters."""
 
-    def node_logs(self, node: int) -> list[tuple[int, str, str, str]]:
-        """Milliseconds since the epoch, level, target and text of the node's newest log lines."""
+    def node_logs(self, node: int) -> list[LogRecord]:
+        """Returns the node's most recent log lines, oldest first."""
 
 def encode_batch(values: list[bytes], key: bytes | None, producer: tuple[int, int, int], timestamp_ms: int) -> bytes:
     """One uncompressed batch; the producer is its id, its epoch and the first sequence number."""
@@ -336,8 +456,8 @@ def encode_request(api: str, version: int, fields: dict[str, object]) -> tuple[i
 def decode_response(api: str, version: int, body: bytes) -> dict[str, Any]:
     """Decodes the part of a response that follows the correlation ID."""
 
-def decode_membership(metadata: bytes, assignment: bytes) -> tuple[list[str], list[tuple[str, list[int]]]]:
-    """Returns the subscription and the assignment of a member of a classic consumer group."""
+def decode_membership(metadata: bytes, assignment: bytes) -> Membership:
+    """Decodes the subscription and the assignment of a member of a classic consumer group."""
 
 def expect_forks() -> None:
     """Prepares for forks; to be called before the first cluster starts."""
@@ -354,14 +474,14 @@ def subscribe_logs() -> None:
 def unsubscribe_logs() -> None:
     """Ends the queue; `next_log_lines` returns None once it is empty."""
 
-def next_log_lines(timeout_ms: int) -> list[tuple[int, str, int | None, str, str, str]] | None:
-    """Milliseconds, cluster, node, level, target and text of queued lines; empty at the timeout, None at the end."""
+def next_log_lines(timeout_ms: int) -> list[LogRecord] | None:
+    """Returns the queued lines, an empty list after the timeout, or None when the queue has ended."""
 
 def log_lines_dropped() -> int:
     """Returns the number of lines that were dropped because the queue was full."""
 
-def check_history(lines: bytes) -> tuple[int, dict[str, int], str]:
-    """Checks a history of JSON lines. Returns the number of events, the violations by rule, and a report."""
+def check_history(lines: bytes) -> CheckResult:
+    """Checks a history of JSON lines."""
 
 def timeline_page(events: str, histories: list[tuple[bytes, int]]) -> str:
     """The page of a timeline; each history comes with the nanosecond of its clock at which the timeline began."""

@@ -12,8 +12,9 @@ from types import TracebackType
 from typing import TYPE_CHECKING
 
 from ._cluster.async_records import AsyncRecords
+from ._cluster.base import runtime_of
 from ._cluster.group_waits import GroupWait, committed_everything, has_members
-from ._cluster.interception import InterceptedRequest, Interception
+from ._cluster.interception import InterceptedRequest, Interception, waiting_for
 from ._cluster.option_types import ClusterOptions, OpenOptions
 from ._cluster.unknown_names import SuggestsAttributes
 from ._common.durations import Duration
@@ -103,7 +104,7 @@ class AsyncNode(Twin[Node], SuggestsAttributes):
 
 
 def _plain(node: AsyncNode | int) -> Node | int:
-    return node._blocking if isinstance(node, AsyncNode) else node
+    return node._blocking if isinstance(node, AsyncNode) else node  # noqa: SLF001
 
 
 class AsyncRecording:
@@ -111,7 +112,10 @@ class AsyncRecording:
 
     def __init__(self, recording: ClusterRecording) -> None:
         """For internal use; call :meth:`AsyncCluster.history`."""
+        from ._history.recording import conditions_of
+
         self.history = recording
+        self._conditions = conditions_of(recording)
 
     async def __aenter__(self) -> AsyncRecording:
         await on_thread(self.history.start)
@@ -124,18 +128,18 @@ class AsyncRecording:
 
     async def wait_for_writes(self, more: int, timeout: Duration = 30.0) -> None:
         """As :meth:`chronik.testing.Recording.wait_for_writes`."""
-        await wait_for(*self.history._writes(more, timeout))
+        await wait_for(*self._conditions.writes(more, timeout))
 
     async def wait_for_reads(
         self, more: int, nodes: Iterable[AsyncNode | int] | None = None, timeout: Duration = 30.0
     ) -> None:
         """As :meth:`chronik.testing.Recording.wait_for_reads`."""
         plain = None if nodes is None else [_plain(node) for node in nodes]
-        await wait_for(*self.history._reads(more, plain, timeout))
+        await wait_for(*self._conditions.reads(more, plain, timeout))
 
     async def wait_for_refusals(self, more: int, node: AsyncNode | int, timeout: Duration = 30.0) -> None:
         """As :meth:`chronik.testing.Recording.wait_for_refusals`."""
-        await wait_for(*self.history._refusals(more, _plain(node), timeout))
+        await wait_for(*self._conditions.refusals(more, _plain(node), timeout))
 
     async def heal(self) -> None:
         """As :meth:`chronik.Cluster.heal`."""
@@ -175,7 +179,7 @@ class AsyncInterception:
 
     async def wait(self, count: int = 1, timeout: Duration = 5.0) -> None:
         """As :meth:`chronik.Interception.wait`."""
-        with self._interception._waiting(count, timeout) as condition:
+        with waiting_for(self._interception, count, timeout) as condition:
             await wait_for(*condition)
 
     async def remove(self) -> None:
@@ -412,13 +416,13 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
 
     async def wait_for_group(self, group: str, topic: str | None = None, timeout: Duration = 30) -> None:
         """As :meth:`chronik.Cluster.wait_for_group`."""
-        await _wait_for_group(committed_everything(self._blocking._connect, group, topic, timeout))
+        await _wait_for_group(committed_everything(runtime_of(self._blocking).connect, group, topic, timeout))
 
     async def wait_for_members(
         self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30
     ) -> None:
         """As :meth:`chronik.Cluster.wait_for_members`."""
-        await _wait_for_group(has_members(self._blocking._connect, group, count, topic, timeout))
+        await _wait_for_group(has_members(runtime_of(self._blocking).connect, group, count, topic, timeout))
 
     async def history(
         self, topic: str = "history", *, partitions: int = 1, writers: int = 1, seed: int = 0

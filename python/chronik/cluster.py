@@ -3,37 +3,32 @@
 from __future__ import annotations
 
 import os
-import threading
 import warnings
-from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Literal
 
 from . import _chronik, _on_start
 from ._chronik import Snapshot
-from ._cluster import auth, group_waits, initial_topics, lifetime, logs, options, own_requests, settings
+from ._cluster import auth, group_waits, initial_topics, options
 from ._cluster.auth import Acl
-from ._cluster.client_faults import SEEDS_MAX, ClientFaults
+from ._cluster.base import runtime_of
+from ._cluster.client_faults import ClientFaults
 from ._cluster.control import Control
 from ._cluster.initial_topics import PARTITIONS_MAX
-from ._cluster.kafka_version import SETTING as KAFKA_VERSION
 from ._cluster.links import LinkFaults
 from ._cluster.option_types import Durability, KafkaVersion, OpenOptions, SecurityProtocol, Transport
 from ._cluster.records import Records
+from ._cluster.runtime import Runtime
 from ._cluster.security import Security
-from ._cluster.steps import Steps
 from ._cluster.topic_admin import TopicAdmin
 from ._cluster.unknown_names import suggests_options
-from ._common import clock
 from ._common.durations import Duration
 from ._kafka.client.brokers import Brokers
-from ._kafka.connection import limited_nodes, logins
 from ._kafka.protocol.security import PROTOCOLS
 from ._waiting.blocking import wait_for
-from .errors import ChronikError, ChronikWarning, ClusterStateError, InvalidTypeError, InvalidValueError
+from .errors import ChronikWarning, ClusterStateError, InvalidTypeError, InvalidValueError
 from .node import LogLine, Node
 
 if TYPE_CHECKING:
@@ -42,7 +37,6 @@ if TYPE_CHECKING:
     from ._history import ClusterRecording
 
 HISTORY_WRITERS_MAX = 64
-TIMELINE_HISTORIES_MAX = 4
 _REPR_LEADERS_MAX = 8
 
 
@@ -93,13 +87,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             producer.close()
     """
 
-    # Of the class, so that a finaliser finds them even when the call of the constructor is refused.
-    _engine: _chronik.Cluster | None = None
-    _stopped_engine: _chronik.Cluster | None = None
-    # Whether the clock was moved or a fault made. reset() leaves the clock and the links as they are, and clients that
-    # a fault has sent away may come back at any time.
-    _was_disturbed = False
-    _are_nodes_known = True
     # What it starts with, if it was opened from a file.
     _opened: Snapshot | None = None
 
@@ -134,7 +121,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         self._users = auth.users({} if users is None else users)
         if self._users and security in (None, "PLAINTEXT"):
             raise InvalidValueError("users requires a SASL listener; pass security='SASL_PLAINTEXT' or 'SASL_SSL'")
-        self._options = options.cluster_options(
+        checked = options.cluster_options(
             nodes=nodes,
             racks=racks,
             ports=ports,
@@ -154,16 +141,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             timeline=timeline,
             http=http,
         )
+        self._runtime = Runtime(checked)
         self._initial_topics = initial_topics.validate(topics)
-        # A signal handler may stop the cluster that its thread is just starting or stopping.
-        self._lock = threading.RLock()
-        self._log_user = object()
-        self._pid = os.getpid()
-        self._nodes: dict[int, Node] = {}
-        self._recordings: set[ClusterRecording] = set()
-        self._histories: deque[ClusterRecording] = deque(maxlen=TIMELINE_HISTORIES_MAX)
-        self._interception_seeds: deque[str] = deque(maxlen=SEEDS_MAX)
-        self._steps = Steps()
 
     @classmethod
     def open(cls, path: str | os.PathLike[str], **options: Unpack[OpenOptions]) -> Cluster:
@@ -191,9 +170,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         for name in ("nodes", "racks", "first_node_id", "data_dir"):
             if name in options:
                 raise InvalidValueError(f"{name}= cannot be used with a snapshot, which defines the nodes; omit it")
-        snapshot, nodes = _chronik.read_snapshot(path)
-        cluster = cls(nodes, **options)
-        cluster._opened = snapshot
+        file = _chronik.read_snapshot(path)
+        cluster = cls(file.node_count, **options)
+        cluster._opened = file.snapshot
         return cluster
 
     # Lifecycle.
@@ -213,36 +192,29 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster = chronik.Cluster(1).start()
         """
-        self._enter_process()
-        with self._lock:
-            if self._engine is not None:
+        runtime = self._runtime
+        runtime.enter_process()
+        with runtime.lock:
+            if runtime.engine is not None:
                 raise ClusterStateError("the cluster is already running; call stop() first, or create another cluster")
             try:
                 self._start()
             except BaseException:
                 # Ctrl-C comes at any time, and a filter may turn a warning into an error.
-                self._forget_engine()
+                runtime.release_engine()
                 raise
         return self
 
     def _start(self) -> None:
-        self._options, ignored = settings.translate(self._options, has_snapshot=self._opened is not None)
-        lifetime.prepare()
-        logs.acquire(self._log_user)
-        self._engine = engine = _chronik.Cluster.start(**self._secured_options()._asdict(), snapshot=self._opened)
-        self._was_disturbed = False
-        self._nodes = {}
         self._writers = {}
-        self._learn_nodes(engine)
-        self._are_nodes_known = True
-        self._steps = Steps()  # a cluster that starts again has healthy links
+        engine, ignored = self._runtime.start(self._opened, lambda info: Node(self, info))
         initial_topics.create(self._initial_topics, self.create_topic)
-        self._begin_timeline()
+        self._runtime.begin_timeline()
         for tell in _on_start:
             tell(self)
         for text in (*ignored, *engine.warnings()):
             warnings.warn(text, ChronikWarning, stacklevel=3)
-        if not self._options.read_gate:
+        if not self._runtime.options.read_gate:
             text = f"{options.GATE_SWITCH}=off: reads may be stale or falsely empty; use it only to verify a test"
             warnings.warn(text, ChronikWarning, stacklevel=3)
 
@@ -255,38 +227,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.stop()
         """
-        self._enter_process()
-        with self._lock:
-            if self._engine is None:
-                return
-            try:
-                self._engine.stop()
-            finally:
-                self._forget_engine()
-
-    def _forget_engine(self) -> None:
-        """Releases everything that belongs to the engine. Threads that still run stop in the background."""
-        engine = self._engine
-        if engine is not None:
-            self._engine, self._stopped_engine = None, engine
-            engine.stop_in_background()
-        for node in self._nodes.values():
-            logins.forget(node.bootstrap_servers)
-            logins.forget(node.pinned_bootstrap_servers)
-            limited_nodes.addresses.difference_update((node.bootstrap_servers, node.pinned_bootstrap_servers))
-        if self._client_files is not None:
-            self._client_files.remove()
-            self._client_files = None
-        logs.release(self._log_user)
-
-    def _enter_process(self) -> None:
-        """Rejects a running cluster in the child of a fork, and lets the child adopt a stopped one."""
-        if os.getpid() == self._pid:
-            return
-        if self._engine is not None:
-            lifetime.check_process(self._pid)
-        # Whoever held the lock during the fork is not there to release it.
-        self._pid, self._lock = os.getpid(), threading.RLock()
+        self._runtime.stop()
 
     def __enter__(self) -> Cluster:
         try:
@@ -300,16 +241,22 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         # A child that falls out of the block after a fork has nothing to stop: the cluster is its parent's.
-        if os.getpid() == self._pid:
+        if self._runtime.is_in_own_process:
             self.stop()
 
+    def __copy__(self) -> Cluster:
+        # A copy gets its own runtime, so that starting it does not start the original.
+        import copy
+
+        clone = object.__new__(type(self))
+        vars(clone).update(vars(self), _runtime=copy.copy(self._runtime))
+        return clone
+
     def __del__(self) -> None:
-        engine = self._engine
-        if engine is None or os.getpid() != self._pid or lifetime.is_exiting:
+        # The runtime is missing if the constructor rejected its arguments.
+        engine = self._runtime.abandon() if hasattr(self, "_runtime") else None
+        if engine is None:
             return
-        self._engine = None
-        engine.stop_in_background()
-        logs.abandon(self._log_user)
         warnings.warn(
             f"a chronik cluster at {engine.bootstrap_servers()} was garbage-collected without stop()",
             ResourceWarning,
@@ -322,13 +269,12 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
     @property
     def is_running(self) -> bool:
         """Whether the cluster has been started and not yet stopped."""
-        return self._engine is not None
+        return self._runtime.engine is not None
 
     @property
     def bootstrap_servers(self) -> str:
         """The addresses of all nodes, as ``host:port,host:port``. Also available in the child of a fork."""
-        self._running_engine()
-        return ",".join(node.bootstrap_servers for node in self._nodes.values())
+        return self._runtime.bootstrap_servers()
 
     @property
     def http_url(self) -> str:
@@ -337,7 +283,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Raises:
             ClusterStateError: The cluster was created without ``http=``.
         """
-        url = self._running_engine().http_url()
+        url = self._runtime.running_engine().http_url()
         if url is None:
             raise ClusterStateError("the cluster has no HTTP listener; create it with http=True")
         return url
@@ -345,8 +291,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
     @property
     def nodes(self) -> list[Node]:
         """All nodes in the order of their IDs, including stopped nodes."""
-        self._running_engine()
-        return list(self._nodes.values())
+        self._runtime.running_engine()
+        return list(self._runtime.nodes.values())
 
     def node(self, id: int) -> Node:
         """Looks up a node by its ID.
@@ -363,7 +309,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.node(2).kill()
         """
-        return self._nodes[self._node_id("id", id)]
+        return self._runtime.nodes[self._node_id("id", id)]
 
     def add_node(self, *, rack: str | None = None, port: int | None = None) -> Node:
         """Adds a node with a new ID, and waits until it votes in the metadata group and accepts clients.
@@ -385,10 +331,10 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             node = cluster.add_node(rack="eu-west-1c")
         """
-        with self._disturb("joining of a node") as engine, self._changing_nodes():
+        with self._runtime.disturb("joining of a node") as engine, self._runtime.changing_nodes():
             id = engine.add_node(rack, port)
-            self._learn_nodes(engine)
-        return self._nodes[id]
+            self._runtime.refresh_nodes(engine)
+        return self._runtime.nodes[id]
 
     def remove_node(self, node: Node | int) -> None:
         """Moves all replicas off a node and then removes it permanently. Clients keep working in the meantime.
@@ -407,9 +353,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster.remove_node(3)
         """
         id = self._node_id("node", node)
-        with self._disturb(f"removal of node {id}", id) as engine, self._changing_nodes():
+        with self._runtime.disturb(f"removal of node {id}", id) as engine, self._runtime.changing_nodes():
             consequences = engine.remove_node(id)
-            self._learn_nodes(engine)
+            self._runtime.refresh_nodes(engine)
         for text in consequences:
             warnings.warn(text, ChronikWarning, stacklevel=2)
 
@@ -428,7 +374,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster.cancel_removal(3)
         """
         id = self._node_id("node", node)
-        with self._disturb(f"cancelled removal of node {id}", id) as engine:
+        with self._runtime.disturb(f"cancelled removal of node {id}", id) as engine:
             engine.cancel_removal(id)
 
     # Snapshots and cluster-wide faults.
@@ -447,7 +393,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.snapshot().save("orders.chronik")
         """
-        return self._running_engine().snapshot()
+        return self._runtime.running_engine().snapshot()
 
     def restore(self, snapshot: Snapshot) -> None:
         """Returns the cluster to the state in a snapshot, and starts the nodes that were running when it was taken.
@@ -468,7 +414,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         """
         if not isinstance(snapshot, Snapshot):
             raise InvalidTypeError(f"snapshot={snapshot!r} is not a Snapshot; pass the result of snapshot()")
-        with self._disturb("restore of a snapshot") as engine:
+        with self._runtime.disturb("restore of a snapshot") as engine:
             engine.restore(snapshot)
 
     def reset(self) -> None:
@@ -482,11 +428,11 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.reset()
         """
-        with self._disturb("reset") as engine:
+        with self._runtime.disturb("reset") as engine:
             engine.reset()
-        self._steps.end_spans()
+        self._runtime.steps.end_spans()
         self._writers = {}
-        self._users = dict(self._options.users)
+        self._users = dict(self._runtime.options.users)
         initial_topics.create(self._initial_topics, self.create_topic)
 
     def heal(self) -> None:
@@ -518,7 +464,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             producer.send("orders", b"acknowledged").get(timeout=30)
             cluster.power_cut()
         """
-        with self._disturb("power cut of all nodes") as engine:
+        with self._runtime.disturb("power cut of all nodes") as engine:
             engine.power_cut()
 
     # Waiting and diagnostics.
@@ -559,7 +505,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster.produce("orders", {"id": 1})
             cluster.wait_for_group("billing")
         """
-        group_waits.committed_everything(self._connect, group, topic, timeout).run()
+        group_waits.committed_everything(self._runtime.connect, group, topic, timeout).run()
 
     def wait_for_members(self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30) -> None:
         """Waits until a consumer group is stable and has assigned every partition to a member.
@@ -576,7 +522,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.wait_for_members("billing", count=2)
         """
-        group_waits.has_members(self._connect, group, count, topic, timeout).run()
+        group_waits.has_members(self._runtime.connect, group, count, topic, timeout).run()
 
     def history(
         self, topic: str = "history", *, partitions: int = 1, writers: int = 1, seed: int = 0
@@ -602,13 +548,14 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             history.check()
         """
         from ._history import ClusterRecording
+        from ._history.events import log_of
 
-        self._running_engine()
+        self._runtime.running_engine()
         options.integer("partitions", partitions, 1, PARTITIONS_MAX)
         options.integer("writers", writers, 1, HISTORY_WRITERS_MAX)
         name = options.text("topic", topic)
         recording = ClusterRecording(self, name, partitions=partitions, writers=writers, seed=seed)
-        self._histories.append(recording)
+        self._runtime.history_logs.append(log_of(recording))
         return recording
 
     def mark(self, text: str) -> None:
@@ -620,8 +567,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.mark("order paid")
         """
-        self._any_engine()
-        self._steps.add("mark", options.text("text", text))
+        self._runtime.latest_engine()
+        self._runtime.steps.add("mark", options.text("text", text))
 
     def timeline(self, path: str | os.PathLike[str]) -> Path:
         """Writes the cluster's timeline as a self-contained HTML file. Also works after :meth:`stop`.
@@ -652,9 +599,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             assert cluster.stats()["fetches_served_as_follower"] > 0
         """
-        engine = self._running_engine()
+        engine = self._runtime.running_engine()
         total: dict[str, int] = {}
-        for id in self._nodes:
+        for id in self._runtime.nodes:
             for name, count in engine.node_stats(id).items():
                 total[name] = total.get(name, 0) + count
         return total
@@ -668,117 +615,38 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             warnings = [line for line in cluster.logs()[1] if line.level == "WARN"]
         """
-        return {id: node.logs() for id, node in self._nodes.items()}
+        return {id: node.logs() for id, node in self._runtime.nodes.items()}
 
     def __repr__(self) -> str:
-        name = f" {self._options.name!r}" if self._options.name else ""
-        engine = self._engine
-        if engine is None or os.getpid() != self._pid:
-            return f"<chronik.Cluster{name} of {self._options.nodes} nodes, not running>"
+        name = f" {self._runtime.options.name!r}" if self._runtime.options.name else ""
+        engine = self._runtime.engine
+        if engine is None or not self._runtime.is_in_own_process:
+            return f"<chronik.Cluster{name} of {self._runtime.options.nodes} nodes, not running>"
         # Those of the cluster itself say nothing about a test.
-        leaders = [leader for leader in engine.leaders() if not leader[0].startswith("__")]
-        shown = [f"{topic}/{part}->{leader or '?'}" for topic, part, leader in leaders[:_REPR_LEADERS_MAX]]
+        leaders = [known for known in engine.leaders() if not known.topic.startswith("__")]
+        shown = [f"{known.topic}/{known.partition}->{known.leader or '?'}" for known in leaders[:_REPR_LEADERS_MAX]]
         more = [f"and {len(leaders) - len(shown)} more"] if len(leaders) > len(shown) else []
         leading = f", leaders {', '.join(shown + more)}" if shown else ""
-        nodes = ", ".join(f"{id}={node.bootstrap_servers}" for id, node in self._nodes.items())
-        return f"<chronik.Cluster{name} of {len(self._nodes)} nodes at {nodes}{leading}>"
+        nodes = ", ".join(f"{id}={node.bootstrap_servers}" for id, node in self._runtime.nodes.items())
+        return f"<chronik.Cluster{name} of {len(self._runtime.nodes)} nodes at {nodes}{leading}>"
 
     # Internals.
 
-    def _running_engine(self) -> _chronik.Cluster:
-        engine = self._engine
-        if engine is None:
-            raise ClusterStateError("the cluster is not running; call start() or use it in a with block")
-        if not self._are_nodes_known and os.getpid() == self._pid:
-            self._learn_nodes(engine)
-        return engine
-
     def _connect(self, timeout: float) -> Brokers:
-        """Returns the client for the test's own requests. The child of a fork can reach the nodes only by socket."""
-        engine = self._running_engine()
-        if os.getpid() != self._pid:
-            return own_requests.over_sockets(self.bootstrap_servers, timeout)
-        return own_requests.in_process(engine, timeout)
+        return self._runtime.connect(timeout)
 
     def _broker_time_ms(self) -> int:
-        engine = self._running_engine()
-        return engine.broker_time_ms() if os.getpid() == self._pid else int(clock.unix_time() * 1000)
-
-    def _learn_nodes(self, engine: _chronik.Cluster) -> None:
-        self._nodes = {id: self._nodes.get(id) or Node(self, *engine.node(id)[:5]) for id in engine.node_ids()}
-        if KAFKA_VERSION in self._options.config:
-            for node in self._nodes.values():
-                limited_nodes.addresses.update((node.bootstrap_servers, node.pinned_bootstrap_servers))
-        login = self._own_login(engine)
-        if login is not None:
-            for node in self._nodes.values():
-                logins.remember(node.bootstrap_servers, login)
-                logins.remember(node.pinned_bootstrap_servers, login)
-
-    @contextmanager
-    def _changing_nodes(self) -> Iterator[None]:
-        """Marks the node list as stale after Ctrl-C, because the membership change continues in the background."""
-        try:
-            yield
-        except ChronikError:
-            raise
-        except BaseException:
-            self._are_nodes_known = False
-            raise
-
-    def _begin_timeline(self) -> None:
-        """Starts a new timeline, keeping only the current node states, leaders and link faults."""
-        self._running_engine().begin_timeline()
-        self._steps = Steps(self._steps)
-        self._interception_seeds = deque(self._steps.seed_lines(), maxlen=SEEDS_MAX)
-        if release := self._options.config.get(KAFKA_VERSION):
-            self._steps.add("mark", f"clients see Kafka {release}")
-        self._histories.clear()
-
-    def _timeline_events(self) -> tuple[str, int]:
-        """The events as lines of JSON, and the ``time.monotonic_ns()`` from which their times count."""
-        lines = self._any_engine().timeline_events()
-        if lines is None:
-            raise ClusterStateError("the cluster does not record a timeline; create it without timeline=False")
-        return self._steps.among(lines, self.logs()), self._steps.began_ns
-
-    @contextmanager
-    def _disturb(self, what: str, *nodes: int, lasts: bool = False, heals: bool = False) -> Iterator[_chronik.Cluster]:
-        """The engine, to do something to these nodes that the timeline and histories under way are to tell of.
-
-        A fault of a link ``lasts`` until one ``heals``.
-        """
-        engine = self._running_engine()
-        self._was_disturbed = True
-        for recording in list(self._recordings):
-            with recording.fault(what):
-                pass
-        with self._steps.fault(what, nodes, lasts=lasts, heals=heals):
-            yield engine
-
-    def _any_engine(self) -> _chronik.Cluster:
-        engine = self._engine or self._stopped_engine
-        if engine is None:
-            raise ClusterStateError("the cluster was never started; call start() or use it in a with block")
-        return engine
-
-    def _is_node_running(self, id: int) -> bool:
-        engine = self._engine
-        return engine is not None and engine.node(id)[5]
-
-    def _has_node_vote(self, id: int) -> bool:
-        engine = self._engine
-        return engine is not None and engine.node(id)[6]
+        return self._runtime.broker_time_ms()
 
     def _node_id(self, argument: str, value: Node | int) -> int:
-        self._running_engine()
-        ids = ", ".join(str(id) for id in self._nodes)
+        self._runtime.running_engine()
+        ids = ", ".join(str(id) for id in self._runtime.nodes)
         if isinstance(value, Node):
-            if value._cluster is not self:
+            if runtime_of(value) is not self._runtime:
                 raise InvalidValueError(f"{argument}={value!r} is a node of another cluster; expected one of {ids}")
             return value.id
         if isinstance(value, bool) or not isinstance(value, int):
             raise InvalidTypeError(f"{argument}={value!r} is not a Node or a node ID; expected one of {ids}")
-        if value not in self._nodes:
+        if value not in self._runtime.nodes:
             raise InvalidValueError(f"{argument}={value!r} is not a node of this cluster; expected one of {ids}")
         return value

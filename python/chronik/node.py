@@ -6,11 +6,12 @@ import warnings
 from typing import TYPE_CHECKING, NamedTuple, get_args
 
 from ._cluster import options
+from ._cluster.base import RuntimeHandle, runtime_of
 from ._cluster.option_types import Unsynced
-from ._cluster.unknown_names import SuggestsAttributes
 from .errors import ChronikWarning
 
 if TYPE_CHECKING:
+    from ._chronik import NodeInfo
     from .cluster import Cluster
 
 UNSYNCED = get_args(Unsynced)
@@ -32,7 +33,7 @@ class LogLine(NamedTuple):
         return f"{self.level} {self.target}: {self.text}"
 
 
-class Node(SuggestsAttributes):
+class Node(RuntimeHandle):
     """A broker of a cluster, as returned by ``cluster.node(id)``, ``cluster.leader(topic)`` or ``cluster.nodes``.
 
     Two objects are equal if they refer to the same node of the same cluster.
@@ -43,14 +44,15 @@ class Node(SuggestsAttributes):
         leader.restart()
     """
 
-    def __init__(self, cluster: Cluster, id: int, rack: str, host: str, port: int, pinned_port: int) -> None:
+    def __init__(self, cluster: Cluster, info: NodeInfo) -> None:
         """For internal use; get nodes from the cluster."""
         self._cluster = cluster
-        self._id = id
-        self._rack = rack
-        self._host = host
-        self._port = port
-        self._pinned_port = pinned_port
+        self._runtime = runtime_of(cluster)
+        self._id = info.id
+        self._rack = info.rack
+        self._host = info.host
+        self._port = info.port
+        self._pinned_port = info.pinned_port
 
     @property
     def id(self) -> int:
@@ -85,12 +87,14 @@ class Node(SuggestsAttributes):
     @property
     def is_running(self) -> bool:
         """Whether the node is running. A frozen node counts as running."""
-        return self._cluster._is_node_running(self._id)
+        engine = self._runtime.engine
+        return engine is not None and engine.node(self._id).is_running
 
     @property
     def has_vote(self) -> bool:
         """Whether the node is running and counts toward quorums. False from :meth:`wipe` until :meth:`readmit`."""
-        return self._cluster._has_node_vote(self._id)
+        engine = self._runtime.engine
+        return engine is not None and engine.node(self._id).has_vote
 
     def stop(self) -> None:
         """Shuts the node down in an orderly way, as ``chronik-server`` does on SIGTERM.
@@ -106,7 +110,7 @@ class Node(SuggestsAttributes):
                 node.stop()
                 node.restart()
         """
-        with self._cluster._disturb(f"orderly stop of node {self._id}", self._id) as engine:
+        with self._runtime.disturb(f"orderly stop of node {self._id}", self._id) as engine:
             engine.stop_node(self._id)
 
     def kill(self) -> None:
@@ -118,7 +122,7 @@ class Node(SuggestsAttributes):
         Example:
             cluster.leader("orders").kill()
         """
-        with self._cluster._disturb(f"kill of node {self._id}", self._id) as engine:
+        with self._runtime.disturb(f"kill of node {self._id}", self._id) as engine:
             engine.kill(self._id)
 
     def crash(self, unsynced: Unsynced = "drop") -> None:
@@ -137,7 +141,7 @@ class Node(SuggestsAttributes):
             cluster.leader("orders").crash(unsynced="torn")
         """
         options.choice("unsynced", unsynced, UNSYNCED)
-        with self._cluster._disturb(f"crash of node {self._id}, unsynced={unsynced}", self._id) as engine:
+        with self._runtime.disturb(f"crash of node {self._id}, unsynced={unsynced}", self._id) as engine:
             engine.crash(self._id, unsynced)
 
     def wipe(self) -> None:
@@ -152,7 +156,7 @@ class Node(SuggestsAttributes):
             node.restart()
             node.readmit()
         """
-        with self._cluster._disturb(f"wipe of node {self._id}", self._id) as engine:
+        with self._runtime.disturb(f"wipe of node {self._id}", self._id) as engine:
             engine.wipe(self._id)
 
     def readmit(self) -> None:
@@ -170,7 +174,7 @@ class Node(SuggestsAttributes):
             node.readmit()
             assert node.has_vote
         """
-        with self._cluster._disturb(f"readmission of node {self._id}", self._id) as engine:
+        with self._runtime.disturb(f"readmission of node {self._id}", self._id) as engine:
             lost_partitions = engine.readmit(self._id)
         if lost_partitions:
             warnings.warn(lost_partitions, ChronikWarning, stacklevel=2)
@@ -185,7 +189,7 @@ class Node(SuggestsAttributes):
             node.kill()
             node.restart()
         """
-        with self._cluster._disturb(f"restart of node {self._id}", self._id) as engine:
+        with self._runtime.disturb(f"restart of node {self._id}", self._id) as engine:
             engine.restart(self._id)
 
     def freeze(self) -> None:
@@ -197,7 +201,7 @@ class Node(SuggestsAttributes):
         Example:
             cluster.leader("orders").freeze()
         """
-        with self._cluster._disturb(f"freeze of node {self._id}", self._id) as engine:
+        with self._runtime.disturb(f"freeze of node {self._id}", self._id) as engine:
             engine.freeze(self._id)
 
     def thaw(self) -> None:
@@ -210,7 +214,7 @@ class Node(SuggestsAttributes):
             node.freeze()
             node.thaw()
         """
-        with self._cluster._disturb(f"thaw of node {self._id}", self._id) as engine:
+        with self._runtime.disturb(f"thaw of node {self._id}", self._id) as engine:
             engine.thaw(self._id)
 
     def stats(self) -> dict[str, int]:
@@ -233,7 +237,7 @@ class Node(SuggestsAttributes):
         Example:
             assert cluster.followers("orders")[0].stats()["fetches_served_as_follower"] > 0
         """
-        return self._cluster._running_engine().node_stats(self._id)
+        return self._runtime.running_engine().node_stats(self._id)
 
     def logs(self) -> list[LogLine]:
         """Reads the node's most recent log lines. Also works after the cluster has stopped.
@@ -244,7 +248,8 @@ class Node(SuggestsAttributes):
         Example:
             assert not [line for line in node.logs() if line.level == "ERROR"]
         """
-        return [LogLine(*line) for line in self._cluster._any_engine().node_logs(self._id)]
+        lines = self._runtime.latest_engine().node_logs(self._id)
+        return [LogLine(line.at_ms, line.level, line.target, line.text) for line in lines]
 
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, Node):

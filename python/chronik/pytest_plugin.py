@@ -300,8 +300,12 @@ def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
     allowed = _marked(item)[1] if uses_it else []
     begun_ms = int(clock.unix_time() * 1000)
     watch = _SESSION_WATCHES.get(item.config)
-    if uses_it and watch is not None and watch.cluster._pid == os.getpid() and watch.cluster.is_running:
-        watch.cluster._begin_timeline()
+    if uses_it and watch is not None:
+        from ._cluster.base import runtime_of
+
+        runtime = runtime_of(watch.cluster)
+        if runtime.is_in_own_process and watch.cluster.is_running:
+            runtime.begin_timeline()
     if item.config in _TIMELINES:
         _TIMELINES[item.config].begin(item)
     if watch is not None and item.config in _LISTENING:

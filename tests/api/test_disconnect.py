@@ -10,6 +10,7 @@ from contextlib import ExitStack
 import pytest
 
 import chronik
+from chronik._cluster.timeline import events_of
 from chronik._plugin.pool import Pool
 from chronik.testing import Connection, encode_batch, wait_for
 
@@ -130,7 +131,7 @@ def test_the_timeline_shows_the_outage_and_the_failed_attempt(cluster):
     with cluster.unreachable("shop"), pytest.raises(chronik.AddressError):
         connect(cluster.bootstrap_servers, "shop")
     cluster.disconnect()
-    events = [json.loads(line) for line in cluster._timeline_events()[0].splitlines()]
+    events = [json.loads(line) for line in events_of(cluster).lines.splitlines()]
     faults = sorted((event for event in events if event["kind"] == "fault"), key=lambda event: event["at_us"])
     assert [fault["text"] for fault in faults] == [
         'disconnection of client "shop"',
@@ -163,7 +164,7 @@ def test_the_next_test_gets_a_cluster_without_faults(fault, is_reused):
         stack.callback(second.stop)
         assert (second is first) == is_reused
         connect(second.bootstrap_servers, "shop").close()
-        assert '"fault"' not in second._timeline_events()[0]
+        assert '"fault"' not in events_of(second).lines
 
 
 def test_the_async_cluster_has_the_same_faults():

@@ -171,7 +171,8 @@ def test_a_time_out_says_what_a_group_lacks(chronik_cluster: chronik.Cluster, or
 def test_a_subscription_without_the_fields_of_its_version_is_understood():
     # As Faust writes them: version 4, one topic, no user data, and nothing that versions 1 to 3 added.
     subscription = b"\0\4" + b"\0\0\0\1" + b"\0\6orders" + b"\xff\xff\xff\xff"
-    assert _chronik.decode_membership(subscription, b"") == (["orders"], [])
+    membership = _chronik.decode_membership(subscription, b"")
+    assert (membership.subscription, membership.assignment) == (["orders"], [])
 
 
 def test_it_outlasts_the_death_of_a_leader(chronik_cluster: chronik.Cluster, orders: str):

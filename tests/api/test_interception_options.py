@@ -11,6 +11,8 @@ import pytest
 
 import chronik
 from chronik import _chronik
+from chronik._cluster.base import runtime_of
+from chronik._cluster.timeline import events_of
 from chronik._kafka.protocol.messages import FetchPartition
 from chronik.testing import Connection, encode_batch
 
@@ -31,7 +33,7 @@ def connection(cluster):
 
 
 def events(cluster, kind):
-    found = map(json.loads, cluster._timeline_events()[0].splitlines())
+    found = map(json.loads, events_of(cluster).lines.splitlines())
     return sorted((event for event in found if event["kind"] == kind), key=lambda event: event["at_us"])
 
 
@@ -181,14 +183,14 @@ def test_a_seed_repeats_the_decisions(cluster, connection):
     assert set(first) == {0, REQUEST_TIMED_OUT}
     assert decisions(seed) == (seed, first)
     assert decisions(seed + 1)[1] != first
-    assert f"ListGroups requests: probability=0.5, seed={seed}" in cluster._interception_seeds
+    assert f"ListGroups requests: probability=0.5, seed={seed}" in runtime_of(cluster).interception_seeds
 
 
 def test_a_new_timeline_keeps_only_active_interceptions_and_their_seeds(cluster):
     cluster.intercept(delay=1, probability=0.5, seed=1).remove()
     cluster.intercept(delay=1, probability=0.5, seed=2)
-    cluster._begin_timeline()
-    assert list(cluster._interception_seeds) == ["requests: probability=0.5, seed=2"]
+    runtime_of(cluster).begin_timeline()
+    assert list(runtime_of(cluster).interception_seeds) == ["requests: probability=0.5, seed=2"]
     assert [fault["at_us"] for fault in events(cluster, "fault")] == [0]
 
 
@@ -273,4 +275,5 @@ def test_invalid_options_are_rejected_and_leave_no_trace(cluster):
 
 
 def test_the_literal_types_list_the_names_that_the_extension_accepts():
-    assert (list(get_args(chronik.ApiName)), list(get_args(chronik.ErrorName))) == _chronik.kafka_names()
+    names = _chronik.kafka_names()
+    assert (list(get_args(chronik.ApiName)), list(get_args(chronik.ErrorName))) == (names.apis, names.errors)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import os
 import socket
 import textwrap
@@ -72,6 +73,13 @@ def test_import_does_no_work():
         """
     )
     assert done.returncode == 0, done.stderr
+
+
+def test_a_copy_of_a_cluster_that_has_not_started_is_independent():
+    original = chronik.Cluster(1, topics=["orders"])
+    with copy.copy(original) as clone:
+        assert clone.topics() == ["orders"]
+        assert not original.is_running
 
 
 def test_stop_frees_the_ports_and_twice_is_fine():

@@ -8,6 +8,8 @@ import socket
 import pytest
 
 import chronik
+from chronik._cluster.base import runtime_of
+from chronik._cluster.timeline import events_of
 from chronik.testing import Connection
 from tests.support.interpreter import run_python
 
@@ -47,7 +49,7 @@ def test_they_have_no_quota(chronik_cluster):
         entry = {"entity": [{"entity_type": "client-id"}], "ops": [{"key": "consumer_byte_rate", "value": 1.0}]}
         assert client.ask("AlterClientQuotas", 0, entries=[entry])["entries"][0]["error_code"] == 0
     chronik_cluster.produce("orders", bytes(10_000))
-    brokers = chronik_cluster._connect(30)
+    brokers = runtime_of(chronik_cluster).connect(30)
     leader = brokers.partitions("orders")[0]["leader_id"]
     topics = [{"topic": "orders", "partitions": [{"partition_max_bytes": 1 << 20}]}]
     assert brokers.ask(leader, "Fetch", topics=topics)["throttle_time_ms"] == 0
@@ -58,7 +60,7 @@ def test_only_their_successful_writes_are_on_the_timeline(chronik_cluster):
     use_every_call(chronik_cluster)
     with pytest.raises(chronik.KafkaError):
         chronik_cluster.produce("orders", bytes(2 << 20))
-    events = map(json.loads, chronik_cluster._timeline_events()[0].splitlines())
+    events = map(json.loads, events_of(chronik_cluster).lines.splitlines())
     requests = [(event["api"], event["client"], event.get("error")) for event in events if event["kind"] == "request"]
     assert requests == [("Produce", "cluster", None)] * 2
     assert chronik_cluster.stats()["fetches_served_as_leader"] == fetches

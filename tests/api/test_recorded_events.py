@@ -9,13 +9,15 @@ from confluent_kafka import Consumer, Producer
 
 import chronik
 from chronik import _chronik
+from chronik._cluster.base import runtime_of
+from chronik._cluster.timeline import events_of
 from chronik.testing import Connection, encode_batch, wait_for
 
 EVENTS_PER_CLASS = 4096
 
 
 def events(cluster, kind, **wanted):
-    found = map(json.loads, cluster._timeline_events()[0].splitlines())
+    found = map(json.loads, events_of(cluster).lines.splitlines())
     found = [event for event in found if event["kind"] == kind and wanted.items() <= event.items()]
     return sorted(found, key=lambda event: event.get("at_us", 0))
 
@@ -44,7 +46,7 @@ def test_requests_tell_which_records_were_where_and_what_they_waited_for(cluster
     assert refused["error"] == refused["partitions"][0]["error"] == "NOT_LEADER_OR_FOLLOWER"
     assert written["at_us"] < written["end_us"] < read["at_us"]
     assert mark["at_us"] < read["at_us"]
-    assert "card" not in cluster._timeline_events()[0]
+    assert "card" not in events_of(cluster).lines
 
 
 def test_of_many_partitions_the_one_that_failed_is_kept():
@@ -124,7 +126,7 @@ def test_a_flood_pushes_out_only_its_own_kind(cluster):
 def test_a_new_beginning_keeps_who_runs_and_leads(cluster):
     cluster.create_topic("gone")
     cluster.delete_topic("gone")
-    cluster._begin_timeline()
+    runtime_of(cluster).begin_timeline()
     leaders = {event["topic"] for event in events(cluster, "leader", at_us=0)}
     assert leaders == {"orders", "__cluster_metadata"}
     assert len(events(cluster, "node", state="running")) == 3
@@ -136,7 +138,7 @@ def test_users_are_named_and_passwords_are_not():
         Producer(cluster.client_config("alice", mechanism="PLAIN")).list_topics(timeout=30)
     assert events(cluster, "request", api="Metadata")[0]["facts"]["user"] == "User:alice"
     assert events(cluster, "request", api="SaslAuthenticate")
-    assert "sesame" not in cluster._timeline_events()[0]
+    assert "sesame" not in events_of(cluster).lines
 
 
 def test_a_cluster_that_is_told_so_records_nothing(tmp_path):
@@ -159,7 +161,7 @@ def test_a_cut_that_an_earlier_test_left_is_on_the_next_timeline(cluster):
     cluster.recover()
     cluster.cut(1, 2)
     cluster.node(3).kill()
-    cluster._begin_timeline()
+    runtime_of(cluster).begin_timeline()
     assert [(event["text"], event["at_us"]) for event in events(cluster, "fault")] == [("cut between nodes 1 and 2", 0)]
     cluster.stop()
     assert events(cluster.start(), "fault") == []

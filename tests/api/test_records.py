@@ -19,6 +19,7 @@ from kafka.partitioner.default import murmur2
 
 import chronik
 from chronik._cluster import record_waits
+from chronik._cluster.timeline import events_of
 from chronik._kafka import limits
 from chronik._plugin.external import ExternalCluster
 from chronik.testing import Connection, fetch_at
@@ -254,7 +255,7 @@ def test_a_write_whose_leader_freezes_is_retried_without_a_duplicate(chronik_clu
         cluster.cut(follower, leader, one_way=True)
     with ThreadPoolExecutor(1) as pool:
         written = pool.submit(cluster.produce, "orders", "second")
-        cluster.wait_for(lambda: written.done() or "waits for a majority" in cluster._timeline_events()[0], 30)
+        cluster.wait_for(lambda: written.done() or "waits for a majority" in events_of(cluster).lines, 30)
         leader.freeze()
         assert written.result().offset == 1
     assert values(cluster.records("orders")) == [b"first", b"second"]

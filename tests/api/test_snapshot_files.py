@@ -10,6 +10,7 @@ import zstandard
 from confluent_kafka import Producer
 
 import chronik
+from chronik._cluster.base import runtime_of
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.tools.stored_data import answered, produce_at_leader
 
@@ -179,7 +180,8 @@ def test_users_and_rights_go_along_and_secrets_of_the_configuration_do_not(tmp_p
         cluster.snapshot().save(tmp_path / "file")
     content = zstandard.decompress((tmp_path / "file").read_bytes().removeprefix(HEAD))
     assert b"alice" in content
-    assert not [secret for secret in (b"sesame", b"PRIVATE KEY", cluster._own_password.encode()) if secret in content]
+    own_password = runtime_of(cluster).own_password.encode()
+    assert not [secret for secret in (b"sesame", b"PRIVATE KEY", own_password) if secret in content]
     with chronik.Cluster.open(tmp_path / "file") as cluster:
         assert values(cluster.node(1), "plans") == []
     with chronik.Cluster.open(tmp_path / "file", security="SASL_PLAINTEXT", acls=[]) as cluster:

@@ -14,6 +14,7 @@ import pytest
 
 import chronik
 from chronik._cluster import auth
+from chronik._cluster.timeline import events_of
 from chronik._kafka.protocol.security import MECHANISMS, PROTOCOLS
 from chronik.testing import Connection, fetch_at, list_offsets_at
 
@@ -133,7 +134,7 @@ def test_durations_accept_a_timedelta(chronik_cluster, topic):
     assert fetch_at(leader, topic, wait_ms=minute, timeout=minute).values == [b"a"]
     assert list_offsets_at(leader, topic, timeout=minute).offset == 1
     chronik_cluster.delay(1, 2, timedelta(milliseconds=3))
-    assert "delay of 3 ms" in chronik_cluster._timeline_events()[0]
+    assert "delay of 3 ms" in events_of(chronik_cluster).lines
     with chronik_cluster.history() as history:
         history.wait_for_writes(1, timeout=minute)
 

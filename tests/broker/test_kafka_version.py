@@ -12,6 +12,7 @@ import kafka
 import pytest
 
 import chronik
+from chronik._cluster.timeline import events_of
 from chronik.errors import AddressError, InvalidTypeError, InvalidValueError
 from chronik.testing import Connection, fetch_at, list_offsets_at, wait_for
 from tests.support.cli import run
@@ -22,7 +23,7 @@ SECONDS = 60
 
 
 def events(cluster, kind):
-    return [event for event in map(json.loads, cluster._timeline_events()[0].splitlines()) if event["kind"] == kind]
+    return [event for event in map(json.loads, events_of(cluster).lines.splitlines()) if event["kind"] == kind]
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ TIMEOUTS = """
 import asyncio, pathlib, re, time
 import pytest
 import chronik
+from chronik._cluster.timeline import events_of
 
 def check_timeouts(cluster):
     assert time.gmtime().tm_year == 2001
@@ -29,7 +30,7 @@ def check_timeouts(cluster):
         cluster.wait_for_group("nobody", timeout=0.05)
     with pytest.raises(TimeoutError):
         cluster.wait_for(lambda: False, 0.05)
-    began_ms = int(re.search(r'"unix_ms": (\\d+)', cluster._timeline_events()[0])[1])
+    began_ms = int(re.search(r'"unix_ms": (\\d+)', events_of(cluster).lines)[1])
     assert time.gmtime(began_ms / 1000).tm_year > 2020
 """
 TESTS = """

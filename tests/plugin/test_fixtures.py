@@ -11,6 +11,7 @@ import pytest
 
 import chronik
 from chronik import _chronik
+from chronik._cluster.base import runtime_of
 from tests.support.ports import free_ports
 
 PASSING = """
@@ -509,7 +510,8 @@ def test_session(chronik_session_cluster):
     with chronik.Cluster(3) as foreign:
         result = inner.runpytest_subprocess("--chronik-bootstrap", foreign.nodes[0].bootstrap_servers, "-rs")
         result.assert_outcomes(passed=3, skipped=7)
-        assert [topic for topic, _, _ in foreign._running_engine().leaders() if not topic.startswith("__")] == []
+        leaders = runtime_of(foreign).running_engine().leaders()
+        assert [known.topic for known in leaders if not known.topic.startswith("__")] == []
     result.stdout.fnmatch_lines(["*Node.kill needs chronik's in-process cluster*"])
     with chronik.Cluster(1) as foreign:
         result = inner.runpytest_subprocess("--chronik-bootstrap", foreign.bootstrap_servers, "-k", "test_session")

@@ -5,12 +5,15 @@ from __future__ import annotations
 import pytest
 
 import chronik
+from chronik._cluster.base import runtime_of
+from chronik._cluster.timeline import events_of
 from chronik._plugin import data_report
 from chronik._plugin.data_report import DataReport
 from chronik.testing import Connection
 
 FAILING = r"""
 import socket
+from chronik._cluster.base import runtime_of
 from chronik.testing import Connection
 
 def test_data(chronik_cluster):
@@ -23,7 +26,7 @@ def test_data(chronik_cluster):
         client.produce("bills", [b"b"])
     topics = [{"name": "orders", "partitions": [{"committed_offset": 4}]}]
     def is_committed():
-        found = chronik_cluster._connect(30).ask_any("FindCoordinator", key="billing")
+        found = runtime_of(chronik_cluster).connect(30).ask_any("FindCoordinator", key="billing")
         if found["error_code"]:
             return False
         with Connection(f"{found['host']}:{found['port']}") as client:
@@ -87,7 +90,7 @@ def test_topics_and_values_are_bounded(chronik_cluster: chronik.Cluster, monkeyp
     monkeypatch.setattr(data_report, "TOPICS_MAX", 1)
     monkeypatch.setattr(data_report, "COUNTED_OFFSETS_MAX", 20)
     chronik_cluster.produce("earlier")
-    chronik_cluster._begin_timeline()
+    runtime_of(chronik_cluster).begin_timeline()
     chronik_cluster.produce_many("large", ["€" * 1000] * 30)
 
     title, *records, rest = DataReport(chronik_cluster).topics()
@@ -104,7 +107,7 @@ def test_a_dropped_response_is_an_error_but_a_closed_consumer_is_not(chronik_clu
         parked = chronik_cluster.stats()["fetches_parked"]
         client.start("Fetch", 11, max_wait_ms=60_000, min_bytes=1, topics=topics)
         chronik_cluster.wait_for(lambda: chronik_cluster.stats()["fetches_parked"] > parked, 30)
-    chronik_cluster.wait_for(lambda: '"closed"' in chronik_cluster._timeline_events()[0], 30)
+    chronik_cluster.wait_for(lambda: '"closed"' in events_of(chronik_cluster).lines, 30)
     assert DataReport(chronik_cluster).client_errors() == []
 
     chronik_cluster.intercept(api="Produce", drop_response=True)

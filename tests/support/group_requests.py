@@ -7,6 +7,8 @@ from collections.abc import Callable
 from typing import Any
 
 import chronik
+from chronik._cluster.base import runtime_of
+from chronik._cluster.timeline import events_of
 from chronik.testing import Connection
 
 GROUP_TYPES = ["classic", "consumer", "share", "streams"]
@@ -81,11 +83,11 @@ def _join_classic(connection: Connection, group: str) -> Callable[[], int]:
 
 def timeline_events(cluster: chronik.Cluster, kind: str) -> list[dict[str, Any]]:
     """The events of one kind on the timeline."""
-    return [event for event in map(json.loads, cluster._timeline_events()[0].splitlines()) if event["kind"] == kind]
+    return [event for event in map(json.loads, events_of(cluster).lines.splitlines()) if event["kind"] == kind]
 
 
 def faults(cluster: chronik.Cluster) -> list[str]:
     """The texts of the faults on the timeline. A cluster with a fault must not be reused by the pytest plugin."""
     texts = [event["text"] for event in timeline_events(cluster, "fault")]
-    assert cluster._was_disturbed or not texts
+    assert runtime_of(cluster).was_disturbed or not texts
     return texts

@@ -10,6 +10,7 @@ from playwright.sync_api import Page, expect
 
 import chronik
 from chronik._cluster import timeline
+from chronik._history.events import log_of
 from chronik.testing import Connection, History
 from tests.support.paths import ROOT
 
@@ -60,7 +61,8 @@ RUN = [
 def show(page, tmp_path):
     def open_events(events, *, histories=(), extra="", **header):
         lines = map(json.dumps, [{"kind": "timeline", "end_us": END_MS * 1000, **header}, *events])
-        path = timeline.write_events(tmp_path / "page.html", "\n".join([*lines, extra]), 0, histories=histories)
+        logs = map(log_of, histories)
+        path = timeline.write_events(tmp_path / "page.html", "\n".join([*lines, extra]), 0, histories=logs)
         page.goto(path.as_uri())
         return page
 

@@ -42,13 +42,14 @@ class Parser(argparse.ArgumentParser):
         """The arguments without a flag."""
         return [action for action in self._actions if not action.option_strings]
 
-    def _with_value(self) -> set[str]:
+    def flags_with_value(self) -> set[str]:
+        """Returns the flags that take a value, including those of all commands and actions below this one."""
         own = {flag for flag, action in self.options().items() if action.nargs != 0}
-        return own.union(*(child._with_value() for child in self.children.values()))
+        return own.union(*(child.flags_with_value() for child in self.children.values()))
 
     def bare(self, words: Sequence[str]) -> list[int]:
         """Returns the indexes of the words that are neither a flag nor a flag's value."""
-        flags = self._with_value()
+        flags = self.flags_with_value()
         return [at for at, word in enumerate(words) if not word.startswith("-") and not (at and words[at - 1] in flags)]
 
     def find(self, words: list[str]) -> tuple[Parser, list[str]]:
@@ -77,12 +78,14 @@ class Parser(argparse.ArgumentParser):
                 text += f"  {name:<12}{child.description}{' (the default)' if child is self.implied else ''}\n"
                 if not is_top:
                     text += (
-                        textwrap.indent(textwrap.fill(child._synopsis(), 64, break_on_hyphens=False), " " * 14) + "\n"
+                        textwrap.indent(textwrap.fill(child.synopsis(), 64, break_on_hyphens=False), " " * 14) + "\n"
                     )
         return text
 
-    def _synopsis(self) -> str:
-        flags = [action.option_strings[-1] for action in self._optionals._group_actions if action.dest != "help"]
+    def synopsis(self) -> str:
+        """Returns the arguments and flags on one line."""
+        actions = self._optionals._group_actions  # noqa: SLF001 (argparse has no public equivalent)
+        flags = [action.option_strings[-1] for action in actions if action.dest != "help"]
         return " ".join([*(str(action.metavar) for action in self.positionals()), *flags])
 
     def error(self, message: str) -> NoReturn:

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from .._cluster import launch
+from .._cluster.base import runtime_of
 from ..errors import AddressError, ChronikWarning
 from .failures import UsageError
 from .terminal import note, say
@@ -58,7 +59,7 @@ def started(cluster: Cluster, port_option: str) -> Iterator[None]:
             try:
                 stack.enter_context(cluster)
             except AddressError as error:
-                option = port_option if cluster._options.http in (None, 0) else f"{port_option} or --http"
+                option = port_option if runtime_of(cluster).options.http in (None, 0) else f"{port_option} or --http"
                 remedy = f"stop the process that uses the port, or choose another address with {option}"
                 raise AddressError(f"{launch.without_remedy(error)}; {remedy}") from None
         for warning in caught:

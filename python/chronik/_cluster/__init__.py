@@ -1,7 +1,8 @@
 """The implementation of ``chronik.Cluster`` and ``chronik.Node``.
 
 - ``options``: validation of arguments;
-- ``base``: what the base classes of ``Cluster`` may use;
+- ``runtime``: the state of a cluster, and the interface that the rest of the package uses;
+- ``base``: what the base classes of ``Cluster`` may use, and ``runtime_of``;
 - ``links`` and ``security``: the base classes for network faults between nodes, and for authentication and ACLs;
 - ``control``: the base class for rebalances, evictions, compaction, quotas and time;
 - ``initial_topics``: the ``topics=`` option;
@@ -22,5 +23,5 @@
 - ``lifetime``: the handling of interpreter exit and ``fork``.
 
 At run time this package may import ``_kafka``, ``_formats``, ``_waiting``, ``chronik.errors`` and the extension module.
-It imports ``Cluster``, ``LogLine`` and ``History`` for type annotations only.
+It imports ``Cluster``, ``Node``, ``LogLine``, ``History`` and ``EventLog`` for type annotations only.
 """

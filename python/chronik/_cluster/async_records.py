@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from .._common.durations import Duration
 from .._kafka.protocol.batch import Record
 from .._waiting.asynchronous import Twin, as_coroutine, on_thread
-from .records import Records, V
+from .base import runtime_of
+from .records import Records, V, record_wait
 from .serialization import Data
 
 if TYPE_CHECKING:
@@ -36,7 +37,7 @@ class AsyncRecords(Twin["Cluster"]):
         self, topic: str, count: int = 1, *, where: Callable[[Record], object] | None = None, timeout: Duration = 10
     ) -> list[Record]:
         """As :meth:`chronik.Cluster.wait_for_records`. ``where`` is a plain function, and runs on another thread."""
-        wait = self._blocking._record_wait(topic, count, where, timeout)
+        wait = record_wait(runtime_of(self._blocking).connect, topic, count, where, timeout)
         try:
             while (records := await on_thread(wait.step)) is None:
                 pass

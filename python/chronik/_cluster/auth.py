@@ -11,13 +11,16 @@ import tempfile
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, get_args
+from typing import TYPE_CHECKING, Any, Final, get_args
 
 from .._common import clock
 from .._kafka.protocol.security import BY_TOKEN
 from ..errors import InvalidTypeError, InvalidValueError
 from . import options
 from .option_types import AclOperation, ServerCertificate
+
+if TYPE_CHECKING:
+    from .._chronik import CertifiedKey
 
 # pytest shows the arguments of frames that are not hidden, and these have passwords.
 __tracebackhide__ = True
@@ -140,7 +143,7 @@ class ClientIdentity:
     # In PEM; None where nothing is encrypted.
     authority: str | None
     # A certificate and its key, where they say who the client is.
-    certified: tuple[str, str] | None
+    certified: CertifiedKey | None
     # In PEM, where the client is to check the nodes' certificates against it.
     revocation_list: str | None
     # Gives a file with a text.
@@ -150,7 +153,7 @@ class ClientIdentity:
         return f"<login of {self.user!r} by {self.protocol}>"
 
 
-def ssl_context(authority: str, certified: tuple[str, str] | None) -> ssl.SSLContext:
+def ssl_context(authority: str, certified: CertifiedKey | None) -> ssl.SSLContext:
     """Returns a TLS context that trusts the CA ``authority`` and presents an optional client certificate."""
     context = ssl.create_default_context(cadata=authority)
     if certified is not None:
@@ -158,7 +161,7 @@ def ssl_context(authority: str, certified: tuple[str, str] | None) -> ssl.SSLCon
         with tempfile.TemporaryDirectory() as folder:
             path = os.path.join(folder, "client.pem")
             with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
-                file.write("".join(certified))
+                file.write(certified.certificate + certified.key)
             context.load_cert_chain(path)
     return context
 
@@ -188,7 +191,8 @@ def _librdkafka(login: ClientIdentity) -> dict[str, Any]:
     if login.revocation_list is not None:
         settings["ssl.crl.location"] = str(login.file(login.revocation_list))
     if login.certified is not None:
-        settings["ssl.certificate.pem"], settings["ssl.key.pem"] = login.certified
+        settings["ssl.certificate.pem"] = login.certified.certificate
+        settings["ssl.key.pem"] = login.certified.key
     return settings
 
 
@@ -262,7 +266,7 @@ def _java(login: ClientIdentity) -> dict[str, Any]:
     if login.authority is not None:
         settings |= {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": login.authority}
     if login.certified is not None:
-        chain, key = login.certified
+        chain, key = login.certified.certificate, login.certified.key
         settings |= {"ssl.keystore.type": "PEM", "ssl.keystore.certificate.chain": chain, "ssl.keystore.key": key}
     return settings
 

@@ -1,4 +1,4 @@
-"""The parts of ``chronik.Cluster`` that its base classes use."""
+"""The base classes that connect ``chronik.Cluster`` and ``chronik.Node`` to the cluster's ``Runtime``."""
 
 from __future__ import annotations
 
@@ -7,20 +7,27 @@ from typing import TYPE_CHECKING
 from .unknown_names import SuggestsAttributes
 
 if TYPE_CHECKING:
-    import threading
     from contextlib import AbstractContextManager
 
-    from .. import _chronik
     from ..node import Node
-    from .options import Options
+    from .runtime import Runtime
 
 
-class ClusterBase(SuggestsAttributes):
+class RuntimeHandle(SuggestsAttributes):
+    """A public object through which users operate on a cluster: a ``Cluster`` or a ``Node``."""
+
+    _runtime: Runtime
+
+
+def runtime_of(handle: RuntimeHandle) -> Runtime:
+    """Returns the internal interface of a cluster, or of the cluster that a node belongs to."""
+    return handle._runtime  # noqa: SLF001
+
+
+class ClusterBase(RuntimeHandle):
     """Declarations for type checkers. ``Cluster`` implements them, and each subclass adds one group of methods."""
 
     if TYPE_CHECKING:
-        _options: Options
-        _lock: threading.RLock
 
         @property
         def bootstrap_servers(self) -> str:
@@ -29,12 +36,6 @@ class ClusterBase(SuggestsAttributes):
         def node(self, id: int) -> Node:
             """The node with this id."""
 
-        def _running_engine(self) -> _chronik.Cluster: ...
-
         def _suggesting_topic(self, topic: str) -> AbstractContextManager[None]: ...
 
         def _node_id(self, argument: str, value: Node | int) -> int: ...
-
-        def _disturb(
-            self, what: str, *nodes: int, lasts: bool = False, heals: bool = False
-        ) -> AbstractContextManager[_chronik.Cluster]: ...

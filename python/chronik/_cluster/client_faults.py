@@ -15,14 +15,10 @@ from .base import ClusterBase
 from .interception import REQUESTS_MAX, Filters, Interception, unknown_client
 
 if TYPE_CHECKING:
-    from collections import deque
-
     from ..node import Node
     from .kafka_names import ApiName, ErrorName
-    from .steps import Steps
 
 DELAY_SECONDS_MAX = 600
-SEEDS_MAX = 20
 _SEED_MAX = 2**64 - 1
 _PARTITION_MAX = 2**31 - 1
 
@@ -49,11 +45,6 @@ class InterceptOptions(NamedTuple):
 
 class ClientFaults(ClusterBase):
     """Errors, delays, lost responses and closed connections between clients and brokers."""
-
-    _steps: Steps
-    _was_disturbed: bool
-    # One line for the failure report per interception with a probability.
-    _interception_seeds: deque[str]
 
     def intercept(
         self,
@@ -114,7 +105,7 @@ class ClientFaults(ClusterBase):
                 producer.send("orders", b"v").get(timeout=10)
             assert lost.count == 1
         """
-        engine = self._running_engine()
+        engine = self._runtime.running_engine()
         checked = InterceptOptions(
             api=None if api is None else options.name_or_number("api", api),
             topic=_optional_text("topic", topic),
@@ -137,11 +128,11 @@ class ClientFaults(ClusterBase):
         seed_line = None
         if checked.seed is not None:
             seed_line = f"{filters.describe()}: probability={probability}, seed={checked.seed}"
-            self._interception_seeds.append(seed_line)
+            self._runtime.interception_seeds.append(seed_line)
         # A client whose connection was closed can come back after the test, so the cluster must not be reused.
-        self._was_disturbed |= drop_response
+        self._runtime.was_disturbed |= drop_response
         fault = _describe_fault(checked, filters)
-        span = None if fault is None else self._steps.begin_span(fault, seed_line)
+        span = None if fault is None else self._runtime.steps.begin_span(fault, seed_line)
         return Interception(handle, filters, self._client_id_reader(), span=span, seed=checked.seed)
 
     def unreachable(self, client_id: str | None = None) -> Interception:
@@ -169,14 +160,14 @@ class ClientFaults(ClusterBase):
         """
         who = _describe_clients(client_id)
         # New requests are blocked first, so that no client can reconnect between the two steps.
-        handle = self._running_engine().block_client(client_id)
+        handle = self._runtime.running_engine().block_client(client_id)
         try:
-            with self._disturb(f"disconnection of {who}") as engine:
+            with self._runtime.disturb(f"disconnection of {who}") as engine:
                 closed = engine.disconnect(client_id)
         except BaseException:
             handle.remove()
             raise
-        span = self._steps.begin_span(f"cluster unreachable for {who}")
+        span = self._runtime.steps.begin_span(f"cluster unreachable for {who}")
         filters = Filters(client_id=client_id)
         return Interception(handle, filters, self._client_id_reader(), span=span, requires_client=closed == 0)
 
@@ -197,7 +188,7 @@ class ClientFaults(ClusterBase):
         Example:
             assert cluster.disconnect("billing") > 0
         """
-        with self._disturb(f"disconnection of {_describe_clients(client_id)}") as engine:
+        with self._runtime.disturb(f"disconnection of {_describe_clients(client_id)}") as engine:
             closed = engine.disconnect(client_id)
             if client_id is not None and closed == 0 and client_id not in (known := engine.client_ids()):
                 raise NotFoundError(unknown_client(client_id, known))
@@ -205,10 +196,11 @@ class ClientFaults(ClusterBase):
 
     def _client_id_reader(self) -> Callable[[], list[str] | None]:
         """Returns a function that lists the client ids while the cluster runs, and does not keep the cluster alive."""
-        reference = weakref.ref(self)
+        reference = weakref.ref(self._runtime)
 
         def read() -> list[str] | None:
-            engine: _chronik.Cluster | None = getattr(reference(), "_engine", None)
+            runtime = reference()
+            engine = None if runtime is None else runtime.engine
             return None if engine is None else engine.client_ids()
 
         return read

@@ -49,7 +49,7 @@ class Control(ClusterBase):
         Example:
             cluster.coordinator("billing").kill()
         """
-        return self.node(self._running_engine().coordinator(options.text("group", group)))
+        return self.node(self._runtime.running_engine().coordinator(options.text("group", group)))
 
     def rebalance(self, group: str) -> None:
         """Starts a rebalance of a consumer group, with the classic or the KIP-848 protocol.
@@ -71,7 +71,7 @@ class Control(ClusterBase):
             cluster.wait_for_members("billing", 2)
         """
         options.text("group", group)
-        with self._disturb(f"rebalance of group {group}") as engine:
+        with self._runtime.disturb(f"rebalance of group {group}") as engine:
             engine.rebalance(group)
 
     def evict(self, group: str, client_id: str | None = None) -> None:
@@ -93,7 +93,7 @@ class Control(ClusterBase):
         """
         options.text("group", group)
         members = "all members" if client_id is None else f"client {options.text('client_id', client_id)}"
-        with self._disturb(f"eviction of {members} from group {group}") as engine:
+        with self._runtime.disturb(f"eviction of {members} from group {group}") as engine:
             engine.evict(group, client_id)
 
     def compact(self, topic: str) -> None:
@@ -117,7 +117,7 @@ class Control(ClusterBase):
             cluster.compact("prices")
         """
         options.text("topic", topic)
-        with self._disturb(f"compaction of topic {topic}") as engine, self._suggesting_topic(topic):
+        with self._runtime.disturb(f"compaction of topic {topic}") as engine, self._suggesting_topic(topic):
             engine.compact(topic)
 
     def set_quota(self, *, client_id: str | None = None, user: str | None = None, **rates: Unpack[QuotaRates]) -> None:
@@ -147,7 +147,7 @@ class Control(ClusterBase):
         entity = []
         if user is not None:
             entity.append(f"user {options.text('user', user)}")
-            if user != _ANONYMOUS and self._options.security in (None, "PLAINTEXT"):
+            if user != _ANONYMOUS and self._runtime.options.security in (None, "PLAINTEXT"):
                 raise InvalidValueError(
                     f"user={user!r} cannot match a client, because the cluster does not authenticate users; "
                     "pass client_id= instead, or start the cluster with security="
@@ -155,7 +155,7 @@ class Control(ClusterBase):
         if client_id is not None:
             entity.append(f"client {options.text('client_id', client_id)}")
         changes = ", ".join(f"{name}={rate}" for name, rate in rates.items())
-        with self._disturb(f"quota for {' and '.join(entity) or 'all clients'}: {changes}") as engine:
+        with self._runtime.disturb(f"quota for {' and '.join(entity) or 'all clients'}: {changes}") as engine:
             engine.set_quota(client_id, user, checked)
 
     def advance(self, seconds: Duration) -> None:
@@ -177,7 +177,7 @@ class Control(ClusterBase):
             cluster.advance(timedelta(days=8))
         """
         checked = duration("seconds", seconds, 0.0, ADVANCE_SECONDS_MAX)
-        with self._disturb(f"broker clock advanced by {checked:.10g} s") as engine:
+        with self._runtime.disturb(f"broker clock advanced by {checked:.10g} s") as engine:
             engine.advance(round(checked * 1000))
 
 

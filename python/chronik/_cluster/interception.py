@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from types import TracebackType
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -110,7 +110,10 @@ class Interception:
         """The newest 1,000 requests that it has intercepted, oldest first."""
         # Another thread of the parent may have held the lock of the list during the fork.
         lifetime.check_process(self._pid)
-        return [InterceptedRequest(*fields[:5], fields[5] / 1000) for fields in self._engine.requests()]
+        return [
+            InterceptedRequest(one.api, one.version, one.client_id, one.topics, one.node, one.at_ms / 1000)
+            for one in self._engine.requests()
+        ]
 
     @property
     def seed(self) -> int | None:
@@ -192,3 +195,8 @@ class Interception:
     def __repr__(self) -> str:
         state = "active" if self.is_active else "over"
         return f"<chronik.Interception of {self._filters.describe()}, {state}, {self.count} matched>"
+
+
+def waiting_for(interception: Interception, count: int, timeout: Duration) -> AbstractContextManager[Condition]:
+    """Returns the context of ``Interception.wait``, for callers that poll its condition asynchronously."""
+    return interception._waiting(count, timeout)  # noqa: SLF001

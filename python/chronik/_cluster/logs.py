@@ -34,7 +34,7 @@ _abandoned: list[object] = []
 _thread: threading.Thread | None = None
 # If eventlet patches the process while a real thread runs, the locks of log handlers become green, and using one from
 # that thread can deadlock the application. The thread leaves its lines here, and they are emitted when a cluster stops.
-_deferred: deque[tuple[int, str, int | None, str, str, str]] = deque(maxlen=_DEFERRED_LINES_MAX)
+_deferred: deque[_chronik.LogRecord] = deque(maxlen=_DEFERRED_LINES_MAX)
 
 
 def acquire(user: object) -> None:
@@ -62,7 +62,7 @@ def release(user: object) -> None:
         if not _users:
             _end()
         while _deferred:
-            _emit(*_deferred.popleft())
+            _emit(_deferred.popleft())
 
 
 def abandon(user: object) -> None:
@@ -110,7 +110,7 @@ def _pump(green: ModuleType | None) -> None:
             _deferred.extend(lines)
         else:
             for line in lines:
-                _emit(*line)
+                _emit(line)
         if _abandoned and _is_last_abandoned():
             return
         if green:
@@ -133,16 +133,16 @@ def _is_last_abandoned() -> bool:
         _lock.release()
 
 
-def _emit(at_ms: int, cluster: str, node: int | None, level: str, target: str, text: str) -> None:
+def _emit(line: _chronik.LogRecord) -> None:
     import logging
 
-    logger = logging.getLogger("chronik" if node is None else f"chronik.node.{node}")
-    number = _LEVELS.get(level, _INFO)
+    logger = logging.getLogger("chronik" if line.node is None else f"chronik.node.{line.node}")
+    number = _LEVELS.get(line.level, _INFO)
     if not logger.isEnabledFor(number):
         return
-    record = logger.makeRecord(logger.name, number, target, 0, text, (), None, target)
-    record.created = at_ms / 1000
-    record.msecs = at_ms % 1000
-    record.chronik_cluster = cluster
-    record.chronik_target = target
+    record = logger.makeRecord(logger.name, number, line.target, 0, line.text, (), None, line.target)
+    record.created = line.at_ms / 1000
+    record.msecs = line.at_ms % 1000
+    record.chronik_cluster = line.cluster
+    record.chronik_target = line.target
     logger.handle(record)

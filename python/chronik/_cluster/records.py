@@ -255,7 +255,7 @@ class Records:
         Example:
             (bill,) = cluster.wait_for_records("bills", where=lambda bill: bill.key == b"alice")
         """
-        with contextlib.closing(self._record_wait(topic, count, where, timeout)) as wait:
+        with contextlib.closing(record_wait(self._connect, topic, count, where, timeout)) as wait:
             while (records := wait.step()) is None:
                 pass
             return records
@@ -342,16 +342,6 @@ class Records:
                 raise brokers.unknown_topic(topic)
         return sum(partition.lag for partition in progress.values())
 
-    def _record_wait(
-        self, topic: str, count: int, where: Callable[[Record], object] | None, timeout: Duration
-    ) -> RecordWait:
-        options.text("topic", topic)
-        options.integer("count", count, 1, _INT32_MAX)
-        if where is not None and not callable(where):
-            raise InvalidTypeError(f"where={where!r} is not callable; expected a function that takes a Record")
-        seconds = duration("timeout", timeout, 0.0, options.TIMEOUT_SECONDS_MAX)
-        return RecordWait(self._connect(WAIT_RESPONSE_SECONDS), topic, count, where, seconds)
-
     @contextlib.contextmanager
     def _call(self) -> Iterator[Brokers]:
         brokers = self._connect(CALL_SECONDS)
@@ -381,6 +371,22 @@ class Records:
 
     def _before_first_write(self, brokers: Brokers, topic: str) -> None:
         """Called before a write that may auto-create the topic."""
+
+
+def record_wait(
+    connect: Callable[[float], Brokers],
+    topic: str,
+    count: int,
+    where: Callable[[Record], object] | None,
+    timeout: Duration,
+) -> RecordWait:
+    """Validates the arguments of ``wait_for_records`` and starts the wait."""
+    options.text("topic", topic)
+    options.integer("count", count, 1, _INT32_MAX)
+    if where is not None and not callable(where):
+        raise InvalidTypeError(f"where={where!r} is not callable; expected a function that takes a Record")
+    seconds = duration("timeout", timeout, 0.0, options.TIMEOUT_SECONDS_MAX)
+    return RecordWait(connect(WAIT_RESPONSE_SECONDS), topic, count, where, seconds)
 
 
 def _partition(partition: int | None) -> int | None:

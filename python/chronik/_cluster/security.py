@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any, get_args
 
-from .. import _chronik
 from .._common.durations import Duration
 from .._common.suggestions import did_you_mean
-from .._kafka.connection import logins
 from .._kafka.protocol.security import BY_TOKEN, MECHANISMS
 from ..errors import InvalidValueError
 from . import auth, options
 from .auth import Acl
 from .base import ClusterBase
-from .client_files import ClientFiles
 from .option_types import ClientCertificate, ClientLibrary, SaslMechanism, ServerCertificate
 
 TOKEN_SECONDS_MAX = 10 * 365 * 86_400.0
@@ -27,9 +22,6 @@ class Security(ClusterBase):
     """Client settings, passwords, tokens, ACLs and certificates."""
 
     _users: dict[str, str]
-    # By which this process logs in.
-    _own_password = ""
-    _client_files: ClientFiles | None = None
 
     def client_config(
         self,
@@ -64,11 +56,11 @@ class Security(ClusterBase):
             producer = Producer(cluster.client_config("alice"))
             consumer = KafkaConsumer("orders", **cluster.client_config("bob", client="kafka-python"))
         """
-        engine = self._running_engine()
+        engine = self._runtime.running_engine()
         settings = self._client_library(user, client)
         options.choice("mechanism", mechanism, MECHANISMS)
         options.choice("certificate", certificate, get_args(ClientCertificate))
-        protocol = self._options.security or "PLAINTEXT"
+        protocol = self._runtime.options.security or "PLAINTEXT"
         logs_in = protocol.startswith("SASL_")
         by_token = logs_in and mechanism == BY_TOKEN
         by_password = logs_in and not by_token
@@ -98,7 +90,7 @@ class Security(ClusterBase):
             authority=engine.trusted_certificate() if is_encrypted else None,
             certified=certified,
             revocation_list=engine.revocation_list() if check_revocation else None,
-            file=self._client_file,
+            file=self._runtime.client_file,
         )
         return auth.CLIENTS[settings](login)
 
@@ -114,14 +106,9 @@ class Security(ClusterBase):
         return _DEFAULT_CLIENT
 
     def _requires_certificate(self) -> bool:
-        config = self._options.config
+        config = self._runtime.options.config
         client_auth = config.get("listener.name.ssl.ssl.client.auth", config.get("ssl.client.auth", "required"))
-        return self._options.security == "SSL" and client_auth == "required"
-
-    def _client_file(self, text: str) -> Path:
-        with self._lock:
-            self._client_files = self._client_files or ClientFiles()
-            return self._client_files.with_text(text)
+        return self._runtime.options.security == "SSL" and client_auth == "required"
 
     def token(self, user: str, lifetime: Duration = 3600.0) -> str:
         """Issues a token for ``OAUTHBEARER`` authentication.
@@ -142,7 +129,7 @@ class Security(ClusterBase):
             settings = cluster.client_config(mechanism="OAUTHBEARER", token=expired)
         """
         seconds = options.duration("lifetime", lifetime, -TOKEN_SECONDS_MAX, TOKEN_SECONDS_MAX)
-        return self._running_engine().token(options.text("user", user), round(seconds * 1000))
+        return self._runtime.running_engine().token(options.text("user", user), round(seconds * 1000))
 
     def set_password(self, user: str, password: str | None) -> None:
         """Adds a user, changes a password or deletes a user. Authenticated connections stay open.
@@ -158,7 +145,7 @@ class Security(ClusterBase):
             cluster.set_password("alice", "rotated")
         """
         __tracebackhide__ = True  # pytest would show the password
-        engine = self._running_engine()
+        engine = self._runtime.running_engine()
         checked = auth.users({user: password}) if password is not None else {}
         engine.set_password(options.text("user", user), password)
         self._users = {name: known for name, known in self._users.items() if name != user} | checked
@@ -175,7 +162,7 @@ class Security(ClusterBase):
         Example:
             cluster.add_acls([chronik.Acl("alice", "write", topic="orders")])
         """
-        self._running_engine().add_acls(auth.acls("acls", acls))
+        self._runtime.running_engine().add_acls(auth.acls("acls", acls))
 
     def remove_acls(self, acls: Sequence[Acl]) -> None:
         """Removes ACLs. A client that loses a permission gets an error for its next request.
@@ -190,7 +177,7 @@ class Security(ClusterBase):
         Example:
             cluster.remove_acls([chronik.Acl("alice", "write", topic="orders")])
         """
-        self._running_engine().remove_acls(auth.acls("acls", acls))
+        self._runtime.running_engine().remove_acls(auth.acls("acls", acls))
 
     def use_certificate(self, certificate: ServerCertificate) -> None:
         """Changes the TLS certificate that the nodes present to new connections.
@@ -205,28 +192,4 @@ class Security(ClusterBase):
         Example:
             cluster.use_certificate("expired")
         """
-        self._running_engine().use_certificate(options.choice("certificate", certificate, auth.CERTIFICATES))
-
-    def _secured_options(self) -> options.Options:
-        """Returns the options, with a superuser for chronik's own requests if clients must authenticate."""
-        protocol = self._options.security
-        if protocol in (None, "PLAINTEXT"):
-            return self._options
-        self._own_password = secrets.token_hex()
-        config = auth.with_own_user(self._options.config, protocol, self._own_password)
-        return self._options._replace(config=config)
-
-    def _own_login(self, engine: _chronik.Cluster) -> logins.Login | None:
-        protocol = self._options.security
-        if protocol in (None, "PLAINTEXT"):
-            return None
-        by_password = protocol.startswith("SASL_")
-        context = None
-        if protocol.endswith("SSL"):
-            try:
-                certified = None if by_password else engine.client_certificate(auth.OWN_USER, "valid")
-                context = auth.ssl_context(engine.trusted_certificate(), certified)
-            except InvalidValueError:
-                # The cluster was given certificates, whose authority only the test knows.
-                context = auth.trusting_context()
-        return logins.Login(auth.OWN_USER, self._own_password if by_password else None, context)
+        self._runtime.running_engine().use_certificate(options.choice("certificate", certificate, auth.CERTIFICATES))

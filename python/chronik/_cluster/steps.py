@@ -51,16 +51,24 @@ class Steps:
         """The timeline begins now, with the faults of links that an ``earlier`` one leaves behind."""
         self.began_ns = clock.monotonic_ns()
         self._began_at = clock.unix_time()
-        self._events: deque[dict[str, Any]] = deque(maxlen=STEPS_MAX)
-        for event in list(earlier._events) if earlier else []:
+        self._events: deque[dict[str, Any]] = deque(earlier.lasting_events() if earlier else [], maxlen=STEPS_MAX)
+        self._spans: deque[Span] = deque(earlier.active_spans() if earlier else [], maxlen=STEPS_MAX)
+        self._count = len(self._events) + len(self._spans)
+
+    def lasting_events(self) -> list[dict[str, Any]]:
+        """Returns the link faults since the links were last healed, as events at the start of a new timeline."""
+        lasting: list[dict[str, Any]] = []
+        for event in list(self._events):
             if event.get("heals"):
-                self._events.clear()
+                lasting.clear()
             # A delay or loss of 0 between two nodes does not last, but ends one that does.
             elif event.get("lasts") or len(event.get("nodes", ())) > 1:
-                self._events.append(event | {"at_us": 0})
-        active = [span for span in list(earlier._spans) if span.ended_ns is None] if earlier else []
-        self._spans: deque[Span] = deque(active, maxlen=STEPS_MAX)
-        self._count = len(self._events) + len(self._spans)
+                lasting.append(event | {"at_us": 0})
+        return lasting
+
+    def active_spans(self) -> list[Span]:
+        """Returns the spans that have not ended."""
+        return [span for span in list(self._spans) if span.ended_ns is None]
 
     def add(self, kind: str, text: str, **fields: object) -> dict[str, Any]:
         """Notes an event of this moment; fields that are empty or false are left out."""

@@ -6,25 +6,45 @@ import json
 import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .. import _chronik
-from ..errors import InvalidTypeError, SystemRefusedError
+from ..errors import ClusterStateError, InvalidTypeError, SystemRefusedError
+from .base import runtime_of
 
 if TYPE_CHECKING:
-    from .._history.events import History
+    from .._history.events import EventLog
     from ..cluster import Cluster
 
 Note = tuple[int, Mapping[str, Any]]
 """An event that no node knows of, such as the failure of a test, after its time by ``time.monotonic_ns``."""
 
 
+class Events(NamedTuple):
+    """The events of a timeline."""
+
+    lines: str
+    """One JSON object per line."""
+    began_ns: int
+    """The ``time.monotonic_ns()`` from which the times of the events count."""
+
+
+def events_of(cluster: Cluster) -> Events:
+    """Returns the events that a running or stopped cluster has recorded."""
+    runtime = runtime_of(cluster)
+    lines = runtime.latest_engine().timeline_events()
+    if lines is None:
+        raise ClusterStateError("the cluster does not record a timeline; create it without timeline=False")
+    return Events(runtime.steps.among(lines, cluster.logs()), runtime.steps.began_ns)
+
+
 def write(
     cluster: Cluster, path: str | os.PathLike[str], *, title: str | None = None, notes: Iterable[Note] = ()
 ) -> Path:
     """Writes the timeline of a cluster, running or stopped, and returns the absolute path."""
-    events, began_ns = cluster._timeline_events()
-    return write_events(path, events, began_ns, histories=list(cluster._histories), title=title, notes=notes)
+    events = events_of(cluster)
+    histories = list(runtime_of(cluster).history_logs)
+    return write_events(path, events.lines, events.began_ns, histories=histories, title=title, notes=notes)
 
 
 def write_events(
@@ -32,7 +52,7 @@ def write_events(
     events: str,
     began_ns: int,
     *,
-    histories: Iterable[History] = (),
+    histories: Iterable[EventLog] = (),
     title: str | None = None,
     notes: Iterable[Note] = (),
 ) -> Path:
@@ -43,7 +63,7 @@ def write_events(
     if title is not None:
         added.append({"kind": "timeline", "title": str(title)})
     lines = "\n".join([events, *map(json.dumps, added)])
-    page = _chronik.timeline_page(lines, [(history._text().encode(), began_ns) for history in histories])
+    page = _chronik.timeline_page(lines, [(history.text().encode(), began_ns) for history in histories])
     file = Path(path).absolute()
     try:
         file.parent.mkdir(parents=True, exist_ok=True)

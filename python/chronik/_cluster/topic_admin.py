@@ -19,8 +19,6 @@ if TYPE_CHECKING:
 class TopicAdmin(ClusterBase):
     """Topics and leadership."""
 
-    _nodes: dict[int, Node]
-
     def create_topic(
         self,
         name: str,
@@ -44,7 +42,7 @@ class TopicAdmin(ClusterBase):
         Example:
             cluster.create_topic("prices", partitions=3, config={"cleanup.policy": "compact"})
         """
-        engine = self._running_engine()
+        engine = self._runtime.running_engine()
         options.integer("partitions", partitions, 1, PARTITIONS_MAX)
         if replication_factor is not None:
             options.integer("replication_factor", replication_factor, 1, REPLICATION_FACTOR_MAX)
@@ -65,7 +63,7 @@ class TopicAdmin(ClusterBase):
             cluster.delete_topic("orders")
         """
         with self._suggesting_topic(name):
-            self._running_engine().delete_topic(options.text("name", name))
+            self._runtime.running_engine().delete_topic(options.text("name", name))
 
     def leader(self, topic: str, partition: int = 0) -> Node:
         """Finds the leader of a partition. If an election is in progress, waits for its result.
@@ -85,7 +83,9 @@ class TopicAdmin(ClusterBase):
             cluster.leader("orders").kill()
         """
         with self._suggesting_topic(topic):
-            return self._nodes[self._running_engine().leader(options.text("topic", topic), _partition(partition))]
+            return self._runtime.nodes[
+                self._runtime.running_engine().leader(options.text("topic", topic), _partition(partition))
+            ]
 
     def followers(self, topic: str, partition: int = 0) -> list[Node]:
         """Finds the followers of a partition.
@@ -105,8 +105,8 @@ class TopicAdmin(ClusterBase):
             cluster.isolate(cluster.followers("orders")[0])
         """
         with self._suggesting_topic(topic):
-            ids = self._running_engine().followers(options.text("topic", topic), _partition(partition))
-        return [self._nodes[id] for id in ids]
+            ids = self._runtime.running_engine().followers(options.text("topic", topic), _partition(partition))
+        return [self._runtime.nodes[id] for id in ids]
 
     def controller(self) -> Node:
         """Finds the controller, which leads the metadata group. If an election is in progress, waits for its result.
@@ -120,7 +120,7 @@ class TopicAdmin(ClusterBase):
         Example:
             cluster.controller().kill()
         """
-        return self._nodes[self._running_engine().controller()]
+        return self._runtime.nodes[self._runtime.running_engine().controller()]
 
     def transfer_leader(self, topic: str, partition: int, node: Node | int) -> None:
         """Makes a node the leader of a partition, and waits until the transfer is complete.
@@ -140,7 +140,7 @@ class TopicAdmin(ClusterBase):
         """
         to = self._node_id("node", node)
         with (
-            self._disturb(f"transfer of {topic}/{partition} to node {to}", to) as engine,
+            self._runtime.disturb(f"transfer of {topic}/{partition} to node {to}", to) as engine,
             self._suggesting_topic(topic),
         ):
             engine.transfer_leader(options.text("topic", topic), _partition(partition), to)
@@ -151,7 +151,7 @@ class TopicAdmin(ClusterBase):
         try:
             yield
         except NotFoundError:
-            known = {name for name, _, _ in self._running_engine().leaders()}
+            known = {partition.topic for partition in self._runtime.running_engine().leaders()}
             if topic in known or not (suggestion := did_you_mean(topic, known)):
                 raise
             raise NotFoundError(f"topic {topic!r} does not exist{suggestion}") from None

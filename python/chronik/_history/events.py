@@ -35,14 +35,56 @@ class Verdict:
         return self.text
 
 
+class EventLog:
+    """The thread-safe storage of a :class:`History`: completed events, and sends that are still in flight."""
+
+    def __init__(self) -> None:
+        """Creates an empty log."""
+        self._lock = threading.Lock()
+        self._lines: list[str] = []
+        self._sends_under_way: dict[int, dict[str, Any]] = {}
+
+    def __len__(self) -> int:
+        return len(self._lines)
+
+    def begin_send(self, event: dict[str, Any]) -> None:
+        """Tracks a send until it completes."""
+        with self._lock:
+            self._sends_under_way[id(event)] = event
+
+    def extend(self, lines: Iterable[str]) -> None:
+        """Appends events that are already encoded as JSON lines."""
+        with self._lock:
+            self._lines += [line for line in (line.strip() for line in lines) if line]
+
+    def text(self) -> str:
+        """Returns all events as JSON lines. Sends in flight come last, with an unknown outcome."""
+        with self._lock:
+            lines = list(self._lines)
+            # A send without an answer may have left its records: whoever reads them is not to be called a liar.
+            under_way = [dict(event) for event in self._sends_under_way.values()]
+        lines += [
+            _encode(event | {"t_ret_ns": None, "status": "info", "i": number})
+            for number, event in enumerate(under_way, start=len(lines))
+        ]
+        return "".join(line + "\n" for line in lines)
+
+    def complete(self, event: dict[str, Any]) -> None:
+        """Appends the event of a request that has completed."""
+        with self._lock:
+            self._sends_under_way.pop(id(event), None)
+            event["i"] = len(self._lines)
+            self._lines.append(_encode(event))
+
+
 class Operation:
     """A request in flight, from ``History.begin``. Complete it with exactly one of ``ok``, ``fail`` and ``info``."""
 
-    __slots__ = ("_event", "_history")
+    __slots__ = ("_event", "_log")
 
-    def __init__(self, history: History, event: dict[str, Any]) -> None:
+    def __init__(self, log: EventLog, event: dict[str, Any]) -> None:
         """For internal use; call ``History.begin``."""
-        self._history = history
+        self._log = log
         self._event = event
 
     def answered(self) -> None:
@@ -67,7 +109,7 @@ class Operation:
         event["result"] = result
         event["err"] = error_code
         event["status"] = status
-        self._history._append(event)
+        self._log.complete(event)
 
 
 class History:
@@ -86,12 +128,10 @@ class History:
 
     def __init__(self) -> None:
         """Creates an empty history."""
-        self._lock = threading.Lock()
-        self._lines: list[str] = []
-        self._sends_under_way: dict[int, dict[str, Any]] = {}
+        self._log = EventLog()
 
     def __len__(self) -> int:
-        return len(self._lines)
+        return len(self._log)
 
     def begin(
         self,
@@ -131,9 +171,8 @@ class History:
             "args": args,
         }
         if op == "send":
-            with self._lock:
-                self._sends_under_way[id(event)] = event
-        return Operation(self, event)
+            self._log.begin_send(event)
+        return Operation(self._log, event)
 
     @staticmethod
     def now() -> int:
@@ -182,13 +221,12 @@ class History:
 
     def extend(self, lines: Iterable[str]) -> None:
         """Adds events from another history, given as JSON lines."""
-        with self._lock:
-            self._lines += [line for line in (line.strip() for line in lines) if line]
+        self._log.extend(lines)
 
     def save(self, path: str | os.PathLike[str]) -> None:
         """Writes the events to the file ``path`` in JSON Lines format."""
         with open(path, "w", encoding="utf-8") as file:
-            file.write(self._text())
+            file.write(self._log.text())
 
     @classmethod
     def load(cls, path: str | os.PathLike[str]) -> History:
@@ -213,25 +251,13 @@ class History:
         Example:
             assert history.check().events > 0
         """
-        events, anomalies, text = _chronik.check_history(self._text().encode())
-        verdict = Verdict(events, anomalies, text)
+        result = _chronik.check_history(self._log.text().encode())
+        verdict = Verdict(result.events, result.anomalies, result.report)
         if raise_on_anomaly and not verdict:
             raise HistoryError(verdict.text, verdict)
         return verdict
 
-    def _text(self) -> str:
-        with self._lock:
-            lines = list(self._lines)
-            # A send without an answer may have left its records: whoever reads them is not to be called a liar.
-            under_way = [dict(event) for event in self._sends_under_way.values()]
-        lines += [
-            _encode(event | {"t_ret_ns": None, "status": "info", "i": number})
-            for number, event in enumerate(under_way, start=len(lines))
-        ]
-        return "".join(line + "\n" for line in lines)
 
-    def _append(self, event: dict[str, Any]) -> None:
-        with self._lock:
-            self._sends_under_way.pop(id(event), None)
-            event["i"] = len(self._lines)
-            self._lines.append(_encode(event))
+def log_of(history: History) -> EventLog:
+    """Returns the events of a history, for other modules of this package."""
+    return history._log  # noqa: SLF001

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from .._cluster.base import runtime_of
 from .._kafka.connection.basic import Connection
 from .._kafka.protocol.messages import TopicInfo
 from .recording import Recording
@@ -35,7 +36,7 @@ class ClusterRecording(Recording):
 
     def start(self) -> None:
         """Starts all clients. From now on, faults that are injected into the cluster are recorded too."""
-        self._cluster._recordings.add(self)
+        runtime_of(self._cluster).recordings.add(self)
         super().start()
 
     def finish(self) -> None:
@@ -44,11 +45,11 @@ class ClusterRecording(Recording):
             self.heal()
             super().finish()
         finally:
-            self._cluster._recordings.discard(self)
+            runtime_of(self._cluster).recordings.discard(self)
 
     def abandon(self) -> None:
         """Stops the clients without waiting for requests in flight."""
-        self._cluster._recordings.discard(self)
+        runtime_of(self._cluster).recordings.discard(self)
         super().abandon()
 
     def heal(self) -> None:

@@ -10,7 +10,7 @@ import os
 import random
 import threading
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -203,6 +203,7 @@ class Recording(History):
         for target in self._own + self._pinned:
             clients.append(Reader(self._shared, target, seed))
         self._clients = clients
+        self._conditions = Conditions(self, list(addresses), self._alive)
         self._pid = os.getpid()
 
     def __enter__(self) -> Recording:
@@ -277,7 +278,7 @@ class Recording(History):
         Example:
             history.wait_for_writes(20)
         """
-        wait_for(*self._writes(more, timeout))
+        wait_for(*self._conditions.writes(more, timeout))
 
     def wait_for_reads(self, more: int, nodes: Iterable[Node | int] | None = None, timeout: Duration = 30.0) -> None:
         """Waits until each of the given nodes has served more reads.
@@ -294,7 +295,7 @@ class Recording(History):
         Example:
             history.wait_for_reads(10, cluster.followers("history"))
         """
-        wait_for(*self._reads(more, nodes, timeout))
+        wait_for(*self._conditions.reads(more, nodes, timeout))
 
     def wait_for_refusals(self, more: int, node: Node | int, timeout: Duration = 30.0) -> None:
         """Waits until a node has rejected more reads.
@@ -312,25 +313,7 @@ class Recording(History):
             cluster.isolate(2)
             history.wait_for_refusals(1, node=2)
         """
-        wait_for(*self._refusals(more, node, timeout))
-
-    def _writes(self, more: int, timeout: Duration) -> Condition:
-        goal = self.writes() + more
-        return lambda: self._alive() and self.writes() >= goal, timeout, f"{more} more acknowledged writes"
-
-    def _reads(self, more: int, nodes: Iterable[Node | int] | None, timeout: Duration) -> Condition:
-        ids = [target.node for target in self._own] if nodes is None else [_id(node) for node in nodes]
-        goals = {node: self.reads(node) + more for node in ids}
-
-        def are_served() -> bool:
-            return self._alive() and all(self.reads(node) >= goal for node, goal in goals.items())
-
-        return are_served, timeout, f"{more} more reads at each of the nodes {ids}"
-
-    def _refusals(self, more: int, node: Node | int, timeout: Duration) -> Condition:
-        goal = self.refusals(node) + more
-        message = f"{more} more rejected reads at node {_id(node)}"
-        return lambda: self._alive() and self.refusals(node) >= goal, timeout, message
+        wait_for(*self._conditions.refusals(more, node, timeout))
 
     def _alive(self) -> bool:
         lifetime.check_process(self._pid)
@@ -342,6 +325,43 @@ class Recording(History):
         deadline = clock.monotonic() + seconds
         for client in self._clients:
             client.join(max(0.0, deadline - clock.monotonic()))
+
+
+class Conditions:
+    """The conditions that the blocking and the asynchronous waits of a recording poll."""
+
+    def __init__(self, recording: Recording, node_ids: list[int], alive: Callable[[], bool]) -> None:
+        """``alive`` returns True, or raises an error if the recording cannot make progress."""
+        self._recording = recording
+        self._node_ids = node_ids
+        self._alive = alive
+
+    def writes(self, more: int, timeout: Duration) -> Condition:
+        """Returns the condition that more writes have been acknowledged."""
+        goal = self._recording.writes() + more
+        message = f"{more} more acknowledged writes"
+        return lambda: self._alive() and self._recording.writes() >= goal, timeout, message
+
+    def reads(self, more: int, nodes: Iterable[Node | int] | None, timeout: Duration) -> Condition:
+        """Returns the condition that each node has served more reads."""
+        ids = self._node_ids if nodes is None else [_id(node) for node in nodes]
+        goals = {node: self._recording.reads(node) + more for node in ids}
+
+        def are_served() -> bool:
+            return self._alive() and all(self._recording.reads(node) >= goal for node, goal in goals.items())
+
+        return are_served, timeout, f"{more} more reads at each of the nodes {ids}"
+
+    def refusals(self, more: int, node: Node | int, timeout: Duration) -> Condition:
+        """Returns the condition that a node has rejected more reads."""
+        goal = self._recording.refusals(node) + more
+        message = f"{more} more rejected reads at node {_id(node)}"
+        return lambda: self._alive() and self._recording.refusals(node) >= goal, timeout, message
+
+
+def conditions_of(recording: Recording) -> Conditions:
+    """Returns the wait conditions of a recording, for other modules of this package."""
+    return recording._conditions  # noqa: SLF001
 
 
 def _id(node: Node | int) -> int:

@@ -10,8 +10,10 @@ from functools import cached_property
 from typing import Any, Final
 
 from .._cluster import summaries
+from .._cluster.base import runtime_of
 from .._cluster.own_requests import WAIT_RESPONSE_SECONDS
 from .._cluster.summaries import counted, printable
+from .._cluster.timeline import events_of
 from .._common import clock
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.coordinator import coordinator_of, read_group_at
@@ -52,7 +54,7 @@ class DataReport:
 
     def topics(self) -> list[str]:
         """Returns the number of records in each topic, and the newest records."""
-        with contextlib.closing(self._cluster._connect(WAIT_RESPONSE_SECONDS)) as brokers:
+        with contextlib.closing(runtime_of(self._cluster).connect(WAIT_RESPONSE_SECONDS)) as brokers:
             try:
                 leaders = brokers.retry(brokers.leaders)
             except ChronikError as error:
@@ -72,7 +74,7 @@ class DataReport:
         """Returns the state, the committed offsets and the lag of each group."""
         if self._is_unavailable:
             return []
-        with contextlib.closing(self._cluster._connect(WAIT_RESPONSE_SECONDS)) as brokers:
+        with contextlib.closing(runtime_of(self._cluster).connect(WAIT_RESPONSE_SECONDS)) as brokers:
             names = _used_first(summaries.group_names(brokers), {event.get("group", "") for event in self._requests})
             return _each(names, GROUPS_MAX, "group", brokers, lambda name: _group(brokers, name))
 
@@ -84,14 +86,14 @@ class DataReport:
 
     def seeds(self) -> list[str]:
         """Returns the seed of each interception with a probability, which reproduces its choices."""
-        return [printable(line) for line in self._cluster._interception_seeds]
+        return [printable(line) for line in runtime_of(self._cluster).interception_seeds]
 
     @cached_property
     def _requests(self) -> list[Event]:
-        if not self._cluster._options.timeline:
+        if not runtime_of(self._cluster).options.timeline:
             return []
         # Not `splitlines`: JSON leaves some of its separators, such as U+2028, unescaped.
-        events = map(json.loads, filter(None, self._cluster._timeline_events()[0].split("\n")))
+        events = map(json.loads, filter(None, events_of(self._cluster).lines.split("\n")))
         return sorted((event for event in events if event["kind"] == "request"), key=lambda event: event["at_us"])
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from typing import Final
 
+from .._cluster.base import runtime_of
 from .._cluster.own_requests import WAIT_RESPONSE_SECONDS
 from .._cluster.summaries import printable
 from .._kafka.connection.groups import describe_group, list_groups
@@ -19,7 +20,10 @@ def members_of(cluster: Cluster) -> list[str]:
     lines: list[str] = []
     # A node may be stopped or frozen, and a client may have chosen a name that is not UTF-8.
     tolerated = (ChronikError, UnicodeDecodeError)
-    with contextlib.suppress(*tolerated), contextlib.closing(cluster._connect(WAIT_RESPONSE_SECONDS)) as brokers:
+    with (
+        contextlib.suppress(*tolerated),
+        contextlib.closing(runtime_of(cluster).connect(WAIT_RESPONSE_SECONDS)) as brokers,
+    ):
         for node in cluster.nodes:
             address = brokers.address_of({"node_id": node.id, "host": node.host, "port": node.port})
             with contextlib.suppress(*tolerated), brokers.at(address) as connection:

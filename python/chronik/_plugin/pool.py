@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from .._cluster import initial_topics, launch
+from .._cluster.base import runtime_of
 from .._cluster.settings import LISTENER_SETTINGS
 from .._waiting.blocking import wait_for
 from ..cluster import Cluster
@@ -49,9 +50,9 @@ class Pool:
         """Returns a running cluster in its initial state."""
         idle = self._idle.pop(_key(options), None)
         # In the child of a fork, the idle clusters belong to the parent.
-        if idle is None or idle._pid != os.getpid():
+        if idle is None or not runtime_of(idle).is_in_own_process:
             return start(**options)
-        idle._begin_timeline()
+        runtime_of(idle).begin_timeline()
         return idle
 
     def give_back(self, cluster: Cluster, options: Mapping[str, Any], test: str) -> None:
@@ -68,7 +69,7 @@ class Pool:
             cluster.stop()
         elif has_clients:
             self._set_aside(cluster)
-        elif cluster._was_disturbed or _key(options) in self._idle:
+        elif runtime_of(cluster).was_disturbed or _key(options) in self._idle:
             # Starting a new cluster is as cheap as repairing this one.
             cluster.stop()
         else:
@@ -88,7 +89,7 @@ class Pool:
             # A reset restarts the nodes, and another process may have taken one of their ports.
             cluster.stop()
             return
-        cluster._was_disturbed = False
+        runtime_of(cluster).was_disturbed = False
         self._idle[key] = cluster
         while len(self._idle) > IDLE_MAX:
             self._idle.popitem(last=False)[1].stop()
@@ -143,12 +144,12 @@ def stop_left_running() -> None:
 
 def _stop_own(cluster: Cluster) -> None:
     # In the child of a fork, the cluster belongs to the parent.
-    if cluster._pid == os.getpid():
+    if runtime_of(cluster).is_in_own_process:
         cluster.stop()
 
 
 def _has_fixed_resources(cluster: Cluster) -> bool:
-    options = cluster._options
+    options = runtime_of(cluster).options
     has_listeners = any(name in options.config for name in LISTENER_SETTINGS)
     return options.data_dir is not None or options.ports is not None or bool(options.http) or has_listeners
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from .._cluster import timeline
+from .._cluster.base import runtime_of
 from .._common import clock
 
 if TYPE_CHECKING:
@@ -51,7 +52,7 @@ class Timelines:
 
     def add(self, cluster: Cluster, fixture: str | None = None) -> None:
         """The test uses this cluster, and so do later ones that use the fixture."""
-        if not cluster._options.timeline or weakref.ref(cluster) in list(self._of_test):
+        if not runtime_of(cluster).options.timeline or weakref.ref(cluster) in list(self._of_test):
             return
         self._of_test.append(weakref.ref(cluster))
         if self._always:
@@ -76,7 +77,8 @@ class Timelines:
             writers["snapshot"] = self._write_snapshot
         for number, cluster in enumerate(clusters, start=1):
             stem = _file_stem(item.nodeid) + (f"-{number}" if number > 1 else "")
-            title = item.nodeid + (f", cluster {cluster._options.name or number}" if len(clusters) > 1 else "")
+            label = runtime_of(cluster).options.name or number
+            title = item.nodeid + (f", cluster {label}" if len(clusters) > 1 else "")
             for kind, write in writers.items():
                 try:
                     name, text = f"chronik_{kind}", str(write(cluster, stem, title))

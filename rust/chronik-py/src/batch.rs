@@ -10,6 +10,8 @@ use pyo3::types::{PyBytes, PyList};
 use crate::error::Failure;
 
 /// A record: offset, key, value, timestamp, headers, leader epoch, and whether it is a marker of a transaction.
+///
+/// This is a tuple because Python unpacks one per record, which is faster than reading seven attributes.
 type PlainRecord = (i64, Option<Bytes>, Option<Bytes>, i64, Vec<(String, Option<Bytes>)>, i32, bool);
 
 /// A record to be written: timestamp, key, value, headers.

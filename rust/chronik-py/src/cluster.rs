@@ -1,4 +1,4 @@
-//! `Cluster`: each method is one call of the Rust cluster, arguments and results in plain Python types.
+//! `Cluster`: each method is one call of the Rust cluster, with arguments and results converted for Python.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,8 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use chronik_node::security::{Secret, SecurityProtocol};
 use chronik_node::{
-    AclEntry, ClusterError, ClusterOptions, Durability, Flaw, NewNode, NodeId, PartitionLeader, Transport,
-    Unsynced,
+    AclEntry, ClusterError, ClusterOptions, Durability, Flaw, NewNode, NodeId, Transport, Unsynced,
 };
 use pyo3::prelude::*;
 
@@ -19,10 +18,45 @@ use crate::engine::Engine;
 use crate::error::{self, Failure};
 use crate::in_process::PendingResponse;
 use crate::interception::{InterceptOptions, Interception};
+use crate::logs::LogRecord;
 use crate::snapshot::Snapshot;
 
-/// Id, rack, host, port, pinned port, and whether it runs.
-type PlainNode = (i32, String, String, u16, u16, bool, bool);
+/// The addresses of a node, and its state at the time of the call.
+#[pyclass(frozen, get_all, module = "chronik._chronik")]
+pub(crate) struct NodeInfo {
+    id: i32,
+    rack: String,
+    host: String,
+    port: u16,
+    pinned_port: u16,
+    is_running: bool,
+    has_vote: bool,
+}
+
+/// A partition and the ID of its leader, if one is known.
+#[pyclass(frozen, get_all, module = "chronik._chronik")]
+pub(crate) struct PartitionLeader {
+    topic: String,
+    partition: i32,
+    leader: Option<i32>,
+}
+
+impl From<chronik_node::PartitionLeader> for PartitionLeader {
+    fn from(known: chronik_node::PartitionLeader) -> PartitionLeader {
+        PartitionLeader {
+            topic: known.topic,
+            partition: known.partition.0,
+            leader: known.leader.map(|node| node.0),
+        }
+    }
+}
+
+/// A certificate and its private key, both in PEM format.
+#[pyclass(frozen, get_all, module = "chronik._chronik")]
+pub(crate) struct CertifiedKey {
+    certificate: String,
+    key: String,
+}
 
 /// Type of resource, its name, whether that is a prefix, user, host, operation, whether it denies.
 type PlainAcl = (i8, String, bool, String, String, i8, bool);
@@ -202,18 +236,24 @@ impl Cluster {
         self.look(py, |cluster| Ok(cluster.node_ids().into_iter().map(|node| node.0).collect()))
     }
 
-    /// Id, rack, host, port, pinned port, whether it runs, and whether it votes.
-    fn node(&self, py: Python<'_>, id: i32) -> PyResult<PlainNode> {
+    /// Returns the addresses and the current state of a node.
+    fn node(&self, py: Python<'_>, id: i32) -> PyResult<NodeInfo> {
         let node = self.look(py, move |cluster| cluster.node(NodeId(id)))?;
-        Ok((node.id.0, node.rack, node.host, node.port, node.pinned_port, node.running, node.votes))
+        Ok(NodeInfo {
+            id: node.id.0,
+            rack: node.rack,
+            host: node.host,
+            port: node.port,
+            pinned_port: node.pinned_port,
+            is_running: node.running,
+            has_vote: node.votes,
+        })
     }
 
-    /// Topic, partition and leader, as the cluster knows them now; does not wait.
-    fn leaders(&self, py: Python<'_>) -> PyResult<Vec<(String, i32, Option<i32>)>> {
+    /// Returns the currently known leader of every partition, without waiting.
+    fn leaders(&self, py: Python<'_>) -> PyResult<Vec<PartitionLeader>> {
         let leaders = self.look(py, move |cluster| Ok(cluster.leaders()))?;
-        let plain =
-            |known: PartitionLeader| (known.topic, known.partition.0, known.leader.map(|node| node.0));
-        Ok(leaders.into_iter().map(plain).collect())
+        Ok(leaders.into_iter().map(PartitionLeader::from).collect())
     }
 
     /// The leader's node id; waits for one, bounded.
@@ -317,9 +357,9 @@ impl Cluster {
     }
 
     /// A certificate for a client, and its key, in PEM.
-    fn client_certificate(&self, py: Python<'_>, user: &str, kind: &str) -> PyResult<(String, String)> {
+    fn client_certificate(&self, py: Python<'_>, user: &str, kind: &str) -> PyResult<CertifiedKey> {
         let certified = self.glance(py, |cluster| cluster.client_certificate(user, flaw(kind)))?;
-        Ok((certified.certificate, certified.key))
+        Ok(CertifiedKey { certificate: certified.certificate, key: certified.key })
     }
 
     /// A token by which a client is `user`.
@@ -511,12 +551,9 @@ impl Cluster {
         self.glance(py, |cluster| cluster.node_stats(NodeId(node)))
     }
 
-    /// Milliseconds since the epoch, level, target and text of the node's newest log lines.
-    fn node_logs(&self, py: Python<'_>, node: i32) -> PyResult<Vec<(i64, String, String, String)>> {
+    /// Returns the node's most recent log lines, oldest first.
+    fn node_logs(&self, py: Python<'_>, node: i32) -> PyResult<Vec<LogRecord>> {
         let lines = self.glance(py, |cluster| cluster.node_logs(NodeId(node)))?;
-        let plain = |line: chronik_node::LogLine| {
-            (line.at_ms, line.level.to_string(), line.target.to_owned(), line.message)
-        };
-        Ok(lines.into_iter().map(plain).collect())
+        Ok(lines.into_iter().map(LogRecord::from).collect())
     }
 }

@@ -1,4 +1,4 @@
-//! The checker of histories for Python: JSON lines in, a verdict in plain types out.
+//! The checker of histories for Python: JSON lines in, a `CheckResult` out.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,27 @@ use pyo3::pybacked::PyBackedBytes;
 use crate::crossing;
 use crate::error::Failure;
 
-/// The number of events, how often each broken rule was broken, and the verdict in words.
-type PlainVerdict = (u64, BTreeMap<String, u64>, String);
+/// The result of a consistency check.
+#[pyclass(frozen, get_all, module = "chronik._chronik")]
+pub(crate) struct CheckResult {
+    /// The number of events that were checked.
+    events: u64,
+    /// The number of violations by rule.
+    anomalies: BTreeMap<String, u64>,
+    report: String,
+}
+
+impl From<Verdict> for CheckResult {
+    fn from(verdict: Verdict) -> CheckResult {
+        let anomalies = verdict.counts.iter().map(|(rule, count)| (rule.name().to_owned(), *count)).collect();
+        CheckResult { events: verdict.statistics.events, anomalies, report: verdict.to_string() }
+    }
+}
 
 /// Judges a history of JSON lines. Other Python threads run meanwhile.
 #[pyfunction]
-pub(crate) fn check_history(py: Python<'_>, lines: PyBackedBytes) -> PyResult<PlainVerdict> {
-    crossing::leave(py, move || Ok::<_, Failure>(plain(&check(&History::read(&*lines)?))))
+pub(crate) fn check_history(py: Python<'_>, lines: PyBackedBytes) -> PyResult<CheckResult> {
+    crossing::leave(py, move || Ok::<_, Failure>(CheckResult::from(check(&History::read(&*lines)?))))
 }
 
 /// The page of a timeline, from its events and from histories, each with the time of its clock at which the timeline
@@ -32,9 +46,4 @@ pub(crate) fn timeline_page(
         let placed: Vec<_> = read.iter().zip(histories.iter().map(|(_, began_ns)| *began_ns)).collect();
         Ok::<_, Failure>(timeline::page(&events, &placed))
     })
-}
-
-fn plain(verdict: &Verdict) -> PlainVerdict {
-    let counts = verdict.counts.iter().map(|(rule, count)| (rule.name().to_owned(), *count)).collect();
-    (verdict.statistics.events, counts, verdict.to_string())
 }

@@ -1,10 +1,26 @@
 //! `Interception`: the handle of an interception, its options, and the names that they accept.
 
-use chronik_node::{Chance, Intercept, InterceptedRequest, NodeId};
+use chronik_node::{Chance, Intercept, NodeId};
 use pyo3::prelude::*;
 
-/// API, version, client id, topics, node, and milliseconds since the Unix epoch.
-type PlainRequest = (&'static str, i16, Option<String>, Vec<String>, i32, i64);
+/// A request that an interception has matched.
+#[pyclass(frozen, get_all, module = "chronik._chronik")]
+pub(crate) struct InterceptedRequest {
+    api: &'static str,
+    version: i16,
+    client_id: Option<String>,
+    topics: Vec<String>,
+    node: i32,
+    /// Milliseconds since the Unix epoch.
+    at_ms: i64,
+}
+
+impl From<chronik_node::InterceptedRequest> for InterceptedRequest {
+    fn from(request: chronik_node::InterceptedRequest) -> InterceptedRequest {
+        let chronik_node::InterceptedRequest { api, version, client_id, topics, node, wall_ms } = request;
+        InterceptedRequest { api: api.name(), version, client_id, topics, node: node.0, at_ms: wall_ms }
+    }
+}
 
 /// The fields of [`Intercept`], read from the attributes of a Python object.
 #[derive(FromPyObject)]
@@ -48,10 +64,17 @@ impl From<InterceptOptions> for Intercept {
     }
 }
 
-/// The names of Kafka's APIs, and those of its errors.
+/// The names of Kafka's APIs and errors.
+#[pyclass(frozen, get_all, module = "chronik._chronik")]
+pub(crate) struct KafkaNames {
+    apis: Vec<&'static str>,
+    errors: Vec<&'static str>,
+}
+
+/// Returns the names that an interception accepts.
 #[pyfunction]
-pub(crate) fn kafka_names() -> (Vec<&'static str>, Vec<&'static str>) {
-    (Intercept::api_names(), Intercept::error_names())
+pub(crate) fn kafka_names() -> KafkaNames {
+    KafkaNames { apis: Intercept::api_names(), errors: Intercept::error_names() }
 }
 
 /// The handle of an interception.
@@ -71,11 +94,8 @@ impl Interception {
     }
 
     /// The newest requests that it has intercepted, oldest first.
-    fn requests(&self) -> Vec<PlainRequest> {
-        let plain = |InterceptedRequest { api, version, client_id, topics, node, wall_ms }| {
-            (api.name(), version, client_id, topics, node.0, wall_ms)
-        };
-        self.0.requests().into_iter().map(plain).collect()
+    fn requests(&self) -> Vec<InterceptedRequest> {
+        self.0.requests().into_iter().map(InterceptedRequest::from).collect()
     }
 
     /// True until it is removed or has intercepted `times` requests.

@@ -29,6 +29,15 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
     module.add_class::<cluster::Cluster>()?;
     module.add_class::<snapshot::Snapshot>()?;
+    module.add_class::<cluster::CertifiedKey>()?;
+    module.add_class::<cluster::NodeInfo>()?;
+    module.add_class::<cluster::PartitionLeader>()?;
+    module.add_class::<history::CheckResult>()?;
+    module.add_class::<interception::InterceptedRequest>()?;
+    module.add_class::<interception::KafkaNames>()?;
+    module.add_class::<logs::LogRecord>()?;
+    module.add_class::<messages::Membership>()?;
+    module.add_class::<snapshot::SnapshotFile>()?;
     module.add_function(wrap_pyfunction!(settings::broker_settings, module)?)?;
     module.add_function(wrap_pyfunction!(snapshot::read_snapshot, module)?)?;
     module.add_function(wrap_pyfunction!(cluster::leave_running, module)?)?;

@@ -13,8 +13,30 @@ use pyo3::prelude::*;
 /// Lines handed to Python at once at most.
 const LINES_PER_CALL_MAX: usize = 256;
 
-/// Milliseconds since the Unix epoch, cluster, node, level, target, text.
-type PlainLine = (i64, String, Option<i32>, String, String, String);
+/// A log line and its origin.
+#[pyclass(frozen, get_all, module = "chronik._chronik")]
+pub(crate) struct LogRecord {
+    /// Milliseconds since the Unix epoch.
+    at_ms: i64,
+    cluster: String,
+    node: Option<i32>,
+    level: String,
+    target: String,
+    text: String,
+}
+
+impl From<LogLine> for LogRecord {
+    fn from(line: LogLine) -> LogRecord {
+        LogRecord {
+            at_ms: line.at_ms,
+            cluster: line.cluster.to_string(),
+            node: line.node.map(|node| node.0),
+            level: line.level.to_string(),
+            target: line.target.to_owned(),
+            text: line.message,
+        }
+    }
+}
 
 /// Not a `parking_lot` mutex: the child of a `fork` uses it (see `chronik_node::fork`).
 static FEED: Mutex<Option<Receiver<LogLine>>> = Mutex::new(None);
@@ -44,13 +66,13 @@ pub(crate) fn log_lines_dropped() -> u64 {
 ///
 /// The receiver leaves its slot while one waits: a lock held for that long would stay locked in the child of a fork.
 #[pyfunction]
-pub(crate) fn next_log_lines(py: Python<'_>, timeout_ms: u64) -> Option<Vec<PlainLine>> {
+pub(crate) fn next_log_lines(py: Python<'_>, timeout_ms: u64) -> Option<Vec<LogRecord>> {
     py.detach(|| {
         let receiver = slot().take()?;
         let lines = match receiver.recv_timeout(Duration::from_millis(timeout_ms)) {
             Ok(first) => {
                 let rest = receiver.try_iter().take(LINES_PER_CALL_MAX - 1);
-                std::iter::once(first).chain(rest).map(plain).collect()
+                std::iter::once(first).chain(rest).map(LogRecord::from).collect()
             }
             Err(RecvTimeoutError::Timeout) => Vec::new(),
             Err(RecvTimeoutError::Disconnected) => return None,
@@ -70,15 +92,4 @@ pub(crate) fn hold_feed() -> FeedGuard {
 
 fn slot() -> FeedGuard {
     FEED.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn plain(line: LogLine) -> PlainLine {
-    (
-        line.at_ms,
-        line.cluster.to_string(),
-        line.node.map(|node| node.0),
-        line.level.to_string(),
-        line.target.to_owned(),
-        line.message,
-    )
 }

@@ -57,20 +57,22 @@ pub(crate) fn error_name(code: i16) -> String {
     code.name().map_or_else(|| code.to_string(), str::to_owned)
 }
 
-/// Partitions of a topic.
-type Given = (String, Vec<i32>);
+/// The subscription and the assignment of a member of a classic consumer group.
+#[pyclass(frozen, get_all, module = "chronik._chronik")]
+pub(crate) struct Membership {
+    subscription: Vec<String>,
+    /// Pairs of a topic and its assigned partitions.
+    assignment: Vec<(String, Vec<i32>)>,
+}
 
 /// What a consumer put into the opaque bytes of its classic group: the topics it wishes to read, and, from the
 /// assignment, the partitions it was given. Both are empty while the group has not agreed on a protocol.
 #[pyfunction]
-pub(crate) fn decode_membership(
-    metadata: Bytes,
-    assignment: Bytes,
-) -> Result<(Vec<String>, Vec<Given>), Failure> {
+pub(crate) fn decode_membership(metadata: Bytes, assignment: Bytes) -> Result<Membership, Failure> {
     let subscription: ConsumerProtocolSubscription = version_0(metadata)?;
     let assignment: ConsumerProtocolAssignment = version_0(assignment)?;
     let given = assignment.assigned_partitions.into_iter().map(|given| (given.topic, given.partitions));
-    Ok((subscription.topics, given.collect()))
+    Ok(Membership { subscription: subscription.topics, assignment: given.collect() })
 }
 
 /// Reads only the fields of version 0, which every later version begins with. Some clients, such as Faust, announce a

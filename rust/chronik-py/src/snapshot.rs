@@ -22,10 +22,17 @@ impl Snapshot {
     }
 }
 
-/// The snapshot in a file, and how many nodes it has.
+/// The contents of a snapshot file.
+#[pyclass(frozen, get_all, module = "chronik._chronik")]
+pub(crate) struct SnapshotFile {
+    snapshot: Py<Snapshot>,
+    node_count: usize,
+}
+
+/// Reads a file that `Snapshot.save` wrote.
 #[pyfunction]
-pub(crate) fn read_snapshot(py: Python<'_>, path: PathBuf) -> PyResult<(Snapshot, usize)> {
+pub(crate) fn read_snapshot(py: Python<'_>, path: PathBuf) -> PyResult<SnapshotFile> {
     let snapshot = crossing::leave(py, move || chronik_node::Snapshot::read(&path))?;
-    let nodes = snapshot.node_count();
-    Ok((Snapshot(Arc::new(snapshot)), nodes))
+    let node_count = snapshot.node_count();
+    Ok(SnapshotFile { snapshot: Py::new(py, Snapshot(Arc::new(snapshot)))?, node_count })
 }

@@ -11,6 +11,7 @@ from datetime import datetime
 from pathlib import Path
 
 from chronik._cluster import timeline
+from chronik._history.events import log_of
 from chronik.testing import History
 
 CHANGES_MAX = 10_000
@@ -44,4 +45,4 @@ class Timeline:
         for problem in problems:
             notes.append((time.monotonic_ns(), {"kind": "failure", "text": problem.split("\n")[0], "details": problem}))
         header = json.dumps({"kind": "timeline", "unix_ms": self._began_unix * 1000, "changes_left_out": left_out})
-        timeline.write_events(path, header, self._began_ns, histories=[history], title=title, notes=notes)
+        timeline.write_events(path, header, self._began_ns, histories=[log_of(history)], title=title, notes=notes)

@@ -112,8 +112,8 @@ def _classic_members(group: Answer) -> Iterable[Member]:
             # Kafka Connect and others put bytes of their own there.
             yield _member(member, (), ())
             continue
-        topics, given = _chronik.decode_membership(member["member_metadata"], member["member_assignment"])
-        yield _member(member, topics, given)
+        membership = _chronik.decode_membership(member["member_metadata"], member["member_assignment"])
+        yield _member(member, membership.subscription, membership.assignment)
 
 
 def _consumer_members(group: Answer) -> Iterable[Member]:

@@ -1,0 +1,259 @@
+"""The state of a ``chronik.Cluster``, and the interface through which the rest of the package uses it."""
+
+from __future__ import annotations
+
+import os
+import secrets
+import threading
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from .. import _chronik
+from .._common import clock
+from .._kafka.client.brokers import Brokers
+from .._kafka.connection import limited_nodes, logins
+from ..errors import ChronikError, ClusterStateError, InvalidValueError
+from . import auth, lifetime, logs, own_requests, settings
+from .client_files import ClientFiles
+from .kafka_version import SETTING as KAFKA_VERSION
+from .options import Options
+from .steps import Steps
+
+if TYPE_CHECKING:
+    from .._history.events import EventLog, History
+    from ..node import Node
+
+SEEDS_MAX = 20
+TIMELINE_HISTORIES_MAX = 4
+
+
+class Runtime:
+    """Owns a cluster's engine, its nodes and the record of its faults.
+
+    Every member of ``Cluster`` without an underscore is public API. Members that only other modules of this package
+    need are therefore defined here. Those modules get the runtime of a cluster or a node from ``base.runtime_of``.
+
+    Attributes:
+        options: The validated options. :meth:`start` replaces them with the translated ones.
+        lock: Held while the cluster starts or stops.
+        engine: The Rust cluster, or None while the cluster is not running.
+        nodes: The nodes by ID. They remain after the cluster has stopped.
+        own_password: The password with which this process authenticates to the cluster.
+        was_disturbed: Whether a fault was injected or the clock was advanced. Such a cluster must not be reused:
+            ``reset()`` restores neither the clock nor the links, and disconnected clients can return at any time.
+        steps: The marks and faults of the current timeline.
+        interception_seeds: One line for the failure report per interception with a probability.
+        recordings: The histories that are being recorded. Every fault is added to them.
+        history_logs: The events of the most recent histories, which the timeline shows.
+    """
+
+    def __init__(self, options: Options) -> None:
+        """Creates the state of a cluster that has not been started."""
+        self.options = options
+        # Reentrant, because a signal handler may stop the cluster that its thread is starting or stopping.
+        self.lock = threading.RLock()
+        self.engine: _chronik.Cluster | None = None
+        self.nodes: dict[int, Node] = {}
+        self.own_password = ""
+        self.was_disturbed = False
+        self.steps = Steps()
+        self.interception_seeds: deque[str] = deque(maxlen=SEEDS_MAX)
+        self.recordings: set[History] = set()
+        self.history_logs: deque[EventLog] = deque(maxlen=TIMELINE_HISTORIES_MAX)
+        self._pid = os.getpid()
+        self._log_user = object()
+        self._stopped_engine: _chronik.Cluster | None = None
+        self._are_nodes_known = True
+        self._client_files: ClientFiles | None = None
+
+    # Lifecycle.
+
+    @property
+    def is_in_own_process(self) -> bool:
+        """False in the child of a fork, where the cluster belongs to the parent."""
+        return os.getpid() == self._pid
+
+    def enter_process(self) -> None:
+        """Rejects a running cluster in the child of a fork, and lets the child adopt a stopped one."""
+        if self.is_in_own_process:
+            return
+        if self.engine is not None:
+            lifetime.check_process(self._pid)
+        # A thread that held the lock during the fork does not exist in the child.
+        self._pid, self.lock = os.getpid(), threading.RLock()
+
+    def start(
+        self, snapshot: _chronik.Snapshot | None, make_node: Callable[[_chronik.NodeInfo], Node]
+    ) -> tuple[_chronik.Cluster, list[str]]:
+        """Starts the engine, and returns it with warnings about ignored settings.
+
+        The caller holds :attr:`lock`, and calls :meth:`release_engine` after a failure.
+        """
+        self.options, ignored = settings.translate(self.options, has_snapshot=snapshot is not None)
+        lifetime.prepare()
+        logs.acquire(self._log_user)
+        # Set only now, because it refers to the cluster and so creates a reference cycle.
+        self._make_node = make_node
+        self.engine = engine = _chronik.Cluster.start(**self._secured_options()._asdict(), snapshot=snapshot)
+        self.was_disturbed = False
+        self.nodes = {}
+        self.refresh_nodes(engine)
+        self._are_nodes_known = True
+        self.steps = Steps()  # a cluster that starts again has healthy links
+        return engine, ignored
+
+    def stop(self) -> None:
+        """Stops the engine and waits for its threads. Does nothing if it is not running."""
+        self.enter_process()
+        with self.lock:
+            if self.engine is None:
+                return
+            try:
+                self.engine.stop()
+            finally:
+                self.release_engine()
+
+    def release_engine(self) -> None:
+        """Releases everything that belongs to the engine. Threads that still run stop in the background."""
+        engine = self.engine
+        if engine is not None:
+            self.engine, self._stopped_engine = None, engine
+            engine.stop_in_background()
+        for node in self.nodes.values():
+            logins.forget(node.bootstrap_servers)
+            logins.forget(node.pinned_bootstrap_servers)
+            limited_nodes.addresses.difference_update((node.bootstrap_servers, node.pinned_bootstrap_servers))
+        if self._client_files is not None:
+            self._client_files.remove()
+            self._client_files = None
+        logs.release(self._log_user)
+
+    def abandon(self) -> _chronik.Cluster | None:
+        """Stops the engine without blocking, as a finalizer must. Returns the engine if this call stopped it."""
+        engine = self.engine
+        if engine is None or not self.is_in_own_process or lifetime.is_exiting:
+            return None
+        self.engine = None
+        engine.stop_in_background()
+        logs.abandon(self._log_user)
+        return engine
+
+    # Access to the brokers.
+
+    def running_engine(self) -> _chronik.Cluster:
+        """Returns the engine, or raises ``ClusterStateError`` if the cluster is not running."""
+        engine = self.engine
+        if engine is None:
+            raise ClusterStateError("the cluster is not running; call start() or use it in a with block")
+        if not self._are_nodes_known and self.is_in_own_process:
+            self.refresh_nodes(engine)
+        return engine
+
+    def latest_engine(self) -> _chronik.Cluster:
+        """Returns the running engine or else the last stopped one, which still has its logs and its timeline."""
+        engine = self.engine or self._stopped_engine
+        if engine is None:
+            raise ClusterStateError("the cluster was never started; call start() or use it in a with block")
+        return engine
+
+    def bootstrap_servers(self) -> str:
+        """Returns the addresses of all nodes of the running cluster, separated by commas."""
+        self.running_engine()
+        return ",".join(node.bootstrap_servers for node in self.nodes.values())
+
+    def connect(self, timeout: float) -> Brokers:
+        """Returns the client for the test's own requests. The child of a fork can reach the nodes only by socket."""
+        engine = self.running_engine()
+        if not self.is_in_own_process:
+            return own_requests.over_sockets(self.bootstrap_servers(), timeout)
+        return own_requests.in_process(engine, timeout)
+
+    def broker_time_ms(self) -> int:
+        """Returns the broker clock, or the system clock in the child of a fork."""
+        engine = self.running_engine()
+        return engine.broker_time_ms() if self.is_in_own_process else int(clock.unix_time() * 1000)
+
+    # Nodes.
+
+    @contextmanager
+    def changing_nodes(self) -> Iterator[None]:
+        """Marks the node list as stale after Ctrl-C, because the membership change continues in the background."""
+        try:
+            yield
+        except ChronikError:
+            raise
+        except BaseException:
+            self._are_nodes_known = False
+            raise
+
+    def refresh_nodes(self, engine: _chronik.Cluster) -> None:
+        """Updates :attr:`nodes` from the engine, and registers their addresses with the built-in client."""
+        self.nodes = {id: self.nodes.get(id) or self._make_node(engine.node(id)) for id in engine.node_ids()}
+        if KAFKA_VERSION in self.options.config:
+            for node in self.nodes.values():
+                limited_nodes.addresses.update((node.bootstrap_servers, node.pinned_bootstrap_servers))
+        login = self._own_login(engine)
+        if login is not None:
+            for node in self.nodes.values():
+                logins.remember(node.bootstrap_servers, login)
+                logins.remember(node.pinned_bootstrap_servers, login)
+
+    # Faults and the timeline.
+
+    @contextmanager
+    def disturb(self, what: str, *nodes: int, lasts: bool = False, heals: bool = False) -> Iterator[_chronik.Cluster]:
+        """Yields the engine to inject a fault, and records the fault in the timeline and in the active histories.
+
+        A link fault ``lasts`` until a later call ``heals`` the links.
+        """
+        engine = self.running_engine()
+        self.was_disturbed = True
+        for recording in list(self.recordings):
+            with recording.fault(what):
+                pass
+        with self.steps.fault(what, nodes, lasts=lasts, heals=heals):
+            yield engine
+
+    def begin_timeline(self) -> None:
+        """Starts a new timeline, keeping only the current node states, leaders and link faults."""
+        self.running_engine().begin_timeline()
+        self.steps = Steps(self.steps)
+        self.interception_seeds = deque(self.steps.seed_lines(), maxlen=SEEDS_MAX)
+        if release := self.options.config.get(KAFKA_VERSION):
+            self.steps.add("mark", f"clients see Kafka {release}")
+        self.history_logs.clear()
+
+    # Credentials.
+
+    def client_file(self, text: str) -> Path:
+        """Returns a temporary file that contains ``text``. It is deleted when the cluster stops."""
+        with self.lock:
+            self._client_files = self._client_files or ClientFiles()
+            return self._client_files.with_text(text)
+
+    def _secured_options(self) -> Options:
+        """Returns the options, with a superuser for chronik's own requests if clients must authenticate."""
+        protocol = self.options.security
+        if protocol in (None, "PLAINTEXT"):
+            return self.options
+        self.own_password = secrets.token_hex()
+        config = auth.with_own_user(self.options.config, protocol, self.own_password)
+        return self.options._replace(config=config)
+
+    def _own_login(self, engine: _chronik.Cluster) -> logins.Login | None:
+        protocol = self.options.security
+        if protocol in (None, "PLAINTEXT"):
+            return None
+        by_password = protocol.startswith("SASL_")
+        context = None
+        if protocol.endswith("SSL"):
+            try:
+                certified = None if by_password else engine.client_certificate(auth.OWN_USER, "valid")
+                context = auth.ssl_context(engine.trusted_certificate(), certified)
+            except InvalidValueError:
+                # The cluster was given certificates, whose authority only the test knows.
+                context = auth.trusting_context()
+        return logins.Login(auth.OWN_USER, self.own_password if by_password else None, context)
