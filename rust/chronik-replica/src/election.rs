@@ -4,6 +4,7 @@
 //! draw after every input with a pure function of seed, group, node, term and attempt, so that a seeded run
 //! repeats exactly and two nodes still differ.
 
+use chronik_splitmix::{GAMMA, SplitMix};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 /// What the timeout depends on.
@@ -33,17 +34,9 @@ pub(crate) fn timeout_ticks(input: TimeoutInput, election_ticks: usize) -> usize
         input.term,
         input.attempt,
     ];
-    let hash = words.iter().fold(0x9e37_79b9_7f4a_7c15, |state, word| mix(state ^ word));
+    let hash = words.iter().fold(GAMMA, |state, word| SplitMix::new(state ^ word).next_u64());
     let span = election_ticks.max(1) as u64;
     election_ticks + (hash % span) as usize
-}
-
-/// The finaliser of splitmix64: every input bit reaches every output bit.
-fn mix(value: u64) -> u64 {
-    let value = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    value ^ (value >> 31)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Which requests a test intercepts, and what happens to them.
 
+use chronik_splitmix::SplitMix;
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
@@ -66,12 +67,7 @@ pub struct Chance {
 impl Chance {
     /// The decision at position `index` of the sequence, by SplitMix64.
     pub(super) fn selects(self, index: u64) -> bool {
-        let mut bits = self.seed.wrapping_add(index.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        bits ^= bits >> 31;
-        // An f64 holds 53 bits exactly, so the quotient is always below 1.
-        (bits >> 11) as f64 / ((1_u64 << 53) as f64) < self.probability
+        SplitMix::at(self.seed, index).chance(self.probability)
     }
 }
 

@@ -12,6 +12,7 @@ use crate::operation::{
     PhaseArgs, StateResult,
 };
 use crate::text::Text;
+use chronik_splitmix::SplitMix;
 use clients::Client;
 use partition::Partition;
 
@@ -56,21 +57,13 @@ pub fn generate(options: &Options) -> History {
     world.history
 }
 
-/// A small generator of numbers (SplitMix64).
+/// The model's seeded generator, with probabilities in percent.
 #[derive(Debug)]
-struct Random(u64);
+struct Random(SplitMix);
 
 impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut word = self.0;
-        word = (word ^ (word >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        word ^ (word >> 31)
-    }
-
     fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound.max(1)
+        self.0.below(bound)
     }
 
     fn chance(&mut self, percent: u64) -> bool {
@@ -96,7 +89,7 @@ impl World {
     fn new(options: &Options) -> Self {
         let mut world = Self {
             now_ns: 1_000_000,
-            random: Random(options.seed),
+            random: Random(SplitMix::new(options.seed)),
             partitions: Vec::new(),
             values: 0,
             producer_ids: 9,

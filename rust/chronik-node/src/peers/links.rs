@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use chronik_splitmix::SplitMix;
 use chronik_wire::types::NodeId;
-
-use crate::system::random::Seeded;
 
 /// What is wrong with one direction of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -29,13 +28,13 @@ pub(crate) enum Verdict {
 #[derive(Debug)]
 pub(crate) struct Links {
     faults: BTreeMap<(NodeId, NodeId), Fault>,
-    random: Seeded,
+    random: SplitMix,
 }
 
 impl Links {
     /// Links without faults; `seed` decides which messages a lossy link loses.
     pub(crate) fn new(seed: u64) -> Links {
-        Links { faults: BTreeMap::new(), random: Seeded::new(seed) }
+        Links { faults: BTreeMap::new(), random: SplitMix::new(seed) }
     }
 
     /// What becomes of a message from `from` to `to`.

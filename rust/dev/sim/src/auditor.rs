@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_metadata::MetaImage;
 use chronik_replica::{Host, Index, MemberId, Membership, Replica, ReplicaMessage};
+use chronik_splitmix::mix;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use crate::random::mix;
 use promises::Promises;
 
 /// Violations kept; the first one matters.

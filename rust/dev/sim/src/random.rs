@@ -4,14 +4,16 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// A small, fast generator (splitmix64).
+use chronik_splitmix::{SplitMix, mix};
+
+/// A seeded generator with the distributions that the simulator needs.
 #[derive(Clone, Debug)]
-pub struct Random(u64);
+pub struct Random(SplitMix);
 
 impl Random {
     /// A generator that repeats itself for the same seed.
     pub fn new(seed: u64) -> Random {
-        Random(mix(seed ^ 0x6368_726f_6e69_6b21))
+        Random(SplitMix::new(mix(seed ^ 0x6368_726f_6e69_6b21)))
     }
 
     /// A generator of its own for the part called `label`.
@@ -21,13 +23,12 @@ impl Random {
 
     /// 64 random bits.
     pub fn next_u64(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        mix(self.0)
+        self.0.next_u64()
     }
 
     /// A number below `bound`; 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
-        self.next_u64() % bound.max(1)
+        self.0.below(bound)
     }
 
     /// A number from `low` to `high`, both included.
@@ -97,13 +98,6 @@ impl SharedRandom {
     pub(crate) fn around(&self, mean: u64) -> u64 {
         self.0.borrow_mut().around(mean)
     }
-}
-
-/// The finaliser of splitmix64: every input bit reaches every output bit.
-pub(crate) fn mix(value: u64) -> u64 {
-    let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    value ^ (value >> 31)
 }
 
 #[cfg(test)]

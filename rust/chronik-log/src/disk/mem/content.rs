@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use chronik_splitmix::SplitMix;
 use parking_lot::Mutex;
 
-use super::random::SplitMix;
 use crate::limits::{PACKED_APPEND_BYTES_MAX, SECTOR_BYTES, SLAB_BYTES, UNSYNCED_OVERWRITES_MAX};
 
 #[derive(Clone, Debug)]

@@ -7,9 +7,9 @@
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use chronik_splitmix::SplitMix;
 use parking_lot::Mutex;
 
-use super::random::SplitMix;
 use crate::disk::DiskError;
 use crate::limits::FAULT_PLANS_MAX;
 

@@ -7,18 +7,18 @@ mod content;
 mod descriptors;
 mod faults;
 mod file;
-mod random;
 mod shared;
 mod tree;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use chronik_splitmix::SplitMix;
+
 use self::content::Node;
 use self::descriptors::Descriptors;
 use self::faults::Faults;
 use self::file::MemFile;
-use self::random::SplitMix;
 use self::shared::{Descriptor, Shared};
 use self::tree::Tree;
 use super::{Disk, DiskError, DiskFile};

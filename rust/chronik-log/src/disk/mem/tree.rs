@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use chronik_splitmix::SplitMix;
 use parking_lot::Mutex;
 
 use super::content::Node;
-use super::random::SplitMix;
 use crate::disk::DiskError;
 use crate::limits::UNSYNCED_DIRECTORY_OPERATIONS_MAX;
 

@@ -1,6 +1,7 @@
 //! A fingerprint of everything that happened, and, on demand, the story of it for a person.
 
-use crate::random::mix;
+use chronik_splitmix::mix;
+
 use crate::schedule::Story;
 
 /// Folds every event into one number: two runs that did the same have the same one.
