@@ -19,7 +19,7 @@ SERVER = Path(sys.executable).parent / "chronik-server"
 
 
 class Processes:
-    """Three server processes, started as the original script did: a file by environment, the command `standalone`."""
+    """Three server processes, started with the command `standalone` and a file in `CHRONIK_CLUSTER_CONFIG`."""
 
     def __init__(self, folder: Path, ports: dict[int, int]) -> None:
         self._folder = folder

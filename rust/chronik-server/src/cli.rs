@@ -9,7 +9,7 @@ use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::dump::Request;
-use crate::env;
+use crate::{compat, env};
 
 /// What stands between the values of a flag that is given several times: no argument can contain it.
 pub(crate) const REPEATED: &str = "\0";
@@ -57,17 +57,13 @@ enum Command {
     Standalone,
     /// Print the version.
     Version,
-    /// The original program's, which is answered with what does the same here.
+    /// Obsolete. Fails with an error that names its replacements.
     #[command(hide = true)]
     Cluster {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
 }
-
-/// What the original program's `cluster status`, `add-node` and `remove-node` are here.
-const NO_CLUSTER_COMMAND: &str = "unknown command 'cluster'; use 'health' to check a node, \
-     --join ADDRESSES to add a node, or 'remove' to remove one";
 
 #[derive(Debug, Args)]
 struct Options {
@@ -167,7 +163,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
     let action = match parsed.command {
         Some(Command::Version) => return parse(["chronik-server", "--version"].map(Into::into)),
         Some(Command::Cluster { .. }) => {
-            return Err(command.error(ErrorKind::InvalidSubcommand, NO_CLUSTER_COMMAND));
+            return Err(command.error(ErrorKind::InvalidSubcommand, compat::NO_CLUSTER_COMMAND));
         }
         None | Some(Command::Start | Command::Standalone) => Action::Start,
         Some(Command::Health) => Action::Health,
@@ -258,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_of_the_original_program_are_answered() {
+    fn obsolete_commands_are_recognized() {
         let said = |line: &str| parsed(line).unwrap_err().to_string();
         assert_eq!(said("chronik-server version"), said("chronik-server --version"));
         for line in ["cluster", "cluster status --config node1.toml", "cluster remove-node 4 --force"] {

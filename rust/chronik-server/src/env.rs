@@ -1,7 +1,8 @@
-//! Every environment variable that `chronik-server` knows, in one place.
+//! The environment variables that configure `chronik-server`. Obsolete variables are listed in `compat`.
 //!
-//! The names come from the original design and stay valid; new ones of ours follow its style. `--help` prints this
-//! table, the resolver looks names up in it, and a `CHRONIK_` variable that is not in it gives a warning.
+//! `--help` prints this table, the resolver looks names up in it, and an unknown `CHRONIK_` variable causes a warning.
+
+use crate::compat;
 
 /// One environment variable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -10,28 +11,15 @@ pub struct Variable {
     pub name: &'static str,
     /// What it sets, for `--help`.
     pub help: &'static str,
-    /// Whether it does anything here.
-    pub effect: Effect,
-}
-
-/// Whether a variable does anything.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
-    /// It does what its help says.
-    Used,
-    /// The original design had it; it is accepted and does nothing, for this reason.
-    None(&'static str),
 }
 
 macro_rules! variables {
-    ($($(#[$meta:meta])* $constant:ident = $name:literal, $help:literal $(, no effect: $reason:literal)?;)*) => {
+    ($($(#[$meta:meta])* $constant:ident = $name:literal, $help:literal;)*) => {
         $($(#[$meta])* pub const $constant: Variable =
-            Variable { name: $name, help: $help, effect: variables!(@effect $($reason)?) };)*
+            Variable { name: $name, help: $help };)*
         /// All of them, in the order of `--help`.
         pub const ALL: &[Variable] = &[$($constant),*];
     };
-    (@effect) => { Effect::Used };
-    (@effect $reason:literal) => { Effect::None($reason) };
 }
 
 variables! {
@@ -99,32 +87,7 @@ variables! {
     /// A metrics listener.
     METRICS_PORT = "CHRONIK_METRICS_PORT",
         "port for metrics and health checks only, on the host of the Kafka listener (default: off)";
-    /// The WAL profile.
-    WAL_PROFILE = "CHRONIK_WAL_PROFILE", "profile of the old write-ahead log",
-        no effect: "the log has no profiles; CHRONIK_DURABILITY controls syncing";
-    /// The produce profile.
-    PRODUCE_PROFILE = "CHRONIK_PRODUCE_PROFILE", "profile of the old produce path",
-        no effect: "batching is automatic";
-    /// The admin port.
-    ADMIN_PORT = "CHRONIK_ADMIN_PORT", "port of the old admin listener",
-        no effect: "administration uses the Kafka protocol";
-    /// The search port.
-    SEARCH_PORT = "CHRONIK_SEARCH_PORT", "port of the old search listener", no effect: "search is not supported";
-    /// Switch of the old search.
-    DISABLE_SEARCH = "CHRONIK_DISABLE_SEARCH", "switches the old search off", no effect: "search is not supported";
-    /// The old metadata store.
-    FILE_METADATA = "CHRONIK_FILE_METADATA", "the old metadata store",
-        no effect: "metadata is stored in a replicated log";
 }
-
-/// Beginnings of further names of the original design that are accepted and do nothing.
-pub const NO_EFFECT_PREFIXES: &[(&str, &str)] = &[
-    ("CHRONIK_SNAPSHOT_", "snapshots are taken at segment boundaries"),
-    ("CHRONIK_OBJECT_STORE", "object storage is not supported"),
-    ("CHRONIK_S3_", "object storage is not supported"),
-    ("CHRONIK_GCS_", "object storage is not supported"),
-    ("CHRONIK_AZURE_", "object storage is not supported"),
-];
 
 /// Variables of the command `chronik`, which may be set in the same shell.
 pub const OF_THE_COMMAND_LINE: &[&str] = &["CHRONIK_BOOTSTRAP_SERVER", "CHRONIK_COMMAND_CONFIG"];
@@ -153,15 +116,11 @@ pub(crate) fn help() -> String {
         "Environment variables (flags override them, and they override the configuration file):\n",
     );
     for variable in ALL {
-        if variable.effect == Effect::Used {
-            text.push_str(&format!("  {:<35} {}\n", variable.name, variable.help));
-        }
+        text.push_str(&format!("  {:<35} {}\n", variable.name, variable.help));
     }
     text.push_str("Accepted for old configurations, but ignored:\n");
-    for variable in ALL {
-        if let Effect::None(reason) = variable.effect {
-            text.push_str(&format!("  {:<35} {reason}\n", variable.name));
-        }
+    for (name, reason) in compat::IGNORED_VARIABLES {
+        text.push_str(&format!("  {name:<35} {reason}\n"));
     }
     text
 }
@@ -176,6 +135,7 @@ mod tests {
         names.sort_unstable();
         names.dedup();
         assert_eq!(names.len(), ALL.len());
+        assert!(names.iter().all(|name| compat::reason_for_ignoring(name).is_none()));
         assert!(names.iter().all(|name| name.starts_with("CHRONIK_") || *name == "RUST_LOG"));
     }
 
@@ -190,5 +150,6 @@ mod tests {
     fn help_lists_every_variable() {
         let help = help();
         assert!(ALL.iter().all(|variable| help.contains(variable.name)));
+        assert!(compat::IGNORED_VARIABLES.iter().all(|(name, _)| help.contains(name)));
     }
 }

@@ -11,7 +11,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::findings::Findings;
-use crate::misplaced;
+use crate::{compat, misplaced};
 
 /// Keys with a meaning, tables written with dots.
 const KEYS: &[&str] = &[
@@ -39,11 +39,8 @@ const KEYS: &[&str] = &[
 ];
 /// Those that may be a list as well.
 const LIST_KEYS: &[&str] = &["join", "http_hosts"];
-/// Keys of older files that are read and mean nothing here.
-const IGNORED_KEYS: &[&str] =
-    &["bind.wal", "bind.metrics", "bind.admin", "bind.search", "advertise.wal", "advertise.raft"];
 /// Keys of a `[[peers]]` table.
-const PEER_KEYS: &[&str] = &["id", "addr", "raft_port", "kafka", "raft", "wal"];
+const PEER_KEYS: &[&str] = &["id", "addr", "raft_port", "kafka", "raft", compat::IGNORED_PEER_KEY];
 
 /// A value as the user wrote it, and where.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -135,7 +132,7 @@ impl Reader<'_> {
             // The file is one level deep apart from `[config]`; deeper tables end as unknown keys.
             let place = self.place(key.span().start);
             match value.get_ref() {
-                _ if full == "gossip" => {}
+                _ if full == compat::IGNORED_TABLE => {}
                 DeValue::Table(inner) if full == "cluster" => self.table("", inner, file, findings),
                 DeValue::Table(inner) if full == "config" => self.kafka_config("", inner, file, findings),
                 DeValue::Table(inner) if full == "bind" || full == "advertise" => {
@@ -218,7 +215,7 @@ impl Reader<'_> {
             if let Some((known, text)) = respelt(&key, KEYS).and_then(|known| Some((known, text_of(known)?)))
             {
                 file.respelt.insert(known, Written { text, place });
-            } else if !IGNORED_KEYS.contains(&key.as_str()) {
+            } else if !compat::IGNORED_KEYS.contains(&key.as_str()) {
                 let all = KEYS.iter().copied().chain(["peers", "cluster", "config", "bind", "advertise"]);
                 findings.warn(place, unknown(&key, all));
             }

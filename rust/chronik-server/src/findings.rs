@@ -30,7 +30,7 @@ pub struct Findings {
     pub mistakes: Vec<Finding>,
     /// The start goes on, but the user probably meant something else.
     pub warnings: Vec<Finding>,
-    /// Accepted settings of the original design that do nothing here.
+    /// Settings that are accepted but have no effect.
     pub notes: Vec<Finding>,
 }
 

@@ -12,6 +12,7 @@
 )]
 
 mod cli;
+pub mod compat;
 mod dump;
 mod encoding;
 pub mod env;

@@ -1,7 +1,8 @@
 //! Log lines of the server: to standard error, filtered by `RUST_LOG`.
 //!
 //! The filter takes a level (`info`) and `target=level` pairs, the part of the usual syntax that needs no regular
-//! expressions. Targets kept from the original design: `chronik_server::fetch_handler` and `chronik_raft::read_index`.
+//! expressions. The targets `chronik_server::fetch_handler` and `chronik_raft::read_index` are documented for
+//! operators, so they are fixed names and not module paths.
 
 use std::io::IsTerminal;
 

@@ -17,7 +17,8 @@ use chronik_node::Durability;
 use chronik_node::address::HostPort;
 use chronik_node::config_catalogue::nearest_among;
 
-use crate::env::{self, Effect};
+use crate::compat;
+use crate::env;
 use crate::file::ConfigFile;
 use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Sourced, number, switch};
@@ -222,18 +223,10 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
             );
             continue;
         }
-        let reason = match env::find(name) {
-            Some(variable) => match variable.effect {
-                Effect::Used => continue,
-                Effect::None(reason) => Some(reason),
-            },
-            None if env::OF_THE_COMMAND_LINE.contains(&name.as_str()) => continue,
-            None => {
-                let prefixed = env::NO_EFFECT_PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix));
-                prefixed.map(|(_, reason)| *reason)
-            }
-        };
-        match (reason, misplaced::guard_in(name, value)) {
+        if env::find(name).is_some() || env::OF_THE_COMMAND_LINE.contains(&name.as_str()) {
+            continue;
+        }
+        match (compat::reason_for_ignoring(name), misplaced::guard_in(name, value)) {
             (Some(reason), _) => findings.note(name, format!("no effect: {reason}")),
             (None, Some(guard)) => {
                 findings.mistake(
@@ -255,8 +248,7 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
 /// The variables in use whose name is nearest to an unknown one, the beginning that all have in common left out.
 fn meant_variables(name: &str) -> Vec<&'static str> {
     let own = |name: &'static str| name.strip_prefix(OWN_PREFIX).unwrap_or(name);
-    let used =
-        || env::ALL.iter().filter(|variable| variable.effect == Effect::Used).map(|used| own(used.name));
+    let used = || env::ALL.iter().map(|used| own(used.name));
     let name = name.strip_prefix(OWN_PREFIX).unwrap_or(name);
     let meant =
         nearest_among(name, used()).map_or_else(|| with_words_of(name, used()), |nearest| vec![nearest]);

@@ -3,7 +3,7 @@
 use super::*;
 use crate::layers::Source;
 
-/// The three-node file of the original design, for one of its nodes.
+/// The configuration file for one node of a three-node cluster.
 fn node_file(id: i32) -> String {
     let peers: String = (1..=3)
         .map(|id| {
@@ -100,7 +100,7 @@ fn nothing_set_is_a_single_node_on_loopback() {
 }
 
 #[test]
-fn the_original_files_resolve_for_every_node() {
+fn the_three_node_files_resolve_for_every_node() {
     for id in 1..=3 {
         let (settings, findings) = resolve(&[], &[], &node_file(id));
         assert_eq!(findings, Findings::default());
@@ -370,7 +370,7 @@ fn other_settings_with_a_kafka_name_take_either() {
     );
 }
 
-/// The original file without its two numbers.
+/// The three-node file without its two numbers.
 fn peers_only() -> String {
     node_file(1).replace("replication_factor = 3\nmin_insync_replicas = 2\n", "")
 }

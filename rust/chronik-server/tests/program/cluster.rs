@@ -1,4 +1,4 @@
-//! The original procedure: three files, three processes, a topic of three replicas, a produce, a consume from a
+//! A cluster end to end: three files, three processes, a topic of three replicas, a produce, a consume from a
 //! follower; and what must hold when processes die.
 
 use crate::common::{Client, Cluster, alarms, wait_for};

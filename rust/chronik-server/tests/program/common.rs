@@ -74,7 +74,7 @@ impl Cluster {
         cluster
     }
 
-    /// Writes one file per node, in the flat shape of the original design.
+    /// Writes one file per node, with top-level keys.
     pub(crate) fn configured(nodes: i32) -> Cluster {
         let directory = tempfile::tempdir().expect("a directory");
         let ports = (1..=nodes).map(|id| (id, (FreePort::new(), FreePort::new()))).collect();
@@ -98,7 +98,7 @@ impl Cluster {
         self.directory.path().join(name)
     }
 
-    /// Starts one node as the original script did: the file by environment, the command `standalone`.
+    /// Starts one node with the command `standalone` and the file in `CHRONIK_CLUSTER_CONFIG`.
     pub(crate) fn start_node(&mut self, id: i32) {
         self.start_node_with(id, &[]);
     }
