@@ -45,7 +45,7 @@ pub use self::error::NodeError;
 pub use self::network::address::{self, HostPort};
 pub use self::network::kafka_listeners::{KafkaListener, advertised_alone, kafka_listeners};
 pub use self::security_review::{PortSecurity, SecuritySummary, check_security, review_security};
-pub use self::server::{LevelClient, NodeOptions, NodeRelease, NodeServer, cancel_removal, remove_node};
+pub use self::server::{LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient};
 pub use self::shard::profile::{Profile, ProfileError};
 pub use self::system::data_dir::Durability;
 pub use self::system::fork;

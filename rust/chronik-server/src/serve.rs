@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use chronik_node::address::listen_host;
-use chronik_node::{HostPort, NodeError, NodeId, NodeOptions, NodeServer};
+use chronik_node::{HostPort, NodeError, NodeId, NodeOptions, NodeServer, RemovalClient};
 use chronik_wire::level::LevelSupport;
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -203,13 +203,7 @@ fn listeners(settings: &Settings) -> Vec<(&'static str, HostPort)> {
 /// Takes the node out of its cluster, by way of any other of its nodes. The node itself need not run.
 pub(crate) fn remove(settings: &Settings) -> Result<(), ServeError> {
     let options = options(settings);
-    chronik_node::remove_node(
-        options.node,
-        &peer_addresses(&options),
-        &options.cluster_name,
-        &options.config,
-    )
-    .map_err(ServeError::Remove)?;
+    removal_client(&options).and_then(RemovalClient::remove).map_err(ServeError::Remove)?;
     tracing::info!("node {} has been removed from the cluster; its files were not deleted", options.node);
     Ok(())
 }
@@ -217,19 +211,14 @@ pub(crate) fn remove(settings: &Settings) -> Result<(), ServeError> {
 /// Cancels the node's removal, by way of any other node of its cluster.
 pub(crate) fn cancel_removal(settings: &Settings) -> Result<(), ServeError> {
     let options = options(settings);
-    chronik_node::cancel_removal(
-        options.node,
-        &peer_addresses(&options),
-        &options.cluster_name,
-        &options.config,
-    )
-    .map_err(ServeError::Remove)?;
+    removal_client(&options).and_then(RemovalClient::cancel).map_err(ServeError::Remove)?;
     tracing::info!("the removal of node {} is cancelled; its replicas are moving back", options.node);
     Ok(())
 }
 
-fn peer_addresses(options: &NodeOptions) -> Vec<HostPort> {
-    options.join.iter().chain(options.peers.values()).cloned().collect()
+fn removal_client(options: &NodeOptions) -> Result<RemovalClient<'_>, NodeError> {
+    let addresses: Vec<HostPort> = options.join.iter().chain(options.peers.values()).cloned().collect();
+    RemovalClient::new(options.node, &addresses, &options.cluster_name, &options.config)
 }
 
 /// Says when the node is part of a cluster with a controller, and now and then that it is not yet. Gives up, with the

@@ -24,7 +24,7 @@ use tokio::sync::watch;
 
 pub use self::levels::{LevelClient, NodeRelease};
 pub use self::options::NodeOptions;
-pub use self::removal::{cancel_removal, remove_node};
+pub use self::removal::RemovalClient;
 use self::space::Space;
 use crate::client_security::ClientSecurity;
 use crate::error::NodeError;

@@ -14,64 +14,8 @@ use crate::peers::tcp::{ANYBODY, PeerSecurity};
 
 const UNEXPECTED: &str = "the cluster sent an unexpected response";
 
-/// Removes `node` from the cluster whose peer listeners are at `addresses`, and logs warnings and progress. Returns
-/// when the node is no longer a member, however long its replicas take to move; its process is then told to exit.
-///
-/// # Errors
-/// The cluster rejects the removal, the removal is cancelled, or no other node responds.
-pub fn remove_node(
-    node: NodeId,
-    addresses: &[HostPort],
-    cluster_name: &str,
-    config: &BTreeMap<String, String>,
-) -> Result<(), NodeError> {
-    let mut client = RemovalClient::new(node, addresses, cluster_name, config)?;
-    let failed = |problem: String| NodeError::Removal { node, problem };
-    let Answer::Accepted(warnings) = client.request(Question::StartRemoval(node)).map_err(failed)? else {
-        return Err(failed(UNEXPECTED.to_owned()));
-    };
-    tracing::info!(
-        "removing node {node}; Ctrl-C stops only this command while the replicas keep moving: run it again to \
-         finish the removal, or with --cancel to undo it"
-    );
-    for warning in warnings {
-        tracing::warn!("{warning}");
-    }
-    let (mut logged, mut logged_at) = (String::new(), Instant::now());
-    loop {
-        match client.request(Question::FinishRemoval(node)).map_err(failed)? {
-            Answer::Removed => return Ok(()),
-            Answer::Pending(progress) => {
-                if progress != logged || logged_at.elapsed() >= limits::REMOVAL_REPEAT_INTERVAL {
-                    tracing::info!("{progress}");
-                    (logged, logged_at) = (progress, Instant::now());
-                }
-            }
-            _ => return Err(failed(UNEXPECTED.to_owned())),
-        }
-    }
-}
-
-/// Cancels the removal of `node`. Its replicas move back to it in the background.
-///
-/// # Errors
-/// The node is not being removed, the cluster is at level 1, or no other node responds.
-pub fn cancel_removal(
-    node: NodeId,
-    addresses: &[HostPort],
-    cluster_name: &str,
-    config: &BTreeMap<String, String>,
-) -> Result<(), NodeError> {
-    let mut client = RemovalClient::new(node, addresses, cluster_name, config)?;
-    match client.request(Question::CancelRemoval(node)) {
-        Ok(Answer::Accepted(_)) => Ok(()),
-        Ok(_) => Err(NodeError::Cancellation { node, problem: UNEXPECTED.to_owned() }),
-        Err(problem) => Err(NodeError::Cancellation { node, problem }),
-    }
-}
-
-/// Sends requests to any node other than the one that is being removed.
-struct RemovalClient<'a> {
+/// Manages the removal of one node, through any other node of its cluster.
+pub struct RemovalClient<'a> {
     node: NodeId,
     /// The given addresses and those learned from the cluster. The one that responded last comes first.
     addresses: Vec<String>,
@@ -81,7 +25,11 @@ struct RemovalClient<'a> {
 }
 
 impl<'a> RemovalClient<'a> {
-    fn new(
+    /// Creates a client for the removal of `node` from the cluster whose peer listeners are at `addresses`.
+    ///
+    /// # Errors
+    /// The TLS or secret settings in `config` are invalid.
+    pub fn new(
         node: NodeId,
         addresses: &[HostPort],
         cluster_name: &'a str,
@@ -92,6 +40,52 @@ impl<'a> RemovalClient<'a> {
             RemovalClient { node, addresses: Vec::new(), cluster_name, security, runtime: runtime()? };
         client.learn(addresses.iter().map(HostPort::to_string));
         Ok(client)
+    }
+
+    /// Removes the node, and logs warnings and progress. Returns when the node is no longer a member, however long its
+    /// replicas take to move; its process is then told to exit.
+    ///
+    /// # Errors
+    /// The cluster rejects the removal, the removal is cancelled, or no other node responds.
+    pub fn remove(mut self) -> Result<(), NodeError> {
+        let node = self.node;
+        let failed = |problem: String| NodeError::Removal { node, problem };
+        let Answer::Accepted(warnings) = self.request(Question::StartRemoval(node)).map_err(failed)? else {
+            return Err(failed(UNEXPECTED.to_owned()));
+        };
+        tracing::info!(
+            "removing node {node}; Ctrl-C stops only this command while the replicas keep moving: run it again to \
+             finish the removal, or with --cancel to undo it"
+        );
+        for warning in warnings {
+            tracing::warn!("{warning}");
+        }
+        let (mut logged, mut logged_at) = (String::new(), Instant::now());
+        loop {
+            match self.request(Question::FinishRemoval(node)).map_err(failed)? {
+                Answer::Removed => return Ok(()),
+                Answer::Pending(progress) => {
+                    if progress != logged || logged_at.elapsed() >= limits::REMOVAL_REPEAT_INTERVAL {
+                        tracing::info!("{progress}");
+                        (logged, logged_at) = (progress, Instant::now());
+                    }
+                }
+                _ => return Err(failed(UNEXPECTED.to_owned())),
+            }
+        }
+    }
+
+    /// Cancels the removal. The node's replicas move back to it in the background.
+    ///
+    /// # Errors
+    /// The node is not being removed, the cluster is at level 1, or no other node responds.
+    pub fn cancel(mut self) -> Result<(), NodeError> {
+        let node = self.node;
+        match self.request(Question::CancelRemoval(node)) {
+            Ok(Answer::Accepted(_)) => Ok(()),
+            Ok(_) => Err(NodeError::Cancellation { node, problem: UNEXPECTED.to_owned() }),
+            Err(problem) => Err(NodeError::Cancellation { node, problem }),
+        }
     }
 
     fn learn(&mut self, addresses: impl Iterator<Item = String>) {
