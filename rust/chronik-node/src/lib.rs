@@ -15,6 +15,7 @@
 mod client_security;
 mod embedded;
 mod error;
+pub mod kafka_client;
 mod launch;
 pub mod limits;
 mod listeners;

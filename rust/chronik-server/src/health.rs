@@ -10,18 +10,17 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
+use std::{panic, thread};
 
-use bytes::BytesMut;
 use chronik_broker::security::SecurityProtocol;
 use chronik_node::address::HostPort;
+use chronik_node::kafka_client::{ClientError, ClientOptions, KafkaClient};
 use chronik_wire::api::Request;
-use chronik_wire::frame::{FrameLimits, next_frame};
-use chronik_wire::header::{decode_response, request_frame};
+use chronik_wire::frame::FrameLimits;
 use chronik_wire::messages::{MetadataRequest, MetadataResponse};
 use thiserror::Error;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use crate::settings::Settings;
 
@@ -29,12 +28,17 @@ use crate::settings::Settings;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Any version does whose answer names the controller.
 const METADATA_VERSION: i16 = 9;
-const CORRELATION_ID: i32 = 1;
+const CLIENT_OPTIONS: ClientOptions = ClientOptions {
+    client_id: "chronik-server health",
+    // Longer than `TIMEOUT`, so that a silent node is always reported as `HealthError::TimedOut`.
+    timeout: TIMEOUT.saturating_mul(2),
+    frame_limits: FrameLimits::BEFORE_AUTHENTICATION,
+};
 
 /// Why a node is not ready, or cannot be asked.
 #[derive(Debug, Error)]
 pub(crate) enum HealthError {
-    /// The system gave no socket or timer.
+    /// The thread that allows the request to time out could not be started.
     #[error("cannot create a timer: {0}")]
     System(#[source] io::Error),
     /// Every listener wants to know who asks.
@@ -51,7 +55,7 @@ pub(crate) enum HealthError {
     UnknownPort,
     /// Nobody accepts connections, or somebody ends them.
     #[error("cannot reach node {node} at {address}: {source}")]
-    Unreachable { node: i32, address: HostPort, source: io::Error },
+    Unreachable { node: i32, address: HostPort, source: ClientError },
     /// Nothing came back in time.
     #[error("node {node} at {address} did not respond within {} seconds", TIMEOUT.as_secs())]
     TimedOut { node: i32, address: HostPort },
@@ -70,31 +74,34 @@ pub(crate) enum HealthError {
 pub(crate) fn check(settings: &Settings) -> Result<(), HealthError> {
     let node = settings.node_id.value;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
-    let (address, metadata) = call(settings, METADATA_VERSION, &request)?;
+    let (address, metadata) = call(settings, METADATA_VERSION, request)?;
     judge(node, address, &metadata)
 }
 
 /// Sends one request to the node's Kafka listener. Returns the address that was used, and the response.
-pub(crate) fn call<R: Request>(
+pub(crate) fn call<R: Request<Response: Send> + Send + 'static>(
     settings: &Settings,
     version: i16,
-    request: &R,
+    request: R,
 ) -> Result<(HostPort, R::Response), HealthError> {
     let node = settings.node_id.value;
     let address = address_to_ask(&open_listener(settings)?);
     if address.port == 0 {
         return Err(HealthError::UnknownPort);
     }
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(HealthError::System)?;
-    let answer =
-        runtime.block_on(async { tokio::time::timeout(TIMEOUT, ask(&address, version, request)).await });
-    // The thread that resolves a name cannot be interrupted; the answer does not wait for it.
-    runtime.shutdown_background();
-    match answer {
+    // Name resolution cannot be interrupted, so the request runs on a thread that is abandoned at the timeout.
+    let (sender, receiver) = mpsc::channel();
+    let target = address.clone();
+    let worker = thread::Builder::new()
+        .spawn(move || drop(sender.send(exchange(&target, version, &request))))
+        .map_err(HealthError::System)?;
+    match receiver.recv_timeout(TIMEOUT) {
         Ok(Ok(response)) => Ok((address, response)),
         Ok(Err(source)) => Err(HealthError::Unreachable { node, address, source }),
-        Err(_) => Err(HealthError::TimedOut { node, address }),
+        Err(RecvTimeoutError::Timeout) => Err(HealthError::TimedOut { node, address }),
+        Err(RecvTimeoutError::Disconnected) => {
+            panic::resume_unwind(worker.join().expect_err("the thread sends its result unless it panics"))
+        }
     }
 }
 
@@ -122,24 +129,10 @@ fn address_to_ask(listener: &HostPort) -> HostPort {
     HostPort { host, port: listener.port }
 }
 
-async fn ask<R: Request>(address: &HostPort, version: i16, request: &R) -> io::Result<R::Response> {
-    let invalid = |error: String| io::Error::new(io::ErrorKind::InvalidData, error);
-    let pieces = request_frame(version, CORRELATION_ID, Some("chronik-server health"), request);
-    let mut stream = TcpStream::connect((address.host.as_str(), address.port)).await?;
-    for piece in pieces.map_err(|error| invalid(error.to_string()))? {
-        stream.write_all(&piece).await?;
-    }
-    let mut buffer = BytesMut::new();
-    loop {
-        let frame = next_frame(&mut buffer, &FrameLimits::BEFORE_AUTHENTICATION);
-        if let Some(frame) = frame.map_err(|error| invalid(error.to_string()))? {
-            let answer = decode_response::<R>(frame, version);
-            return answer.map(|(_, response)| response).map_err(|error| invalid(error.to_string()));
-        }
-        if stream.read_buf(&mut buffer).await? == 0 {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the connection was closed"));
-        }
-    }
+fn exchange<R: Request>(address: &HostPort, version: i16, request: &R) -> Result<R::Response, ClientError> {
+    let mut client = KafkaClient::connect((address.host.as_str(), address.port), CLIENT_OPTIONS)?;
+    client.send(version, request)?;
+    Ok(client.receive::<R>(version)?.1)
 }
 
 fn judge(node: i32, address: HostPort, metadata: &MetadataResponse) -> Result<(), HealthError> {

@@ -93,7 +93,7 @@ fn single_node(settings: &Settings, raise: bool) -> Result<String, Box<dyn Error
             ..Default::default()
         };
         let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-        let (_, response) = health::call(settings, UPDATE_FEATURES_VERSION, &request).map_err(failed)?;
+        let (_, response) = health::call(settings, UPDATE_FEATURES_VERSION, request).map_err(failed)?;
         if response.error_code != ErrorCode::NONE {
             let reason = response.error_message.unwrap_or_else(|| response.error_code.to_string());
             return Err(format!("cannot raise the level: {reason}").into());
@@ -103,7 +103,7 @@ fn single_node(settings: &Settings, raise: bool) -> Result<String, Box<dyn Error
         client_software_name: "chronik-server".to_owned(),
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
     };
-    let (_, versions) = health::call(settings, API_VERSIONS_VERSION, &request).map_err(failed)?;
+    let (_, versions) = health::call(settings, API_VERSIONS_VERSION, request).map_err(failed)?;
     let feature = versions.finalized_features.iter().find(|feature| feature.name == CLUSTER_LEVEL_FEATURE);
     Ok(match feature {
         Some(feature) => format!("The cluster is at level {}.\n", feature.max_version_level),

@@ -8,7 +8,8 @@ use thiserror::Error;
 
 use crate::limits::{MAX_FRAME_BYTES, MAX_FRAME_BYTES_BEFORE_AUTHENTICATION};
 
-const LENGTH_BYTES: usize = 4;
+/// The size of the length field at the start of a frame.
+pub const LENGTH_BYTES: usize = 4;
 
 /// Smallest step in which a buffer grows.
 const SMALLEST_RESERVE_BYTES: usize = 4 * 1024;
@@ -104,7 +105,7 @@ pub fn bytes_to_reserve(buffer: &[u8], limits: &FrameLimits) -> usize {
 }
 
 /// The length of the frame at the front of the buffer, once its four bytes are there.
-fn frame_length(buffer: &[u8], limits: &FrameLimits) -> Result<Option<usize>, FrameError> {
+pub fn frame_length(buffer: &[u8], limits: &FrameLimits) -> Result<Option<usize>, FrameError> {
     let Some(prefix) = buffer.first_chunk::<LENGTH_BYTES>() else {
         return Ok(None);
     };

@@ -1,16 +1,15 @@
 //! A small Kafka client over real sockets, and helpers that wait for conditions.
 #![allow(dead_code, unreachable_pub)]
 
-use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
+use chronik_node::kafka_client::{ClientError, ClientOptions, KafkaClient};
 use chronik_node::{Cluster, ClusterOptions, NodeId};
 use chronik_wire::api::Request;
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::header::{decode_response, request_frame};
+use chronik_wire::frame::FrameLimits;
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use chronik_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
@@ -20,17 +19,22 @@ use chronik_wire::messages::produce::{PartitionProduceData, ProduceRequest, Topi
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
 /// One connection. Requests may be pipelined: `send` several, then `receive` as many.
-pub struct Client {
-    stream: TcpStream,
-    next_correlation: i32,
+pub struct Client(KafkaClient);
+
+/// Passes on the failure of a connection, which a test may expect. Panics at a protocol error.
+fn connection_result<T>(result: Result<T, ClientError>) -> std::io::Result<T> {
+    result.map_err(|error| match error {
+        ClientError::Send(error) | ClientError::Receive(error) => error,
+        ClientError::Closed => std::io::ErrorKind::UnexpectedEof.into(),
+        other => panic!("{other}"),
+    })
 }
 
 impl Client {
     pub fn connect(port: u16) -> Client {
-        let stream = TcpStream::connect(("127.0.0.1", port)).expect("the node accepts connections");
-        stream.set_nodelay(true).expect("nodelay");
-        stream.set_read_timeout(Some(PATIENCE)).expect("timeout");
-        Client { stream, next_correlation: 1 }
+        let options =
+            ClientOptions { client_id: "test", timeout: PATIENCE, frame_limits: FrameLimits::DEFAULT };
+        Client(KafkaClient::connect(("127.0.0.1", port), options).expect("the node accepts connections"))
     }
 
     pub fn to(cluster: &Cluster, node: NodeId) -> Client {
@@ -38,35 +42,23 @@ impl Client {
     }
 
     pub fn send<R: Request>(&mut self, request: &R, version: i16) -> i32 {
-        let correlation = self.next_correlation;
-        self.next_correlation += 1;
-        let pieces = request_frame(version, correlation, Some("test"), request).expect("request encodes");
-        self.stream.write_all(&pieces.concat()).expect("request is sent");
-        correlation
+        self.0.send(version, request).expect("request is sent")
     }
 
-    pub fn receive_frame(&mut self) -> std::io::Result<Bytes> {
-        let mut length = [0; 4];
-        self.stream.read_exact(&mut length)?;
-        let mut frame = vec![0; u32::from_be_bytes(length) as usize];
-        self.stream.read_exact(&mut frame)?;
-        Ok(Bytes::from(frame))
+    pub fn receive_frame(&mut self) -> std::io::Result<&[u8]> {
+        connection_result(self.0.receive_frame())
     }
 
     pub fn receive<R: Request>(&mut self, version: i16) -> std::io::Result<(i32, R::Response)> {
-        let frame = self.receive_frame()?;
-        Ok(decode_response::<R>(frame, version).expect("response decodes"))
+        connection_result(self.0.receive::<R>(version))
     }
 
     pub fn call<R: Request>(&mut self, request: &R, version: i16) -> std::io::Result<R::Response> {
-        let correlation = self.send(request, version);
-        let (answered, response) = self.receive::<R>(version)?;
-        assert_eq!(answered, correlation);
-        Ok(response)
+        connection_result(self.0.call(version, request))
     }
 
-    pub fn raw(&mut self) -> &mut TcpStream {
-        &mut self.stream
+    pub fn raw(&self) -> &TcpStream {
+        self.0.stream()
     }
 
     pub fn metadata(&mut self, topics: &[&str]) -> std::io::Result<MetadataResponse> {

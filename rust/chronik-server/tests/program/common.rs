@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
+use chronik_node::kafka_client::{ClientError, ClientOptions, KafkaClient};
 use chronik_wire::api::Request;
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::header::{decode_response, request_frame};
+use chronik_wire::frame::FrameLimits;
 use chronik_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
@@ -231,17 +231,13 @@ pub(crate) fn alarms(log: &str) -> Vec<&str> {
 }
 
 /// A raw client.
-pub(crate) struct Client {
-    stream: TcpStream,
-    correlation_id: i32,
-}
+pub(crate) struct Client(KafkaClient);
 
 impl Client {
     pub(crate) fn try_connect(address: SocketAddr) -> Option<Client> {
-        let stream = TcpStream::connect_timeout(&address, PATIENCE).ok()?;
-        stream.set_nodelay(true).ok()?;
-        stream.set_read_timeout(Some(PATIENCE)).ok()?;
-        Some(Client { stream, correlation_id: 0 })
+        let options =
+            ClientOptions { client_id: "test", timeout: PATIENCE, frame_limits: FrameLimits::DEFAULT };
+        KafkaClient::connect(address, options).ok().map(Client)
     }
 
     pub(crate) fn connect(address: SocketAddr) -> Client {
@@ -250,19 +246,11 @@ impl Client {
 
     /// `None` if the connection broke.
     pub(crate) fn try_call<R: Request>(&mut self, version: i16, body: &R) -> Option<R::Response> {
-        self.correlation_id += 1;
-        let pieces = request_frame(version, self.correlation_id, Some("test"), body).expect("a request");
-        for piece in pieces {
-            self.stream.write_all(&piece).ok()?;
+        match self.0.call(version, body) {
+            Ok(response) => Some(response),
+            Err(ClientError::Send(_) | ClientError::Receive(_) | ClientError::Closed) => None,
+            Err(error) => panic!("{}: {error}", R::NAME),
         }
-        let mut length = [0; 4];
-        self.stream.read_exact(&mut length).ok()?;
-        let mut frame = BytesMut::zeroed(u32::from_be_bytes(length) as usize);
-        self.stream.read_exact(&mut frame).ok()?;
-        let (correlation_id, response) =
-            decode_response::<R>(frame.freeze(), version).expect("a readable answer");
-        assert_eq!(correlation_id, self.correlation_id);
-        Some(response)
     }
 
     pub(crate) fn call<R: Request>(&mut self, version: i16, body: &R) -> R::Response {

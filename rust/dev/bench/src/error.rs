@@ -2,6 +2,7 @@
 
 use std::io;
 
+use chronik_node::kafka_client::ClientError;
 use chronik_wire::codec::{DecodeError, EncodeError};
 use chronik_wire::error_code::ErrorCode;
 use thiserror::Error;
@@ -54,5 +55,22 @@ impl BenchError {
     pub fn io(what: impl Into<String>) -> impl FnOnce(io::Error) -> BenchError {
         let what = what.into();
         move |source| BenchError::Io { what, source }
+    }
+}
+
+impl From<ClientError> for BenchError {
+    fn from(error: ClientError) -> BenchError {
+        match error {
+            ClientError::Connect(source) => BenchError::io("connecting")(source),
+            ClientError::Send(source) => BenchError::io("sending a request")(source),
+            ClientError::Receive(source) => BenchError::io("waiting for an answer")(source),
+            ClientError::Closed => BenchError::Unexpected("the peer closed the connection".into()),
+            ClientError::Encode(error) => BenchError::Encode(error),
+            ClientError::Frame(_) => BenchError::Unexpected("the peer's answer has an absurd length".into()),
+            ClientError::Decode(error) => BenchError::Decode(error),
+            ClientError::Correlation { expected, received } => {
+                BenchError::Unexpected(format!("answer {received} came for request {expected}"))
+            }
+        }
     }
 }
