@@ -40,7 +40,7 @@ impl DiskEpoch {
     const BYTES: usize = 4 + 3 * 8;
 
     /// Appends the encoded epoch to `out`.
-    pub fn encode(&self, out: &mut BytesMut) {
+    pub fn encode(&self, out: &mut impl BufMut) {
         out.put_u32(self.rollbacks);
         out.put_u64(self.start);
         out.put_u64(self.token);
@@ -105,7 +105,7 @@ impl Lineage {
     }
 
     /// Appends the encoded lineage to `out`.
-    pub fn encode(&self, out: &mut BytesMut) {
+    pub fn encode(&self, out: &mut impl BufMut) {
         put_unsigned_varlong(out, self.0.len() as u64);
         self.0.iter().for_each(|epoch| epoch.encode(out));
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_wire::codec::{DecodeError, DecodeErrorKind, EncodeError, Reader};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
+use chronik_wire::level::{Level, LevelSupport, ReleaseVersion};
 use chronik_wire::types::{DirectoryId, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 
 use crate::limits;
@@ -129,6 +129,9 @@ macro_rules! coded_struct {
     };
 }
 pub use coded_struct;
+
+coded_struct!(ReleaseVersion { major: u16, minor: u16, patch: u16 });
+coded_struct!(LevelSupport { min: Level, max: Level, release: ReleaseVersion });
 
 impl Coded for bool {
     const BYTES_MIN: usize = 1;
@@ -384,6 +387,16 @@ mod tests {
         round_trip(vec![(NodeId(1), Some(true)), (NodeId(-1), None)]);
         round_trip(BTreeMap::from([(String::from("a"), 1_u8), (String::from("b"), 2)]));
         round_trip::<Result<u8, String>>(Err(String::from("no")));
+    }
+
+    #[test]
+    fn level_support_keeps_its_bytes() {
+        let release = ReleaseVersion { major: 4, minor: 5, patch: 6 };
+        let support = LevelSupport { release, min: Level(1), max: Level(3) };
+        let mut out = Vec::new();
+        support.put(&mut out);
+        assert_eq!(out, [0, 1, 0, 3, 0, 4, 0, 5, 0, 6]);
+        round_trip(support);
     }
 
     #[test]

@@ -5,10 +5,6 @@
 
 use std::fmt;
 
-use bytes::{BufMut, BytesMut};
-
-use crate::codec::{DecodeError, Reader};
-
 /// A set of formats that all nodes of a cluster can read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level(pub u16);
@@ -83,30 +79,10 @@ impl LevelSupport {
         min: Level::V1,
         max: Level::V1,
     };
-    /// The length of the binary form.
-    pub const BYTES: usize = 10;
 
     /// Whether the binary can run at `level`.
     pub fn includes(&self, level: Level) -> bool {
         (self.min..=self.max).contains(&level)
-    }
-
-    /// Appends the binary form.
-    pub fn put(&self, out: &mut BytesMut) {
-        let ReleaseVersion { major, minor, patch } = self.release;
-        for number in [self.min.0, self.max.0, major, minor, patch] {
-            out.put_u16(number);
-        }
-    }
-
-    /// Reads the binary form.
-    ///
-    /// # Errors
-    /// The input ends early.
-    pub fn read(reader: &mut Reader) -> Result<LevelSupport, DecodeError> {
-        let (min, max) = (Level(reader.read_u16()?), Level(reader.read_u16()?));
-        let (major, minor, patch) = (reader.read_u16()?, reader.read_u16()?, reader.read_u16()?);
-        Ok(LevelSupport { release: ReleaseVersion { major, minor, patch }, min, max })
     }
 }
 
@@ -136,14 +112,5 @@ mod tests {
         let ReleaseVersion { major, minor, .. } = ReleaseVersion::CURRENT;
         assert!((major, minor) >= version, "raise the package version to {version:?}");
         assert!(env!("CARGO_PKG_VERSION").starts_with(&ReleaseVersion::CURRENT.to_string()));
-    }
-
-    #[test]
-    fn level_support_keeps_its_bytes() {
-        let support = LevelSupport { max: Level(3), ..LevelSupport::RELEASE_0_1 };
-        let mut out = BytesMut::new();
-        support.put(&mut out);
-        assert_eq!(out[..], [0, 1, 0, 3, 0, 0, 0, 1, 0, 0]);
-        assert_eq!(LevelSupport::read(&mut Reader::new(out.freeze())), Ok(support));
     }
 }

@@ -3,8 +3,9 @@
 //! The report is the tail of heartbeats and of bootstrap replies. Release 0.1 ignores that tail and sends none, so the
 //! report can be exchanged at every level.
 
-use bytes::{BufMut, BytesMut};
+use bytes::BufMut;
 use chronik_log::StoredLevels;
+use chronik_metadata::codec::Coded;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::DirectoryId;
@@ -28,7 +29,7 @@ impl LevelReport {
         origin: DirectoryId(0),
     };
 
-    pub(super) fn put(&self, out: &mut BytesMut) {
+    pub(super) fn put(&self, out: &mut Vec<u8>) {
         self.support.put(out);
         out.put_u16(self.stored.required.0);
         out.put_u16(self.stored.active.0);
@@ -42,7 +43,7 @@ impl LevelReport {
         }
         reader.at("level report");
         Ok(Some(LevelReport {
-            support: LevelSupport::read(reader)?,
+            support: LevelSupport::get(reader)?,
             stored: StoredLevels { required: Level(reader.read_u16()?), active: Level(reader.read_u16()?) },
             origin: DirectoryId(reader.read_u128()?),
         }))

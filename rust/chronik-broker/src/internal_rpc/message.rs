@@ -194,6 +194,8 @@ const KIND_FORWARD_REQUEST_OF_CLIENT: u8 = 14;
 const KIND_DISK_HISTORY: u8 = 17;
 const KIND_DISK_HISTORY_REPLY: u8 = 18;
 
+/// The initial capacity of the buffer for everything in a message except its payloads.
+const HEAD_CAPACITY: usize = 64;
 const KEY_BYTES: usize = 20;
 const MEMBER_BYTES: usize = 4 + 16;
 /// Smallest leadership entry: key, flag, epoch, empty in-sync set.
@@ -210,14 +212,14 @@ impl PeerMessage {
 
     /// The message as pieces to be written one after the other; payloads are not copied.
     pub fn encode(&self) -> Vec<Bytes> {
-        let mut head = BytesMut::with_capacity(64);
         match self {
             PeerMessage::Replica(key, message) => {
+                let mut head = BytesMut::with_capacity(HEAD_CAPACITY);
                 head.put_u8(KIND_REPLICA);
                 put_key(&mut head, *key);
                 message.encode_behind(head)
             }
-            PeerMessage::Node(message) => message.encode(head),
+            PeerMessage::Node(message) => message.encode(),
         }
     }
 
@@ -284,7 +286,8 @@ impl NodeMessage {
         }
     }
 
-    fn encode(&self, mut out: BytesMut) -> Vec<Bytes> {
+    fn encode(&self) -> Vec<Bytes> {
+        let mut out = Vec::with_capacity(HEAD_CAPACITY);
         let mut payload = None;
         match self {
             NodeMessage::Heartbeat { incarnation, leadership_version, levels } => {
@@ -378,7 +381,7 @@ impl NodeMessage {
                 levels.iter().for_each(|levels| levels.put(&mut out));
             }
         }
-        std::iter::once(out.freeze()).chain(payload).collect()
+        std::iter::once(Bytes::from(out)).chain(payload).collect()
     }
 
     fn decode(kind: u8, reader: &mut Reader) -> Result<NodeMessage, PeerDecodeError> {
@@ -451,13 +454,13 @@ impl NodeMessage {
     }
 }
 
-fn put_optional(out: &mut BytesMut, call: u64, value: &Option<Bytes>, payload: &mut Option<Bytes>) {
+fn put_optional(out: &mut impl BufMut, call: u64, value: &Option<Bytes>, payload: &mut Option<Bytes>) {
     out.put_u64(call);
     out.put_u8(u8::from(value.is_some()));
     payload.clone_from(value);
 }
 
-fn put_client(out: &mut BytesMut, client: &ForwardedClient) {
+fn put_client(out: &mut impl BufMut, client: &ForwardedClient) {
     out.put_u128(match client.address {
         IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
         IpAddr::V6(address) => address.to_bits(),
@@ -472,12 +475,12 @@ fn read_client(reader: &mut Reader) -> Result<ForwardedClient, DecodeError> {
     Ok(ForwardedClient { principal: reader.take_string(length)?, address })
 }
 
-fn put_key(out: &mut BytesMut, key: PartitionKey) {
+fn put_key(out: &mut impl BufMut, key: PartitionKey) {
     out.put_u128(key.topic.0);
     out.put_i32(key.partition.0);
 }
 
-fn put_leader_change(out: &mut BytesMut, change: &LeaderChange) {
+fn put_leader_change(out: &mut impl BufMut, change: &LeaderChange) {
     put_key(out, change.key);
     out.put_i32(change.leader.map_or(-1, |leader| leader.0));
     out.put_i32(change.epoch.0);
@@ -648,6 +651,16 @@ mod tests {
         fn any_bytes_are_refused_or_read(bytes in prop::collection::vec(any::<u8>(), 0..256)) {
             let _ = PeerMessage::decode(Bytes::from(bytes));
         }
+    }
+
+    #[test]
+    fn a_heartbeat_with_levels_keeps_its_bytes() {
+        let stored = chronik_log::StoredLevels { required: Level::V2, active: Level::V1 };
+        let levels = Some(LevelReport { stored, origin: DirectoryId(9), ..LevelReport::RELEASE_0_1 });
+        let bytes = flatten(&NodeMessage::Heartbeat { incarnation: 3, leadership_version: 4, levels });
+        assert_eq!(bytes[..17], [1, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4]);
+        assert_eq!(bytes[17..31], [0, 1, 0, 1, 0, 0, 0, 1, 0, 0, 0, 2, 0, 1], "supported and stored levels");
+        assert_eq!(bytes[31..], 9_u128.to_be_bytes());
     }
 
     #[test]

@@ -196,7 +196,7 @@ impl Writer {
 }
 
 /// Appends an unsigned varint.
-pub fn put_unsigned_varlong(out: &mut BytesMut, mut value: u64) {
+pub fn put_unsigned_varlong(out: &mut impl BufMut, mut value: u64) {
     while value >= 0x80 {
         out.put_u8((value & 0x7f) as u8 | 0x80);
         value >>= 7;

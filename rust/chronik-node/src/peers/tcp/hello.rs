@@ -2,8 +2,9 @@
 
 use std::io;
 
-use bytes::{BufMut, BytesMut};
+use bytes::BufMut;
 use chronik_log::StoredLevels;
+use chronik_metadata::codec::Coded;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::NodeId;
@@ -16,7 +17,7 @@ const MAGIC: u32 = 0x4348_524b;
 /// Version of the handshake. Nodes of different versions refuse each other, so releases differ in their levels instead.
 const PROTOCOL_VERSION: u16 = 2;
 /// Everything but the address.
-const HELLO_BYTES_MIN: usize = 4 + 2 + 1 + 16 + 16 + 4 + 4 + 8 + 2 + LevelSupport::BYTES + 4;
+const HELLO_BYTES_MIN: usize = 4 + 2 + 1 + 16 + 16 + 4 + 4 + 8 + 2 + LevelSupport::BYTES_MIN + 4;
 
 /// Whom a caller names who does not know yet who lives at the address: it has a question instead of messages.
 pub(crate) const ANYBODY: NodeId = NodeId(-1);
@@ -176,7 +177,7 @@ impl Hello {
     /// Says it.
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let length = HELLO_BYTES_MIN + self.address.len();
-        let mut bytes = BytesMut::with_capacity(4 + length);
+        let mut bytes = Vec::with_capacity(4 + length);
         bytes.put_u32(length as u32);
         bytes.put_u32(MAGIC);
         bytes.put_u16(PROTOCOL_VERSION);
@@ -231,7 +232,7 @@ impl Hello {
             levels: StoredLevels::at(Level::V1),
         };
         if frame.remaining() > 0 {
-            hello.support = LevelSupport::read(&mut frame)?;
+            hello.support = LevelSupport::get(&mut frame)?;
             hello.levels =
                 StoredLevels { required: Level(frame.read_u16()?), active: Level(frame.read_u16()?) };
         }
@@ -317,7 +318,7 @@ mod tests {
         assert_eq!(said[..11], *b"\0\0\0\x50CHRK\0\x02\x01", "length, magic, version, removed");
         assert_eq!(said[11..43], *[7_u128.to_be_bytes(), 8_u128.to_be_bytes()].as_flattened());
         assert_eq!(said[43..70], *b"\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\x09host:5001");
-        assert_eq!(said[70 + LevelSupport::BYTES..], [0, 1, 0, 1], "required and active level");
+        assert_eq!(said[70 + LevelSupport::BYTES_MIN..], [0, 1, 0, 1], "required and active level");
     }
 
     #[test]
