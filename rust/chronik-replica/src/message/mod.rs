@@ -8,7 +8,7 @@ mod codec;
 mod portion;
 
 pub(crate) use codec::is_sendable;
-pub(crate) use portion::in_portions;
+pub(crate) use portion::{in_portions, is_oversized};
 
 use bytes::Bytes;
 use chronik_log::compaction::PrefixPlace;

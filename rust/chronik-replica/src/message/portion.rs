@@ -6,7 +6,6 @@
 //! have sent without merging.
 
 use raft::eraftpb::{Entry, Message, MessageType};
-use smallvec::{SmallVec, smallvec};
 
 use crate::limits;
 
@@ -14,14 +13,15 @@ use crate::limits;
 /// [`MESSAGE_ENTRIES_MAX`](limits::MESSAGE_ENTRIES_MAX), too.
 const ENTRY_HEAD_BYTES: u64 = 16;
 
-/// The message itself, or the appends that say the same in portions of
-/// [`APPEND_MESSAGE_BYTES_MAX`](limits::APPEND_MESSAGE_BYTES_MAX), each at least one entry.
-pub(crate) fn in_portions(mut message: Message) -> SmallVec<[Message; 1]> {
-    let bytes: u64 = message.get_entries().iter().map(cost).sum();
-    if bytes <= limits::APPEND_MESSAGE_BYTES_MAX || message.get_entries().len() < 2 {
-        return smallvec![message];
-    }
-    let mut portions = SmallVec::new();
+/// Whether a message has several entries and exceeds [`APPEND_MESSAGE_BYTES_MAX`](limits::APPEND_MESSAGE_BYTES_MAX).
+pub(crate) fn is_oversized(message: &Message) -> bool {
+    let entries = message.get_entries();
+    entries.len() > 1 && entries.iter().map(cost).sum::<u64>() > limits::APPEND_MESSAGE_BYTES_MAX
+}
+
+/// Splits an append into consecutive appends that are not oversized.
+pub(crate) fn in_portions(mut message: Message) -> Vec<Message> {
+    let mut portions = Vec::new();
     let mut portion = Vec::new();
     let mut portion_bytes = 0;
     for entry in message.take_entries() {
@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn a_small_append_and_a_single_large_entry_stay_whole() {
         for message in [append(&[]), append(&[10, 20]), append(&[3 << 20])] {
-            assert_eq!(in_portions(message.clone()).as_slice(), [message]);
+            assert!(!is_oversized(&message));
         }
     }
 
@@ -93,6 +93,7 @@ mod tests {
     fn portions_follow_each_other_and_say_the_same() {
         let whole = append(&[600 << 10, 400 << 10, 300 << 10, 2 << 20, 0, 5]);
         let portions = in_portions(whole.clone());
+        assert!(is_oversized(&whole) && !portions.iter().any(is_oversized));
         let lengths: Vec<usize> = portions.iter().map(|portion| portion.get_entries().len()).collect();
         assert_eq!(lengths, [2, 1, 1, 2]);
         let mut before = (whole.index, whole.log_term);
@@ -110,7 +111,7 @@ mod tests {
     #[test]
     fn only_appends_that_follow_each_other_are_merged() {
         let whole = Message { msg_type: MessageType::MsgAppend, ..append(&[600 << 10, 600 << 10]) };
-        let [first, next] = <[Message; 2]>::try_from(in_portions(whole.clone()).into_vec()).unwrap();
+        let [first, next] = <[Message; 2]>::try_from(in_portions(whole.clone())).unwrap();
         let merged = |first: &Message, mut next: Message| {
             let mut first = first.clone();
             merge(&mut first, &mut next).then_some(first)

@@ -57,6 +57,8 @@ impl Outbox {
 
     /// A message leaves with the next turn's output. A message above this node's level is dropped: it can only be a
     /// response to a peer that stored the new level a moment earlier, and that peer retries.
+    // Inlined because a message is large, and a call copies it twice.
+    #[inline]
     pub(crate) fn send(&mut self, to: NodeId, key: PartitionKey, message: ReplicaMessage, level: Level) {
         if message.level() > level {
             tracing::debug!(?key, peer = to.0, "dropping a message above this node's cluster level");
