@@ -216,9 +216,12 @@ impl Broker {
 
     /// After a turn: announces what this shard's replicas have come to lead, or lead no longer.
     pub fn announce_leader_changes(&self) {
+        self.parts.cluster.note_disk_activity();
+        if !self.parts.hosts.own().borrow().has_reports() {
+            return;
+        }
         self.parts.damaged_replicas.collect();
         self.parts.reassignment_reports.report();
-        self.parts.cluster.note_disk_activity();
         let changes = self.parts.hosts.own().borrow_mut().take_leader_changes();
         if changes.is_empty() {
             return;

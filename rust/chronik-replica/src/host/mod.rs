@@ -243,6 +243,11 @@ impl Host {
         TurnOutput { messages: self.replicas.shared.end_turn(), sync, cold_reads }
     }
 
+    /// Whether [`Host::take_leader_changes`], [`Host::take_arrivals`] or [`Host::take_damaged`] would return anything.
+    pub fn has_reports(&self) -> bool {
+        self.replicas.shared.outbox.has_reports()
+    }
+
     /// News about leadership of partitions hosted here, the newest per partition.
     pub fn take_leader_changes(&mut self) -> Vec<LeaderChange> {
         self.replicas.shared.outbox.take_leader_changes()

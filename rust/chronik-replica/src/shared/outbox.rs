@@ -81,6 +81,11 @@ impl Outbox {
         self.leader_changes.insert(change.key, change);
     }
 
+    /// Whether there is a leader change, a completed reassignment or a corrupt replica to collect.
+    pub(crate) fn has_reports(&self) -> bool {
+        !(self.leader_changes.is_empty() && self.arrivals.is_empty() && self.damaged.is_empty())
+    }
+
     /// Takes the notes.
     pub(crate) fn take_leader_changes(&mut self) -> Vec<LeaderChange> {
         std::iter::from_fn(|| self.leader_changes.pop_first()).map(|(_, change)| change).collect()
