@@ -25,40 +25,42 @@ pub(crate) async fn follow(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<Ta
     let mut registered = BTreeSet::new();
     loop {
         let image = Arc::clone(&images.borrow_and_update());
-        align(&peers, &state, &image, &mut registered, &scope);
+        peers.align(&state, &image, &mut registered, &scope);
         if images.changed().await.is_err() {
             return;
         }
     }
 }
 
-fn align(
-    peers: &Rc<Peers>,
-    state: &NodeState,
-    image: &MetaImage,
-    registered: &mut BTreeSet<NodeId>,
-    scope: &Rc<TaskScope>,
-) {
-    peers.cluster_id.set(image.cluster_id.as_deref().map_or(0, key_of));
-    *peers.initial_members.borrow_mut() = state.membership.initial_members();
-    for (node, broker) in image.brokers.iter().filter(|(node, _)| **node != peers.plan.node) {
-        peers.newcomers.borrow_mut().remove(node);
-        peers.removed.borrow_mut().remove(node);
-        if let Some(peer) = &broker.peer {
-            let address = HostPort { host: peer.host.clone(), port: peer.port };
-            peers.meet(*node, Source::Others, &address.to_string(), scope);
+impl Peers {
+    fn align(
+        self: &Rc<Self>,
+        state: &NodeState,
+        image: &MetaImage,
+        registered: &mut BTreeSet<NodeId>,
+        scope: &Rc<TaskScope>,
+    ) {
+        self.cluster_id.set(image.cluster_id.as_deref().map_or(0, key_of));
+        *self.initial_members.borrow_mut() = state.membership.initial_members();
+        for (node, broker) in image.brokers.iter().filter(|(node, _)| **node != self.plan.node) {
+            self.newcomers.borrow_mut().remove(node);
+            self.removed.borrow_mut().remove(node);
+            if let Some(peer) = &broker.peer {
+                let address = HostPort { host: peer.host.clone(), port: peer.port };
+                self.meet(*node, Source::Others, &address.to_string(), scope);
+            }
         }
-    }
-    let gone: Vec<NodeId> =
-        registered.iter().filter(|node| !image.brokers.contains_key(node)).copied().collect();
-    gone.into_iter().for_each(|node| peers.dismiss(node));
-    *registered = image.brokers.keys().copied().filter(|node| *node != peers.plan.node).collect();
-    // Initial members that left before this node was started are still in its configuration.
-    let wanted = state.membership.other_nodes(image);
-    let unwanted = |node: &&NodeId| !wanted.contains(node) && !peers.newcomers.borrow().contains(node);
-    let unwanted: Vec<NodeId> = peers.known.borrow().keys().filter(unwanted).copied().collect();
-    for node in unwanted {
-        peers.part(node);
+        let gone: Vec<NodeId> =
+            registered.iter().filter(|node| !image.brokers.contains_key(node)).copied().collect();
+        gone.into_iter().for_each(|node| self.dismiss(node));
+        *registered = image.brokers.keys().copied().filter(|node| *node != self.plan.node).collect();
+        // Initial members that left before this node was started are still in its configuration.
+        let wanted = state.membership.other_nodes(image);
+        let unwanted = |node: &&NodeId| !wanted.contains(node) && !self.newcomers.borrow().contains(node);
+        let unwanted: Vec<NodeId> = self.known.borrow().keys().filter(unwanted).copied().collect();
+        for node in unwanted {
+            self.part(node);
+        }
     }
 }
 
