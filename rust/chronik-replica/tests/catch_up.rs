@@ -54,16 +54,16 @@ fn followers_that_lost_their_disk_are_fed_a_few_at_a_time() {
         let fed: BTreeSet<PartitionKey> = from_leader.map(|flight| flight.key).collect();
         assert!((1..=limits::CATCH_UP_FOLLOWERS_MAX).contains(&fed.len()), "{fed:?}");
     }
-    let asleep = |world: &World, node| {
+    let hibernating_count = |world: &World, node| {
         let host = world.nodes[&NodeId(node)].host.as_ref().unwrap();
-        host.keys().filter(|key| host.replica(*key).unwrap().is_asleep()).count()
+        host.keys().filter(|key| host.replica(*key).unwrap().is_hibernating()).count()
     };
-    world.until("who waits sleeps", |world| asleep(world, 3) > PARTITIONS as usize / 2);
-    assert!(asleep(&world, 1) + asleep(&world, 2) >= PARTITIONS as usize);
+    world.until("who waits sleeps", |world| hibernating_count(world, 3) > PARTITIONS as usize / 2);
+    assert!(hibernating_count(&world, 1) + hibernating_count(&world, 2) >= PARTITIONS as usize);
     // A read at a follower that waits brings its turn forward.
     let last = (0..PARTITIONS)
         .map(key)
-        .filter(|key| world.host(3).replica(*key).unwrap().is_asleep())
+        .filter(|key| world.host(3).replica(*key).unwrap().is_hibernating())
         .last()
         .unwrap();
     let mut gate = world.host(3).enter_gate(last, LATE);

@@ -70,7 +70,7 @@ fn assert_only_node_1_diverges(world: &mut World) {
 fn an_idle_follower_with_other_records_at_the_same_index_and_term_stops_and_keeps_them() {
     let mut world = split(&[&["b"]], &[&["c"]]);
     world.tell_down(1, true);
-    world.until("the group hibernates", |world| replica(world, 2).is_asleep());
+    world.until("the group hibernates", |world| replica(world, 2).is_hibernating());
     world.restart(1);
     world.tell_up(1);
     assert_only_node_1_diverges(&mut world);
@@ -165,7 +165,7 @@ fn until_checksums_are_equal(world: &mut World) {
         let checksums = [1, 2, 3].map(|node| replica(world, node).checksum());
         checksums[0].is_some() && checksums.iter().all(|checksum| *checksum == checksums[0])
     });
-    world.until("the group hibernates", |world| (1..=3).all(|node| replica(world, node).is_asleep()));
+    world.until("the group hibernates", |world| (1..=3).all(|node| replica(world, node).is_hibernating()));
     assert!(world.sum(|counters| &counters.checksums_compared) > 0);
     assert_eq!(world.sum(|counters| &counters.log_conflicts), 0);
 }

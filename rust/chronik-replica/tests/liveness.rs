@@ -9,12 +9,12 @@ use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
-fn is_asleep(world: &World, node: i32) -> bool {
+fn is_hibernating(world: &World, node: i32) -> bool {
     !world.nodes[&NodeId(node)].host.as_ref().unwrap().needs_ticks()
 }
 
 fn all_hibernate(world: &mut World) {
-    world.until("the group hibernates", |world| (1..=3).all(|node| is_asleep(world, node)));
+    world.until("the group hibernates", |world| (1..=3).all(|node| is_hibernating(world, node)));
 }
 
 /// The size of the ISR that node 1 announced last, if it announced one since the previous call.
@@ -29,12 +29,12 @@ fn world_with_a_slow_returner() -> World {
     all_hibernate(&mut world);
     world.crash(3, UnsyncedPolicy::Drop);
     world.tell_down(3, true);
-    world.until("the leader hibernates", |world| is_asleep(world, 1));
+    world.until("the leader hibernates", |world| is_hibernating(world, 1));
     assert_eq!(announced_isr(&mut world), Some(2));
     world.hold = Some(Box::new(|flight| flight.from == NodeId(3)));
     world.restart(3);
     world.tell_up(3);
-    world.until("the leader hibernates again", |world| is_asleep(world, 1));
+    world.until("the leader hibernates again", |world| is_hibernating(world, 1));
     assert!(!world.held.is_empty());
     world
 }
@@ -142,7 +142,7 @@ fn a_follower_that_stops_in_hibernation_leaves_the_isr() {
     for is_notice_lost in [false, true] {
         let mut world = world_with_a_stop_in_hibernation(3, is_notice_lost);
         world.settle();
-        world.until("the leader hibernates again", |world| is_asleep(world, 1));
+        world.until("the leader hibernates again", |world| is_hibernating(world, 1));
         assert_eq!(announced_isr(&mut world), Some(2));
     }
 }

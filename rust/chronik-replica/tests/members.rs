@@ -275,15 +275,16 @@ fn a_change_of_mind_ends_where_it_began() {
 fn a_sleeping_group_wakes_for_a_change_and_sleeps_again() {
     let mut world = three_of(4);
     produce_some(&mut world, 3);
-    let asleep = |world: &mut World| (1..=2).all(|node| world.host(node).replica(KEY).unwrap().is_asleep());
+    let is_hibernating =
+        |world: &mut World| (1..=2).all(|node| world.host(node).replica(KEY).unwrap().is_hibernating());
     world.ticks(200);
-    assert!(asleep(&mut world));
+    assert!(is_hibernating(&mut world));
     world.stay(4, 1);
     world.want(&[(1, 0), (2, 0), (4, 1)]);
     arrives(&mut world);
     world.drop_replica(3);
     world.ticks(200);
-    assert!(asleep(&mut world) && world.host(4).replica(KEY).unwrap().is_asleep());
+    assert!(is_hibernating(&mut world) && world.host(4).replica(KEY).unwrap().is_hibernating());
     produce_some(&mut world, 1);
 }
 

@@ -150,10 +150,10 @@ fn a_leader_that_believes_in_the_old_disk_feeds_the_new_one() {
     assert_eq!(world.values(3), world.values(1));
     assert_eq!(world.counters(1).progress_lowered.get(), 1);
     assert_eq!(world.sum(|counters| &counters.replicas_stopped), 0);
-    let asleep = |world: &mut World, node| world.host(node).replica(KEY).unwrap().is_asleep();
+    let is_hibernating = |world: &mut World, node| world.host(node).replica(KEY).unwrap().is_hibernating();
     world.ticks(200);
     assert!(
-        (1..=3).all(|node| asleep(&mut world, node)),
+        (1..=3).all(|node| is_hibernating(&mut world, node)),
         "a learner that holds everything lets the group sleep"
     );
     assert_eq!(world.produce(1, batch(&["awake"])), ok(20));

@@ -21,7 +21,7 @@ pub struct ReplicaFacts {
     /// Whether it leads.
     pub leads: bool,
     /// Whether its group is quiet and gets no ticks.
-    pub is_asleep: bool,
+    pub is_hibernating: bool,
     /// Whether it has stopped after a fault.
     pub is_stopped: bool,
 }
@@ -57,7 +57,7 @@ fn facts(host: &mut Host) -> Vec<ReplicaFacts> {
         log_end: replica.log().log_end(),
         high_watermark: replica.high_watermark(),
         leads: replica.leads(),
-        is_asleep: replica.is_asleep(),
+        is_hibernating: replica.is_hibernating(),
         is_stopped: replica.stop_reason().is_some(),
     });
     facts.collect()

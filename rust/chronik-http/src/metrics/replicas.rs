@@ -109,7 +109,7 @@ fn write_inventory(out: &mut Exposition, visit: &Visit<'_>, inventory: &Inventor
     let Inventory { replicas, volume, .. } = inventory;
     out.add(REPLICAS, replicas.len());
     out.add(STOPPED, replicas.iter().filter(|replica| replica.is_stopped).count());
-    out.add(AWAKE, replicas.iter().filter(|replica| !replica.is_asleep).count());
+    out.add(AWAKE, replicas.iter().filter(|replica| !replica.is_hibernating).count());
     out.add(LOG_BYTES, replicas.iter().map(|replica| replica.bytes).sum::<u64>());
     if let Some((bytes, free_bytes)) = *volume {
         out.add(DISK_BYTES, bytes);

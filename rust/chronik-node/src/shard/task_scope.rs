@@ -23,7 +23,7 @@ pub(crate) struct TaskScope {
     frozen: Cell<bool>,
     /// Raised by every freeze, so that a task leaves its waker once per freeze.
     freezes: Cell<u64>,
-    asleep: RefCell<Vec<Waker>>,
+    frozen_wakers: RefCell<Vec<Waker>>,
     tasks: RefCell<BTreeMap<u64, AbortHandle>>,
     next_task: Cell<u64>,
     task_ended: Notify,
@@ -36,7 +36,7 @@ impl TaskScope {
             log,
             frozen: Cell::new(false),
             freezes: Cell::new(0),
-            asleep: RefCell::new(Vec::new()),
+            frozen_wakers: RefCell::new(Vec::new()),
             tasks: RefCell::new(BTreeMap::new()),
             next_task: Cell::new(0),
             task_ended: Notify::new(),
@@ -54,7 +54,8 @@ impl TaskScope {
         future: impl Future<Output = ()> + 'static,
     ) -> AbortHandle {
         let number = self.next_task.replace(self.next_task.get() + 1);
-        let task = ScopedTask { scope: Rc::clone(self), number, asleep_since: 0, future: Box::pin(future) };
+        let task =
+            ScopedTask { scope: Rc::clone(self), number, registered_freeze: 0, future: Box::pin(future) };
         let handle = tokio::task::spawn_local(task);
         self.tasks.borrow_mut().insert(number, handle.abort_handle());
         handle.abort_handle()
@@ -72,7 +73,7 @@ impl TaskScope {
         }
         self.frozen.set(frozen);
         if !frozen {
-            for waker in self.asleep.take() {
+            for waker in self.frozen_wakers.take() {
                 waker.wake();
             }
         }
@@ -102,7 +103,7 @@ impl TaskScope {
 struct ScopedTask {
     scope: Rc<TaskScope>,
     number: u64,
-    asleep_since: u64,
+    registered_freeze: u64,
     future: Pin<Box<dyn Future<Output = ()>>>,
 }
 
@@ -113,9 +114,9 @@ impl Future for ScopedTask {
         let this = &mut *self;
         if this.scope.is_frozen() {
             let freeze = this.scope.freezes.get();
-            if this.asleep_since != freeze {
-                this.asleep_since = freeze;
-                this.scope.asleep.borrow_mut().push(context.waker().clone());
+            if this.registered_freeze != freeze {
+                this.registered_freeze = freeze;
+                this.scope.frozen_wakers.borrow_mut().push(context.waker().clone());
             }
             return Poll::Pending;
         }
@@ -164,7 +165,7 @@ mod tests {
                 tokio::task::yield_now().await;
             }
             assert_eq!(steps.get(), 0);
-            assert!(scope.asleep.borrow().len() <= 1, "one waker per task and freeze");
+            assert!(scope.frozen_wakers.borrow().len() <= 1, "one waker per task and freeze");
             scope.set_frozen(false);
             for _ in 0..10 {
                 tokio::task::yield_now().await;

@@ -27,7 +27,7 @@ impl Host {
             return;
         }
         shared.queues.see_tick(&shared.env);
-        self.untold.tell_sleepers(&mut self.replicas);
+        self.untold.deliver_next_batch(&mut self.replicas);
         self.feed_followers();
         for key in self.replicas.shared.queues.awake.take_due() {
             self.replicas.with(key, |replica, shared| replica.tick(shared));

@@ -43,11 +43,11 @@ impl UntoldNews {
                 tell(key, node, news, replicas);
             }
         }
-        self.tell_sleepers(replicas);
+        self.deliver_next_batch(replicas);
     }
 
     /// As many sleeping groups as may wake at a time hear what they have not heard yet.
-    pub(super) fn tell_sleepers(&mut self, replicas: &mut Replicas) {
+    pub(super) fn deliver_next_batch(&mut self, replicas: &mut Replicas) {
         for _ in 0..limits::SLEEPERS_TOLD_PER_TICK_MAX {
             let Some(((key, node), news)) = self.0.pop_first() else { return };
             tell(key, node, news, replicas);

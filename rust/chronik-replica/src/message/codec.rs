@@ -21,14 +21,14 @@ use crate::snapshot_transfer::SnapshotId;
 const RAFT: u8 = 1;
 const READ_BARRIER: u8 = 2;
 const READ_BARRIER_REPLY: u8 = 3;
-const SLEEP: u8 = 4;
+const HIBERNATE: u8 = 4;
 const LEARNER: u8 = 5;
 const PREFIX_REQUEST: u8 = 6;
 const PREFIX_PIECE: u8 = 7;
 const CHECKSUM: u8 = 8;
 const CHECKSUM_REPLY: u8 = 9;
 const DIVERGED: u8 = 10;
-const SLEEP_WITH_CHECKSUM: u8 = 14;
+const HIBERNATE_WITH_CHECKSUM: u8 = 14;
 const SNAPSHOT_OFFER: u8 = 11;
 const SNAPSHOT_REQUEST: u8 = 12;
 const SNAPSHOT_CHUNK: u8 = 13;
@@ -151,8 +151,8 @@ fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
             head.put_u8(DIVERGED);
             put_unsigned_varlong(&mut head, *member);
         }
-        ReplicaMessage::Sleep { term, index, checksum } => {
-            head.put_u8(if checksum.is_some() { SLEEP_WITH_CHECKSUM } else { SLEEP });
+        ReplicaMessage::Hibernate { term, index, checksum } => {
+            head.put_u8(if checksum.is_some() { HIBERNATE_WITH_CHECKSUM } else { HIBERNATE });
             put_unsigned_varlong(&mut head, term.0);
             put_unsigned_varlong(&mut head, index.0);
             checksum.iter().for_each(|checksum| head.put_u64(*checksum));
@@ -353,10 +353,10 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
             },
         },
         DIVERGED => ReplicaMessage::Diverged { member: reader.read_unsigned_varlong()? },
-        kind @ (SLEEP | SLEEP_WITH_CHECKSUM) => ReplicaMessage::Sleep {
+        kind @ (HIBERNATE | HIBERNATE_WITH_CHECKSUM) => ReplicaMessage::Hibernate {
             term: Term(reader.read_unsigned_varlong()?),
             index: Index(reader.read_unsigned_varlong()?),
-            checksum: (kind == SLEEP_WITH_CHECKSUM).then(|| reader.read_u64()).transpose()?,
+            checksum: (kind == HIBERNATE_WITH_CHECKSUM).then(|| reader.read_u64()).transpose()?,
         },
         other => return Err(DecodeError::unknown("message kind", other)),
     };
@@ -524,7 +524,7 @@ mod tests {
         for result in [Comparison::Match, Comparison::Mismatch, Comparison::Unknown] {
             round_trip(ReplicaMessage::ChecksumReply { term: Term(6), member: 2, index: Index(4), result });
         }
-        round_trip(ReplicaMessage::Sleep { term: Term(4), index: Index(9), checksum: Some(7) });
+        round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: Some(7) });
         round_trip(ReplicaMessage::Diverged { member: 1 << 32 | 4 });
         let ok = BarrierOutcome::Ok { index: Index(5), term: Term(6), checkpoint: None };
         let somebody = BarrierOutcome::NotLeader { hint: Some(NodeId(0)) };
@@ -536,7 +536,7 @@ mod tests {
         round_trip(ReplicaMessage::PrefixRequest { place });
         round_trip(ReplicaMessage::PrefixPiece { place, bytes: Bytes::from_static(b"bytes of a file") });
         round_trip(ReplicaMessage::PrefixPiece { place, bytes: Bytes::new() });
-        round_trip(ReplicaMessage::Sleep { term: Term(4), index: Index(9), checksum: None });
+        round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: None });
     }
 
     #[test]

@@ -138,7 +138,7 @@ pub enum ReplicaMessage {
         member: u64,
     },
     /// "All is quiet up to this entry: stop ticking until something happens."
-    Sleep {
+    Hibernate {
         /// The leader's term.
         term: Term,
         /// The last entry, committed and held by every live member.
@@ -172,7 +172,7 @@ impl ReplicaMessage {
             ReplicaMessage::Checksum { .. }
             | ReplicaMessage::ChecksumReply { .. }
             | ReplicaMessage::Diverged { .. }
-            | ReplicaMessage::Sleep { checksum: Some(_), .. }
+            | ReplicaMessage::Hibernate { checksum: Some(_), .. }
             | ReplicaMessage::ReadBarrierReply {
                 outcome: BarrierOutcome::Ok { checkpoint: Some(_), .. },
                 ..
@@ -183,7 +183,7 @@ impl ReplicaMessage {
             | ReplicaMessage::ReadBarrierReply { .. }
             | ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::PrefixPiece { .. }
-            | ReplicaMessage::Sleep { .. } => Level::V1,
+            | ReplicaMessage::Hibernate { .. } => Level::V1,
             // It only responds to an offer, whose sender can read it. The follower may need that very snapshot to
             // learn the level.
             ReplicaMessage::SnapshotRequest { .. } => Level::V1,
@@ -232,7 +232,7 @@ impl ReplicaMessage {
             | ReplicaMessage::SnapshotChunk { .. }
             | ReplicaMessage::PrefixPiece { .. }
             | ReplicaMessage::Checksum { .. }
-            | ReplicaMessage::Sleep { .. } => false,
+            | ReplicaMessage::Hibernate { .. } => false,
         }
     }
 

@@ -318,7 +318,7 @@ impl ReadBarriers {
 fn is_ungated(member: &RaftMember) -> bool {
     (planted(Mutant::FollowerUngated) && !member.leads())
         || (planted(Mutant::LeaderUngated) && member.leads())
-        || (planted(Mutant::SleeperUngated) && member.sleep.is_asleep())
+        || (planted(Mutant::HibernatingUngated) && member.hibernation.is_hibernating())
 }
 
 /// Fails a read immediately, as a stopped replica does.

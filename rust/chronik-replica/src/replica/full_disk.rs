@@ -51,7 +51,7 @@ impl Replica {
 
     /// Wakes a hibernating leader that has a transfer to start.
     pub(super) fn wake_to_hand_over(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.is_asleep() && self.successor_with_space(env, queues).is_some() {
+        if self.is_hibernating() && self.successor_with_space(env, queues).is_some() {
             self.member.wake_up(env, queues);
         }
     }

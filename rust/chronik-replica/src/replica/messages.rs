@@ -32,7 +32,7 @@ impl Replica {
             return self.announce_if_diverged(&message, &shared.env, &mut shared.outbox);
         }
         match message {
-            ReplicaMessage::Sleep { term, index, checksum } => {
+            ReplicaMessage::Hibernate { term, index, checksum } => {
                 if let Some(checksum) = checksum {
                     self.on_checkpoint(
                         (from, term),
@@ -80,7 +80,7 @@ impl Replica {
                 );
             }
             ReplicaMessage::SnapshotOffer { message, id } => {
-                member.stir(&shared.env, &mut shared.queues);
+                member.resume_ticks(&shared.env, &mut shared.queues);
                 if is_for(member, from, &message, &shared.env)
                     && let Some(append) = self.incoming_snapshot.on_offer(
                         from,
@@ -125,7 +125,7 @@ impl Replica {
 
     fn on_raft_message(&mut self, from: NodeId, mut message: Message, shared: &mut Shared) {
         let Replica { member, readies, .. } = self;
-        stir(member, &message, &shared.env, &mut shared.queues);
+        wake_for_message(member, &message, &shared.env, &mut shared.queues);
         if !is_for(member, from, &message, &shared.env)
             || readies.is_stalled()
             || !accepts(member, &message, &shared.env)
@@ -169,7 +169,7 @@ impl Replica {
     /// A member answered whose word counts for nothing.
     fn on_learner_answer(&mut self, from: NodeId, message: Message, shared: &mut Shared) {
         let Replica { member, readies, .. } = self;
-        stir(member, &message, &shared.env, &mut shared.queues);
+        wake_for_message(member, &message, &shared.env, &mut shared.queues);
         let is_for_this = is_for(member, from, &message, &shared.env) && message.from == member.id_of(from);
         if is_for_this
             && !readies.is_stalled()
@@ -198,9 +198,9 @@ impl Replica {
 }
 
 /// A message wakes the group, but the answer to the last heartbeat before sleep says nothing new.
-fn stir(member: &mut RaftMember, message: &Message, env: &Environment, queues: &mut WorkQueues) {
+fn wake_for_message(member: &mut RaftMember, message: &Message, env: &Environment, queues: &mut WorkQueues) {
     if message.get_msg_type() != MessageType::MsgHeartbeatResponse {
-        member.stir(env, queues);
+        member.resume_ticks(env, queues);
     }
 }
 

@@ -7,7 +7,7 @@
 //! and go; [`upkeep`] is what a leader proposes because time passed, and [`controls`] tracks those entries until they
 //! are applied; [`compact`] runs compaction jobs and [`prefix_transfer`] fetches compacted files; [`segments`] sees to
 //! closed segments, and [`snapshots`] to those that go; [`room`] says who may still write when the disk fills, and
-//! [`full_disk`] who leads then; [`sleep`] is hibernation; [`divergence`] compares logs between replicas;
+//! [`full_disk`] who leads then; [`hibernation`] is hibernation; [`divergence`] compares logs between replicas;
 //! [`suspension`] withholds the vote of a rolled-back disk.
 //!
 //! What concerns all of them has an order, which stands in one place each: [`turn`] for a turn and a tick, [`role`] for
@@ -22,6 +22,8 @@ mod compact;
 mod controls;
 mod divergence;
 mod full_disk;
+mod hibernation;
+mod hibernation_state;
 mod incoming_snapshot;
 mod lead;
 mod learners;
@@ -36,8 +38,6 @@ mod reassignment;
 mod role;
 mod room;
 mod segments;
-mod sleep;
-mod sleep_state;
 mod snapshots;
 mod stop;
 mod suspension;
@@ -155,8 +155,8 @@ impl Replica {
     }
 
     /// Whether the group sleeps here: it gets no ticks.
-    pub fn is_asleep(&self) -> bool {
-        self.member.sleep.is_asleep()
+    pub fn is_hibernating(&self) -> bool {
+        self.member.hibernation.is_hibernating()
     }
 
     /// Whether enough other followers are ahead of this one for this leader to acknowledge without it. Of equals, those

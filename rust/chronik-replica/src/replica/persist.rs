@@ -188,7 +188,7 @@ pub(super) fn write(
         outbox.disk_activity.has_written = true;
         if entries.iter().any(|entry| entry.kind == EntryKind::Batch) {
             // That is how a follower learns of it.
-            member.sleep.note_use();
+            member.hibernation.note_use();
         }
     }
     if let Some(state) = ready.hs() {

@@ -22,7 +22,7 @@ impl Replica {
         let leader = member.other_leader();
         member.stop(reason);
         self.stop_notices_left = limits::STOP_NOTICES_MAX;
-        if member.sleep.is_asleep() {
+        if member.hibernation.is_hibernating() {
             member.wake_others(&shared.env, &mut shared.outbox);
         }
         self.fail_waiters(

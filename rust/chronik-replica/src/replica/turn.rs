@@ -26,7 +26,7 @@ impl Replica {
         let readable = !self.stop_if_unreadable(shared);
         if readable && !self.member.is_stopped() && !self.readies.is_stalled() {
             self.settle_appends();
-            self.fall_asleep_if_due(shared);
+            self.hibernate_if_due(shared);
             // A hibernating group gets no tick that could announce a change later.
             self.announce_isr(shared);
         }
@@ -57,7 +57,7 @@ impl Replica {
         self.incoming_snapshot.tick(&self.member, &shared.env, &mut shared.outbox);
         self.barriers.tick(&self.member, &shared.env, &mut shared.outbox, &mut shared.queues);
         self.appends.tick(&self.member, &shared.env);
-        self.tick_sleep(&shared.env, &mut shared.queues);
+        self.tick_hibernation(&shared.env, &mut shared.queues);
     }
 
     fn tick_leader(&mut self, shared: &mut Shared) {
@@ -71,7 +71,7 @@ impl Replica {
 
     /// The in-sync set learns the time again, once it is known to be fresh: a sleeping host is not told the time.
     fn thaw(&mut self, env: &Environment) {
-        if !self.member.sleep.is_asleep() {
+        if !self.member.hibernation.is_hibernating() {
             self.followers.in_sync.thaw(env.now_ms);
         }
     }

@@ -210,7 +210,7 @@ impl Stage {
         };
         let done: Box<dyn Fn(&World) -> bool> = match *words.get(1)? {
             "leads" => Box::new(|world| world.confirmed_leader(KEY) == Some(node)),
-            "sleeps" => Box::new(|world| replica(world, &|replica| replica.is_asleep())),
+            "sleeps" => Box::new(|world| replica(world, &|replica| replica.is_hibernating())),
             "has" => Box::new(|world| replica(world, &|replica| Some(replica.applied()) >= index)),
             _ => return None,
         };

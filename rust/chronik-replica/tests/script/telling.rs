@@ -53,7 +53,7 @@ impl Names {
             ReplicaMessage::Checksum { .. } => return None,
             ReplicaMessage::ChecksumReply { index, result, .. } => format!("log up to {index}: {result:?}"),
             ReplicaMessage::Diverged { member } => format!("member {member} has diverged"),
-            ReplicaMessage::Sleep { index, .. } => format!("sleep, all is quiet up to {index}"),
+            ReplicaMessage::Hibernate { index, .. } => format!("sleep, all is quiet up to {index}"),
         };
         let fate = match fate {
             Fate::Arrived => "",
@@ -142,7 +142,7 @@ impl NodeState {
                 }
                 stable => format!("applied {}, end {}, stable {stable}", view.applied, view.high_watermark),
             },
-            condition: match (view.stopped, node.frozen, replica.is_asleep()) {
+            condition: match (view.stopped, node.frozen, replica.is_hibernating()) {
                 (true, ..) => "has stopped",
                 (_, true, _) => "is frozen",
                 (.., true) => "sleeps",

@@ -34,7 +34,7 @@ mutants! {
     /// Leaders answer without a barrier; a deposed one does not know that it is. Caught by: stale-read.
     LeaderUngated = "leader-ungated",
     /// A sleeping group is taken for one in which nothing happened. Caught by: stale-read.
-    SleeperUngated = "sleeper-ungated",
+    HibernatingUngated = "sleeper-ungated",
     /// The end of the log is told by ListOffsets without a barrier. Caught by: stale-read, end-went-back.
     ListOffsetsUngated = "list-offsets-ungated",
     /// Fetches with `read_committed` pass no barrier, as if an old last stable offset did no harm. Caught by:

@@ -109,7 +109,7 @@ impl World {
         match *event {
             Event::Join(client) => self.join(client),
             Event::Sync(client) => self.sync(client),
-            Event::Settle(asleep) => self.settle_all_but(asleep),
+            Event::Settle(excluded) => self.settle_all_but(excluded),
             Event::Heartbeat(client) => self.heartbeat(client),
             Event::Leave(client) => {
                 let Client { member_id, instance_id, .. } = self.clients[client].clone();
@@ -143,8 +143,8 @@ impl World {
         (0..CLIENTS).for_each(|client| self.poll(client));
     }
 
-    fn settle_all_but(&mut self, asleep: usize) {
-        let awake = || (0..CLIENTS).filter(|client| *client != asleep);
+    fn settle_all_but(&mut self, excluded: usize) {
+        let awake = || (0..CLIENTS).filter(|client| *client != excluded);
         for step in [World::join, World::sync] {
             awake().for_each(|client| step(self, client));
             (0..CLIENTS).for_each(|client| self.poll(client));

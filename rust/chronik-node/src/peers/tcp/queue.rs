@@ -171,12 +171,12 @@ mod tests {
         }
         assert_holds(&mut queue, &[append(0, 4, 3, 9), append(1, 4, 1, 9)]);
         // Neither with what was sent, nor across a gap or another message, nor beyond the size of a write.
-        let sleep = PeerMessage::Replica(
+        let hibernate = PeerMessage::Replica(
             key(0),
-            ReplicaMessage::Sleep { term: Term(1), index: Index(10), checksum: None },
+            ReplicaMessage::Hibernate { term: Term(1), index: Index(10), checksum: None },
         );
         let large = append(0, 11, 1, limits::PEER_WRITE_BYTES);
-        let apart = [append(0, 7, 1, 9), append(0, 9, 1, 9), sleep, append(0, 10, 1, 9), large];
+        let apart = [append(0, 7, 1, 9), append(0, 9, 1, 9), hibernate, append(0, 10, 1, 9), large];
         apart.iter().for_each(|message| assert!(queue.push(message.clone(), AtOnce)));
         assert_holds(&mut queue, &apart);
     }
@@ -232,8 +232,8 @@ mod tests {
             PeerMessage::Replica(key(partition), ReplicaMessage::Raft(message))
         };
         let mut queue = Queue::default();
-        let sleep = ReplicaMessage::Sleep { term: Term(1), index: Index(1), checksum: None };
-        assert!(queue.push(PeerMessage::Replica(key(0), sleep), AtOnce));
+        let hibernate = ReplicaMessage::Hibernate { term: Term(1), index: Index(1), checksum: None };
+        assert!(queue.push(PeerMessage::Replica(key(0), hibernate), AtOnce));
         assert!(queue.push(heartbeat(0), AtOnce) && queue.push(heartbeat(1), AtOnce));
         assert_eq!((queue.urgent.len(), queue.others.len()), (1, 2));
         queue.fill(&mut Output::default());

@@ -16,8 +16,8 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{RawNode, Ready, StateRole};
 
+use super::hibernation_state::HibernationState;
 use super::room::DiskRoom;
-use super::sleep_state::SleepState;
 use crate::checksum::LogChecksum;
 use crate::config::VoterStatus;
 use crate::error::ReplicaError;
@@ -46,7 +46,7 @@ pub(crate) struct RaftMember {
     /// What the disk lets it write.
     pub(super) room: DiskRoom,
     /// Whether it gets ticks.
-    pub(super) sleep: SleepState,
+    pub(super) hibernation: HibernationState,
 }
 
 /// What a member is made of beside its log.
@@ -79,7 +79,7 @@ impl RaftMember {
             space_reports: space_reports::SpaceReports::default(),
             checksum: spec.checksum,
             room: DiskRoom::new(spec.key, spec.has_machine),
-            sleep: SleepState::default(),
+            hibernation: HibernationState::default(),
         };
         member.set_suspended(env.is_suspended);
         member.fix_election_timeout(env);
@@ -241,23 +241,23 @@ impl RaftMember {
 
     /// A client wants something of the group: it stays awake for its full quiet time.
     pub(super) fn wake_for_client(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        self.sleep.note_use();
+        self.hibernation.note_use();
         self.wake_up(env, queues);
     }
 
     /// There is something to do for the group: its quiet time begins anew.
     pub(super) fn wake_up(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        self.sleep.end_quiet();
-        self.stir(env, queues);
+        self.hibernation.end_quiet();
+        self.resume_ticks(env, queues);
     }
 
     /// A message came: ticks again. Heartbeats and their answers are messages too, so this does not count against
     /// the quiet time of a group that is awake.
-    pub(super) fn stir(&mut self, env: &Environment, queues: &mut WorkQueues) {
+    pub(super) fn resume_ticks(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.stopped.is_none() {
             queues.awake.insert(self.key);
         }
-        if self.sleep.wake() {
+        if self.hibernation.wake() {
             env.counters.group_wakes.increment();
         }
     }

@@ -146,7 +146,7 @@ impl RaftMember {
             && let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
         {
             progress.resume();
-            self.stir(env, queues);
+            self.resume_ticks(env, queues);
             if self.send_in_turn(Some(follower), env, queues, |member| member.raw.raft.send_append(id)) {
                 return self.mark_dirty(queues);
             }

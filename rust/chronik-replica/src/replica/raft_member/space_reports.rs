@@ -62,7 +62,10 @@ impl RaftMember {
     /// Reports a change of the disk space from a hibernating follower, which has no heartbeat to respond to. The
     /// response has no context, so it confirms no read.
     pub(in crate::replica) fn report_changed_space(&mut self, env: &Environment, outbox: &mut Outbox) {
-        if !self.sleep.is_asleep() || self.other_leader().is_none() || self.room.is_space_reported(env) {
+        if !self.hibernation.is_hibernating()
+            || self.other_leader().is_none()
+            || self.room.is_space_reported(env)
+        {
             return;
         }
         let raft = &self.raw.raft;

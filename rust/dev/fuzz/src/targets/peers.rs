@@ -73,7 +73,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             request_id: 1,
             outcome: BarrierOutcome::NotLeader { hint: Some(NodeId(2)) },
         },
-        ReplicaMessage::Sleep { term: Term(4), index: Index(9), checksum: None },
+        ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: None },
         ReplicaMessage::SnapshotRequest { id: snapshot, position: 64, length: 64 },
         ReplicaMessage::SnapshotChunk { id: snapshot, position: 64, bytes: bytes.clone() },
         ReplicaMessage::PrefixRequest { place },
@@ -88,9 +88,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 /// Raft's own messages, written by hand: this crate does not know raft's types. Head, then numbers of one byte each.
 fn raft_messages(key: PartitionKey) -> Vec<Vec<u8>> {
-    let sleep = ReplicaMessage::Sleep { term: Term(1), index: Index(1), checksum: None };
-    let whole = PeerMessage::Replica(key, sleep.clone()).encode().concat();
-    let envelope = &whole[..whole.len() - sleep.encode().concat().len()];
+    let hibernate = ReplicaMessage::Hibernate { term: Term(1), index: Index(1), checksum: None };
+    let whole = PeerMessage::Replica(key, hibernate.clone()).encode().concat();
+    let envelope = &whole[..whole.len() - hibernate.encode().concat().len()];
     let to_priority = [1, 2, 3, 2, 4, 4, 0, 0, 0, 0];
     let append = [&[1, 1, 0][..], &to_priority, &[0, 2, 0, 3, 5, 1, 3, 0], b"batch"].concat();
     let heartbeat = [&[1, 6, 0][..], &to_priority, &[3, b'c', b't', b'x', 0]].concat();

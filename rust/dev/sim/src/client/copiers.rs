@@ -26,7 +26,7 @@ const ADD_OFFSETS_VERSION: i16 = 3;
 /// TxnOffsetCommit of a producer that has added the group to its transaction, and of one that leaves it to the broker.
 const COMMIT_VERSIONS: (i16, i16) = (3, 5);
 /// Longest sleep of a copier within a transaction, in microseconds: it may outlast the group's session.
-const SLEEP_US: u64 = 3_000_000;
+const STALL_US_MAX: u64 = 3_000_000;
 /// Records copied in one transaction at most.
 const RECORDS_MAX: usize = 8;
 
@@ -110,7 +110,7 @@ async fn copy_some(
         return false;
     }
     if member.client.random.chance(60) {
-        let for_us = member.client.random.below(SLEEP_US);
+        let for_us = member.client.random.below(STALL_US_MAX);
         member.client.sleep(for_us).await;
     }
     if !member.client.is_closing() && member.client.random.chance(50) {

@@ -16,7 +16,7 @@ pub(super) const CLASSIC: &str = "classic";
 pub(super) const NEWER: &str = "newer";
 
 /// Longest sleep of a member that sends no heartbeats meanwhile, in microseconds: about two sessions.
-const SLEEP_US: u64 = 3_000_000;
+const STALL_US_MAX: u64 = 3_000_000;
 
 /// Reads what its group gives it, and commits how far it has come.
 pub(super) async fn consume(mut member: Member) {
@@ -38,7 +38,7 @@ pub(super) async fn consume(mut member: Member) {
             }
         }
         if member.client.random.chance(30) {
-            let for_us = member.client.random.below(SLEEP_US);
+            let for_us = member.client.random.below(STALL_US_MAX);
             member.client.sleep(for_us).await;
         } else if member.client.random.chance(15) {
             member.forget();
@@ -65,7 +65,7 @@ async fn read_on(member: &mut Member, place: &Place, positions: &mut BTreeMap<Te
             positions.insert(place.key.clone(), fetched.next);
             if member.client.random.chance(40) {
                 // Processing takes long: the group may have given the partition to somebody else meanwhile.
-                let for_us = member.client.random.below(SLEEP_US);
+                let for_us = member.client.random.below(STALL_US_MAX);
                 member.client.sleep(for_us).await;
             }
             // What became of it is written down.

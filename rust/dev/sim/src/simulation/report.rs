@@ -30,7 +30,7 @@ pub(super) fn everybody_at(servers: &Servers, key: PartitionKey) -> String {
             "node {id} ({:?}, leads: {}, asleep: {}, damaged: {damaged}) knows {:?}",
             replica.term(),
             replica.leads(),
-            replica.is_asleep(),
+            replica.is_hibernating(),
             replica.membership()
         )
     });

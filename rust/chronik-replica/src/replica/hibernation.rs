@@ -15,7 +15,7 @@ use crate::shared::{Environment, Shared, WorkQueues};
 
 impl Replica {
     /// A replica's tick: an idle one may miss the next, and a leader counts how long all has been quiet.
-    pub(super) fn tick_sleep(&mut self, env: &Environment, queues: &mut WorkQueues) {
+    pub(super) fn tick_hibernation(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.is_idle(env) {
             queues.awake.slow_down(self.key(), &env.config);
         }
@@ -23,18 +23,18 @@ impl Replica {
             return;
         }
         if !self.is_quiet(env, queues) {
-            return self.member.sleep.end_quiet();
+            return self.member.hibernation.end_quiet();
         }
-        let quiet_ticks = self.member.sleep.count_quiet_tick(env.now_ms);
+        let quiet_ticks = self.member.hibernation.count_quiet_tick(env.now_ms);
         if quiet_ticks >= env.config.hibernate_after_ticks || self.has_nothing_to_wait_for(env) {
-            self.member.sleep.set_due();
+            self.member.hibernation.set_due();
             self.member.mark_dirty(queues);
         }
     }
 
     /// Whether a client has wanted something of the group since it last slept, or it is one of the cluster's own.
     pub(crate) fn is_in_use(&self) -> bool {
-        self.member.sleep.is_in_use() || self.state.machine.is_some()
+        self.member.hibernation.is_in_use() || self.state.machine.is_some()
     }
 
     /// Whether nobody uses this replica, and it has no leader to replace.
@@ -46,18 +46,18 @@ impl Replica {
     /// shown that everybody is there. Thousands may be elected at a time: a host that ticks them all has time for
     /// nothing else.
     fn has_nothing_to_wait_for(&self, env: &Environment) -> bool {
-        let (sleep, in_sync) = (&self.member.sleep, &self.followers.in_sync);
-        let quiet_ms = sleep.quiet_ms(env.now_ms);
-        !sleep.is_in_use()
-            && sleep.quiet_ticks() > env.config.heartbeat_ticks
+        let (hibernation, in_sync) = (&self.member.hibernation, &self.followers.in_sync);
+        let quiet_ms = hibernation.quiet_ms(env.now_ms);
+        !hibernation.is_in_use()
+            && hibernation.quiet_ticks() > env.config.heartbeat_ticks
             && in_sync
                 .iter(self.settings.replica_lag_max_ms, env.now_ms)
                 .all(|node| in_sync.heard_within(node, quiet_ms, env.now_ms))
     }
 
     /// The end of a turn: the word to sleep follows the turn's own messages, else it would be taken back by them.
-    pub(super) fn fall_asleep_if_due(&mut self, shared: &mut Shared) {
-        let due = self.member.sleep.take_due();
+    pub(super) fn hibernate_if_due(&mut self, shared: &mut Shared) {
+        let due = self.member.hibernation.take_due();
         if !due || !self.member.leads() || !self.is_quiet(&shared.env, &shared.queues) {
             return;
         }
@@ -65,12 +65,12 @@ impl Replica {
         let (lag_max_ms, now_ms) = (settings.replica_lag_max_ms, shared.env.now_ms);
         followers.in_sync.freeze(lag_max_ms, now_ms);
         let checksum = member.checksum.current().filter(|_| shared.env.level >= Level::V2);
-        let message = ReplicaMessage::Sleep { term: member.term(), index: member.applied(), checksum };
+        let message = ReplicaMessage::Hibernate { term: member.term(), index: member.applied(), checksum };
         // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.
         for node in member.others().filter(|node| !followers.is_missing(*node, lag_max_ms, member, now_ms)) {
             shared.outbox.send(node, member.key(), message.clone(), shared.env.level);
         }
-        self.fall_asleep(&shared.env, &mut shared.queues);
+        self.hibernate(&shared.env, &mut shared.queues);
     }
 
     /// Wakes a hibernating leader for a response from a voter that it had given up on, so that the voter rejoins the ISR.
@@ -81,7 +81,7 @@ impl Replica {
         queues: &mut WorkQueues,
     ) {
         let Replica { member, followers, settings, .. } = self;
-        if member.sleep.is_asleep()
+        if member.hibernation.is_hibernating()
             && member.leads()
             && followers.is_missing(from, settings.replica_lag_max_ms, member, env.now_ms)
         {
@@ -152,15 +152,15 @@ impl Replica {
         let agrees = member.leader() == Some(from) && !member.leads() && member.term() == term;
         // Long polls do not keep a group awake: whatever would answer them arrives as a message.
         if agrees && (self.is_settled(index) || self.is_patient_learner(index, &shared.env)) {
-            self.fall_asleep(&shared.env, &mut shared.queues);
+            self.hibernate(&shared.env, &mut shared.queues);
             self.member.report_changed_space(&shared.env, &mut shared.outbox);
         }
     }
 
-    fn fall_asleep(&mut self, env: &Environment, queues: &mut WorkQueues) {
+    fn hibernate(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let member = &mut self.member;
-        if !member.sleep.is_asleep() {
-            member.sleep.fall_asleep();
+        if !member.hibernation.is_hibernating() {
+            member.hibernation.hibernate();
             member.free_buffers();
             self.readies.free_buffers();
             self.appends.free_buffers();
@@ -172,7 +172,9 @@ impl Replica {
     /// Whether news of a node will wake this group: it sleeps, and the node leads it or is looked after from here.
     pub(crate) fn is_to_wake(&self, node: NodeId) -> bool {
         let member = &self.member;
-        member.sleep.is_asleep() && member.is_voter(node) && (member.leads() || member.leader() == Some(node))
+        member.hibernation.is_hibernating()
+            && member.is_voter(node)
+            && (member.leads() || member.leader() == Some(node))
     }
 
     /// A node went down: it is in sync no more. If it is certain and the node led, this member elects without waiting for a

@@ -6,15 +6,15 @@ use chronik_log::UnsyncedPolicy;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 
-fn asleep(world: &World) -> bool {
+fn all_hibernate(world: &World) -> bool {
     let running = world.nodes.values().filter_map(|node| node.host.as_ref());
     running.into_iter().all(|host| !host.needs_ticks())
 }
 
-fn sleeping() -> World {
+fn hibernating_world() -> World {
     let mut world = World::elected();
     world.produce(1, batch(&["a"])).unwrap();
-    world.until("the group sleeps", asleep);
+    world.until("the group sleeps", all_hibernate);
     world
 }
 
@@ -24,9 +24,9 @@ fn impatient() -> TopicSettings {
 
 #[test]
 fn a_quiet_group_sleeps_and_costs_no_message() {
-    let mut world = sleeping();
+    let mut world = hibernating_world();
     for node in 1..=3 {
-        assert!(world.host(node).replica(KEY).unwrap().is_asleep());
+        assert!(world.host(node).replica(KEY).unwrap().is_hibernating());
         assert_eq!(world.counters(node).group_sleeps.get(), 1);
     }
     world.delivered = 0;
@@ -40,9 +40,9 @@ fn a_quiet_group_sleeps_and_costs_no_message() {
 #[test]
 fn a_group_that_no_client_has_used_sleeps_after_a_heartbeat() {
     let mut world = World::elected();
-    let unused = world.until("the new group sleeps", asleep);
+    let unused = world.until("the new group sleeps", all_hibernate);
     world.produce(1, batch(&["a"])).unwrap();
-    let used = world.until("the used group sleeps", asleep);
+    let used = world.until("the used group sleeps", all_hibernate);
     let config = world.host(1).config().clone();
     assert!(unused <= 3 * config.heartbeat_ticks, "{unused} ticks");
     assert!(used >= config.hibernate_after_ticks, "{used} ticks");
@@ -68,7 +68,7 @@ fn a_group_sleeps_on_a_host_whose_ticks_come_late() {
         world.now_ms += config.tick_ms * config.election_ticks as u64;
         world.tick();
     }
-    assert!(asleep(&world));
+    assert!(all_hibernate(&world));
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
 }
 
@@ -90,7 +90,7 @@ fn a_member_that_calls_and_cannot_be_called_is_not_in_sync() {
     }
     world.recover();
     world.until("it is back", |world| in_sync(world) == 3);
-    world.until("the group sleeps", asleep);
+    world.until("the group sleeps", all_hibernate);
 }
 
 #[test]
@@ -110,41 +110,41 @@ fn a_new_leader_does_not_count_on_who_is_down() {
 
 #[test]
 fn a_proposal_wakes_the_group() {
-    let mut world = sleeping();
+    let mut world = hibernating_world();
     world.ticks(500);
     assert_eq!(world.produce(1, batch(&["b"])), ok(1));
-    assert!(!asleep(&world));
+    assert!(!all_hibernate(&world));
     assert_eq!(world.view(3).high_watermark, Offset(2));
-    world.until("it sleeps again", asleep);
+    world.until("it sleeps again", all_hibernate);
 }
 
 #[test]
 fn a_barrier_at_any_replica_asks_and_wakes() {
     for node in 1..=3 {
-        let mut world = sleeping();
+        let mut world = hibernating_world();
         world.ticks(500);
         world.pass(node).unwrap();
         assert!(world.counters(1).read_index_calls.get() > 0, "the leader was asked");
-        assert!(!asleep(&world));
-        world.until("it sleeps again", asleep);
+        assert!(!all_hibernate(&world));
+        world.until("it sleeps again", all_hibernate);
     }
 }
 
 #[test]
 fn a_sleeping_group_whose_leader_died_elects_when_told_or_asked() {
-    let mut world = sleeping();
+    let mut world = hibernating_world();
     world.crash(1, UnsyncedPolicy::Drop);
     world.ticks(100);
-    assert!(asleep(&world), "nobody knows yet");
+    assert!(all_hibernate(&world), "nobody knows yet");
     for node in [2, 3] {
         world.host(node).set_settings(KEY, impatient());
     }
     world.tell_down(1, false);
     world.until("another leader", |world| world.confirmed_leader(KEY).is_some());
-    world.until("two of three sleep", asleep);
+    world.until("two of three sleep", all_hibernate);
 
     // Without heartbeats between the nodes a reader finds out.
-    let mut world = sleeping();
+    let mut world = hibernating_world();
     world.crash(1, UnsyncedPolicy::Drop);
     assert!(world.pass(2).is_ok(), "the lost round woke the replica, which elected");
 }
@@ -152,7 +152,7 @@ fn a_sleeping_group_whose_leader_died_elects_when_told_or_asked() {
 /// Others take a partition that keeps its leader for one that has a majority.
 #[test]
 fn a_leader_without_a_majority_does_not_sleep_on() {
-    let mut world = sleeping();
+    let mut world = hibernating_world();
     // The replica of node 3 is of no use any more, though the node is there.
     world.isolate(3);
     world.crash(2, UnsyncedPolicy::Keep);
@@ -162,17 +162,17 @@ fn a_leader_without_a_majority_does_not_sleep_on() {
 
 #[test]
 fn a_member_that_was_silent_for_a_moment_wakes_nobody_later() {
-    let mut world = sleeping();
+    let mut world = hibernating_world();
     world.host(1).on_peer_down(NodeId(3), false);
     world.host(1).on_peer_up(NodeId(3));
-    world.until("all sleep", asleep);
+    world.until("all sleep", all_hibernate);
     assert_eq!(world.view(1).in_sync.len(), 3);
 }
 
 /// Operators stop the next node when no partition is under-replicated.
 #[test]
 fn a_member_whose_node_is_silent_is_not_in_sync() {
-    let mut world = sleeping();
+    let mut world = hibernating_world();
     world.crash(3, UnsyncedPolicy::Keep);
     world.tell_down(3, false);
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
@@ -185,7 +185,7 @@ fn a_member_whose_node_is_silent_is_not_in_sync() {
 #[test]
 fn groups_led_by_a_node_that_comes_back_without_its_disk_elect() {
     for noticed in [false, true] {
-        let mut world = sleeping();
+        let mut world = hibernating_world();
         world.restart_wiped(1, VoterStatus::Learner);
         if noticed {
             world.tell_down(1, false);
@@ -205,13 +205,13 @@ fn a_group_in_use_is_not_kept_waiting_by_thousands_that_sleep() {
     for partition in 1..=groups {
         world.create_all(key(partition), TopicSettings::default());
     }
-    world.until("all sleep", asleep);
+    world.until("all sleep", all_hibernate);
     world.create_all(KEY, TopicSettings::default());
     world.produce(1, batch(&["a"])).unwrap();
-    assert!(!world.host(2).replica(KEY).unwrap().is_asleep());
+    assert!(!world.host(2).replica(KEY).unwrap().is_hibernating());
     let awake = |world: &World| {
         let host = world.nodes[&NodeId(2)].host.as_ref().unwrap();
-        host.keys().filter(|key| !host.replica(*key).unwrap().is_asleep()).count()
+        host.keys().filter(|key| !host.replica(*key).unwrap().is_hibernating()).count()
     };
     world.crash(1, UnsyncedPolicy::Keep);
     world.tell_down(1, true);
@@ -221,7 +221,7 @@ fn a_group_in_use_is_not_kept_waiting_by_thousands_that_sleep() {
         |world: &World| (1..=groups).any(|partition| world.confirmed_leader(key(partition)).is_none());
     assert!(leaderless(&world), "all elected at once");
     world.until("all have one", |world| !leaderless(world));
-    world.until("all sleep", asleep);
+    world.until("all sleep", all_hibernate);
 }
 
 #[test]
@@ -231,12 +231,12 @@ fn a_group_sleeps_while_a_minority_is_down_and_looks_after_it_later() {
     world.crash(3, UnsyncedPolicy::Drop);
     world.tell_down(3, false);
     world.produce(1, batch(&["a"])).unwrap();
-    world.until("two of three sleep", asleep);
+    world.until("two of three sleep", all_hibernate);
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)], "the in-sync set noticed before");
     world.restart(3);
     world.tell_up(3);
     world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
-    world.until("all sleep", asleep);
+    world.until("all sleep", all_hibernate);
     assert_eq!(world.view(1).in_sync.len(), 3);
 }
 
@@ -253,25 +253,25 @@ fn a_member_that_is_behind_keeps_the_group_awake() {
     world.held.clear();
     world.hold = None;
     world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
-    world.until("all sleep", asleep);
+    world.until("all sleep", all_hibernate);
 }
 
 #[test]
 fn a_lost_word_to_sleep_or_a_restart_disturbs_nobody_for_long() {
     let mut world = World::elected();
     world.hold = Some(Box::new(|flight| {
-        flight.to == NodeId(2) && matches!(flight.message, ReplicaMessage::Sleep { .. })
+        flight.to == NodeId(2) && matches!(flight.message, ReplicaMessage::Hibernate { .. })
     }));
     world.until("node 1 sleeps", |world| world.counters(1).group_sleeps.get() == 1);
     world.held.clear();
     world.hold = None;
     world.ticks(200);
-    world.until("all sleep", asleep);
+    world.until("all sleep", all_hibernate);
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)), "the leader stayed");
     world.crash(2, UnsyncedPolicy::Drop);
     world.restart(2);
     world.until("node 2 is back", |world| world.view(2).leader == Some(NodeId(1)));
-    world.until("all sleep", asleep);
+    world.until("all sleep", all_hibernate);
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
 }
 
@@ -280,13 +280,13 @@ fn hibernation_can_be_switched_off() {
     let mut world = World::with(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
     world.create_all(KEY, TopicSettings::default());
     world.ticks(500);
-    assert!(!asleep(&world));
+    assert!(!all_hibernate(&world));
     assert_eq!(world.sum(|counters| &counters.group_sleeps), 0);
 }
 
 #[test]
 fn a_host_that_slept_for_hours_judges_by_the_present() {
-    let mut world = sleeping();
+    let mut world = hibernating_world();
     // Nobody told the sleeping hosts the time; requests and messages reach them before any tick does.
     world.now_ms += 10 * 3_600_000;
     let deadline_ms = world.now_ms + 200;
@@ -307,5 +307,5 @@ fn a_host_that_slept_for_hours_judges_by_the_present() {
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
-    killed(Mutant::SleeperUngated, a_barrier_at_any_replica_asks_and_wakes);
+    killed(Mutant::HibernatingUngated, a_barrier_at_any_replica_asks_and_wakes);
 }

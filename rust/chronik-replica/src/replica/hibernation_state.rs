@@ -2,8 +2,8 @@
 
 /// Whether the group sleeps here, and for how long it has been quiet.
 #[derive(Debug, Default)]
-pub(super) struct SleepState {
-    asleep: bool,
+pub(super) struct HibernationState {
+    is_hibernating: bool,
     quiet_ticks: usize,
     /// When the first of these ticks came.
     quiet_since_ms: u64,
@@ -13,9 +13,9 @@ pub(super) struct SleepState {
     due: bool,
 }
 
-impl SleepState {
-    pub(super) fn is_asleep(&self) -> bool {
-        self.asleep
+impl HibernationState {
+    pub(super) fn is_hibernating(&self) -> bool {
+        self.is_hibernating
     }
 
     pub(super) fn note_use(&mut self) {
@@ -28,7 +28,7 @@ impl SleepState {
 
     /// True if the group slept.
     pub(super) fn wake(&mut self) -> bool {
-        std::mem::take(&mut self.asleep)
+        std::mem::take(&mut self.is_hibernating)
     }
 
     pub(super) fn is_in_use(&self) -> bool {
@@ -62,7 +62,7 @@ impl SleepState {
         std::mem::take(&mut self.due)
     }
 
-    pub(super) fn fall_asleep(&mut self) {
-        *self = SleepState { asleep: true, ..SleepState::default() };
+    pub(super) fn hibernate(&mut self) {
+        *self = HibernationState { is_hibernating: true, ..HibernationState::default() };
     }
 }
