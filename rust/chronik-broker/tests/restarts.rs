@@ -25,7 +25,7 @@ fn an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate() {
     let key = cluster.key("t", 0);
     cluster.send("t", "old");
     cluster.pass_ms(100);
-    let is_answer = move |message: &PeerMessage| matches!(message, PeerMessage::Replica(of, ReplicaMessage::ReadBarrierReply { .. }) if *of == key);
+    let is_answer = move |message: &PeerMessage| matches!(message, PeerMessage::Replica(of, ReplicaMessage::ReadIndexResponse { .. }) if *of == key);
     // A heartbeat is under way, and behind it the answer to the first barrier of the follower's first incarnation.
     cluster.hold(leader, follower);
     cluster.wait_for("a heartbeat", |cluster| {

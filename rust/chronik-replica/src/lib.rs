@@ -56,7 +56,7 @@ pub use host::{
 };
 pub use ids::MemberId;
 pub use members::{Membership, TargetMember};
-pub use message::{BarrierOutcome, Comparison, Promise, ReplicaMessage};
+pub use message::{Comparison, Promise, ReadIndexOutcome, ReplicaMessage};
 pub use producers::VerificationGuard;
 pub use replica::{
     AbortedTransaction, Acks, AppendReceiver, Appended, Cleanup, EndMarker, EpochEnd, FollowerProgress,

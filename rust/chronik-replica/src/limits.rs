@@ -37,11 +37,11 @@ pub const READIES_PER_TURN_MAX: usize = 8;
 /// Requests of one partition that may wait in the read gate; one more is refused at once.
 pub const GATE_WAITERS_MAX: usize = 16 * 1024;
 /// Barrier requests a leader holds for one partition, those waiting for its own term included.
-pub const BARRIERS_HELD_MAX: usize = 4 * 1024;
+pub const READ_INDEX_REQUESTS_MAX: usize = 4 * 1024;
 /// Read contexts one leader may have open in raft at once, per partition.
-pub const BARRIER_CONTEXTS_MAX: usize = 32;
+pub const READ_INDEX_CONTEXTS_MAX: usize = 32;
 /// Longest time a barrier request may ask its leader to hold it, in milliseconds.
-pub const BARRIER_WAIT_MS_MAX: u64 = 60_000;
+pub const READ_INDEX_WAIT_MS_MAX: u64 = 60_000;
 /// Shortest time after which a lost round is sent again, in milliseconds.
 pub const ROUND_TIMEOUT_MS_MIN: u64 = 100;
 /// Longest time after which a lost round is sent again, in milliseconds.

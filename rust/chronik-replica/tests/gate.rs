@@ -211,7 +211,7 @@ fn a_leader_that_never_commits_refuses_and_the_reader_is_told() {
 fn a_change_of_leader_moves_readers_to_a_new_round_at_once() {
     let mut world = World::elected();
     // The answer of the first leader is lost; a transfer follows.
-    world.hold = Some(Box::new(|flight| matches!(flight.message, ReplicaMessage::ReadBarrierReply { .. })));
+    world.hold = Some(Box::new(|flight| matches!(flight.message, ReplicaMessage::ReadIndexResponse { .. })));
     let mut gate = world.enter(3);
     world.settle();
     assert!(is_open(&mut gate));
@@ -253,8 +253,8 @@ fn readers_at_a_leader_that_loses_its_role_end_well() {
 fn a_lost_message_of_any_kind_only_costs_time() {
     type Loses = fn(&Flight) -> bool;
     let cases: [(&str, Loses); 4] = [
-        ("request", |flight| matches!(flight.message, ReplicaMessage::ReadBarrier { .. })),
-        ("reply", |flight| matches!(flight.message, ReplicaMessage::ReadBarrierReply { .. })),
+        ("request", |flight| matches!(flight.message, ReplicaMessage::ReadIndexRequest { .. })),
+        ("reply", |flight| matches!(flight.message, ReplicaMessage::ReadIndexResponse { .. })),
         ("heartbeat", |flight| kind(flight) == Some(MessageType::MsgHeartbeat)),
         ("response", |flight| kind(flight) == Some(MessageType::MsgHeartbeatResponse)),
     ];
@@ -296,7 +296,7 @@ fn with_an_answer_under_way() -> (World, GateReceiver) {
     world.hold = Some(Box::new(|flight| {
         flight.to == NodeId(3)
             && (kind(flight) == Some(MessageType::MsgAppend)
-                || matches!(flight.message, ReplicaMessage::ReadBarrierReply { .. }))
+                || matches!(flight.message, ReplicaMessage::ReadIndexResponse { .. }))
     }));
     let early = world.enter(3);
     world.settle();
@@ -305,7 +305,7 @@ fn with_an_answer_under_way() -> (World, GateReceiver) {
 }
 
 fn take_answer(world: &mut World) -> Flight {
-    let is_answer = |flight: &Flight| matches!(flight.message, ReplicaMessage::ReadBarrierReply { .. });
+    let is_answer = |flight: &Flight| matches!(flight.message, ReplicaMessage::ReadIndexResponse { .. });
     let at = world.held.iter().position(is_answer).unwrap();
     world.held.remove(at)
 }
@@ -349,10 +349,10 @@ fn the_gate_and_the_queue_are_bounded() {
     world.settle();
     assert!(is_open(&mut gates[0]));
     // A flood of requests at a leader without an own-term commit is refused beyond the bound.
-    let flood = limits::BARRIERS_HELD_MAX as u64 + 10;
+    let flood = limits::READ_INDEX_REQUESTS_MAX as u64 + 10;
     world.hold = Some(Box::new(|flight| kind(flight).is_some()));
     for request_id in 0..flood {
-        let request = ReplicaMessage::ReadBarrier { request_id, wait_ms: 100 };
+        let request = ReplicaMessage::ReadIndexRequest { request_id, wait_ms: 100 };
         world.host(1).on_message(NodeId(3), KEY, request);
     }
     assert_eq!(world.counters(1).barriers_refused.get(), 10);

@@ -207,7 +207,7 @@ impl Removal {
     /// Waits until the image holds every command that was acknowledged before the call.
     async fn catch_up(&self, deadline_ms: u64) -> Result<(), ControllerError> {
         let started_ms = self.runtime.now_ms();
-        while self.controller.barrier(deadline_ms).await.is_err() {
+        while self.controller.pass_metadata_gate(deadline_ms).await.is_err() {
             if self.runtime.now_ms() >= deadline_ms {
                 return Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms });
             }

@@ -174,7 +174,7 @@ impl CoordinatorFinder {
     pub(crate) async fn of_transaction(&self, id: &str, deadline_ms: u64) -> Option<NodeId> {
         let partition = || topics::partition_of(&self.metadata.image(), InternalTopic::TransactionState, id);
         if partition().is_none() {
-            self.internal.controller.barrier(deadline_ms).await.ok()?;
+            self.internal.controller.pass_metadata_gate(deadline_ms).await.ok()?;
         }
         self.await_leader(partition()?, deadline_ms).await
     }

@@ -96,7 +96,7 @@ async fn write_once(
         }
     }
     if !unknown.is_empty()
-        && shard.controller.barrier(shard.runtime.now_ms() + limits::MARKER_CALL_MS).await.is_ok()
+        && shard.controller.pass_metadata_gate(shard.runtime.now_ms() + limits::MARKER_CALL_MS).await.is_ok()
     {
         // A partition that is gone has nothing to be decided.
         let image = shard.metadata.image();

@@ -172,7 +172,7 @@ impl<K: Kind> CoordinatorRunner<K> {
             return None;
         }
         // A machine decides by the topics there are. Without a quorum that knows them it begins with those known here.
-        let _ = shard.controller.barrier(deadline_ms).await;
+        let _ = shard.controller.pass_metadata_gate(deadline_ms).await;
         let view = shard.hosts.own().borrow().view(key).ok()?;
         if !view.confirmed || view.leader_epoch != epoch || partition.leader_epoch.get() != Some(epoch) {
             return None;

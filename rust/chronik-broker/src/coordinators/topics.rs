@@ -118,7 +118,10 @@ impl InternalTopics {
         if let Some(key) = partition_of(&self.metadata.image(), topic, name) {
             return Ok(key);
         }
-        self.controller.barrier(deadline_ms).await.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        self.controller
+            .pass_metadata_gate(deadline_ms)
+            .await
+            .map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         if partition_of(&self.metadata.image(), topic, name).is_none() {
             self.create_internal(topic, deadline_ms).await;
         }

@@ -45,7 +45,13 @@ pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> An
         return refused_each(request, ErrorCode::INVALID_REQUEST);
     }
     let deadline_ms = context.deadline_ms(request.timeout_ms);
-    if context.broker.controller.barrier(deadline_ms.min(context.metadata_deadline_ms())).await.is_err() {
+    if context
+        .broker
+        .controller
+        .pass_metadata_gate(deadline_ms.min(context.metadata_deadline_ms()))
+        .await
+        .is_err()
+    {
         return refused(ErrorCode::REQUEST_TIMED_OUT);
     }
     let image = context.broker.node.image();

@@ -201,7 +201,7 @@ impl Fetch {
         } else {
             self.gate_deadline_ms.min(self.context.arrived_ms + limits::GATE_STRAGGLER_MS_MAX)
         };
-        let is_current = self.context.broker.controller.barrier(deadline_ms).await.is_ok();
+        let is_current = self.context.broker.controller.pass_metadata_gate(deadline_ms).await.is_ok();
         self.resolve();
         self.authorize();
         for part in self.partitions.iter_mut().filter(|part| part.is_unresolved()) {

@@ -61,7 +61,7 @@ async fn fetch(
     let call = |knows_topics| GroupCall::OffsetFetch { group: group.clone(), require_stable, knows_topics };
     let mut reply = context.ask_group(&name, call(false)).await;
     if matches!(reply, GroupReply::OffsetFetch { in_doubt: true, .. }) {
-        let fresh = context.broker.controller.barrier(context.gate_deadline_ms()).await;
+        let fresh = context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await;
         reply = match fresh {
             Ok(_) => context.ask_group(&name, call(true)).await,
             // Retriable: the offsets may be those of a topic that is gone.
@@ -96,7 +96,7 @@ async fn name_topics(
     };
     if !knows_all(&context.broker.node.image(), topics) {
         // Whether it is known or not: what is missing behind the gate is said to be missing.
-        let _ = context.broker.controller.barrier(context.gate_deadline_ms()).await;
+        let _ = context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await;
     }
     let image = context.broker.node.image();
     let mut unknown = Vec::new();

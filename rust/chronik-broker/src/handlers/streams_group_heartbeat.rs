@@ -29,7 +29,7 @@ pub(crate) async fn handle(
     }
     let (response, create) = ask(&context, request.clone(), None).await?;
     let Some(create) = create else { return Ok(Some(response)) };
-    let creation = match context.broker.controller.barrier(context.gate_deadline_ms()).await {
+    let creation = match context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await {
         Ok(()) => create_internal(&context, create).await,
         // Nobody is told that topics are missing who may only be early.
         Err(_) => {

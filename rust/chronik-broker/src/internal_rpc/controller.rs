@@ -156,7 +156,7 @@ impl ControllerClient {
     ) -> Result<CommandReply, ControllerError> {
         let started_ms = self.runtime.now_ms();
         let gate_ms = deadline_ms.min(started_ms + self.config.gate_cap_ms);
-        if self.barrier(gate_ms).await.is_err() {
+        if self.pass_metadata_gate(gate_ms).await.is_err() {
             return Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms });
         }
         Ok(self.metadata.check(&Command { id: self.rpc.next_command_id(), action }))

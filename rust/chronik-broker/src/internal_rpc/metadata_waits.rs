@@ -15,7 +15,7 @@ use crate::runtime::until;
 
 impl ControllerClient {
     /// Passes the read gate of the metadata group: afterwards the image holds everything acknowledged before the call.
-    pub(crate) async fn barrier(&self, deadline_ms: u64) -> Result<(), MetaGateError> {
+    pub(crate) async fn pass_metadata_gate(&self, deadline_ms: u64) -> Result<(), MetaGateError> {
         if planted(Mutant::MetadataUngated) {
             return Ok(());
         }

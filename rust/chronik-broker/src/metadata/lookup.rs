@@ -72,7 +72,7 @@ impl TopicLookup {
             });
         }
         // Boxed, as it is rare and every request's future would have room for it.
-        if missing.is_empty() || Box::pin(self.controller.barrier(deadline_ms)).await.is_err() {
+        if missing.is_empty() || Box::pin(self.controller.pass_metadata_gate(deadline_ms)).await.is_err() {
             return results;
         }
         let image = self.metadata.image();

@@ -52,7 +52,7 @@ const NOBODY: i32 = -1;
 impl MetadataView {
     /// The view for a request, taken after the gate.
     pub(crate) async fn take(context: &Context) -> MetadataView {
-        let passed = context.broker.controller.barrier(context.metadata_deadline_ms()).await;
+        let passed = context.broker.controller.pass_metadata_gate(context.metadata_deadline_ms()).await;
         if let Err(error) = &passed {
             tracing::debug!(node = context.broker.node.config.node.0, %error, "answering without confirmed metadata");
         }

@@ -10,7 +10,7 @@ mod waiters;
 use chronik_log::Index;
 use chronik_wire::types::NodeId;
 
-pub(crate) use read_index_queue::{BarrierOrigin, BarrierRequest, ReadIndexQueue};
+pub(crate) use read_index_queue::{ReadIndexOrigin, ReadIndexQueue, ReadIndexRequest};
 pub(crate) use waiters::{ReadGate, RoundTarget, Settled};
 
 /// The gate opened: every record acknowledged before the request arrived is applied here.

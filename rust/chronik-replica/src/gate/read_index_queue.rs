@@ -13,7 +13,7 @@ use crate::limits;
 
 /// Who asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BarrierOrigin {
+pub(crate) enum ReadIndexOrigin {
     /// The gate of this very replica.
     Local,
     /// The gate of a follower.
@@ -22,9 +22,9 @@ pub(crate) enum BarrierOrigin {
 
 /// One barrier request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BarrierRequest {
+pub(crate) struct ReadIndexRequest {
     /// Who asked.
-    pub(crate) origin: BarrierOrigin,
+    pub(crate) origin: ReadIndexOrigin,
     /// The asker's round id.
     pub(crate) request_id: u64,
     /// How long the asker has use for the answer, in milliseconds.
@@ -34,7 +34,7 @@ pub(crate) struct BarrierRequest {
 /// A request in the queue; its time runs from the first turn after it came.
 #[derive(Clone, Copy, Debug)]
 struct Held {
-    request: BarrierRequest,
+    request: ReadIndexRequest,
     expires_ms: Option<u64>,
 }
 
@@ -51,8 +51,8 @@ impl ReadIndexQueue {
     ///
     /// # Errors
     /// Gives it back when the queue is full; the caller refuses it.
-    pub(crate) fn submit(&mut self, request: BarrierRequest) -> Result<(), BarrierRequest> {
-        if self.held >= limits::BARRIERS_HELD_MAX {
+    pub(crate) fn submit(&mut self, request: ReadIndexRequest) -> Result<(), ReadIndexRequest> {
+        if self.held >= limits::READ_INDEX_REQUESTS_MAX {
             return Err(request);
         }
         self.held += 1;
@@ -75,7 +75,7 @@ impl ReadIndexQueue {
 
     /// Whether requests wait for a context that may be opened now.
     pub(crate) fn wants_context(&self) -> bool {
-        !self.waiting.is_empty() && self.contexts.len() < limits::BARRIER_CONTEXTS_MAX
+        !self.waiting.is_empty() && self.contexts.len() < limits::READ_INDEX_CONTEXTS_MAX
     }
 
     /// Opens a context for every request that waits. `number` must never have been used before.
@@ -87,14 +87,14 @@ impl ReadIndexQueue {
     }
 
     /// Raft answered context `number`: the requests it serves. Unknown contexts serve nobody.
-    pub(crate) fn on_read_state(&mut self, number: u64) -> Option<Vec<BarrierRequest>> {
+    pub(crate) fn on_read_state(&mut self, number: u64) -> Option<Vec<ReadIndexRequest>> {
         let requests = self.contexts.remove(&number)?;
         self.held -= requests.len();
         Some(requests.into_iter().map(|held| held.request).collect())
     }
 
     /// Role or term changed, or the replica stops: every request leaves and must be refused.
-    pub(crate) fn drop_all(&mut self) -> Vec<BarrierRequest> {
+    pub(crate) fn drop_all(&mut self) -> Vec<ReadIndexRequest> {
         self.held = 0;
         let in_contexts = std::mem::take(&mut self.contexts).into_values().flatten();
         let all = std::mem::take(&mut self.waiting).into_iter().chain(in_contexts);
@@ -102,7 +102,7 @@ impl ReadIndexQueue {
     }
 
     /// Requests past their time leave, to be refused; contexts nobody waits for are forgotten.
-    pub(crate) fn on_tick(&mut self, now_ms: u64) -> Vec<BarrierRequest> {
+    pub(crate) fn on_tick(&mut self, now_ms: u64) -> Vec<ReadIndexRequest> {
         let mut expired = Vec::new();
         let mut keep = |held: &Held| {
             let alive = held.expires_ms.is_none_or(|expires_ms| expires_ms > now_ms);
@@ -125,8 +125,8 @@ impl ReadIndexQueue {
 mod tests {
     use super::*;
 
-    fn request(node: i32, request_id: u64, wait_ms: u64) -> BarrierRequest {
-        BarrierRequest { origin: BarrierOrigin::Remote(NodeId(node)), request_id, wait_ms }
+    fn request(node: i32, request_id: u64, wait_ms: u64) -> ReadIndexRequest {
+        ReadIndexRequest { origin: ReadIndexOrigin::Remote(NodeId(node)), request_id, wait_ms }
     }
 
     #[test]
@@ -160,12 +160,12 @@ mod tests {
     #[test]
     fn the_queue_is_bounded_in_requests_and_contexts() {
         let mut read_index_queue = ReadIndexQueue::default();
-        for id in 0..limits::BARRIER_CONTEXTS_MAX as u64 {
+        for id in 0..limits::READ_INDEX_CONTEXTS_MAX as u64 {
             read_index_queue.submit(request(1, id, 100)).unwrap();
             assert!(read_index_queue.wants_context());
             read_index_queue.open_context(id);
         }
-        for id in limits::BARRIER_CONTEXTS_MAX..limits::BARRIERS_HELD_MAX {
+        for id in limits::READ_INDEX_CONTEXTS_MAX..limits::READ_INDEX_REQUESTS_MAX {
             read_index_queue.submit(request(1, id as u64, 100)).unwrap();
         }
         assert!(!read_index_queue.wants_context(), "no further context until one is answered");

@@ -88,18 +88,21 @@ mod tests {
         PartitionKey::new(TopicId(9), PartitionIndex(partition))
     }
 
-    fn barrier(request_id: u64) -> ReplicaMessage {
-        ReplicaMessage::ReadBarrier { request_id, wait_ms: 1 }
+    fn read_index_request(request_id: u64) -> ReplicaMessage {
+        ReplicaMessage::ReadIndexRequest { request_id, wait_ms: 1 }
     }
 
     #[test]
     fn messages_wait_for_their_group_in_order_and_for_a_second() {
         let counters = ReplicaCounters::default();
         let mut early = EarlyMessages::default();
-        early.keep(key(1), NodeId(1), barrier(1), &counters);
-        early.keep(key(2), NodeId(1), barrier(2), &counters);
-        early.keep(key(1), NodeId(2), barrier(3), &counters);
-        assert_eq!(early.take(key(1)), vec![(NodeId(1), barrier(1)), (NodeId(2), barrier(3))]);
+        early.keep(key(1), NodeId(1), read_index_request(1), &counters);
+        early.keep(key(2), NodeId(1), read_index_request(2), &counters);
+        early.keep(key(1), NodeId(2), read_index_request(3), &counters);
+        assert_eq!(
+            early.take(key(1)),
+            vec![(NodeId(1), read_index_request(1)), (NodeId(2), read_index_request(3))]
+        );
         early.on_tick(500, &counters);
         early.on_tick(1_499, &counters);
         assert!(!early.is_empty());
@@ -113,7 +116,7 @@ mod tests {
         let counters = ReplicaCounters::default();
         let mut early = EarlyMessages::default();
         for id in 0..=limits::EARLY_MESSAGES_MAX as u64 {
-            early.keep(key(1), NodeId(1), barrier(id), &counters);
+            early.keep(key(1), NodeId(1), read_index_request(id), &counters);
         }
         assert_eq!(early.take(key(1)).len(), limits::EARLY_MESSAGES_MAX);
         assert_eq!(counters.early_messages_dropped.get(), 1);

@@ -12,15 +12,15 @@ use chronik_wire::codec::{DecodeError, DecodeErrorKind, Reader, put_unsigned_var
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::{ConfState, Entry, EntryType, Message, MessageType, Snapshot};
 
-use super::{BarrierOutcome, Comparison, ReplicaMessage};
+use super::{Comparison, ReadIndexOutcome, ReplicaMessage};
 use crate::checksum::Checkpoint;
 use crate::entry;
 use crate::limits;
 use crate::snapshot_transfer::SnapshotId;
 
 const RAFT: u8 = 1;
-const READ_BARRIER: u8 = 2;
-const READ_BARRIER_REPLY: u8 = 3;
+const READ_INDEX_REQUEST: u8 = 2;
+const READ_INDEX_RESPONSE: u8 = 3;
 const HIBERNATE: u8 = 4;
 const LEARNER: u8 = 5;
 const PREFIX_REQUEST: u8 = 6;
@@ -96,13 +96,13 @@ fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
     match message {
         ReplicaMessage::Raft(message) => encode_raft(RAFT, message, &mut head, &mut pieces),
         ReplicaMessage::Learner(message) => encode_raft(LEARNER, message, &mut head, &mut pieces),
-        ReplicaMessage::ReadBarrier { request_id, wait_ms } => {
-            head.put_u8(READ_BARRIER);
+        ReplicaMessage::ReadIndexRequest { request_id, wait_ms } => {
+            head.put_u8(READ_INDEX_REQUEST);
             put_unsigned_varlong(&mut head, *request_id);
             put_unsigned_varlong(&mut head, u64::from(*wait_ms));
         }
-        ReplicaMessage::ReadBarrierReply { request_id, outcome } => {
-            head.put_u8(READ_BARRIER_REPLY);
+        ReplicaMessage::ReadIndexResponse { request_id, outcome } => {
+            head.put_u8(READ_INDEX_RESPONSE);
             put_unsigned_varlong(&mut head, *request_id);
             encode_outcome(outcome, &mut head);
         }
@@ -228,19 +228,19 @@ fn decode_checkpoint(reader: &mut Reader) -> Result<Checkpoint, DecodeError> {
     Ok(Checkpoint { index: Index(reader.read_unsigned_varlong()?), checksum: reader.read_u64()? })
 }
 
-fn encode_outcome(outcome: &BarrierOutcome, head: &mut BytesMut) {
+fn encode_outcome(outcome: &ReadIndexOutcome, head: &mut BytesMut) {
     match outcome {
-        BarrierOutcome::Ok { index, term, checkpoint } => {
+        ReadIndexOutcome::Ok { index, term, checkpoint } => {
             head.put_u8(if checkpoint.is_some() { OK_WITH_CHECKPOINT } else { OK });
             put_unsigned_varlong(head, index.0);
             put_unsigned_varlong(head, term.0);
             checkpoint.iter().for_each(|checkpoint| encode_checkpoint(checkpoint, head));
         }
-        BarrierOutcome::NotLeader { hint } => {
+        ReadIndexOutcome::NotLeader { hint } => {
             head.put_u8(NOT_LEADER);
             put_varlong(head, hint.map_or(-1, |node| i64::from(node.0)));
         }
-        BarrierOutcome::NotReady => head.put_u8(NOT_READY),
+        ReadIndexOutcome::NotReady => head.put_u8(NOT_READY),
     }
 }
 
@@ -313,11 +313,11 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
     let message = match reader.read_u8()? {
         RAFT => ReplicaMessage::Raft(decode_raft(&mut reader)?),
         LEARNER => ReplicaMessage::Learner(decode_raft(&mut reader)?),
-        READ_BARRIER => ReplicaMessage::ReadBarrier {
+        READ_INDEX_REQUEST => ReplicaMessage::ReadIndexRequest {
             request_id: reader.read_unsigned_varlong()?,
             wait_ms: reader.read_unsigned_varint()?,
         },
-        READ_BARRIER_REPLY => ReplicaMessage::ReadBarrierReply {
+        READ_INDEX_RESPONSE => ReplicaMessage::ReadIndexResponse {
             request_id: reader.read_unsigned_varlong()?,
             outcome: decode_outcome(&mut reader)?,
         },
@@ -364,9 +364,9 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
     Ok(message)
 }
 
-fn decode_outcome(reader: &mut Reader) -> Result<BarrierOutcome, DecodeError> {
+fn decode_outcome(reader: &mut Reader) -> Result<ReadIndexOutcome, DecodeError> {
     match reader.read_u8()? {
-        kind @ (OK | OK_WITH_CHECKPOINT) => Ok(BarrierOutcome::Ok {
+        kind @ (OK | OK_WITH_CHECKPOINT) => Ok(ReadIndexOutcome::Ok {
             index: Index(reader.read_unsigned_varlong()?),
             term: Term(reader.read_unsigned_varlong()?),
             checkpoint: (kind == OK_WITH_CHECKPOINT).then(|| decode_checkpoint(reader)).transpose()?,
@@ -374,9 +374,9 @@ fn decode_outcome(reader: &mut Reader) -> Result<BarrierOutcome, DecodeError> {
         NOT_LEADER => {
             let hint = reader.read_varlong()?;
             let hint = i32::try_from(hint).map_err(|_| DecodeError::unknown("leader hint", hint as u64))?;
-            Ok(BarrierOutcome::NotLeader { hint: (hint >= 0).then_some(NodeId(hint)) })
+            Ok(ReadIndexOutcome::NotLeader { hint: (hint >= 0).then_some(NodeId(hint)) })
         }
-        NOT_READY => Ok(BarrierOutcome::NotReady),
+        NOT_READY => Ok(ReadIndexOutcome::NotReady),
         other => Err(DecodeError::unknown("barrier outcome", other)),
     }
 }
@@ -516,20 +516,21 @@ mod tests {
         round_trip(ReplicaMessage::SnapshotOffer { message: install, id });
         round_trip(ReplicaMessage::SnapshotRequest { id, position: 1 << 20, length: 300 });
         round_trip(ReplicaMessage::SnapshotChunk { id, position: 5, bytes: Bytes::from_static(b"chunk") });
-        round_trip(ReplicaMessage::ReadBarrier { request_id: u64::MAX, wait_ms: 5_000 });
+        round_trip(ReplicaMessage::ReadIndexRequest { request_id: u64::MAX, wait_ms: 5_000 });
         let checkpoint = Checkpoint { index: Index(4), checksum: u64::MAX };
-        let outcome = BarrierOutcome::Ok { index: Index(5), term: Term(6), checkpoint: Some(checkpoint) };
-        round_trip(ReplicaMessage::ReadBarrierReply { request_id: 3, outcome });
+        let outcome = ReadIndexOutcome::Ok { index: Index(5), term: Term(6), checkpoint: Some(checkpoint) };
+        round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
         round_trip(ReplicaMessage::Checksum { term: Term(6), checkpoint, wants_reply: true });
         for result in [Comparison::Match, Comparison::Mismatch, Comparison::Unknown] {
             round_trip(ReplicaMessage::ChecksumReply { term: Term(6), member: 2, index: Index(4), result });
         }
         round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: Some(7) });
         round_trip(ReplicaMessage::Diverged { member: 1 << 32 | 4 });
-        let ok = BarrierOutcome::Ok { index: Index(5), term: Term(6), checkpoint: None };
-        let somebody = BarrierOutcome::NotLeader { hint: Some(NodeId(0)) };
-        for outcome in [ok, somebody, BarrierOutcome::NotLeader { hint: None }, BarrierOutcome::NotReady] {
-            round_trip(ReplicaMessage::ReadBarrierReply { request_id: 3, outcome });
+        let ok = ReadIndexOutcome::Ok { index: Index(5), term: Term(6), checkpoint: None };
+        let somebody = ReadIndexOutcome::NotLeader { hint: Some(NodeId(0)) };
+        for outcome in [ok, somebody, ReadIndexOutcome::NotLeader { hint: None }, ReadIndexOutcome::NotReady]
+        {
+            round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
         }
         let place =
             PrefixPlace { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 1 << 33 };
@@ -548,7 +549,7 @@ mod tests {
         install.mut_snapshot().data = Bytes::from_static(b"state");
         install.mut_snapshot().mut_metadata().index = 77;
         install.mut_snapshot().mut_metadata().mut_conf_state().set_voters(vec![1, 2, 1 << 32 | 3]);
-        let hint = BarrierOutcome::NotLeader { hint: Some(NodeId(4)) };
+        let hint = ReadIndexOutcome::NotLeader { hint: Some(NodeId(4)) };
         let place = PrefixPlace { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 300 };
         assert_eq!(
             told(ReplicaMessage::Raft(append())),
@@ -561,7 +562,7 @@ mod tests {
               \x83\x80\x80\x80\x10\x00\x05state"
         );
         assert_eq!(
-            told(ReplicaMessage::ReadBarrierReply { request_id: 300, outcome: hint }),
+            told(ReplicaMessage::ReadIndexResponse { request_id: 300, outcome: hint }),
             b"\x03\xac\x02\x01\x08"
         );
         assert_eq!(

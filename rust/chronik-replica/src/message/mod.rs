@@ -23,7 +23,7 @@ use crate::checksum::Checkpoint;
 
 /// A leader's answer to a read barrier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BarrierOutcome {
+pub enum ReadIndexOutcome {
     /// The group's commit index at some instant after the request was sent.
     Ok {
         /// The commit index.
@@ -62,18 +62,18 @@ pub enum ReplicaMessage {
     /// counts towards no quorum.
     Learner(Message),
     /// "What is the commit index, and do you still lead?"
-    ReadBarrier {
+    ReadIndexRequest {
         /// Chosen by the asker, never used twice.
         request_id: u64,
         /// How long the asker waits for the answer, in milliseconds.
         wait_ms: u32,
     },
     /// The answer.
-    ReadBarrierReply {
+    ReadIndexResponse {
         /// The request answered.
         request_id: u64,
         /// The answer itself.
-        outcome: BarrierOutcome,
+        outcome: ReadIndexOutcome,
     },
     /// "Send me what your log begins with, from this place on."
     PrefixRequest {
@@ -173,14 +173,14 @@ impl ReplicaMessage {
             | ReplicaMessage::ChecksumReply { .. }
             | ReplicaMessage::Diverged { .. }
             | ReplicaMessage::Hibernate { checksum: Some(_), .. }
-            | ReplicaMessage::ReadBarrierReply {
-                outcome: BarrierOutcome::Ok { checkpoint: Some(_), .. },
+            | ReplicaMessage::ReadIndexResponse {
+                outcome: ReadIndexOutcome::Ok { checkpoint: Some(_), .. },
                 ..
             } => Level::V2,
             ReplicaMessage::Raft(_)
             | ReplicaMessage::Learner(_)
-            | ReplicaMessage::ReadBarrier { .. }
-            | ReplicaMessage::ReadBarrierReply { .. }
+            | ReplicaMessage::ReadIndexRequest { .. }
+            | ReplicaMessage::ReadIndexResponse { .. }
             | ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::PrefixPiece { .. }
             | ReplicaMessage::Hibernate { .. } => Level::V1,
@@ -223,10 +223,10 @@ impl ReplicaMessage {
             }
             ReplicaMessage::Learner(_)
             | ReplicaMessage::SnapshotRequest { .. }
-            | ReplicaMessage::ReadBarrier { .. }
+            | ReplicaMessage::ReadIndexRequest { .. }
             | ReplicaMessage::ChecksumReply { .. }
             | ReplicaMessage::Diverged { .. }
-            | ReplicaMessage::ReadBarrierReply { .. } => true,
+            | ReplicaMessage::ReadIndexResponse { .. } => true,
             ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::SnapshotOffer { .. }
             | ReplicaMessage::SnapshotChunk { .. }

@@ -228,7 +228,7 @@ impl Replica {
 
     /// The applied index moved: opens the gate for whom it holds, wakes long polls, notices a confirmed leader.
     fn after_apply(&mut self, visible_before: (Offset, Offset), shared: &mut Shared) {
-        self.barriers.on_applied(&self.member, &shared.env);
+        self.read_index.on_applied(&self.member, &shared.env);
         if visible_before != (self.high_watermark, self.log().log_start()) {
             self.wake_parked();
         }

@@ -203,7 +203,7 @@ impl Replica {
                  from a copy; the replica serves no reads until a majority decides which log to keep, so start all \
                  nodes of the partition"
             );
-            self.barriers.fail_all(GateErrorKind::Stopped, &self.member, env);
+            self.read_index.fail_all(GateErrorKind::Stopped, &self.member, env);
         }
         self.reply(leader, index, Comparison::Mismatch, env, outbox);
     }

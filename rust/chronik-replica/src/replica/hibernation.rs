@@ -132,7 +132,7 @@ impl Replica {
             && member.committed() == last
             && member.applied() == last
             && self.readies.is_idle()
-            && self.barriers.is_idle()
+            && self.read_index.is_idle()
             && self.appends.is_idle()
             && !self.divergence.is_undecided()
     }
@@ -143,7 +143,7 @@ impl Replica {
         self.member.voter_status(env) == VoterStatus::Learner
             && self.member.last_index() < index
             && self.readies.is_idle()
-            && self.barriers.is_gate_idle()
+            && self.read_index.is_gate_idle()
     }
 
     /// The leader says that all is quiet. Believed only if it is true here.

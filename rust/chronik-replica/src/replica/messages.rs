@@ -8,15 +8,15 @@ use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
 use super::Replica;
-use super::barrier::refuse_while_stopped;
 use super::learners::notice_lost_entries;
 use super::prefix_transfer::serve_piece;
 use super::raft_member::{Admission, RaftMember};
+use super::read_index::refuse_while_stopped;
 use crate::checksum::Checkpoint;
 use crate::config::SyncMode;
 use crate::ids::node_of;
 use crate::members::Members;
-use crate::message::{BarrierOutcome, ReplicaMessage, is_sendable};
+use crate::message::{ReadIndexOutcome, ReplicaMessage, is_sendable};
 use crate::shared::{Environment, Shared, WorkQueues};
 use crate::snapshot;
 
@@ -26,7 +26,7 @@ impl Replica {
         if matches!(message, ReplicaMessage::Raft(_) | ReplicaMessage::Learner(_)) {
             self.wake_for_missing_voter(from, &shared.env, &mut shared.queues);
         }
-        let Replica { member, barriers, prefix, .. } = self;
+        let Replica { member, read_index, prefix, .. } = self;
         if member.is_stopped() {
             refuse_while_stopped(from, &message, member, &shared.env, &mut shared.outbox);
             return self.announce_if_diverged(&message, &shared.env, &mut shared.outbox);
@@ -54,11 +54,11 @@ impl Replica {
             }
             ReplicaMessage::Diverged { member } => self.on_diverged(from, member, shared),
             // A follower with another log must not serve reads.
-            ReplicaMessage::ReadBarrier { .. } if self.divergence.differs_from(member.id_of(from)) => {}
-            ReplicaMessage::ReadBarrier { request_id, wait_ms } => {
+            ReplicaMessage::ReadIndexRequest { .. } if self.divergence.differs_from(member.id_of(from)) => {}
+            ReplicaMessage::ReadIndexRequest { request_id, wait_ms } => {
                 member.wake_for_client(&shared.env, &mut shared.queues);
                 shared.queues.catch_up.prefer(member.key(), from);
-                barriers.on_request(
+                read_index.on_request(
                     from,
                     (request_id, wait_ms),
                     member,
@@ -67,11 +67,11 @@ impl Replica {
                     &mut shared.queues,
                 );
             }
-            ReplicaMessage::ReadBarrierReply { request_id, outcome } => {
-                if let BarrierOutcome::Ok { term, checkpoint: Some(checkpoint), .. } = outcome {
+            ReplicaMessage::ReadIndexResponse { request_id, outcome } => {
+                if let ReadIndexOutcome::Ok { term, checkpoint: Some(checkpoint), .. } = outcome {
                     self.on_checkpoint((from, term), checkpoint, false, &shared.env, &mut shared.outbox);
                 }
-                self.barriers.on_reply(
+                self.read_index.on_reply(
                     from,
                     (request_id, outcome),
                     &self.member,

@@ -2,7 +2,7 @@
 //!
 //! [`Replica`] puts parts together, each of which owns its state and is told by the others' results what it needs:
 //! [`raft_member`] is raft, its log, and who may vote; [`persist`] holds promises back until what they rest on is
-//! synced; [`appends`] carries batches from request to answer; [`barrier`] is the read gate at work; [`lead`] and
+//! synced; [`appends`] carries batches from request to answer; [`read_index`] is the read gate at work; [`lead`] and
 //! [`learners`] are the other members as their leader sees them; [`reassignment`] and [`members`] are how members come
 //! and go; [`upkeep`] is what a leader proposes because time passed, and [`controls`] tracks those entries until they
 //! are applied; [`compact`] runs compaction jobs and [`prefix_transfer`] fetches compacted files; [`segments`] sees to
@@ -17,7 +17,6 @@
 
 mod appends;
 mod apply;
-mod barrier;
 mod compact;
 mod controls;
 mod divergence;
@@ -34,6 +33,7 @@ mod persist;
 mod prefix_transfer;
 mod raft_member;
 mod read;
+mod read_index;
 mod reassignment;
 mod role;
 mod room;
@@ -83,7 +83,7 @@ pub struct Replica {
 
     readies: persist::Readies,
     appends: appends::Appends,
-    barriers: barrier::ReadBarriers,
+    read_index: read_index::ReadIndexExchange,
     followers: lead::Followers,
     reassignment: reassignment::Reassignment,
     controls: controls::Controls,
@@ -239,9 +239,9 @@ impl Replica {
         queues: &mut WorkQueues,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
         if self.divergence.is_in_conflict() {
-            return barrier::reject(&self.member, env);
+            return read_index::reject(&self.member, env);
         }
-        self.barriers.enter(deadline_ms, &mut self.member, env, queues)
+        self.read_index.enter(deadline_ms, &mut self.member, env, queues)
     }
 
     /// Starts a leadership transfer to another voter.

@@ -7,7 +7,6 @@ use raft::{Config, RawNode, ReadOnlyOption};
 
 use super::Replica;
 use super::appends::Appends;
-use super::barrier::ReadBarriers;
 use super::controls::Controls;
 use super::divergence::Divergence;
 use super::incoming_snapshot::IncomingSnapshot;
@@ -15,6 +14,7 @@ use super::lead::Followers;
 use super::persist::Readies;
 use super::prefix_transfer::PrefixTransfer;
 use super::raft_member::{MemberSpec, RaftMember};
+use super::read_index::ReadIndexExchange;
 use super::reassignment::Reassignment;
 use super::role::Leadership;
 use super::segments::{self, Rest};
@@ -88,7 +88,7 @@ impl Replica {
             seen: Leadership::at_start(&member),
             readies: Readies::default(),
             appends: Appends::default(),
-            barriers: ReadBarriers::new(env.config.round_timeout_ms()),
+            read_index: ReadIndexExchange::new(env.config.round_timeout_ms()),
             followers: Followers::default(),
             reassignment: Reassignment::default(),
             controls: Controls::default(),

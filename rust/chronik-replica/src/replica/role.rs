@@ -38,12 +38,12 @@ impl Replica {
         if now == before {
             return;
         }
-        self.barriers.on_leader_change(member, &shared.env, &mut shared.outbox);
+        self.read_index.on_leader_change(member, &shared.env, &mut shared.outbox);
         let lost = before.leads && (!now.leads || now.term != before.term);
         let gained = now.leads && (!before.leads || now.term != before.term);
         if lost {
             shared.env.counters.leaderships_lost.increment();
-            shared.env.counters.reads_at_deposed_leader.add(self.barriers.waiting() as u64);
+            shared.env.counters.reads_at_deposed_leader.add(self.read_index.waiting() as u64);
             self.end_leadership(now.leader, shared);
         }
         if gained {

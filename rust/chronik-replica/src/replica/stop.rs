@@ -66,9 +66,9 @@ impl Replica {
         env: &Environment,
         outbox: &mut Outbox,
     ) {
-        let Replica { member, state, barriers, appends, .. } = self;
-        barriers.fail_all(gate, member, env);
-        barriers.refuse_all(hint, member, env, outbox);
+        let Replica { member, state, read_index, appends, .. } = self;
+        read_index.fail_all(gate, member, env);
+        read_index.refuse_all(hint, member, env, outbox);
         appends.fail_all(queued, &state.producers, env);
         self.wake_parked();
     }
@@ -76,10 +76,10 @@ impl Replica {
     /// This replica is no member any more: whoever waits here is sent elsewhere. It stays until it is removed, and says
     /// nothing more.
     pub(super) fn leave_group(&mut self, env: &Environment) {
-        let Replica { member, barriers, .. } = self;
+        let Replica { member, read_index, .. } = self;
         member.set_has_left(true);
         env.counters.members_left.increment();
-        barriers.fail_all(GateErrorKind::Removed, member, env);
+        read_index.fail_all(GateErrorKind::Removed, member, env);
         if member.leads() {
             // Somebody who was elected with its own removal in the log. The others elect again.
             member.follow_nobody(env);

@@ -43,7 +43,7 @@ impl Replica {
             outbox.send(
                 leader,
                 self.key(),
-                ReplicaMessage::ReadBarrier { request_id, wait_ms: 0 },
+                ReplicaMessage::ReadIndexRequest { request_id, wait_ms: 0 },
                 env.level,
             );
         }

@@ -55,7 +55,7 @@ impl Replica {
         }
         self.prefix.tick(&self.member, &shared.env, &mut shared.outbox);
         self.incoming_snapshot.tick(&self.member, &shared.env, &mut shared.outbox);
-        self.barriers.tick(&self.member, &shared.env, &mut shared.outbox, &mut shared.queues);
+        self.read_index.tick(&self.member, &shared.env, &mut shared.outbox, &mut shared.queues);
         self.appends.tick(&self.member, &shared.env);
         self.tick_hibernation(&shared.env, &mut shared.queues);
     }
@@ -83,7 +83,12 @@ impl Replica {
                 return;
             }
             self.observe_leadership(shared);
-            self.barriers.start_rounds(&mut self.member, &shared.env, &mut shared.outbox, &mut shared.queues);
+            self.read_index.start_rounds(
+                &mut self.member,
+                &shared.env,
+                &mut shared.outbox,
+                &mut shared.queues,
+            );
             self.propose(shared);
             if !self.member.has_ready() {
                 return;
@@ -161,7 +166,7 @@ impl Replica {
             return;
         }
         for state in ready.take_read_states() {
-            self.barriers.on_read_state(
+            self.read_index.on_read_state(
                 &state,
                 &self.member,
                 &shared.env,

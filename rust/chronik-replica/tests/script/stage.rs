@@ -234,8 +234,12 @@ impl Stage {
             "appends" => Box::new(move |flight| raft(flight, MessageType::MsgAppend)),
             "append-answers" => Box::new(move |flight| raft(flight, MessageType::MsgAppendResponse)),
             "heartbeat-answers" => Box::new(move |flight| raft(flight, MessageType::MsgHeartbeatResponse)),
-            "barriers" => Box::new(|flight| matches!(flight.message, ReplicaMessage::ReadBarrier { .. })),
-            "answers" => Box::new(|flight| matches!(flight.message, ReplicaMessage::ReadBarrierReply { .. })),
+            "barriers" => {
+                Box::new(|flight| matches!(flight.message, ReplicaMessage::ReadIndexRequest { .. }))
+            }
+            "answers" => {
+                Box::new(|flight| matches!(flight.message, ReplicaMessage::ReadIndexResponse { .. }))
+            }
             _ => return None,
         };
         let (from, to) = (NodeId(from), NodeId(to));

@@ -12,13 +12,13 @@ use crate::harness::{Fate, Flight, KEY, World};
 /// Names for ids.
 #[derive(Default)]
 pub(super) struct Names {
-    barriers: Vec<(NodeId, u64)>,
+    read_index_requests: Vec<(NodeId, u64)>,
     contexts: Vec<Bytes>,
 }
 
 impl Names {
-    fn barrier(&mut self, asker: NodeId, id: u64) -> String {
-        format!("barrier {}", place(&mut self.barriers, &(asker, id)) + 1)
+    fn request_label(&mut self, asker: NodeId, id: u64) -> String {
+        format!("barrier {}", place(&mut self.read_index_requests, &(asker, id)) + 1)
     }
 
     fn context(&mut self, context: &Bytes) -> String {
@@ -30,15 +30,17 @@ impl Names {
         let words = match &flight.message {
             ReplicaMessage::Raft(message) => self.raft(message)?,
             ReplicaMessage::Learner(message) => format!("without a vote: {}", self.raft(message)?),
-            ReplicaMessage::ReadBarrier { request_id, .. } => self.barrier(flight.from, *request_id),
-            ReplicaMessage::ReadBarrierReply { request_id, outcome } => {
+            ReplicaMessage::ReadIndexRequest { request_id, .. } => {
+                self.request_label(flight.from, *request_id)
+            }
+            ReplicaMessage::ReadIndexResponse { request_id, outcome } => {
                 let outcome = match outcome {
-                    BarrierOutcome::Ok { index, term, .. } => format!("index {index}, term {term}"),
-                    BarrierOutcome::NotLeader { hint: Some(leader) } => format!("ask {leader}"),
-                    BarrierOutcome::NotLeader { hint: None } => "not the leader".to_owned(),
-                    BarrierOutcome::NotReady => "not ready".to_owned(),
+                    ReadIndexOutcome::Ok { index, term, .. } => format!("index {index}, term {term}"),
+                    ReadIndexOutcome::NotLeader { hint: Some(leader) } => format!("ask {leader}"),
+                    ReadIndexOutcome::NotLeader { hint: None } => "not the leader".to_owned(),
+                    ReadIndexOutcome::NotReady => "not ready".to_owned(),
                 };
-                format!("answer to {}: {outcome}", self.barrier(flight.to, *request_id))
+                format!("answer to {}: {outcome}", self.request_label(flight.to, *request_id))
             }
             ReplicaMessage::SnapshotOffer { id, .. } => format!("offers the snapshot at {}", id.index),
             ReplicaMessage::SnapshotRequest { position, .. } => format!("requests the chunk at {position}"),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use chronik_broker::{NodeMessage, PeerMessage};
 use chronik_replica::{
-    BarrierOutcome, Checkpoint, Comparison, Index, LeaderChange, PrefixPlace, ReplicaMessage, Term,
+    Checkpoint, Comparison, Index, LeaderChange, PrefixPlace, ReadIndexOutcome, ReplicaMessage, Term,
 };
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
@@ -64,14 +64,14 @@ pub fn seeds() -> Vec<Vec<u8>> {
             result: Comparison::Mismatch,
         },
         ReplicaMessage::Diverged { member: 3 },
-        ReplicaMessage::ReadBarrier { request_id: 300, wait_ms: 5_000 },
-        ReplicaMessage::ReadBarrierReply {
+        ReplicaMessage::ReadIndexRequest { request_id: 300, wait_ms: 5_000 },
+        ReplicaMessage::ReadIndexResponse {
             request_id: 300,
-            outcome: BarrierOutcome::Ok { index: Index(9), term: Term(2), checkpoint: Some(checkpoint) },
+            outcome: ReadIndexOutcome::Ok { index: Index(9), term: Term(2), checkpoint: Some(checkpoint) },
         },
-        ReplicaMessage::ReadBarrierReply {
+        ReplicaMessage::ReadIndexResponse {
             request_id: 1,
-            outcome: BarrierOutcome::NotLeader { hint: Some(NodeId(2)) },
+            outcome: ReadIndexOutcome::NotLeader { hint: Some(NodeId(2)) },
         },
         ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: None },
         ReplicaMessage::SnapshotRequest { id: snapshot, position: 64, length: 64 },

@@ -10,25 +10,25 @@ use tokio::sync::oneshot;
 use super::raft_member::RaftMember;
 use crate::config::GateMode;
 use crate::gate::{
-    BarrierOrigin, BarrierRequest, GateError, GateErrorKind, GatePass, ReadGate, ReadIndexQueue, RoundTarget,
-    Settled,
+    GateError, GateErrorKind, GatePass, ReadGate, ReadIndexOrigin, ReadIndexQueue, ReadIndexRequest,
+    RoundTarget, Settled,
 };
 use crate::ids::{context_number, read_context};
 use crate::limits;
-use crate::message::{BarrierOutcome, ReplicaMessage};
+use crate::message::{ReadIndexOutcome, ReplicaMessage};
 use crate::shared::{Environment, Outbox, WorkQueues};
 
 type GateSender = oneshot::Sender<Result<GatePass, GateError>>;
 
 /// Who waits at this replica to read, and what followers ask of it while it leads.
-pub(super) struct ReadBarriers {
+pub(super) struct ReadIndexExchange {
     gate: ReadGate<GateSender>,
     queue: ReadIndexQueue,
 }
 
-impl ReadBarriers {
-    pub(super) fn new(round_timeout_ms: u64) -> ReadBarriers {
-        ReadBarriers { gate: ReadGate::new(round_timeout_ms), queue: ReadIndexQueue::default() }
+impl ReadIndexExchange {
+    pub(super) fn new(round_timeout_ms: u64) -> ReadIndexExchange {
+        ReadIndexExchange { gate: ReadGate::new(round_timeout_ms), queue: ReadIndexQueue::default() }
     }
 
     /// Whether nobody waits and nobody asks.
@@ -94,7 +94,7 @@ impl ReadBarriers {
         outbox: &mut Outbox,
         queues: &mut WorkQueues,
     ) {
-        let cap_ms = env.config.gate_cap_ms.min(limits::BARRIER_WAIT_MS_MAX);
+        let cap_ms = env.config.gate_cap_ms.min(limits::READ_INDEX_WAIT_MS_MAX);
         self.gate.clamp_deadlines(env.now_ms + cap_ms);
         self.queue.date(env.now_ms);
         if self.gate.wants_round(env.now_ms) {
@@ -143,16 +143,16 @@ impl ReadBarriers {
         let wait_ms = expires_ms.saturating_sub(env.now_ms);
         match target {
             RoundTarget::Remote(leader) => {
-                let wait_ms = wait_ms.min(limits::BARRIER_WAIT_MS_MAX) as u32;
+                let wait_ms = wait_ms.min(limits::READ_INDEX_WAIT_MS_MAX) as u32;
                 outbox.send(
                     leader,
                     member.key(),
-                    ReplicaMessage::ReadBarrier { request_id: id, wait_ms },
+                    ReplicaMessage::ReadIndexRequest { request_id: id, wait_ms },
                     env.level,
                 );
             }
             RoundTarget::Local => {
-                let request = BarrierRequest { origin: BarrierOrigin::Local, request_id: id, wait_ms };
+                let request = ReadIndexRequest { origin: ReadIndexOrigin::Local, request_id: id, wait_ms };
                 if self.queue.submit(request).is_err() {
                     self.gate.on_refusal(id, env.now_ms);
                 }
@@ -170,20 +170,26 @@ impl ReadBarriers {
         outbox: &mut Outbox,
         queues: &mut WorkQueues,
     ) {
-        let request = BarrierRequest {
-            origin: BarrierOrigin::Remote(from),
+        let request = ReadIndexRequest {
+            origin: ReadIndexOrigin::Remote(from),
             request_id,
-            wait_ms: u64::from(wait_ms).min(limits::BARRIER_WAIT_MS_MAX),
+            wait_ms: u64::from(wait_ms).min(limits::READ_INDEX_WAIT_MS_MAX),
         };
         if !member.leads() {
-            return refuse(request, BarrierOutcome::NotLeader { hint: member.leader() }, member, env, outbox);
+            return refuse(
+                request,
+                ReadIndexOutcome::NotLeader { hint: member.leader() },
+                member,
+                env,
+                outbox,
+            );
         }
         if !member.has_committed_in_own_term() {
             env.counters.barriers_parked.increment();
         }
         match self.queue.submit(request) {
             Ok(()) => member.mark_dirty(queues),
-            Err(request) => refuse(request, BarrierOutcome::NotReady, member, env, outbox),
+            Err(request) => refuse(request, ReadIndexOutcome::NotReady, member, env, outbox),
         }
     }
 
@@ -191,7 +197,7 @@ impl ReadBarriers {
     pub(super) fn on_reply(
         &mut self,
         from: NodeId,
-        (request_id, outcome): (u64, BarrierOutcome),
+        (request_id, outcome): (u64, ReadIndexOutcome),
         member: &RaftMember,
         env: &Environment,
         queues: &mut WorkQueues,
@@ -200,10 +206,10 @@ impl ReadBarriers {
             return env.counters.barrier_answers_ignored.increment();
         }
         match outcome {
-            BarrierOutcome::Ok { index, term, .. } => {
+            ReadIndexOutcome::Ok { index, term, .. } => {
                 self.on_round_answered(request_id, index, term, member, env, queues);
             }
-            BarrierOutcome::NotLeader { .. } | BarrierOutcome::NotReady => {
+            ReadIndexOutcome::NotLeader { .. } | ReadIndexOutcome::NotReady => {
                 if self.gate.on_refusal(request_id, env.now_ms) {
                     env.counters.read_gate_retries.increment();
                     tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id = request_id, ?outcome, "round refused");
@@ -254,14 +260,14 @@ impl ReadBarriers {
         let (index, term) = (Index(state.index), member.term());
         for request in requests {
             match request.origin {
-                BarrierOrigin::Local => {
+                ReadIndexOrigin::Local => {
                     self.on_round_answered(request.request_id, index, term, member, env, queues);
                 }
-                BarrierOrigin::Remote(node) => {
+                ReadIndexOrigin::Remote(node) => {
                     env.counters.barriers_served.increment();
                     let checkpoint = member.checksum.checkpoint(index).filter(|_| env.level >= Level::V2);
-                    let outcome = BarrierOutcome::Ok { index, term, checkpoint };
-                    let reply = ReplicaMessage::ReadBarrierReply { request_id: request.request_id, outcome };
+                    let outcome = ReadIndexOutcome::Ok { index, term, checkpoint };
+                    let reply = ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };
                     outbox.send(node, member.key(), reply, env.level);
                 }
             }
@@ -282,7 +288,7 @@ impl ReadBarriers {
         queues: &mut WorkQueues,
     ) {
         for request in self.queue.on_tick(env.now_ms) {
-            refuse(request, BarrierOutcome::NotReady, member, env, outbox);
+            refuse(request, ReadIndexOutcome::NotReady, member, env, outbox);
         }
         let (expired, lost) = self.gate.on_tick(env.now_ms, member.leader().is_some());
         if lost {
@@ -309,7 +315,7 @@ impl ReadBarriers {
         outbox: &mut Outbox,
     ) {
         for request in self.queue.drop_all() {
-            refuse(request, BarrierOutcome::NotLeader { hint }, member, env, outbox);
+            refuse(request, ReadIndexOutcome::NotLeader { hint }, member, env, outbox);
         }
     }
 }
@@ -339,24 +345,24 @@ pub(super) fn refuse_while_stopped(
     env: &Environment,
     outbox: &mut Outbox,
 ) {
-    if let ReplicaMessage::ReadBarrier { request_id, .. } = message {
+    if let ReplicaMessage::ReadIndexRequest { request_id, .. } = message {
         let request =
-            BarrierRequest { origin: BarrierOrigin::Remote(from), request_id: *request_id, wait_ms: 0 };
-        refuse(request, BarrierOutcome::NotLeader { hint: None }, member, env, outbox);
+            ReadIndexRequest { origin: ReadIndexOrigin::Remote(from), request_id: *request_id, wait_ms: 0 };
+        refuse(request, ReadIndexOutcome::NotLeader { hint: None }, member, env, outbox);
     }
 }
 
 fn refuse(
-    request: BarrierRequest,
-    outcome: BarrierOutcome,
+    request: ReadIndexRequest,
+    outcome: ReadIndexOutcome,
     member: &RaftMember,
     env: &Environment,
     outbox: &mut Outbox,
 ) {
     // The gate of this replica learns of a failed round by itself.
-    if let BarrierOrigin::Remote(node) = request.origin {
+    if let ReadIndexOrigin::Remote(node) = request.origin {
         env.counters.barriers_refused.increment();
-        let reply = ReplicaMessage::ReadBarrierReply { request_id: request.request_id, outcome };
+        let reply = ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };
         outbox.send(node, member.key(), reply, env.level);
     }
 }
