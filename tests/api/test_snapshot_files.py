@@ -12,7 +12,7 @@ from confluent_kafka import Producer
 import chronik
 from chronik._cluster.base import runtime_of
 from chronik.testing import Connection, encode_batch, wait_for
-from tests.tools.stored_data import answered, produce_at_leader
+from tests.tools.stored_data import produce_at_leader, retry_until_ok
 
 HEAD = b"chronik snapshot\0\x02"
 YEAR = 365 * 86_400
@@ -24,7 +24,7 @@ def write(cluster, topic, *values):
 
 def values(node, topic):
     with Connection(node.bootstrap_servers) as connection:
-        return [record.value for record in answered(lambda: connection.fetch(topic)).records]
+        return [record.value for record in retry_until_ok(lambda: connection.fetch(topic)).records]
 
 
 def new_producer_id(cluster):

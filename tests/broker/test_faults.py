@@ -33,9 +33,9 @@ def assert_log_is(cluster: chronik.Cluster, topic: str, expected: list[bytes]) -
         with Connection(node.bootstrap_servers, timeout=20) as connection:
             values: list[bytes | None] = []
             while len(values) < len(expected):
-                answer = connection.fetch(topic, len(values), max_wait_ms=2000)
-                assert answer.error_code == 0
-                records = answer.records
+                response = connection.fetch(topic, len(values), max_wait_ms=2000)
+                assert response.error_code == 0
+                records = response.records
                 assert records, f"node {node.id} has {len(values)} of {len(expected)} records"
                 assert [record.offset for record in records] == list(range(len(values), len(values) + len(records)))
                 values += [record.value for record in records]

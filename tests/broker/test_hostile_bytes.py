@@ -84,7 +84,7 @@ def resident_kib() -> int:
     return int(match.group(1))
 
 
-def is_answered_or_closed(data: bytes, address: str) -> bytes:
+def send_and_await_response_or_close(data: bytes, address: str) -> bytes:
     """Sends and waits for an answer or the end; the socket's timeout would mean neither came."""
     with socket.create_connection(parse_address(address), timeout=15) as client:
         client.sendall(data)
@@ -98,7 +98,7 @@ def is_answered_or_closed(data: bytes, address: str) -> bytes:
 def test_hostile_bytes_end_in_an_answer_or_a_close(chronik_cluster, neighbour, name):
     before = resident_kib()
     for _ in range(20):
-        is_answered_or_closed(HOSTILE[name], chronik_cluster.nodes[0].bootstrap_servers)
+        send_and_await_response_or_close(HOSTILE[name], chronik_cluster.nodes[0].bootstrap_servers)
     assert resident_kib() - before < GROWTH_KIB_MAX
 
 
@@ -145,15 +145,15 @@ def test_a_batch_with_a_wrong_crc_is_refused_and_not_stored(chronik_cluster, top
 
     broken = bytearray(encode_batch([b"value"]))
     broken[-3] ^= 0x40
-    answer = replicas.at(replicas.leader).produce(topic, batch=bytes(broken))
-    assert answer.error_code == 2
+    response = replicas.at(replicas.leader).produce(topic, batch=bytes(broken))
+    assert response.error_code == 2
     assert replicas.at(replicas.leader).fetch(topic, max_wait_ms=0).high_watermark == 0
 
 
 @pytest.mark.parametrize("batch", [b"", b"x", b"\0" * 61, b"\xff" * 200])
 def test_bytes_that_are_no_batch_are_refused_and_not_stored(chronik_cluster, topic, replicas: Replicas, batch):
-    answer = replicas.at(replicas.leader).produce(topic, batch=batch)
-    assert answer.error_code in {2, 42, 43, 76, 87}
+    response = replicas.at(replicas.leader).produce(topic, batch=batch)
+    assert response.error_code in {2, 42, 43, 76, 87}
     assert replicas.at(replicas.leader).fetch(topic, max_wait_ms=0).high_watermark == 0
 
 

@@ -18,8 +18,8 @@ def test_answers_are_those_of_kafka(area):
     kafka = recording.read(area)
     assert list(kafka) == list(questions(area)), "the recording is of other questions; make parity PARITY_ARGS=--record"
     with chronik_broker(settings(area)) as address:
-        answers = recording.as_json(ask(area, address))
-    problems = Known.read().problems(area, differences(area, kafka, answers))
+        responses = recording.as_json(ask(area, address))
+    problems = Known.read().problems(area, differences(area, kafka, responses))
     assert not problems, "\n".join(problems)
 
 

@@ -142,12 +142,16 @@ def stale_answers_after_a_freeze(cluster: chronik.Cluster, topic: str, old: chro
         assert written.error_code == 0
         sent = [send_fetch(connection, topic, written.base_offset, wait_ms=0) for connection in connections]
         old.thaw()
-        answers = [receive_fetch(*pair) for pair in zip(connections, sent, strict=True)]
+        responses = [receive_fetch(*pair) for pair in zip(connections, sent, strict=True)]
     finally:
         for connection in connections:
             connection.close()
     cluster.wait_for(lambda: fetch_at(old, topic, written.base_offset).values == [b"while it slept"], 10)
-    return [answer for answer in answers if answer.error_code not in RETRIABLE and answer.values != [b"while it slept"]]
+    return [
+        response
+        for response in responses
+        if response.error_code not in RETRIABLE and response.values != [b"while it slept"]
+    ]
 
 
 def test_a_deposed_leader_that_is_cut_off_answers_a_retriable_error(chronik_cluster, topic, replicas: Replicas):
@@ -160,10 +164,10 @@ def test_a_deposed_leader_that_is_cut_off_answers_a_retriable_error(chronik_clus
     assert written.error_code == 0
 
     for offset in (written.base_offset, 0):
-        answer = replicas.at(old).fetch(topic, offset, max_wait_ms=250)
-        assert answer.error_code in RETRIABLE
-        assert (answer.high_watermark, answer.last_stable_offset, answer.log_start_offset) == (-1, -1, -1)
-        assert answer.values == []
+        response = replicas.at(old).fetch(topic, offset, max_wait_ms=250)
+        assert response.error_code in RETRIABLE
+        assert (response.high_watermark, response.last_stable_offset, response.log_start_offset) == (-1, -1, -1)
+        assert response.values == []
     assert replicas.at(old).list_offsets(topic).error_code in RETRIABLE
     assert replicas.at(new).fetch(topic, written.base_offset).values == [b"after"]
 
@@ -179,8 +183,8 @@ def test_a_follower_cut_off_from_the_leader_never_says_nothing_new(chronik_clust
     chronik_cluster.isolate(follower)
     written = replicas.at(leader).produce(topic, [b"two"])
     assert written.error_code == 0
-    answer = replicas.at(follower).fetch(topic, written.base_offset, max_wait_ms=250)
-    assert answer.error_code in RETRIABLE
+    response = replicas.at(follower).fetch(topic, written.base_offset, max_wait_ms=250)
+    assert response.error_code in RETRIABLE
     chronik_cluster.recover()
     chronik_cluster.wait_for(lambda: replicas.at(follower).fetch(topic, 1).values == [b"two"])
 
@@ -198,9 +202,9 @@ def test_a_parked_fetch_at_a_follower_is_woken_by_the_write(chronik_cluster, top
 def test_an_empty_answer_at_the_end_comes_with_the_true_end(chronik_cluster, topic, replicas: Replicas):
     assert replicas.at(replicas.leader).produce(topic, [b"a", b"b"]).error_code == 0
     for node in replicas.nodes:
-        answer = replicas.at(node).fetch(topic, 2, max_wait_ms=0)
-        assert (answer.error_code, answer.values, answer.high_watermark) == (0, [], 2)
-        assert not answer.data_was_null
+        response = replicas.at(node).fetch(topic, 2, max_wait_ms=0)
+        assert (response.error_code, response.values, response.high_watermark) == (0, [], 2)
+        assert not response.data_was_null
         assert replicas.at(node).fetch(topic, 3).error_code == 1
 
 
@@ -272,8 +276,8 @@ def test_control_without_the_gate_a_deposed_leader_lies(chronik_cluster_factory)
         cluster.isolate(old)
         cluster.wait_for(lambda: cluster.leader("control") != old)
         assert replicas.at(cluster.leader("control")).produce("control", [b"after"]).error_code == 0
-        answer = replicas.at(old).fetch("control", 0)
-        assert (answer.error_code, answer.values) == (0, [])
+        response = replicas.at(old).fetch("control", 0)
+        assert (response.error_code, response.values) == (0, [])
 
 
 @pytest.mark.filterwarnings("ignore::chronik.ChronikWarning")

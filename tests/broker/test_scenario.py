@@ -113,10 +113,10 @@ def test_a_raw_fetch_at_each_follower_returns_records_and_watermarks(chronik_clu
     leader = chronik_cluster.leader(topic)
     for follower in chronik_cluster.followers(topic):
         rises = Rises(chronik_cluster.nodes)
-        answer = fetch_at(follower, topic, 0)
-        assert (answer.error_code, answer.preferred_read_replica) == (0, -1)
-        assert (answer.high_watermark, answer.last_stable_offset, answer.log_start_offset) == (5, 5, 0)
-        assert answer.values == VALUES
+        response = fetch_at(follower, topic, 0)
+        assert (response.error_code, response.preferred_read_replica) == (0, -1)
+        assert (response.high_watermark, response.last_stable_offset, response.log_start_offset) == (5, 5, 0)
+        assert response.values == VALUES
         assert_follower_served(rises, leader, follower)
 
 

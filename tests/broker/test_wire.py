@@ -50,10 +50,10 @@ def test_a_produce_without_acks_to_a_follower_closes_the_connection(chronik_clus
 
 def test_api_versions_in_an_unknown_version_answers_in_version_0(chronik_cluster: chronik.Cluster):
     with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:
-        answer = connection.finish("ApiVersions", 0, connection.send(API_VERSIONS, 99, b"anything"))
-        assert answer["error_code"] == 35
+        response = connection.finish("ApiVersions", 0, connection.send(API_VERSIONS, 99, b"anything"))
+        assert response["error_code"] == 35
         # The connection is still good.
-        (offered,) = answer["api_keys"]
+        (offered,) = response["api_keys"]
         assert offered in connection.ask("ApiVersions", 0)["api_keys"]
 
 
@@ -132,8 +132,8 @@ def test_a_short_limit_starves_no_partition(chronik_cluster, chronik_topic):
             assert connection.produce(chronik_topic, [b"x" * 100], partition=partition).error_code == 0
     wanted = [FetchPartition(chronik_topic, partition, 0) for partition in range(3)]
     with Connection(node.bootstrap_servers) as connection:
-        answers = connection.fetch_many(wanted)
-    assert {answer.partition for answer in answers if answer.values} == {0, 1, 2}
+        responses = connection.fetch_many(wanted)
+    assert {response.partition for response in responses if response.values} == {0, 1, 2}
 
 
 def test_unknown_topics_and_partitions_are_named_as_such(chronik_cluster, topic, replicas: Replicas):
@@ -161,8 +161,8 @@ def test_a_deleted_topic_is_gone_at_every_node_and_its_successor_is_empty(chroni
         assert replicas.at(node).metadata([topic]).topics[0].error_code == 3
     chronik_cluster.create_topic(topic)
     for node in replicas.nodes:
-        answer = replicas.at(node).fetch(topic, max_wait_ms=0)
-        assert (answer.error_code, answer.high_watermark, answer.values) == (0, 0, [])
+        response = replicas.at(node).fetch(topic, max_wait_ms=0)
+        assert (response.error_code, response.high_watermark, response.values) == (0, 0, [])
 
 
 def test_a_created_topic_is_known_to_every_node_with_its_leader(chronik_cluster: chronik.Cluster):
@@ -186,9 +186,9 @@ def test_find_coordinator_tells_the_truth(chronik_cluster: chronik.Cluster):
     found = set()
     for node in chronik_cluster.nodes:
         with Connection(node.bootstrap_servers) as connection:
-            answer = connection.ask("FindCoordinator", 0, key="group")
-            assert answer["error_code"] == 0
-            found.add((answer["node_id"], answer["host"], answer["port"]))
+            response = connection.ask("FindCoordinator", 0, key="group")
+            assert response["error_code"] == 0
+            found.add((response["node_id"], response["host"], response["port"]))
     ((coordinator, host, port),) = found
     assert f"{host}:{port}" == chronik_cluster.node(coordinator).bootstrap_servers
 
@@ -198,9 +198,9 @@ def test_every_offered_version_of_a_request_is_answered(chronik_cluster: chronik
     with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:
         low, high = connection.api_versions()[3]
         for version in range(low, high + 1):
-            answer = connection.ask("Metadata", version, topics=[{"name": topic}])
-            assert [found["name"] for found in answer["topics"]] == [topic]
-            assert {broker["node_id"] for broker in answer["brokers"]} == {node.id for node in chronik_cluster.nodes}
+            response = connection.ask("Metadata", version, topics=[{"name": topic}])
+            assert [found["name"] for found in response["topics"]] == [topic]
+            assert {broker["node_id"] for broker in response["brokers"]} == {node.id for node in chronik_cluster.nodes}
 
 
 def test_an_answer_can_be_read_by_hand(chronik_cluster: chronik.Cluster):

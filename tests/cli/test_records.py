@@ -57,13 +57,13 @@ def test_a_batch_whose_answer_was_lost_with_its_leader_is_written_once(chronik_c
     ask, leaders = Brokers.ask_while, []
 
     def losing(self, work, node, api, **fields):
-        answer = ask(self, work, node, api, **fields)
+        response = ask(self, work, node, api, **fields)
         if api == "Produce":
             leaders.append(node)
             if len(leaders) == 2:
                 chronik_cluster.node(node).kill()
                 raise AddressError("lost")
-        return answer
+        return response
 
     monkeypatch.setattr(Brokers, "ask_while", losing)
     monkeypatch.setattr(limits, "PENDING_BYTES_MAX", 500)

@@ -96,10 +96,10 @@ def test_no_control_character_of_a_record_reaches_a_terminal(chronik_cluster, ho
 
 def test_deleting_asks_first(chronik_cluster):
     chronik_cluster.create_topic("t")
-    for answer, said, left in (("\n", "nothing was deleted", 1), ("y\n", "deleted topic t", 0)):
+    for typed, said, left in (("\n", "nothing was deleted", 1), ("y\n", "deleted topic t", 0)):
         with terminal(CHRONIK + words_of(chronik_cluster, "topics delete t")) as screen:
             screen.until("[y/N]")
-            screen.type(answer)
+            screen.type(typed)
             screen.until(said)
         assert len(data(chronik_cluster, "topics")) == left
 

@@ -36,8 +36,8 @@ def run_the_scenario(processes: Processes) -> None:
         producer.close()
     leader = processes.leader(TOPIC)
     for id in processes.addresses:
-        answer = fetch_at(processes.addresses[id], TOPIC)
-        assert (answer.error_code, answer.values, answer.high_watermark) == (0, VALUES, 3)
+        response = fetch_at(processes.addresses[id], TOPIC)
+        assert (response.error_code, response.values, response.high_watermark) == (0, VALUES, 3)
         if id != leader:
             served = [line for line in processes.log(id).splitlines() if "chronik_server::fetch_handler" in line]
             assert any("Follower" in line for line in served)
@@ -194,10 +194,10 @@ def assert_every_process_holds(processes: Processes, expected: list[bytes]) -> N
         with Connection(address, timeout=20) as connection:
             values: list[bytes | None] = []
             while len(values) < len(expected):
-                answer = connection.fetch(TOPIC, len(values), max_wait_ms=2000)
-                assert answer.error_code == 0
-                assert answer.records
-                values += answer.values
+                response = connection.fetch(TOPIC, len(values), max_wait_ms=2000)
+                assert response.error_code == 0
+                assert response.records
+                values += response.values
         assert values == expected
 
 

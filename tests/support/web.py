@@ -31,8 +31,8 @@ class Web:
         login = {"Authorization": self.authorization} if self.authorization else {}
         try:
             connection.request(method, path, body, login | (headers or {}))
-            answer = connection.getresponse()
-            return answer.status, answer.headers, answer.read().decode()
+            response = connection.getresponse()
+            return response.status, response.headers, response.read().decode()
         finally:
             connection.close()
 

@@ -32,7 +32,7 @@ from tests.tools.chaos.servers import NODES, Servers
 
 Place = tuple[str, int]
 """A topic and the number of a partition."""
-Answer = TypeVar("Answer", FetchResult, ListOffsetsResult, ProduceResult)
+ResponseT = TypeVar("Answer", FetchResult, ListOffsetsResult, ProduceResult)
 
 KEPT = ROOT / "tests" / "data"
 SETS = sorted(KEPT.glob("*/*.tar.xz"))
@@ -204,7 +204,7 @@ def _text(data: bytes | None) -> str | None:
 
 def _end(address: str, topic: str, partition: int) -> int:
     with Connection(address) as connection:
-        return answered(lambda: connection.list_offsets(topic, partition=partition)).offset
+        return retry_until_ok(lambda: connection.list_offsets(topic, partition=partition)).offset
 
 
 def _group(address: str, places: Sequence[Place]) -> dict[str, Any]:
@@ -219,16 +219,16 @@ def _consumer(address: str, settings: dict[str, Any] | None = None) -> Consumer:
     return Consumer({"bootstrap.servers": address, "group.id": GROUP, "enable.auto.commit": False} | (settings or {}))
 
 
-def answered(ask: Callable[[], Answer]) -> Answer:
+def retry_until_ok(ask: Callable[[], ResponseT]) -> ResponseT:
     """The first answer without an error: soon after a start a leader may just be elected."""
-    answers: list[Answer] = []
+    responses: list[ResponseT] = []
 
-    def is_answered() -> bool:
-        answers.append(ask())
-        return answers[-1].error_code == 0
+    def has_succeeded() -> bool:
+        responses.append(ask())
+        return responses[-1].error_code == 0
 
-    wait_for(is_answered, SECONDS, "an answer without an error")
-    return answers[-1]
+    wait_for(has_succeeded, SECONDS, "an answer without an error")
+    return responses[-1]
 
 
 @contextmanager
@@ -255,7 +255,7 @@ def produce_at_leader(address: str, topic: str, partition: int, batch: bytes) ->
         with leader(address, topic, partition) as connection:
             return connection.produce(topic, batch=batch, partition=partition)
 
-    return answered(produce).base_offset
+    return retry_until_ok(produce).base_offset
 
 
 def compressions(address: str, topic: str) -> set[str]:
@@ -265,7 +265,7 @@ def compressions(address: str, topic: str) -> set[str]:
         with leader(address, topic, 0) as connection:
             return connection.fetch(topic)
 
-    data, found = answered(fetch).data, set()
+    data, found = retry_until_ok(fetch).data, set()
     while data:
         length = 12 + int.from_bytes(data[8:12], "big")
         found.add(COMPRESSIONS[data[22] & 7])

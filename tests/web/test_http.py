@@ -174,9 +174,9 @@ def test_bad_requests_are_told_why_beside_a_client_that_says_nothing(web, sent, 
     address = ("127.0.0.1", urlsplit(web.url).port)
     with socket.create_connection(address), socket.create_connection(address, timeout=30) as client:
         client.sendall(sent)
-        answer = b"".join(iter(lambda: client.recv(65536), b""))
-    assert answer.startswith(b"HTTP/1.1 %d" % status)
-    assert b'{"error":' in answer
+        response = b"".join(iter(lambda: client.recv(65536), b""))
+    assert response.startswith(b"HTTP/1.1 %d" % status)
+    assert b'{"error":' in response
 
 
 def test_a_port_in_use_is_named_and_is_free_after_the_stop(cluster):

@@ -31,10 +31,10 @@ def commit(cluster, group, topic, offsets):
 
         def is_committed():
             connection.ask("FindCoordinator", 1, key=group)
-            answer = connection.ask(
+            response = connection.ask(
                 "OffsetCommit", 8, group_id=group, topics=[{"name": topic, "partitions": partitions}]
             )
-            return answer["topics"][0]["partitions"][0]["error_code"] == 0
+            return response["topics"][0]["partitions"][0]["error_code"] == 0
 
         wait_for(is_committed, 30)
 

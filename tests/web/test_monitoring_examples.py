@@ -70,12 +70,12 @@ def test_a_running_cluster_has_every_metric_and_label(chronik_cluster_factory, t
         def commits() -> bool:
             connection.ask("FindCoordinator", 1, key="billing")
             offsets = [{"name": "orders", "partitions": [{"partition_index": 0, "committed_offset": 0}]}]
-            answer = connection.ask("OffsetCommit", 5, group_id="billing", topics=offsets)
-            return answer["topics"][0]["partitions"][0]["error_code"] == 0
+            response = connection.ask("OffsetCommit", 5, group_id="billing", topics=offsets)
+            return response["topics"][0]["partitions"][0]["error_code"] == 0
 
         cluster.wait_for(commits, 30)
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{cluster.http_url}/metrics") as answer:
-        families = text_string_to_metric_families(answer.read().decode())
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{cluster.http_url}/metrics") as response:
+        families = text_string_to_metric_families(response.read().decode())
     # Prometheus itself adds `up`, `job` and `instance`.
     exposed = {"up": {}} | {sample.name: sample.labels for family in families for sample in family.samples}
     queries = [(target["expr"], target.get("legendFormat", "")) for target in TARGETS]

@@ -10,7 +10,7 @@ from argparse import Namespace
 from collections import Counter
 
 from .._kafka.client.brokers import Brokers
-from .._kafka.protocol.messages import Answer
+from .._kafka.protocol.messages import FieldDict
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
 from . import limits
 from .failures import USAGE_ERRORS, explain
@@ -48,7 +48,7 @@ def describe(brokers: Brokers, options: Namespace) -> None:
         time.sleep(limits.WATCH_SECONDS)
 
 
-def _look(brokers: Brokers, options: Namespace) -> tuple[Answer, list[str]]:
+def _look(brokers: Brokers, options: Namespace) -> tuple[FieldDict, list[str]]:
     if options.url is not None:
         state = work_by_http(options.url, brokers.settings)
         return state, _work_lines(state["work"], state["total"]) if state["work"] else ["no background tasks"]
@@ -56,7 +56,7 @@ def _look(brokers: Brokers, options: Namespace) -> tuple[Answer, list[str]]:
     return state, _lines(state)
 
 
-def _state(brokers: Brokers) -> Answer:
+def _state(brokers: Brokers) -> FieldDict:
     metadata, notes = brokers.metadata([]), set()
     try:
         metadata = brokers.metadata()
@@ -116,7 +116,7 @@ def _quorum(brokers: Brokers) -> tuple[int, list[int]]:
     return brokers.controller, []
 
 
-def _lines(state: Answer) -> list[str]:
+def _lines(state: FieldDict) -> list[str]:
     troubled = state["partitions_in_trouble"]
     controller = "no controller" if state["controller"] is None else f"controller {state['controller']}"
     voters = f", voters {','.join(map(str, state['voters']))}" if state["voters"] else ""
@@ -138,7 +138,7 @@ def _lines(state: Answer) -> list[str]:
     return lines
 
 
-def _health(state: Answer) -> str:
+def _health(state: FieldDict) -> str:
     if state["topics"] is None:
         return "topics and partitions: unknown"
     troubles = Counter(row["state"] for row in state["partitions_in_trouble"])
@@ -146,7 +146,7 @@ def _health(state: Answer) -> str:
     return f"{counted(state['topics'], 'topic')}, {counted(state['partitions'], 'partition')}: {health}"
 
 
-def _work_lines(work: list[Answer], total: int) -> list[str]:
+def _work_lines(work: list[FieldDict], total: int) -> list[str]:
     rows = [
         {
             "node": one["node"],
@@ -160,7 +160,7 @@ def _work_lines(work: list[Answer], total: int) -> list[str]:
     return _first_rows(rows, total, "node", "task", "partition", "progress", "of")
 
 
-def _first_rows(rows: list[Answer], total: int, *names: str) -> list[str]:
+def _first_rows(rows: list[FieldDict], total: int, *names: str) -> list[str]:
     shown = rows[: limits.SHOWN_ROWS_MAX] if sys.stdout.isatty() else rows
     lines = table(shown, *names)
     if len(shown) < total:

@@ -6,7 +6,7 @@ from argparse import Namespace
 
 from .._kafka.client.brokers import Brokers
 from .._kafka.exceptions import check
-from .._kafka.protocol.messages import Answer
+from .._kafka.protocol.messages import FieldDict
 from ..errors import NotFoundError
 from .failures import UsageError
 from .terminal import note, report, table
@@ -49,14 +49,14 @@ class _Resource:
         if kind == "topic":
             brokers.partitions(name)
 
-    def ask(self, doing: str, api: str, results: str, **fields: object) -> Answer:
-        def attempt() -> Answer:
+    def ask(self, doing: str, api: str, results: str, **fields: object) -> FieldDict:
+        def attempt() -> FieldDict:
             resources = [self._fields | fields]
             if self._node is None:
-                answer = self._brokers.ask_any(api, resources=resources)
+                response = self._brokers.ask_any(api, resources=resources)
             else:
-                answer = self._brokers.ask(self._node, api, resources=resources)
-            result: Answer = answer[results][0]
+                response = self._brokers.ask(self._node, api, resources=resources)
+            result: FieldDict = response[results][0]
             check(result["error_code"], f"{doing} the settings of {self.title}", result["error_message"])
             return result
 
@@ -84,7 +84,7 @@ def list_all(brokers: Brokers, options: Namespace) -> None:
         note(f"{resource.title} has {len(rows) - len(shown)} more settings at their defaults; use --all to show them")
 
 
-def _for_people(row: Answer) -> Answer:
+def _for_people(row: FieldDict) -> FieldDict:
     source = _SHORT_SOURCES.get(row["source"], "unknown")
     return row | {"value": "(hidden)" if row["sensitive"] else row["value"], "source": source}
 
@@ -100,7 +100,7 @@ def unset(brokers: Brokers, options: Namespace) -> None:
     _alter(brokers, options, "unset", [{"name": name, "config_operation": _DELETE} for name in options.names])
 
 
-def _alter(brokers: Brokers, options: Namespace, done: str, changes: list[Answer]) -> None:
+def _alter(brokers: Brokers, options: Namespace, done: str, changes: list[FieldDict]) -> None:
     resource = _Resource(brokers, options, is_required=True)
     resource.ask("changing", "IncrementalAlterConfigs", "responses", configs=changes)
     # A value may be a password.

@@ -7,7 +7,7 @@ from argparse import Namespace
 from .._kafka.client.brokers import Brokers, require_partitions
 from .._kafka.client.coordinator import GroupState, commit, delete_group, group_names, read_group
 from .._kafka.client.offsets import Offsets, known_offsets, resolve
-from .._kafka.protocol.messages import LATEST, Answer
+from .._kafka.protocol.messages import LATEST, FieldDict
 from ..errors import ChronikError, KafkaError, NotFoundError
 from .failures import explain
 from .terminal import Progress, confirm, counted, note, report, table
@@ -116,7 +116,7 @@ def _lags(state: GroupState, ends: Offsets) -> Offsets:
     return {key: max(0, ends[key] - offset) for key, offset in state.offsets.items() if key in ends} | state.lags
 
 
-def _summary(state: GroupState, ends: Offsets) -> Answer:
+def _summary(state: GroupState, ends: Offsets) -> FieldDict:
     group, lags = state.group, _lags(state, ends)
     # A partial sum would understate the lag.
     lag = sum(lags.values()) if lags and len(lags) == len(state.offsets) else None

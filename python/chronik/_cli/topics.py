@@ -8,12 +8,12 @@ from argparse import Namespace
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.offsets import known_offsets
 from .._kafka.exceptions import check, name_of
-from .._kafka.protocol.messages import EARLIEST, LATEST, Answer
+from .._kafka.protocol.messages import EARLIEST, LATEST, FieldDict
 from ..errors import ChronikError, KafkaError, NotFoundError
 from .terminal import confirm, counted, report, table
 
 
-def partition_row(partition: Answer) -> Answer:
+def partition_row(partition: FieldDict) -> FieldDict:
     """A partition of a Metadata response, as the commands show it."""
     leader, replicas, in_sync = partition["leader_id"], partition["replica_nodes"], partition["isr_nodes"]
     return {

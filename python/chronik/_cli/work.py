@@ -13,7 +13,7 @@ from .._kafka.client.offsets import TopicPartition
 from .._kafka.connection.settings import Settings
 from .._kafka.exceptions import check
 from .._kafka.limits import OPTIONAL_SECONDS
-from .._kafka.protocol.messages import Answer
+from .._kafka.protocol.messages import FieldDict
 from .._kafka.protocol.security import BY_TOKEN
 from ..errors import ChronikError
 from . import limits
@@ -28,27 +28,27 @@ class Storage(NamedTuple):
     """The sizes of a node's replicas, and the background tasks that it reports."""
 
     sizes: dict[TopicPartition, int]
-    work: list[Answer]
+    work: list[FieldDict]
 
 
 def read_storage(brokers: Brokers, node: int) -> Storage:
     """Sends DescribeLogDirs to one node."""
     with brokers.at(brokers.address(node)) as connection:
         tagged = {"include_progress": True} if connection.version("DescribeLogDirs") >= _PROGRESS_FROM else {}
-        answer = connection.request("DescribeLogDirs", topics=None, **tagged)
-    check(answer.get("error_code", 0), "reading sizes and progress")
+        response = connection.request("DescribeLogDirs", topics=None, **tagged)
+    check(response.get("error_code", 0), "reading sizes and progress")
     sizes = {
         (topic["name"], partition["partition_index"]): partition["partition_size"]
-        for directory in answer["results"]
+        for directory in response["results"]
         for topic in directory["topics"]
         for partition in topic["partitions"]
         if not partition["is_future_key"]
     }
-    told = answer.get("progress") or ()
+    told = response.get("progress") or ()
     return Storage(sizes, [one if one["topic"] else one | {"topic": None, "partition": None} for one in told])
 
 
-def all_work(brokers: Brokers, storages: dict[int, Storage], troubled: list[Answer]) -> list[Answer]:
+def all_work(brokers: Brokers, storages: dict[int, Storage], troubled: list[FieldDict]) -> list[FieldDict]:
     """Returns the reported tasks, and for other out-of-sync replicas their size relative to the leader's."""
     work = [one for storage in storages.values() for one in storage.work]
     told = {(one["topic"], one["partition"]) for one in work}
@@ -82,7 +82,7 @@ def _adding_replicas(brokers: Brokers) -> dict[TopicPartition, list[int]]:
     }
 
 
-def work_by_http(url: str, settings: Settings) -> Answer:
+def work_by_http(url: str, settings: Settings) -> FieldDict:
     """Queries a node's HTTP listener, which responds even while the node is still opening its logs."""
     import http.client
 
@@ -104,10 +104,10 @@ def work_by_http(url: str, settings: Settings) -> Answer:
         with contextlib.closing(connection):
             connection.request("GET", f"{parts.path.rstrip('/')}/api/progress", headers=_authorization(settings))
             with connection.getresponse() as response:
-                status, answer = response.status, json.loads(response.read(limits.HTTP_BODY_BYTES_MAX))
+                status, body = response.status, json.loads(response.read(limits.HTTP_BODY_BYTES_MAX))
         if status != http.HTTPStatus.OK:
-            raise ChronikError(f"{url} returned HTTP {status}: {answer['error']}")
-        return {"total": answer["total"], "work": [{name: one[name] for name in _FIELDS} for one in answer["work"]]}
+            raise ChronikError(f"{url} returned HTTP {status}: {body['error']}")
+        return {"total": body["total"], "work": [{name: one[name] for name in _FIELDS} for one in body["work"]]}
     except OSError as error:
         raise ChronikError(f"cannot reach {url}: {error}; check that the node was started with --http") from None
     except (http.client.HTTPException, ValueError, LookupError, TypeError):

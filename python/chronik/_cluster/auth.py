@@ -205,10 +205,10 @@ def _kafka_python(login: ClientIdentity) -> dict[str, Any]:
 
 def _aiokafka(login: ClientIdentity) -> dict[str, Any]:
     def provider(token: Callable[[], str]) -> object:
-        async def answer(_: object) -> str:
+        async def get_token(_: object) -> str:
             return token()
 
-        return _token_provider(("aiokafka.abc",), answer)
+        return _token_provider(("aiokafka.abc",), get_token)
 
     return _python(login, provider)
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from .._kafka.client.producer import Header, NewRecord
 from .._kafka.protocol.batch import Record
-from .._kafka.protocol.messages import Answer
+from .._kafka.protocol.messages import FieldDict
 from .times import timestamp
 
 # By these a line is known to come from `consume --json`.
@@ -16,7 +16,7 @@ SIGNATURE = {"topic", "partition", "offset", "timestamp", "headers", "served_by"
 _FIELDS = SIGNATURE | {"key", "key_base64", "value", "value_base64"}
 
 
-def to_json(topic: str, partition: int, node: int, record: Record) -> Answer:
+def to_json(topic: str, partition: int, node: int, record: Record) -> FieldDict:
     """The fields of a record that ``node`` has served."""
     return {
         "topic": topic,
@@ -30,7 +30,7 @@ def to_json(topic: str, partition: int, node: int, record: Record) -> Answer:
     }
 
 
-def _field(name: str, data: bytes | None) -> Answer:
+def _field(name: str, data: bytes | None) -> FieldDict:
     if data is None:
         return {name: None}
     try:
@@ -66,7 +66,7 @@ def _headers(given: Any) -> list[Header]:
     return [(header["name"].encode().decode(), _bytes(header, "value")) for header in given]
 
 
-def _bytes(fields: Answer, name: str) -> bytes | None:
+def _bytes(fields: FieldDict, name: str) -> bytes | None:
     if f"{name}_base64" not in fields:
         return as_bytes(fields.get(name))
     try:

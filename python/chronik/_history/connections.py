@@ -47,17 +47,17 @@ class RecordedConnection:
             "send", topic, partition, {"values": [as_text(value) for value in values], "acks": acks}
         )
         try:
-            answer = self._connection.produce(topic, values, partition=partition, acks=acks, timeout_ms=timeout_ms)
+            response = self._connection.produce(topic, values, partition=partition, acks=acks, timeout_ms=timeout_ms)
         except ChronikError:
             operation.info()
             raise
-        if answer.error_code == 0:
-            operation.ok({"offset": answer.base_offset})
-        elif answer.error_code in SENT_AND_UNKNOWN:
-            operation.info(answer.error_code)
+        if response.error_code == 0:
+            operation.ok({"offset": response.base_offset})
+        elif response.error_code in SENT_AND_UNKNOWN:
+            operation.info(response.error_code)
         else:
-            operation.fail(answer.error_code)
-        return answer
+            operation.fail(response.error_code)
+        return response
 
     def fetch(
         self,
@@ -72,16 +72,16 @@ class RecordedConnection:
         """Fetches one partition. A read without an answer says nothing, so it is not noted."""
         asked = {"offset": offset, "isolation": ISOLATIONS[isolation], "max_wait_ms": milliseconds(max_wait_ms)}
         operation = self._begin("fetch", topic, partition, asked)
-        answer = self._connection.fetch(
+        response = self._connection.fetch(
             topic, offset, partition=partition, max_wait_ms=max_wait_ms, isolation=isolation, max_bytes=max_bytes
         )
         operation.answered()
-        result = _fetched(answer, offset)
-        if answer.error_code == 0:
+        result = _fetched(response, offset)
+        if response.error_code == 0:
             operation.ok(result)
         else:
-            operation.fail(answer.error_code, result)
-        return answer
+            operation.fail(response.error_code, result)
+        return response
 
     def list_offsets(
         self, topic: str, timestamp: int = LATEST, *, partition: int = 0, isolation: int = 0
@@ -89,12 +89,12 @@ class RecordedConnection:
         """Asks for an offset by time; -1 is the end, -2 the start."""
         asked = {"timestamp": timestamp, "isolation": ISOLATIONS[isolation]}
         operation = self._begin("list", topic, partition, asked)
-        answer = self._connection.list_offsets(topic, timestamp, partition=partition, isolation=isolation)
-        if answer.error_code == 0:
-            operation.ok({"offset": answer.offset})
+        response = self._connection.list_offsets(topic, timestamp, partition=partition, isolation=isolation)
+        if response.error_code == 0:
+            operation.ok({"offset": response.offset})
         else:
-            operation.fail(answer.error_code)
-        return answer
+            operation.fail(response.error_code)
+        return response
 
     def assign(self, topic: str, position: int, *, partition: int = 0) -> None:
         """Notes that this client reads on from here: its fetches that follow must join without a gap."""
@@ -104,23 +104,23 @@ class RecordedConnection:
         return self._history.begin(op, client=self._client, key=f"{topic}/{partition}", node=self._node, args=args)
 
 
-def position_after(answer: FetchResult, offset: int) -> int:
+def position_after(response: FetchResult, offset: int) -> int:
     """Where a reader goes on that asked for this offset."""
-    return max([offset, *(record.offset + 1 for record in answer.records)])
+    return max([offset, *(record.offset + 1 for record in response.records)])
 
 
-def _fetched(answer: FetchResult, offset: int) -> dict[str, Any]:
+def _fetched(response: FetchResult, offset: int) -> dict[str, Any]:
     # A batch is fetched whole: what lies before the offset asked for is not what the reader wanted.
-    records = [(record.offset, as_text(record.value)) for record in answer.records if record.offset >= offset]
+    records = [(record.offset, as_text(record.value)) for record in response.records if record.offset >= offset]
     result: dict[str, Any] = {
-        "hw": answer.high_watermark,
-        "lso": answer.last_stable_offset,
-        "log_start": answer.log_start_offset,
+        "hw": response.high_watermark,
+        "lso": response.last_stable_offset,
+        "log_start": response.log_start_offset,
         "records": records,
         "next": records[-1][0] + 1 if records else offset,
     }
-    if answer.preferred_read_replica >= 0:
-        result["preferred"] = answer.preferred_read_replica
+    if response.preferred_read_replica >= 0:
+        result["preferred"] = response.preferred_read_replica
     return result
 
 

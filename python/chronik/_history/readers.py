@@ -49,7 +49,7 @@ class Reader(Client):
         self._probe(partition, self.shared.end(partition), self.random.choice(TAIL_WAITS_MS))
 
     def _probe(self, partition: int, offset: int, wait_ms: int) -> None:
-        answer = self._recorded("-probe").fetch(
+        response = self._recorded("-probe").fetch(
             self.shared.topic,
             offset,
             partition=partition,
@@ -57,16 +57,16 @@ class Reader(Client):
             isolation=self.random.randint(0, 1),
             max_bytes=PROBE_BYTES,
         )
-        self._after_fetch(partition, answer)
+        self._after_fetch(partition, response)
 
     def _list(self, partition: int) -> None:
         timestamp = EARLIEST if self.random.random() < 0.1 else LATEST
-        answer = self._recorded("-probe").list_offsets(
+        response = self._recorded("-probe").list_offsets(
             self.shared.topic, timestamp, partition=partition, isolation=self.random.randint(0, 1)
         )
-        if answer.error_code == 0:
-            self.shared.prove_end(partition, answer.offset)
-        self._after(answer.error_code)
+        if response.error_code == 0:
+            self.shared.prove_end(partition, response.offset)
+        self._after(response.error_code)
 
     def _go_on(self, partition: int) -> None:
         """Reads on from where it was, as a consumer does."""
@@ -76,18 +76,18 @@ class Reader(Client):
             position = max(0, self.shared.end(partition) - self.random.randint(0, BEHIND_MAX))
             connection.assign(self.shared.topic, position, partition=partition)
             self._positions[partition] = position
-        answer = connection.fetch(self.shared.topic, position, partition=partition, max_bytes=SCAN_BYTES)
-        self._positions[partition] = position_after(answer, position)
-        self._after_fetch(partition, answer)
+        response = connection.fetch(self.shared.topic, position, partition=partition, max_bytes=SCAN_BYTES)
+        self._positions[partition] = position_after(response, position)
+        self._after_fetch(partition, response)
 
     def _recorded(self, suffix: str) -> RecordedConnection:
         connection = self.connection(self._target)
         return RecordedConnection(connection, self.shared.history, self.client + suffix, self._target.node)
 
-    def _after_fetch(self, partition: int, answer: FetchResult) -> None:
-        if answer.error_code == 0:
-            self.shared.prove_end(partition, answer.high_watermark)
-        self._after(answer.error_code)
+    def _after_fetch(self, partition: int, response: FetchResult) -> None:
+        if response.error_code == 0:
+            self.shared.prove_end(partition, response.high_watermark)
+        self._after(response.error_code)
 
     def _after(self, error_code: int) -> None:
         self.shared.count(f"{'refusals' if error_code else 'reads'} at {self._target.node}")
@@ -126,10 +126,10 @@ def _read_to_the_end(shared: Shared, target: Target, partition: int) -> None:
 
 def _read_on(shared: Shared, connection: RecordedConnection, partition: int, position: int) -> int:
     """The position after one more fetch."""
-    answer = connection.fetch(
+    response = connection.fetch(
         shared.topic, position, partition=partition, max_wait_ms=FINAL_WAIT_MS, max_bytes=FINAL_BYTES
     )
-    if answer.error_code:
+    if response.error_code:
         clock.sleep(PAUSE_SECONDS)
         return position
-    return position_after(answer, position)
+    return position_after(response, position)

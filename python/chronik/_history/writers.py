@@ -85,14 +85,14 @@ class PlainWriter(Writer):
         target = self.leader(partition)
         connection = RecordedConnection(self.connection(target), self.shared.history, self.client, target.node)
         try:
-            answer = connection.produce(
+            response = connection.produce(
                 self.shared.topic, values, partition=partition, acks=acks, timeout_ms=REQUEST_TIMEOUT_MS
             )
         except (AddressError, ClusterTimeoutError):
             self.look_again(partition)
             raise
-        if answer.error_code == 0:
-            self.acknowledged(partition, answer.base_offset + len(values) if acks == ACKS_ALL else 0)
+        if response.error_code == 0:
+            self.acknowledged(partition, response.base_offset + len(values) if acks == ACKS_ALL else 0)
         else:
             self.refused(partition)
 
@@ -188,14 +188,14 @@ class IdempotentWriter(Writer):
         ]
         is_first = True
         for batch, correlation in zip(batches, sent, strict=True):
-            answer = connection.finish_produce(correlation)
-            if answer.error_code == 0:
-                batch.settle({"offset": answer.base_offset})
-                self.acknowledged(partition, answer.base_offset + len(batch.values))
+            response = connection.finish_produce(correlation)
+            if response.error_code == 0:
+                batch.settle({"offset": response.base_offset})
+                self.acknowledged(partition, response.base_offset + len(batch.values))
                 continue
             # Behind a batch that was refused the next one is out of order; the first one never is.
-            if answer.error_code not in NOT_NOW and (is_first or answer.error_code != OUT_OF_ORDER_SEQUENCE):
-                raise IdempotenceBrokenError(self.client, batch.sequence, answer.error_code)
+            if response.error_code not in NOT_NOW and (is_first or response.error_code != OUT_OF_ORDER_SEQUENCE):
+                raise IdempotenceBrokenError(self.client, batch.sequence, response.error_code)
             is_first = False
         if not is_first:
             self.refused(partition)

@@ -1,7 +1,7 @@
 """The timeouts and buffer sizes of the client."""
 
 # How long one broker may be silent before another is asked.
-ANSWER_SECONDS = 10.0
+RESPONSE_TIMEOUT_SECONDS = 10.0
 # The timeout for information that the caller can do without.
 OPTIONAL_SECONDS = 2.0
 # How long a new topic may take to appear in the metadata.

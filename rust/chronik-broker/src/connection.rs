@@ -153,7 +153,7 @@ pub enum CloseReason {
     #[error("authentication failed")]
     LoginRefused {
         /// What it is told before the connection ends; without its length prefix.
-        answer: Vec<Bytes>,
+        response: Vec<Bytes>,
     },
     /// A request that only a client may send that has logged in, and whose login still counts.
     #[error("{0} request without a valid SASL session; authenticate first")]
@@ -171,7 +171,7 @@ pub enum CloseReason {
     Unreachable,
     /// The request can be answered with no error code of its own.
     #[error("{0}")]
-    Unanswerable(&'static str),
+    CannotRespond(&'static str),
 }
 
 /// How a request may be ordered against others of its connection.

@@ -139,7 +139,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     let release = broker.node.release_for(connection);
     let header = match RequestHeader::read(&mut reader) {
         Ok(header) => header,
-        Err(error) => return answer_bad_header(&broker.node.counters, release, &error),
+        Err(error) => return respond_to_bad_header(&broker.node.counters, release, &error),
     };
     let is_offered = release.offers(header.api, header.version);
     if !is_offered && header.api == ApiKey::ApiVersions {
@@ -186,10 +186,10 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     if let Some(under_way) = under_way {
         under_way.end(end_us, encoded.as_ref().map(|(_, error)| *error).map_err(CloseReason::to_string));
     }
-    let (answer, _) = encoded?;
-    match answer {
-        Some(answer) if connection.login.is_refused() => Err(CloseReason::LoginRefused { answer }),
-        answer => Ok(answer),
+    let (response, _) = encoded?;
+    match response {
+        Some(response) if connection.login.is_refused() => Err(CloseReason::LoginRefused { response }),
+        response => Ok(response),
     }
 }
 
@@ -256,7 +256,7 @@ pub(crate) fn request_class(frame: &Bytes) -> RequestClass {
 }
 
 /// Only ApiVersions can say "unsupported" in a layout that every client reads; the rest is closed.
-fn answer_bad_header(counters: &BrokerCounters, release: Release, error: &HeaderError) -> Outcome {
+fn respond_to_bad_header(counters: &BrokerCounters, release: Release, error: &HeaderError) -> Outcome {
     match *error {
         HeaderError::UnsupportedVersion { api: ApiKey::ApiVersions, correlation_id, .. } => {
             unsupported_api_versions(release, correlation_id)

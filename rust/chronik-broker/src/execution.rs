@@ -16,13 +16,13 @@ use crate::authorization::{Authorized, within_rights};
 use crate::connection::CloseReason;
 use crate::counters::{BrokerCounters, count};
 use crate::interception::Interceptor;
-use crate::request::{Answer, Context};
+use crate::request::{Context, HandlerResult};
 use crate::timeline::Story;
 
 /// The pieces of an answer, if there is one, and the first error that it tells of.
 pub(crate) type Encoded = Result<(Option<Vec<Bytes>>, ErrorCode), CloseReason>;
 
-pub(crate) const UNENCODABLE: CloseReason = CloseReason::Unanswerable("the response cannot be encoded");
+pub(crate) const UNENCODABLE: CloseReason = CloseReason::CannotRespond("the response cannot be encoded");
 
 /// Decodes, handles, encodes. The frame's buffer is released before the handler runs, so that a produced batch can
 /// have it to itself. There is a copy of this for every API, so it holds only what depends on the request's type.
@@ -34,7 +34,7 @@ pub(crate) async fn run<Q, F>(
 ) -> Encoded
 where
     Q: Authorized<Response: 'static> + 'static,
-    F: Future<Output = Answer<Q::Response>>,
+    F: Future<Output = HandlerResult<Q::Response>>,
 {
     let request = decode::<Q>(&context, &header, reader)?;
     let observer = Observer::of(&context, &request, &|| request.topics_named(header.version));
@@ -50,7 +50,7 @@ pub(crate) async fn run_intercepted<Q, F>(
 ) -> Encoded
 where
     Q: Authorized<Response: 'static> + 'static,
-    F: Future<Output = Answer<Q::Response>>,
+    F: Future<Output = HandlerResult<Q::Response>>,
 {
     let mut interceptor = Interceptor::new(&context, &reader);
     let request = decode::<Q>(&context, &header, reader)?;

@@ -99,13 +99,13 @@ impl Hosts {
         if shard == self.own_shard {
             return HostReply::Here(Some(task(&mut self.own.borrow_mut())));
         }
-        let (answer, result) = oneshot::channel();
+        let (result_sender, result) = oneshot::channel();
         if let Some(sender) = self.senders.get(shard) {
             sender.send(Box::new(move |host| {
                 // What breaks an invariant ends the request it belongs to, not the shard that runs it.
                 if let Ok(result) = catch_unwind(AssertUnwindSafe(|| task(host))) {
                     // The asker may have gone away; then nobody wants the answer.
-                    let _ = answer.send(result);
+                    let _ = result_sender.send(result);
                 }
             }));
         }

@@ -36,7 +36,7 @@ pub(crate) struct Context {
 pub(crate) type Outcome = Result<Option<Vec<Bytes>>, CloseReason>;
 
 /// A response, no response (`acks=0`), or a connection to close.
-pub(crate) type Answer<T> = Result<Option<T>, CloseReason>;
+pub(crate) type HandlerResult<T> = Result<Option<T>, CloseReason>;
 
 impl Context {
     /// The Kafka release that the node presents to the sender of this request.

@@ -22,9 +22,9 @@ fn cluster() -> TestCluster {
 /// Sends a request in every advertised version that has a layout; the answer has to decode in the same version.
 fn walk<R: Request>(cluster: &mut TestCluster, walked: &mut Vec<i16>, request: impl Fn(i16) -> R) {
     for version in R::KEY.layouts() {
-        let answer = cluster.ask(NODE, false, version, &request(version));
-        let answer = cluster.run(answer);
-        assert!(matches!(answer, Ok(Some(_))), "{} version {version}: {answer:?}", R::KEY);
+        let outcome = cluster.ask(NODE, false, version, &request(version));
+        let outcome = cluster.run(outcome);
+        assert!(matches!(outcome, Ok(Some(_))), "{} version {version}: {outcome:?}", R::KEY);
     }
     walked.push(R::KEY as i16);
 }
@@ -136,9 +136,9 @@ fn api_versions_in_an_unknown_version_is_answered_with_35_in_version_0() {
     let mut cluster = cluster();
     let mut frame = request_frame(4, 77, None, &ApiVersionsRequest::default()).expect("encodes").concat();
     frame[6..8].copy_from_slice(&99_i16.to_be_bytes());
-    let answer = handle(&mut cluster, Bytes::from(frame).slice(4..)).expect("answered").expect("not silent");
+    let chunks = handle(&mut cluster, Bytes::from(frame).slice(4..)).expect("answered").expect("not silent");
     let (correlation, response) =
-        decode_response::<ApiVersionsRequest>(Bytes::from(answer.concat()), 0).expect("version 0 layout");
+        decode_response::<ApiVersionsRequest>(Bytes::from(chunks.concat()), 0).expect("version 0 layout");
     assert_eq!((correlation, response.error_code), (77, ErrorCode::UNSUPPORTED_VERSION));
     assert!(response.api_keys.iter().any(|api| api.api_key == ApiKey::ApiVersions as i16));
 }

@@ -75,12 +75,12 @@ fn remove_all(cluster: &mut TestCluster) {
 }
 
 fn ask<R: Request>(cluster: &mut TestCluster, client: &Connection, version: i16, request: &R) -> R::Response {
-    let answer = cluster.ask_on(client, NODE, version, request);
-    cluster.run(answer).expect("the connection stays open").expect("there is an answer")
+    let pending = cluster.ask_on(client, NODE, version, request);
+    cluster.run(pending).expect("the connection stays open").expect("there is an answer")
 }
 
-fn is_refusal(answer: impl std::fmt::Debug) -> bool {
-    format!("{answer:?}").contains("AUTHORIZATION_FAILED")
+fn is_refusal(response: impl std::fmt::Debug) -> bool {
+    format!("{response:?}").contains("AUTHORIZATION_FAILED")
 }
 
 /// Whether mallory is refused.
@@ -207,11 +207,11 @@ fn a_request_about_several_topics_loses_those_that_are_refused() {
     request.topic_data.extend(produce_request("plans", 0, one("not mine"), -1, 1_000).topic_data);
     let leaders = ["orders", "plans"].map(|topic| cluster.leader(cluster.key(topic, 0)).expect("a leader"));
     for leader in leaders {
-        let answer = cluster.ask_on(&mallory(), leader, 12, &request);
-        let answer = cluster.run(answer).expect("open").expect("an answer");
+        let response = cluster.ask_on(&mallory(), leader, 12, &request);
+        let response = cluster.run(response).expect("open").expect("an answer");
         let of = |name: &str| {
             let topic =
-                answer.responses.iter().find(|topic| topic.name == name).expect("every topic is answered");
+                response.responses.iter().find(|topic| topic.name == name).expect("every topic is answered");
             topic.partition_responses[0].error_code
         };
         assert_eq!(of("plans"), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
@@ -295,8 +295,9 @@ fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
     let denials = |cluster: &mut TestCluster, principal: &str, group: &str| {
         let request = HeartbeatRequest { group_id: group.to_owned(), ..Default::default() };
         [1, 2, 3].map(|node| {
-            let answer = cluster.ask_on(&connection(true).of_principal(principal), NodeId(node), 4, &request);
-            is_refusal(cluster.run(answer).expect("open").expect("an answer"))
+            let pending =
+                cluster.ask_on(&connection(true).of_principal(principal), NodeId(node), 4, &request);
+            is_refusal(cluster.run(pending).expect("open").expect("an answer"))
         })
     };
     assert_eq!(denials(&mut cluster, r"User:OU=a\=b", "g"), [false; 3]);
@@ -322,8 +323,8 @@ fn a_fetch_session_ends_with_the_right_to_read() {
     let mut request = fetch_request("orders", 0, 0);
     (request.session_epoch, request.max_wait_ms) = (0, 0);
     let fetch = |cluster: &mut TestCluster, request: &FetchRequest| {
-        let answer = cluster.ask_on(&client, leader, 12, request);
-        cluster.run(answer).expect("open").expect("an answer")
+        let pending = cluster.ask_on(&client, leader, 12, request);
+        cluster.run(pending).expect("open").expect("an answer")
     };
     let first = fetch(&mut cluster, &request);
     assert_eq!(first.responses[0].partitions[0].error_code, ErrorCode::NONE);
@@ -344,10 +345,11 @@ fn metadata_shows_what_may_be_described_and_creates_what_may_be_created() {
             ..Default::default()
         };
         let topics = names.map(|names| names.iter().map(topic).collect());
-        let answer = cluster.ask_on(&mallory(), NODE, 12, &MetadataRequest { topics, ..Default::default() });
-        let answer = cluster.run(answer).expect("open").expect("an answer");
-        assert_eq!(answer.brokers.len(), 3);
-        answer
+        let response =
+            cluster.ask_on(&mallory(), NODE, 12, &MetadataRequest { topics, ..Default::default() });
+        let response = cluster.run(response).expect("open").expect("an answer");
+        assert_eq!(response.brokers.len(), 3);
+        response
             .topics
             .into_iter()
             .map(|topic| (topic.name.unwrap_or_default(), topic.error_code))
@@ -389,10 +391,10 @@ fn a_topic_that_a_node_does_not_know_yet_is_deleted_by_nobody_without_the_right(
     let request =
         DeleteTopicsRequest { topics: vec![named], timeout_ms: 10_000, ..DeleteTopicsRequest::default() };
     assert!(cluster.node(behind).broker.node().image().topic("new").is_none(), "it knows the topic already");
-    let answer = cluster.ask_on(&mallory(), behind, 6, &request);
+    let response = cluster.ask_on(&mallory(), behind, 6, &request);
     cluster.recover();
-    let answer = cluster.run(answer).expect("open").expect("an answer");
-    assert_eq!(answer.responses[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
+    let response = cluster.run(response).expect("open").expect("an answer");
+    assert_eq!(response.responses[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
     assert!(cluster.node(NODE).broker.node().image().topic("new").is_some(), "deleted without the right");
 }
 
@@ -441,11 +443,11 @@ fn a_pattern_matches_what_its_member_may_describe_at_whichever_node_it_asks() {
                 topic_partitions: Some(Vec::new()),
                 ..Default::default()
             };
-            let answer =
+            let response =
                 cluster.ask_on(&connection(true).of_principal("User:mallory"), NodeId(node), 1, &request);
-            let answer = cluster.run(answer).expect("open").expect("an answer");
-            assert_eq!(answer.error_code, ErrorCode::NONE);
-            answer.assignment.expect("who joins is told").topic_partitions.len()
+            let response = cluster.run(response).expect("open").expect("an answer");
+            assert_eq!(response.error_code, ErrorCode::NONE);
+            response.assignment.expect("who joins is told").topic_partitions.len()
         })
     };
     assert_eq!(assigned(&mut cluster), [1; 3]);
@@ -463,11 +465,11 @@ fn a_node_that_starts_decides_nothing_by_the_entries_that_it_had_before() {
     remove_all(&mut cluster);
     cluster.restart(late);
     let all = MetadataRequest { topics: None, ..Default::default() };
-    let answer = cluster.ask_on(&mallory(), late, 12, &all);
-    assert_eq!(cluster.run(answer).err(), Some(CloseReason::NotCaughtUp));
+    let pending = cluster.ask_on(&mallory(), late, 12, &all);
+    assert_eq!(cluster.run(pending).err(), Some(CloseReason::NotCaughtUp));
     cluster.recover();
     cluster
         .wait_for("the registration", |cluster| cluster.node(late).broker.node().membership.is_registered());
-    let answer = cluster.ask_on(&mallory(), late, 12, &all);
-    assert_eq!(cluster.run(answer).expect("open").expect("an answer").topics, []);
+    let pending = cluster.ask_on(&mallory(), late, 12, &all);
+    assert_eq!(cluster.run(pending).expect("open").expect("an answer").topics, []);
 }

@@ -31,8 +31,8 @@ fn user(name: &str) -> Connection {
 
 /// Asks another node than the one at which clients log in.
 fn ask<R: Request>(cluster: &mut TestCluster, client: &Connection, request: &R) -> R::Response {
-    let answer = cluster.ask_on(client, NodeId(3), *R::KEY.layouts().end(), request);
-    cluster.run(answer).expect("open").expect("an answer")
+    let pending = cluster.ask_on(client, NodeId(3), *R::KEY.layouts().end(), request);
+    cluster.run(pending).expect("open").expect("an answer")
 }
 
 /// A token of alice that bob may renew, for three seconds.

@@ -152,25 +152,25 @@ fn a_thousand_parked_fetches_cost_two_rounds_at_most() {
         .map(Box::pin)
         .collect();
     let mut fetches = fetches;
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     // All of them arrive and park; then one record wakes them all.
     let mut polls = 0;
     cluster.wait_for("all fetches to park", |cluster| {
         polls += 1;
-        poll_all(&mut fetches, &mut answers);
+        poll_all(&mut fetches, &mut responses);
         polls > 5
             && cluster.node(follower).counters.fetches_parked.load(std::sync::atomic::Ordering::Relaxed)
                 >= 1_000
     });
     let rounds = cluster.node(follower).gate_rounds() - before;
     assert!((1..=2).contains(&rounds), "{rounds} rounds for 1,000 fetches");
-    assert!(answers.is_empty());
+    assert!(responses.is_empty());
     cluster.send("t", "wake");
     cluster.wait_for("all fetches to be answered", |_| {
-        poll_all(&mut fetches, &mut answers);
+        poll_all(&mut fetches, &mut responses);
         fetches.is_empty()
     });
-    assert_eq!(answers.len(), 1_000);
+    assert_eq!(responses.len(), 1_000);
     let rounds = cluster.node(follower).gate_rounds() - before;
     assert!(rounds <= 2, "waking them cost no round: {rounds}");
 }

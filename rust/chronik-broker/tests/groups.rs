@@ -43,9 +43,9 @@ impl TestCluster {
         let request =
             FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
         for _ in 0..1_000 {
-            let answer = self.ask(asked, pinned, 4, &request);
-            let answer = self.run(answer).expect("open").expect("answered");
-            let found = answer.coordinators.into_iter().next().expect("one key, one answer");
+            let response = self.ask(asked, pinned, 4, &request);
+            let response = self.run(response).expect("open").expect("answered");
+            let found = response.coordinators.into_iter().next().expect("one key, one answer");
             if found.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE {
                 assert_eq!(found.error_code, ErrorCode::NONE, "{found:?}");
                 return found;
@@ -82,8 +82,8 @@ impl TestCluster {
             }],
             ..JoinGroupRequest::default()
         };
-        let answer = self.ask(node, pinned, JOIN_VERSION, &request);
-        self.run(answer).expect("open").expect("answered")
+        let pending = self.ask(node, pinned, JOIN_VERSION, &request);
+        self.run(pending).expect("open").expect("answered")
     }
 
     /// Joins as the only member and hands out the assignment. Returns the member and its generation.
@@ -103,8 +103,8 @@ impl TestCluster {
             }],
             ..SyncGroupRequest::default()
         };
-        let answer = self.ask(node, pinned, 3, &request);
-        let synced = self.run(answer).expect("open").expect("answered");
+        let pending = self.ask(node, pinned, 3, &request);
+        let synced = self.run(pending).expect("open").expect("answered");
         assert_eq!((synced.error_code, &synced.assignment[..]), (ErrorCode::NONE, &b"has t"[..]));
         (joined.member_id, joined.generation_id)
     }
@@ -161,8 +161,8 @@ impl TestCluster {
             }],
             ..OffsetFetchRequest::default()
         };
-        let answer = self.call(node, OFFSET_FETCH_VERSION, &request);
-        let group = &answer.groups[0];
+        let response = self.call(node, OFFSET_FETCH_VERSION, &request);
+        let group = &response.groups[0];
         let offset = group.topics.first().map_or(-1, |topic| topic.partitions[0].committed_offset);
         (group.error_code, offset)
     }
@@ -252,8 +252,8 @@ fn on_the_pinned_address_requests_are_carried_to_the_coordinator() {
     assert_eq!(forwards(&cluster), 3, "two joins and a sync");
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE, "a member there like any other");
     let request = ListGroupsRequest::default();
-    let answer = cluster.ask(other, true, 4, &request);
-    let listed = cluster.run(answer).expect("open").expect("answered");
+    let pending = cluster.ask(other, true, 4, &request);
+    let listed = cluster.run(pending).expect("open").expect("answered");
     assert_eq!(listed.groups.len(), 1, "{listed:?}");
 }
 
@@ -301,7 +301,7 @@ fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
     killed(Mutant::CoordinatorUngated, a_deposed_coordinator_tells_nobody_the_past);
-    killed(Mutant::CommitAnsweredEarly, a_coordinator_that_is_cut_off_acknowledges_nothing);
+    killed(Mutant::CoordinatorRespondsEarly, a_coordinator_that_is_cut_off_acknowledges_nothing);
 }
 
 /// Clients that ask all nodes of a fresh cluster concurrently, and use the coordinator immediately, see no error.

@@ -46,8 +46,8 @@ fn a_refused_produce_leaves_nothing_and_the_next_one_is_served() {
     let refused =
         intercept(&options, InterceptionRule { action, topic, times: Some(1), ..rule(ApiKey::Produce) });
     let leader = leader(&cluster, "orders");
-    let answer = cluster.produce(leader, "orders", one("refused"));
-    assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NOT_ENOUGH_REPLICAS, -1));
+    let response = cluster.produce(leader, "orders", one("refused"));
+    assert_eq!((response.error_code, response.base_offset), (ErrorCode::NOT_ENOUGH_REPLICAS, -1));
     assert_eq!((refused.count(), refused.is_active()), (1, false));
     assert_eq!(cluster.produce(leader, "orders", one("served")).error_code, ErrorCode::NONE);
     assert_eq!(stored(&mut cluster, "orders"), ["served"]);
@@ -114,13 +114,13 @@ fn produces_behind_a_delayed_one_do_not_overtake_it() {
         intercept(&options, InterceptionRule { delay_ms: 2_000, times: Some(1), ..rule(ApiKey::Produce) });
     let began_ms = cluster.now_ms();
     let connection = connection(false);
-    let answers = ["first", "second"].map(|value| {
+    let pending = ["first", "second"].map(|value| {
         cluster.ask_on(&connection, leader, 9, &produce_request("orders", 0, one(value), -1, 1_000))
     });
-    for answer in cluster.run_all(answers.into_iter().collect()) {
-        let answer = answer.expect("open").expect("answered");
+    for response in cluster.run_all(pending.into_iter().collect()) {
+        let response = response.expect("open").expect("answered");
         // Their time-out of one second began after the delay.
-        assert_eq!(answer.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+        assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
     }
     assert!(cluster.now_ms() >= began_ms + 2_000, "{} ms", cluster.now_ms() - began_ms);
     assert_eq!(delayed.count(), 1);
@@ -134,8 +134,8 @@ fn a_request_that_is_carried_to_another_node_is_struck_once() {
     for node in [NodeId(1), NodeId(2), NodeId(3)] {
         let request = OffsetFetchRequest { group_id: "g".to_owned(), ..OffsetFetchRequest::default() };
         // The coordinators' topic is made on first use, so that the answer may be "not yet".
-        let answer = cluster.ask(node, true, 5, &request);
-        cluster.run(answer).expect("open").expect("answered");
+        let response = cluster.ask(node, true, 5, &request);
+        cluster.run(response).expect("open").expect("answered");
     }
     assert_eq!(counted.count(), 3);
 }
@@ -146,11 +146,11 @@ fn a_produce_is_appended_although_its_response_fails_or_is_dropped() {
     let leader = leader(&cluster, "orders");
     let once = |action| InterceptionRule { action, times: Some(1), ..rule(ApiKey::Produce) };
     intercept(&options, once(FailAfterServing(ErrorCode::REQUEST_TIMED_OUT)));
-    let answer = cluster.produce(leader, "orders", one("failed"));
-    assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::REQUEST_TIMED_OUT, -1));
+    let response = cluster.produce(leader, "orders", one("failed"));
+    assert_eq!((response.error_code, response.base_offset), (ErrorCode::REQUEST_TIMED_OUT, -1));
     intercept(&options, once(DropResponse));
-    let answer = cluster.ask(leader, false, 9, &produce_request("orders", 0, one("dropped"), -1, 1_000));
-    assert_eq!(cluster.run(answer).err(), Some(CloseReason::ResponseDropped));
+    let response = cluster.ask(leader, false, 9, &produce_request("orders", 0, one("dropped"), -1, 1_000));
+    assert_eq!(cluster.run(response).err(), Some(CloseReason::ResponseDropped));
     assert_eq!(stored(&mut cluster, "orders"), ["failed", "dropped"]);
 }
 
@@ -166,8 +166,8 @@ fn refuse<R: Request>(
     let versions = R::KEY.layouts();
     let count = versions.clone().count() as u64;
     for version in versions {
-        let answer = format!("{:?}", cluster.call(NODE, version, &request(version)));
-        assert!(answer.contains("THROTTLING_QUOTA_EXCEEDED"), "{} version {version}: {answer}", R::KEY);
+        let response = format!("{:?}", cluster.call(NODE, version, &request(version)));
+        assert!(response.contains("THROTTLING_QUOTA_EXCEEDED"), "{} version {version}: {response}", R::KEY);
     }
     assert_eq!(struck.count(), count, "{}", R::KEY);
     struck.remove();

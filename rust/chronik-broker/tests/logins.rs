@@ -37,8 +37,8 @@ pub(crate) fn choose(
     mechanism: &str,
 ) -> Result<ErrorCode, CloseReason> {
     let request = SaslHandshakeRequest { mechanism: mechanism.to_owned() };
-    let answer = cluster.ask_on(client, NODE, 1, &request);
-    cluster.run(answer).map(|answer| answer.expect("an answer").error_code)
+    let response = cluster.ask_on(client, NODE, 1, &request);
+    cluster.run(response).map(|response| response.expect("an answer").error_code)
 }
 
 pub(crate) fn say(
@@ -47,13 +47,13 @@ pub(crate) fn say(
     token: &[u8],
 ) -> Result<SaslAuthenticateResponse, CloseReason> {
     let request = SaslAuthenticateRequest { auth_bytes: Bytes::copy_from_slice(token) };
-    let answer = cluster.ask_on(client, NODE, 2, &request);
-    cluster.run(answer).map(|answer| answer.expect("an answer"))
+    let response = cluster.ask_on(client, NODE, 2, &request);
+    cluster.run(response).map(|response| response.expect("an answer"))
 }
 
 pub(crate) fn is_served(cluster: &mut TestCluster, client: &Connection) -> bool {
-    let answer = cluster.ask_on(client, NODE, 12, &MetadataRequest::default());
-    match cluster.run(answer) {
+    let pending = cluster.ask_on(client, NODE, 12, &MetadataRequest::default());
+    match cluster.run(pending) {
         Ok(_) => true,
         Err(CloseReason::NotLoggedIn(ApiKey::Metadata)) => false,
         other => panic!("{other:?}"),
@@ -70,7 +70,7 @@ fn nothing_but_the_login_is_served_before_it() {
     assert_eq!(choose(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::NONE));
     assert!(!is_served(&mut cluster, &client));
     assert_eq!(
-        say(&mut cluster, &client, b"\0alice\0tiger").map(|answer| answer.error_code),
+        say(&mut cluster, &client, b"\0alice\0tiger").map(|response| response.error_code),
         Ok(ErrorCode::NONE)
     );
     assert!(client.is_logged_in() && is_served(&mut cluster, &client));
@@ -84,13 +84,16 @@ fn a_refusal_is_slow_says_so_and_ends_the_connection() {
     let stranger = client(settings());
     choose(&mut cluster, &stranger, "PLAIN").unwrap();
     let began_ms = cluster.now_ms();
-    let Err(CloseReason::LoginRefused { answer }) = say(&mut cluster, &stranger, b"\0alice\0lion") else {
+    let Err(CloseReason::LoginRefused { response }) = say(&mut cluster, &stranger, b"\0alice\0lion") else {
         panic!()
     };
     assert!(cluster.now_ms() >= began_ms + 100);
-    let (_, answer) = decode_response::<SaslAuthenticateRequest>(answer.concat().into(), 2).unwrap();
-    assert_eq!(answer.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
-    assert_eq!(answer.error_message.as_deref(), Some("Authentication failed: Invalid username or password"));
+    let (_, response) = decode_response::<SaslAuthenticateRequest>(response.concat().into(), 2).unwrap();
+    assert_eq!(response.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
+    assert_eq!(
+        response.error_message.as_deref(),
+        Some("Authentication failed: Invalid username or password")
+    );
     let other = client(settings());
     let refused = choose(&mut cluster, &other, "GSSAPI");
     assert!(matches!(refused, Err(CloseReason::LoginRefused { .. })), "{refused:?}");
@@ -101,12 +104,12 @@ fn tokens_may_come_without_headers() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let old = client(settings());
     let handshake = SaslHandshakeRequest { mechanism: "PLAIN".to_owned() };
-    let answer = cluster.ask_on(&old, NODE, 0, &handshake);
-    assert_eq!(cluster.run(answer).unwrap().unwrap().error_code, ErrorCode::NONE);
+    let response = cluster.ask_on(&old, NODE, 0, &handshake);
+    assert_eq!(cluster.run(response).unwrap().unwrap().error_code, ErrorCode::NONE);
     let broker = cluster.node(NODE).broker.clone();
     let (token, connection) = (Bytes::from_static(b"\0alice\0tiger"), old.clone());
-    let answer = cluster.run(async move { broker.handle(&connection, token).await });
-    assert_eq!(answer, Ok(Some(vec![Bytes::new()])));
+    let response = cluster.run(async move { broker.handle(&connection, token).await });
+    assert_eq!(response, Ok(Some(vec![Bytes::new()])));
     assert!(is_served(&mut cluster, &old));
 }
 
@@ -170,8 +173,8 @@ fn a_login_by_a_token_counts_for_as_long_as_the_token() {
         let token = issuer.token("alice", now_ms, now_ms + seconds * 1_000).expect("a token");
         assert_eq!(choose(cluster, &client, "OAUTHBEARER"), Ok(ErrorCode::NONE));
         let auth_bytes = format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}").into();
-        let answer = cluster.ask_on(&client, NODE, 2, &SaslAuthenticateRequest { auth_bytes });
-        cluster.run(answer).expect("open").expect("an answer").session_lifetime_ms
+        let pending = cluster.ask_on(&client, NODE, 2, &SaslAuthenticateRequest { auth_bytes });
+        cluster.run(pending).expect("open").expect("an answer").session_lifetime_ms
     };
     let lifetime_ms = log_in(&mut cluster, 10);
     assert!((9_000..=10_000).contains(&lifetime_ms), "{lifetime_ms}");

@@ -36,8 +36,8 @@ fn all() -> MetadataRequest {
 }
 
 fn pinned(cluster: &mut TestCluster, node: NodeId, request: &MetadataRequest) -> MetadataResponse {
-    let answer = cluster.ask(node, true, VERSION, request);
-    cluster.run(answer).expect("the connection stays open").expect("there is an answer")
+    let pending = cluster.ask(node, true, VERSION, request);
+    cluster.run(pending).expect("the connection stays open").expect("there is an answer")
 }
 
 fn broker_ids(response: &MetadataResponse) -> Vec<i32> {
@@ -206,9 +206,9 @@ fn a_topic_created_on_first_use_is_usable_at_every_node_in_the_same_answer() {
 fn first_use_by_two_clients_at_two_nodes_makes_one_topic() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let asked = [1, 3].map(|node| cluster.ask(NodeId(node), false, VERSION, &named(&["t"], true)));
-    let answers = cluster.run_all(asked.into());
+    let responses = cluster.run_all(asked.into());
     let topics: Vec<_> =
-        answers.into_iter().map(|answer| only(answer.expect("open").expect("answered"))).collect();
+        responses.into_iter().map(|response| only(response.expect("open").expect("answered"))).collect();
     assert_eq!(topics[0], topics[1]);
     assert_eq!(topics[0].error_code, ErrorCode::NONE);
 }
@@ -268,7 +268,7 @@ fn a_node_that_is_cut_off_names_the_others_and_claims_nothing() {
         assert!(topic.partitions.is_empty());
     }
     let everything = cluster.ask(NodeId(2), false, VERSION, &all());
-    assert!(matches!(cluster.run(everything), Err(CloseReason::Unanswerable(_))));
+    assert!(matches!(cluster.run(everything), Err(CloseReason::CannotRespond(_))));
     let described = cluster.call(NodeId(2), 1, &DescribeClusterRequest::default());
     assert_eq!(described.error_code, ErrorCode::LEADER_NOT_AVAILABLE);
     assert_eq!(described.brokers.iter().map(|broker| broker.broker_id).collect::<Vec<_>>(), [1, 3]);

@@ -182,10 +182,10 @@ fn a_produce_that_waits_for_its_topic_to_be_known_is_not_overtaken() {
     });
     // It comes in before the first one has noticed.
     assert!(std::future::Future::poll(second.as_mut(), &mut context).is_pending());
-    let answers = cluster.run_all(vec![first, second]);
-    let results = answers.into_iter().map(|answer| {
-        let answer = answer.expect("open").expect("answered");
-        let result = &answer.responses[0].partition_responses[0];
+    let responses = cluster.run_all(vec![first, second]);
+    let results = responses.into_iter().map(|response| {
+        let response = response.expect("open").expect("answered");
+        let result = &response.responses[0].partition_responses[0];
         (result.error_code, result.base_offset)
     });
     assert_eq!(results.collect::<Vec<_>>(), [(ErrorCode::NONE, 1), (ErrorCode::NONE, 2)]);

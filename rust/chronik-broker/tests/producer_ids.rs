@@ -32,9 +32,9 @@ fn a_used_up_block_is_followed_by_the_next_and_fetched_once_for_all() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let node = NodeId(2);
     let asked = (0..1_500).map(|_| cluster.ask(node, false, 4, &InitProducerIdRequest::default())).collect();
-    let answers = cluster.run_all(asked).into_iter();
+    let responses = cluster.run_all(asked).into_iter();
     let ids: BTreeSet<i64> =
-        answers.map(|answer| answer.expect("open").expect("answered").producer_id).collect();
+        responses.map(|response| response.expect("open").expect("answered").producer_id).collect();
     assert_eq!(ids.len(), 1_500);
     assert_eq!(cluster.node(node).broker.node().image().next_producer_id, 2_000, "two blocks for 1,500 ids");
 }

@@ -40,8 +40,8 @@ fn topic(configs: &[(&str, &str)]) -> TestCluster {
     cluster
 }
 
-fn indexes(answer: &PartitionProduceResponse) -> Vec<i32> {
-    answer.record_errors.iter().map(|record| record.batch_index).collect()
+fn indexes(response: &PartitionProduceResponse) -> Vec<i32> {
+    response.record_errors.iter().map(|record| record.batch_index).collect()
 }
 
 #[test]
@@ -61,9 +61,9 @@ fn timestamps_are_held_to_the_topics_bounds_one_by_one() {
         [("message.timestamp.before.max.ms", "3600000"), ("message.timestamp.after.max.ms", "3600000")];
     let mut cluster = topic(&bounds);
     let now = NOW_MS + cluster.now_ms() as i64;
-    let answer = cluster.produce(LEADER, "t", records(&[now, now - 2 * HOUR_MS, now, now + 2 * HOUR_MS]));
-    assert_eq!((answer.error_code, indexes(&answer)), (ErrorCode::INVALID_TIMESTAMP, vec![1, 3]));
-    let message = answer.record_errors[0].batch_index_error_message.clone().expect("a reason");
+    let response = cluster.produce(LEADER, "t", records(&[now, now - 2 * HOUR_MS, now, now + 2 * HOUR_MS]));
+    assert_eq!((response.error_code, indexes(&response)), (ErrorCode::INVALID_TIMESTAMP, vec![1, 3]));
+    let message = response.record_errors[0].batch_index_error_message.clone().expect("a reason");
     assert!(message.contains("is out of range"), "{message}");
     // No timestamp at all is in nobody's way.
     assert_eq!(cluster.produce(LEADER, "t", records(&[now, -1])).error_code, ErrorCode::NONE);
@@ -82,8 +82,8 @@ fn a_producer_does_not_pass_its_timestamps_off_as_the_brokers() {
     assert!(!stored(&mut cluster, 0).header().attributes.is_log_append_time());
 
     let mut cluster = topic(&[("message.timestamp.type", "LogAppendTime")]);
-    let answer = produce_bytes(&mut cluster, claiming(NOW_MS));
-    assert_eq!((answer.error_code, indexes(&answer)), (ErrorCode::INVALID_TIMESTAMP, vec![0, 1]));
+    let response = produce_bytes(&mut cluster, claiming(NOW_MS));
+    assert_eq!((response.error_code, indexes(&response)), (ErrorCode::INVALID_TIMESTAMP, vec![0, 1]));
 }
 
 #[test]
@@ -96,9 +96,9 @@ fn a_batch_whose_records_cannot_be_read_is_refused_under_every_codec() {
         broken[header..].fill(0xff);
         // Stamping writes a checksum that fits.
         stamp_create_time(&mut broken, NOW_MS);
-        let answer = produce_bytes(&mut cluster, broken);
-        assert_eq!(answer.error_code, ErrorCode::INVALID_RECORD, "{codec}: {answer:?}");
-        assert!(answer.error_message.is_some());
+        let response = produce_bytes(&mut cluster, broken);
+        assert_eq!(response.error_code, ErrorCode::INVALID_RECORD, "{codec}: {response:?}");
+        assert!(response.error_message.is_some());
     }
     assert_eq!(cluster.fetch(LEADER, "t", 0, 0).high_watermark, 0, "nothing was appended");
 }

@@ -25,7 +25,7 @@ fn an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate() {
     let key = cluster.key("t", 0);
     cluster.send("t", "old");
     cluster.pass_ms(100);
-    let is_answer = move |message: &PeerMessage| matches!(message, PeerMessage::Replica(of, ReplicaMessage::ReadIndexResponse { .. }) if *of == key);
+    let is_read_index_response = move |message: &PeerMessage| matches!(message, PeerMessage::Replica(of, ReplicaMessage::ReadIndexResponse { .. }) if *of == key);
     // A heartbeat is under way, and behind it the answer to the first barrier of the follower's first incarnation.
     cluster.hold(leader, follower);
     cluster.wait_for("a heartbeat", |cluster| {
@@ -40,7 +40,7 @@ fn an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate() {
     };
     cluster.wait_for("the answer to be under way", |cluster| {
         poll();
-        cluster.held(leader, follower, is_answer) > 0
+        cluster.held(leader, follower, is_read_index_response) > 0
     });
     cluster.kill(follower);
     cluster.restart(follower);
@@ -51,7 +51,7 @@ fn an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate() {
     });
     let offset = cluster.send("t", "new");
     // The heartbeat names the leader; the barrier of the second incarnation leaves; then the old answer arrives.
-    cluster.release_before(leader, follower, is_answer);
+    cluster.release_before(leader, follower, is_read_index_response);
     let fetch = cluster.ask(follower, false, FETCH_VERSION, &fetch_request("t", offset, 0));
     let mut fetch = Box::pin(fetch);
     let rounds = cluster.node(follower).gate_rounds();

@@ -34,7 +34,7 @@ fn fetch_of(topics: &[(&str, i64)], wait_ms: i32) -> FetchRequest {
     FetchRequest { topics: topics.iter().map(topic).collect(), ..fetch_request("", 0, wait_ms) }
 }
 
-fn answer_of<'a>(response: &'a [(String, PartitionData)], topic: &str) -> &'a PartitionData {
+fn partition_data<'a>(response: &'a [(String, PartitionData)], topic: &str) -> &'a PartitionData {
     &response.iter().find(|(name, _)| name == topic).expect("answered").1
 }
 
@@ -54,9 +54,9 @@ fn a_hint_does_not_wait_for_a_gate_that_cannot_be_passed() {
     let mut request = fetch_of(&[("a", 0), ("b", 0)], 5_000);
     request.rack_id = "rack-3".to_owned();
     let started_ms = cluster.now_ms();
-    let answers = fetch(&mut cluster, ONE, &request);
-    assert_eq!(answer_of(&answers, "a").preferred_read_replica, 3);
-    assert_eq!(answer_of(&answers, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
+    let responses = fetch(&mut cluster, ONE, &request);
+    assert_eq!(partition_data(&responses, "a").preferred_read_replica, 3);
+    assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
     assert!(cluster.now_ms() - started_ms <= 300, "answered after {} ms", cluster.now_ms() - started_ms);
 }
 
@@ -67,9 +67,9 @@ fn records_that_needed_no_gate_wait_for_a_straggler_no_longer_than_others() {
     cluster.pass_ms(200);
     cut_both_ways(&mut cluster, ONE, TWO);
     let started_ms = cluster.now_ms();
-    let answers = fetch(&mut cluster, ONE, &fetch_of(&[("a", 0), ("b", 0)], 5_000));
-    assert_eq!(values(answer_of(&answers, "a")), vec!["v".to_owned()]);
-    assert_eq!(answer_of(&answers, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
+    let responses = fetch(&mut cluster, ONE, &fetch_of(&[("a", 0), ("b", 0)], 5_000));
+    assert_eq!(values(partition_data(&responses, "a")), vec!["v".to_owned()]);
+    assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
     assert!(cluster.now_ms() - started_ms <= 300, "answered after {} ms", cluster.now_ms() - started_ms);
 }
 
@@ -80,9 +80,9 @@ fn records_of_one_partition_do_not_answer_for_another_at_its_gate() {
     cluster.send("b", "v");
     cluster.pass_ms(200);
     cut_both_ways(&mut cluster, ONE, TWO);
-    let answers = fetch(&mut cluster, ONE, &fetch_of(&[("a", 0), ("b", 1)], 5_000));
-    assert_eq!(values(answer_of(&answers, "a")), vec!["v".to_owned()]);
-    assert_eq!(answer_of(&answers, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
+    let responses = fetch(&mut cluster, ONE, &fetch_of(&[("a", 0), ("b", 1)], 5_000));
+    assert_eq!(values(partition_data(&responses, "a")), vec!["v".to_owned()]);
+    assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
 }
 
 #[test]
@@ -159,9 +159,9 @@ fn a_topic_that_cannot_be_looked_up_spoils_no_other() {
     let response = cluster.call(TWO, PRODUCE_VERSION, &request);
     let code = |topic: usize| response.responses[topic].partition_responses[0].error_code;
     assert_eq!((code(0), code(1)), (ErrorCode::NONE, ErrorCode::NOT_LEADER_OR_FOLLOWER));
-    let answers = fetch(&mut cluster, TWO, &fetch_of(&[("b", 1), ("unknown", 0)], 0));
-    assert_eq!(values(answer_of(&answers, "b")), vec!["w".to_owned()]);
-    assert_eq!(answer_of(&answers, "unknown").error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    let responses = fetch(&mut cluster, TWO, &fetch_of(&[("b", 1), ("unknown", 0)], 0));
+    assert_eq!(values(partition_data(&responses, "b")), vec!["w".to_owned()]);
+    assert_eq!(partition_data(&responses, "unknown").error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
 
 #[test]
@@ -235,5 +235,5 @@ fn the_scenarios_above_kill_their_bugs() {
     use crate::harness::killed;
     use chronik_mutants::Mutant;
 
-    killed(Mutant::PendingGateAnswered, records_of_one_partition_do_not_answer_for_another_at_its_gate);
+    killed(Mutant::PendingGateSkipped, records_of_one_partition_do_not_answer_for_another_at_its_gate);
 }

@@ -285,8 +285,8 @@ fn members_share_a_partition_and_what_is_accepted_never_comes_again() {
     cluster.send_all(&["d"]);
     assert_eq!(offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [3]);
     // Said on the way, and with a request of its own.
-    let answer = cluster.share_fetch(&mut one, &[(0, 1, vec![ACCEPT]), (2, 2, vec![REJECT])], 0);
-    assert_eq!((answer.acknowledge_error_code, answer.acquired_records.len()), (ErrorCode::NONE, 0));
+    let result = cluster.share_fetch(&mut one, &[(0, 1, vec![ACCEPT]), (2, 2, vec![REJECT])], 0);
+    assert_eq!((result.acknowledge_error_code, result.acquired_records.len()), (ErrorCode::NONE, 0));
     assert_eq!(cluster.say(&mut two, &[(3, 3, vec![ACCEPT])]), ErrorCode::NONE);
     assert_eq!(
         cluster.say(&mut two, &[(3, 3, vec![ACCEPT])]),
@@ -341,8 +341,8 @@ fn a_lock_runs_out_by_the_clock_unless_it_is_renewed() {
     cluster.pass_ms(LOCK_MS / 2);
     assert_eq!(cluster.say(&mut one, &[(0, 0, vec![RENEW])]), ErrorCode::NONE);
     // Whoever waits is woken when the time of the other record is over.
-    let answer = cluster.share_fetch(&mut two, &[], 10_000);
-    assert_eq!(values(&answer), [(1, "b".to_owned(), 2)]);
+    let result = cluster.share_fetch(&mut two, &[], 10_000);
+    assert_eq!(values(&result), [(1, "b".to_owned(), 2)]);
     assert_eq!(cluster.counter("share_locks_expired"), 1);
     let late = cluster.say(&mut one, &[(1, 1, vec![ACCEPT])]);
     assert_eq!(late, ErrorCode::INVALID_RECORD_STATE);
@@ -375,9 +375,9 @@ fn a_connection_that_ends_gives_back_what_its_member_had() {
     assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
     // One closes its session with a last word.
     let leader = cluster.share_leader();
-    let answer = cluster.share_acknowledge(leader, &mut one, -1, &[(0, 0, vec![ACCEPT])]);
+    let result = cluster.share_acknowledge(leader, &mut one, -1, &[(0, 0, vec![ACCEPT])]);
     assert_eq!(
-        (answer.error_code, answer.responses[0].partitions[0].error_code),
+        (result.error_code, result.responses[0].partitions[0].error_code),
         (ErrorCode::NONE, ErrorCode::NONE)
     );
     assert_eq!(offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [1, 2]);
@@ -414,8 +414,8 @@ fn requests_of_the_wrong_epoch_do_nothing() {
     for (epoch, code) in
         [(7, ErrorCode::INVALID_SHARE_SESSION_EPOCH), (0, ErrorCode::INVALID_SHARE_SESSION_EPOCH)]
     {
-        let answer = cluster.share_acknowledge(leader, &mut one, epoch, &[(0, 0, vec![ACCEPT])]);
-        assert_eq!((answer.error_code, answer.responses.len()), (code, 0));
+        let result = cluster.share_acknowledge(leader, &mut one, epoch, &[(0, 0, vec![ACCEPT])]);
+        assert_eq!((result.error_code, result.responses.len()), (code, 0));
     }
     let mut stranger = Member { name: "other".to_owned(), connection: connection(false), epoch: 3 };
     let request = cluster.share_request(&mut stranger, &[], 0);
@@ -495,8 +495,8 @@ fn a_leader_that_is_not_one_says_who_is() {
         (ErrorCode::NOT_LEADER_OR_FOLLOWER, leader.0)
     );
     assert_eq!(response.node_endpoints.iter().map(|node| node.node_id).collect::<Vec<_>>(), [leader.0]);
-    let answer = cluster.share_acknowledge(other, &mut one, 1, &[(0, 0, vec![ACCEPT])]);
-    let data = &answer.responses[0].partitions[0];
+    let result = cluster.share_acknowledge(other, &mut one, 1, &[(0, 0, vec![ACCEPT])]);
+    let data = &result.responses[0].partitions[0];
     assert_eq!(
         (data.error_code, data.current_leader.leader_id),
         (ErrorCode::NOT_LEADER_OR_FOLLOWER, leader.0)

@@ -79,9 +79,9 @@ impl TestCluster {
     ) -> (ErrorCode, T) {
         for _ in 0..1_000 {
             let node = self.coordinator(key_type, key);
-            let (code, answer) = ask(self, node);
+            let (code, response) = ask(self, node);
             if !NOT_NOW.contains(&code) {
-                return (code, answer);
+                return (code, response);
             }
             self.pass_ms(10);
         }
@@ -100,12 +100,12 @@ impl TestCluster {
             producer_id: present.map_or(-1, |present| present.id),
             producer_epoch: present.map_or(-1, |present| present.epoch),
         };
-        let (code, answer) = self.finally((TRANSACTION, ID), |cluster, node| {
-            let answer = cluster.call(node, 4, &request);
-            (answer.error_code, answer)
+        let (code, response) = self.finally((TRANSACTION, ID), |cluster, node| {
+            let response = cluster.call(node, 4, &request);
+            (response.error_code, response)
         });
-        assert_eq!(code, ErrorCode::NONE, "{answer:?}");
-        Producer { id: answer.producer_id, epoch: answer.producer_epoch, sequences: [0; 2] }
+        assert_eq!(code, ErrorCode::NONE, "{response:?}");
+        Producer { id: response.producer_id, epoch: response.producer_epoch, sequences: [0; 2] }
     }
 
     fn add(&mut self, producer: &Producer, partitions: &[i32]) -> ErrorCode {
@@ -120,8 +120,8 @@ impl TestCluster {
             ..AddPartitionsToTxnRequest::default()
         };
         let asked = self.finally((TRANSACTION, ID), |cluster, node| {
-            let answer = cluster.call(node, 3, &request);
-            (answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code, ())
+            let response = cluster.call(node, 3, &request);
+            (response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code, ())
         });
         asked.0
     }
@@ -136,8 +136,8 @@ impl TestCluster {
                 let batch = one(value).producer(producer.id, producer.epoch, sequence).transactional();
                 let mut request = produce_request("t", partition, batch, -1, 1_000);
                 request.transactional_id = Some(ID.to_owned());
-                let answer = self.call(leader, PRODUCE_VERSION, &request);
-                let code = answer.responses[0].partition_responses[0].error_code;
+                let response = self.call(leader, PRODUCE_VERSION, &request);
+                let code = response.responses[0].partition_responses[0].error_code;
                 if !NOT_NOW.contains(&code) {
                     return code;
                 }
@@ -169,9 +169,9 @@ impl TestCluster {
         let mut request = fetch_request("t", 0, 0);
         request.isolation_level = 1;
         request.topics[0].partitions[0].partition = partition;
-        let answer = self.fetch_version(node, FETCH_VERSION, request);
-        assert_eq!(answer.error_code, ErrorCode::NONE, "{answer:?}");
-        (answer.last_stable_offset, answer.aborted_transactions.map_or(0, |aborted| aborted.len()))
+        let response = self.fetch_version(node, FETCH_VERSION, request);
+        assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
+        (response.last_stable_offset, response.aborted_transactions.map_or(0, |aborted| aborted.len()))
     }
 
     fn at_every_node(&mut self, partition: i32) -> Vec<(i64, usize)> {
@@ -231,8 +231,8 @@ fn no_marker_is_written_before_the_decision_is_committed() {
         producer_epoch: producer.epoch,
         committed: true,
     };
-    let mut answer = pin!(cluster.ask(node, false, 3, &request));
-    assert!(answer.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+    let mut response = pin!(cluster.ask(node, false, 3, &request));
+    assert!(response.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     cluster.pass_ms(100);
     let view = cluster.node(node).host.borrow().view(key).expect("it is there");
     assert_eq!((view.last_stable_offset.0, view.high_watermark.0), (0, 1), "open, without a marker");
@@ -397,15 +397,15 @@ fn offsets_that_were_verified_before_the_transaction_ended_are_not_written_after
         drop(cluster.node(groups).host.borrow_mut().append_marker(key, marker, u64::MAX));
     }
     cluster.release(transactions, groups);
-    let answer = cluster.run(commit).expect("the connection stays open").expect("there is an answer");
-    let code = answer.topics[0].partitions[0].error_code;
+    let response = cluster.run(commit).expect("the connection stays open").expect("there is an answer");
+    let code = response.topics[0].partitions[0].error_code;
     assert_eq!(code, ErrorCode::NOT_COORDINATOR, "it is to be asked again");
     let counters = cluster.node(groups).counted();
     assert_eq!(counters["verifications_lapsed"], 1);
     // The transaction goes on as far as its coordinator knows, so it is verified anew.
     let taken = cluster.finally((GROUP, &group), |cluster, node| {
-        let answer = cluster.call(node, 3, &offset_commit(&producer, &group));
-        (answer.topics[0].partitions[0].error_code, ())
+        let response = cluster.call(node, 3, &offset_commit(&producer, &group));
+        (response.topics[0].partitions[0].error_code, ())
     });
     assert_eq!(taken.0, ErrorCode::NONE);
     assert_eq!(cluster.end(&producer, true), ErrorCode::NONE);

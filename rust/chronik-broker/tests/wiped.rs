@@ -120,8 +120,8 @@ fn a_wiped_node_makes_no_quorum() {
     catches_up(&mut cluster, wiped, 1);
     cluster.kill(NodeId(1));
     let request = produce_request("t", 0, one("1"), -1, 1_000);
-    let answer = cluster.call(leader, PRODUCE_VERSION, &request);
-    let error = answer.responses[0].partition_responses[0].error_code;
+    let response = cluster.call(leader, PRODUCE_VERSION, &request);
+    let error = response.responses[0].partition_responses[0].error_code;
     assert_ne!(error, ErrorCode::NONE, "the leader and a wiped node acknowledged");
     cluster.restart(NodeId(1));
     cluster.wait_for("a leader", |cluster| {

@@ -83,7 +83,7 @@ impl Event {
     }
 
     /// Takes the answer back: what is left says that it was lost.
-    pub fn forget_answer(&mut self) {
+    pub fn discard_response(&mut self) {
         self.returned_ns = None;
         self.error = 0;
         self.status = Status::Info;

@@ -185,7 +185,7 @@ pub struct Statistics {
     /// Sends whose outcome nobody knows.
     pub sends_unknown: u64,
     /// Fetches that were answered without an error.
-    pub fetches_answered: u64,
+    pub fetches_succeeded: u64,
     /// Fetches that were refused.
     pub fetches_refused: u64,
     /// Records read.
@@ -239,7 +239,7 @@ impl fmt::Display for Statistics {
             self.sends_acknowledged,
             self.sends_failed,
             self.sends_unknown,
-            self.fetches_answered,
+            self.fetches_succeeded,
             self.fetches_refused,
             self.records_read,
             self.ends_listed,

@@ -24,7 +24,7 @@ fn pick(places: &[usize], seed: u64) -> Option<usize> {
     (!places.is_empty()).then(|| places[(seed % places.len() as u64) as usize])
 }
 
-fn answer(event: &Event) -> Option<&FetchResult> {
+fn fetch_result(event: &Event) -> Option<&FetchResult> {
     match &event.operation {
         Operation::Fetch(Call { result: Some(result), .. })
             if event.is_ok() && result.preferred.is_none() =>
@@ -35,7 +35,7 @@ fn answer(event: &Event) -> Option<&FetchResult> {
     }
 }
 
-fn answer_mut(event: &mut Event) -> &mut FetchResult {
+fn fetch_result_mut(event: &mut Event) -> &mut FetchResult {
     match &mut event.operation {
         Operation::Fetch(Call { result: Some(result), .. }) => result,
         other => panic!("{other:?}"),
@@ -60,10 +60,11 @@ fn acknowledged_before(history: &History, event: &Event) -> i64 {
 type Spoil = fn(&mut History, u64) -> Option<&'static [Rule]>;
 
 fn stale_watermark(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places = places(history, |event| answer(event).is_some() && acknowledged_before(history, event) > 0);
+    let places =
+        places(history, |event| fetch_result(event).is_some() && acknowledged_before(history, event) > 0);
     let place = pick(&places, seed)?;
     let end = acknowledged_before(history, &history.events[place]) - 1;
-    let result = answer_mut(&mut history.events[place]);
+    let result = fetch_result_mut(&mut history.events[place]);
     (result.hw, result.lso) = (Some(end), Some(end.min(result.lso?)));
     result.records.clear();
     result.next = None;
@@ -74,48 +75,50 @@ fn false_empty(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let places = places(history, |event| match &event.operation {
         Operation::Fetch(call) => {
             call.args.isolation == Isolation::ReadUncommitted
-                && answer(event).is_some()
+                && fetch_result(event).is_some()
                 && call.args.offset < acknowledged_before(history, event)
         }
         _ => false,
     });
     let place = pick(&places, seed)?;
-    let result = answer_mut(&mut history.events[place]);
+    let result = fetch_result_mut(&mut history.events[place]);
     result.records.clear();
     result.next = None;
     Some(&[Rule::FalseEmpty])
 }
 
-fn hole_in_an_answer(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_gap_in_response(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let places = places(history, |event| {
         matches!(&event.operation, Operation::Fetch(call) if call.args.isolation == Isolation::ReadUncommitted)
-            && answer(event).is_some_and(|result| result.records.len() > 2)
+            && fetch_result(event).is_some_and(|result| result.records.len() > 2)
     });
     let place = pick(&places, seed)?;
-    answer_mut(&mut history.events[place]).records.remove(1);
+    fetch_result_mut(&mut history.events[place]).records.remove(1);
     Some(&[Rule::PollSkip, Rule::LostWrite])
 }
 
 fn unknown_value(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places = places(history, |event| answer(event).is_some_and(|result| !result.records.is_empty()));
+    let places =
+        places(history, |event| fetch_result(event).is_some_and(|result| !result.records.is_empty()));
     let place = pick(&places, seed)?;
-    answer_mut(&mut history.events[place]).records[0].value = "from nowhere".into();
+    fetch_result_mut(&mut history.events[place]).records[0].value = "from nowhere".into();
     Some(&[Rule::Garbage])
 }
 
 fn exchanged_values(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places = places(history, |event| answer(event).is_some_and(|result| result.records.len() > 1));
+    let places = places(history, |event| fetch_result(event).is_some_and(|result| result.records.len() > 1));
     let place = pick(&places, seed)?;
-    let records = &mut answer_mut(&mut history.events[place]).records;
+    let records = &mut fetch_result_mut(&mut history.events[place]).records;
     let first = records[0].value.clone();
     records[0].value = std::mem::replace(&mut records[1].value, first);
     Some(&[Rule::InconsistentOffset, Rule::NonmonotonicSend, Rule::Duplicate])
 }
 
 fn repeated_record(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places = places(history, |event| answer(event).is_some_and(|result| !result.records.is_empty()));
+    let places =
+        places(history, |event| fetch_result(event).is_some_and(|result| !result.records.is_empty()));
     let place = pick(&places, seed)?;
-    let result = answer_mut(&mut history.events[place]);
+    let result = fetch_result_mut(&mut history.events[place]);
     let last = result.records.last()?.clone();
     result.records.push(Record { offset: last.offset + 1, ..last });
     Some(&[Rule::Duplicate, Rule::InconsistentOffset])
@@ -124,8 +127,8 @@ fn repeated_record(history: &mut History, seed: u64) -> Option<&'static [Rule]> 
 fn lost_everywhere(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     // Below the log start nobody can tell a lost record from a deleted one.
     let log_start = |key: &str| {
-        let answers = history.events.iter().filter(|event| &*event.key == key).filter_map(answer);
-        answers.filter_map(|result| result.log_start).max().unwrap_or(0)
+        let results = history.events.iter().filter(|event| &*event.key == key).filter_map(fetch_result);
+        results.filter_map(|result| result.log_start).max().unwrap_or(0)
     };
     let places = places(history, |event| match &event.operation {
         Operation::Send(Call { args, result: Some(SendResult { offset: Some(offset) }) }) => {
@@ -162,7 +165,7 @@ fn aborted_and_shown(history: &mut History, seed: u64) -> Option<&'static [Rule]
             history.events.iter().any(|event| {
                 matches!(&event.operation, Operation::Fetch(call) if call.args.isolation == Isolation::ReadCommitted)
                     && event.key == send.key
-                    && answer(event).is_some_and(|result| {
+                    && fetch_result(event).is_some_and(|result| {
                         result.records.iter().any(|record| values.contains(&record.value))
                     })
             })
@@ -195,7 +198,7 @@ fn refused_but_stored(history: &mut History, seed: u64) -> Option<&'static [Rule
     let read: std::collections::BTreeSet<String> = history
         .events
         .iter()
-        .filter_map(answer)
+        .filter_map(fetch_result)
         .flat_map(|result| result.records.iter().map(|record| record.value.to_string()))
         .collect();
     let places = places(history, |event| match &event.operation {
@@ -225,8 +228,8 @@ fn lost_commit(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     Some(&[Rule::OffsetRegress])
 }
 
-fn late_answer(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let place = pick(&places(history, |event| answer(event).is_some()), seed)?;
+fn inject_late_response(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+    let place = pick(&places(history, |event| fetch_result(event).is_some()), seed)?;
     let event = &mut history.events[place];
     event.returned_ns = event.returned_ns.map(|returned_ns| returned_ns + 1_500_000_000);
     Some(&[Rule::LateAnswer])
@@ -249,9 +252,9 @@ fn counted_too_early(history: &mut History, seed: u64) -> Option<&'static [Rule]
                 && Some(send.invoked_ns) > event.returned_ns
         })
     };
-    let places = places(history, |event| answer(event).is_some() && last_send(event));
+    let places = places(history, |event| fetch_result(event).is_some() && last_send(event));
     let place = pick(&places, seed)?;
-    let result = answer_mut(&mut history.events[place]);
+    let result = fetch_result_mut(&mut history.events[place]);
     result.hw = Some(1_000_000);
     Some(&[Rule::Phantom])
 }
@@ -275,7 +278,7 @@ fn replaced_and_accepted(history: &mut History, seed: u64) -> Option<&'static [R
 const SPOILS: [(&str, Spoil); 15] = [
     ("stale watermark", stale_watermark),
     ("false empty", false_empty),
-    ("hole in an answer", hole_in_an_answer),
+    ("hole in an answer", inject_gap_in_response),
     ("unknown value", unknown_value),
     ("exchanged values", exchanged_values),
     ("repeated record", repeated_record),
@@ -284,7 +287,7 @@ const SPOILS: [(&str, Spoil); 15] = [
     ("diverging dump", diverging_dump),
     ("refused but stored", refused_but_stored),
     ("lost commit", lost_commit),
-    ("late answer", late_answer),
+    ("late answer", inject_late_response),
     ("forgotten topic", forgotten_topic),
     ("counted too early", counted_too_early),
     ("replaced and accepted", replaced_and_accepted),

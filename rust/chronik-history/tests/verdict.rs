@@ -8,7 +8,7 @@ use chronik_history::{
     Call, Event, History, ListArgs, ListResult, Operation, Rule, SendArgs, SendResult, Status, check,
 };
 
-fn answered(at_ns: u64, operation: Operation) -> Event {
+fn successful_event(at_ns: u64, operation: Operation) -> Event {
     let mut event = Event::invoked(at_ns, "client", "t/0", operation);
     (event.returned_ns, event.status) = (Some(at_ns + 1), Status::Ok);
     event
@@ -18,11 +18,14 @@ fn answered(at_ns: u64, operation: Operation) -> Event {
 fn stale(questions: usize) -> History {
     let mut history = History::default();
     let args = SendArgs { values: vec!["a".into()], ..SendArgs::default() };
-    history.push(answered(1, Operation::Send(Call { args, result: Some(SendResult { offset: Some(0) }) })));
+    history.push(successful_event(
+        1,
+        Operation::Send(Call { args, result: Some(SendResult { offset: Some(0) }) }),
+    ));
     for question in 0..questions {
         let args = ListArgs { timestamp: -1, ..ListArgs::default() };
         let list = Operation::List(Call { args, result: Some(ListResult { offset: 0 }) });
-        history.push(answered(10 + 10 * question as u64, list));
+        history.push(successful_event(10 + 10 * question as u64, list));
     }
     history
 }

@@ -41,13 +41,13 @@ pub(crate) fn ready(node: &NodeState) -> Response {
 pub(crate) async fn alive(node: &dyn LocalNode) -> Response {
     let state = node.state();
     let is_starting = !state.membership.is_registered() || state.long_work.opening().is_some();
-    let shards_answer = on_shard(node, async |broker| {
-        for answer in broker.hosts().ask_each(|_| ()) {
-            answer.await.ok()?;
+    let shards_respond = on_shard(node, async |broker| {
+        for reply in broker.hosts().ask_each(|_| ()) {
+            reply.await.ok()?;
         }
         Some(())
     });
-    if is_starting || shards_answer.await.flatten().is_some() {
+    if is_starting || shards_respond.await.flatten().is_some() {
         return Response::line(Status::OK, "alive");
     }
     Response::line(

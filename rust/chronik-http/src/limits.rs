@@ -9,7 +9,7 @@ pub(crate) const HEADERS_MAX: usize = 100;
 /// How long a client may take to send its request.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the making of an answer may take, and as long its sending.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a client that has its answer may go on sending.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a Kafka request may take, in milliseconds.

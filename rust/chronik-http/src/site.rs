@@ -58,18 +58,18 @@ impl Site {
         Box::pin(async move {
             let Ok(Some(request)) = timeout(limits::READ_TIMEOUT, read(stream)).await else { return };
             let has_body = !request.as_ref().is_ok_and(|request| request.method == "HEAD");
-            let answer =
-                timeout(limits::ANSWER_TIMEOUT, async { self.answer(&request?, client, certified).await });
+            let routed =
+                timeout(limits::RESPONSE_TIMEOUT, async { self.route(&request?, client, certified).await });
             let late = |_| Err(Status::UNAVAILABLE.because("the request timed out; retry later"));
-            let response = answer.await.unwrap_or_else(late).unwrap_or_else(Response::from);
+            let response = routed.await.unwrap_or_else(late).unwrap_or_else(Response::from);
             // A client that has gone needs no answer.
-            let _ = timeout(limits::ANSWER_TIMEOUT, write(stream, &response, has_body)).await;
+            let _ = timeout(limits::RESPONSE_TIMEOUT, write(stream, &response, has_body)).await;
             // Closing with bytes unread would reset the connection, and the answer might be lost with it.
             let _ = timeout(limits::CLOSE_TIMEOUT, tokio::io::copy(stream, &mut tokio::io::sink())).await;
         })
     }
 
-    async fn answer(
+    async fn route(
         &self,
         request: &Request,
         address: IpAddr,
@@ -112,7 +112,9 @@ impl Site {
         let visit = Visit::of(node, ForwardedClient { principal, address })?;
         match request.path.as_str() {
             "/metrics" => metrics::scrape(&visit, &nodes).await,
-            _ => api::answer(&visit, request, &self.reading).await.map(|value| Response::json(&value)),
+            _ => {
+                api::handle_request(&visit, request, &self.reading).await.map(|value| Response::json(&value))
+            }
         }
     }
 }

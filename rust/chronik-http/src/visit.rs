@@ -95,10 +95,10 @@ impl<'a> Visit<'a> {
         version: i16,
         request: &Q,
     ) -> Result<Q::Response, Refusal> {
-        let answer = self
+        let response_frame = self
             .exchange(to, Some(self.client.clone()), request_frame(version, 0, CLIENT_ID, request))
             .await?;
-        decode_response::<Q>(answer, version).map(|(_, response)| response).map_err(|_| silent(to))
+        decode_response::<Q>(response_frame, version).map(|(_, response)| response).map_err(|_| silent(to))
     }
 
     /// What a node says of these replicas and of its long work. Asked with all rights: the caller shows what the client
@@ -109,9 +109,9 @@ impl<'a> Visit<'a> {
         topics: Vec<DescribableLogDirTopic>,
     ) -> Option<DescribeLogDirsResponse> {
         let request = DescribeLogDirsRequest { topics: Some(topics), include_progress: true };
-        let answer =
+        let response_frame =
             self.exchange(to, None, request_frame(LOG_DIRS_VERSION, 0, CLIENT_ID, &request)).await.ok()?;
-        Some(decode_response::<DescribeLogDirsRequest>(answer, LOG_DIRS_VERSION).ok()?.1)
+        Some(decode_response::<DescribeLogDirsRequest>(response_frame, LOG_DIRS_VERSION).ok()?.1)
     }
 
     async fn exchange(
@@ -125,10 +125,10 @@ impl<'a> Visit<'a> {
         if !self.state().view(|view| view.is_alive(to)) {
             return Err(silent(to));
         }
-        let answer = on_shard(self.node, async move |broker| {
+        let response_frame = on_shard(self.node, async move |broker| {
             broker.ask(to, client, frame, limits::KAFKA_WAIT_MS).await
         });
-        answer.await.ok_or_else(|| health::unavailable(self.state()))?.ok_or_else(|| silent(to))
+        response_frame.await.ok_or_else(|| health::unavailable(self.state()))?.ok_or_else(|| silent(to))
     }
 }
 

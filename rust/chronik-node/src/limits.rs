@@ -54,7 +54,7 @@ pub const TAILS_MEMORY_PART: usize = 8;
 /// Most bytes of requests received and not yet answered, per node. Beyond it no client socket is read.
 pub const NODE_REQUEST_BYTES_MAX: usize = 512 << 20;
 /// Bytes of answers not yet taken by the client. Beyond it no further request of the connection starts.
-pub const ANSWER_BYTES_MAX: usize = 8 << 20;
+pub const RESPONSE_BYTES_MAX: usize = 8 << 20;
 /// A buffer of small answers that has grown beyond this is given back when they are written.
 pub const WRITE_BUFFER_BYTES_KEPT: usize = 1 << 10;
 /// Pieces handed to one vectored write.
@@ -128,7 +128,7 @@ pub const PEER_NEWCOMERS_MAX: usize = 64;
 /// Nodes that are remembered after they were removed, so that they can be told.
 pub const PEERS_REMOVED_MAX: usize = 1_024;
 /// Bytes of one question to a node of a running cluster, and of its answer.
-pub const PEER_ANSWER_BYTES_MAX: usize = 1 << 20;
+pub const PEER_ADMIN_FRAME_BYTES_MAX: usize = 1 << 20;
 /// Time for the answer of one node of a running cluster about who belongs to it.
 pub const PEER_QUESTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time for all nodes to store a new cluster level, when `chronik-server level` raises it.

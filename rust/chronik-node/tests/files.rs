@@ -99,8 +99,9 @@ fn syncs_are_shared_by_what_arrives_together() {
         client.send(&produce_request("t", b"x", -1), PRODUCE);
     }
     for _ in 0..BATCHES {
-        let (_, answer) = client.receive::<chronik_wire::messages::produce::ProduceRequest>(PRODUCE).unwrap();
-        assert_eq!(answer.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+        let (_, response) =
+            client.receive::<chronik_wire::messages::produce::ProduceRequest>(PRODUCE).unwrap();
+        assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
     }
     let syncs = cluster.node_stats(leader).unwrap()["disk_syncs"] - before;
     assert!(syncs * 2 < BATCHES, "{syncs} syncs for {BATCHES} batches");

@@ -26,8 +26,9 @@ fn a_lagging_follower_tells_the_truth_only_because_of_the_gate() {
         let mut reader = support::Client::to(&cluster, follower);
         let lies = (0..10).filter(|_| {
             let offset = support::produce_acked(&cluster, "t", b"x");
-            let answer = reader.fetch("t", offset, 0).unwrap();
-            answer.error_code == chronik_wire::error_code::ErrorCode::NONE && answer.high_watermark <= offset
+            let response = reader.fetch("t", offset, 0).unwrap();
+            response.error_code == chronik_wire::error_code::ErrorCode::NONE
+                && response.high_watermark <= offset
         });
         let lies = lies.count();
         let rounds = cluster.node_stats(follower).unwrap()["read_gate_rounds"];

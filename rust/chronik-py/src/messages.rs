@@ -45,9 +45,9 @@ pub(crate) fn decode_response<'py>(
     if api.response_header_version(version) >= 1 {
         reader.tagged_fields(&mut |_, _| Ok(false))?;
     }
-    let answer = read(py, api.kinds().1, &mut reader, layout)?;
+    let response = read(py, api.kinds().1, &mut reader, layout)?;
     reader.finish()?;
-    Ok(answer)
+    Ok(response)
 }
 
 /// Kafka's name of an error code, or its number where it has none.

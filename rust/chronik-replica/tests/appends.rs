@@ -227,13 +227,13 @@ fn appends_during_a_transfer_are_refused_with_the_heir() {
 #[test]
 fn too_many_waiting_batches_are_refused_and_the_rest_is_kept_in_order() {
     let mut world = world(strict(1));
-    let mut answers: Vec<_> =
+    let mut responses: Vec<_> =
         (0..=limits::APPENDS_QUEUED_MAX).map(|_| world.append(1, batch(&["x"]))).collect();
-    let last = answers.pop().unwrap().try_recv().unwrap();
+    let last = responses.pop().unwrap().try_recv().unwrap();
     assert_eq!(last, Err(AppendError::Overloaded(KEY)));
     world.settle();
-    for (offset, answer) in answers.iter_mut().enumerate() {
-        assert_eq!(answer.try_recv().unwrap(), ok(offset as i64));
+    for (offset, response) in responses.iter_mut().enumerate() {
+        assert_eq!(response.try_recv().unwrap(), ok(offset as i64));
     }
 }
 
@@ -291,8 +291,8 @@ fn pipelined_retries_are_judged_right_across_a_failover() {
             .map(|sequence| world.append(leader, numbered(9, 0, sequence, &sequence.to_string())))
             .collect();
         world.settle();
-        for (answer, offset) in again.iter_mut().zip(1..) {
-            let appended = answer.try_recv().unwrap().unwrap();
+        for (response, offset) in again.iter_mut().zip(1..) {
+            let appended = response.try_recv().unwrap().unwrap();
             assert_eq!((appended.base_offset, appended.duplicate), (Offset(offset), survive));
         }
         assert_eq!(world.produce(leader, numbered(9, 0, 6, "6")).unwrap().base_offset, Offset(6));
@@ -300,8 +300,8 @@ fn pipelined_retries_are_judged_right_across_a_failover() {
         world.no_ticks.clear();
         world.until("the old leader follows", |world| world.view(1).high_watermark == Offset(7));
         assert_eq!(world.values(1), ["0", "1", "2", "3", "4", "5", "6"], "no duplicate, no reordering");
-        for answer in &mut lost {
-            let outcome = answer.try_recv().unwrap();
+        for response in &mut lost {
+            let outcome = response.try_recv().unwrap();
             assert_eq!(outcome.is_ok(), survive, "{outcome:?}");
         }
     }

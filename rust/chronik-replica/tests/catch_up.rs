@@ -25,8 +25,8 @@ fn written() -> World {
     world.until("all lead", |world| (0..PARTITIONS).all(|at| world.confirmed_leader(key(at)).is_some()));
     for partition in 0..PARTITIONS {
         let leader = world.confirmed_leader(key(partition)).unwrap();
-        let mut answer = world.host(leader.0).append(key(partition), batch(&["a"]), Acks::All, LATE);
-        world.wait(&mut answer).unwrap();
+        let mut response = world.host(leader.0).append(key(partition), batch(&["a"]), Acks::All, LATE);
+        world.wait(&mut response).unwrap();
     }
     world.until("all sleep", |world| {
         world.nodes.values().all(|node| !node.host.as_ref().unwrap().needs_ticks())
@@ -154,8 +154,8 @@ fn a_follower_that_lacks_megabytes_of_small_entries_is_sent_them_about_once() {
     for status in [VoterStatus::Voter, VoterStatus::Learner] {
         let mut world = World::elected();
         world.kill(3);
-        let mut answers: Vec<_> = (0..RECORDS).map(|_| world.append(1, batch(&[&value]))).collect();
-        world.wait(answers.last_mut().unwrap()).unwrap();
+        let mut responses: Vec<_> = (0..RECORDS).map(|_| world.append(1, batch(&[&value]))).collect();
+        world.wait(responses.last_mut().unwrap()).unwrap();
         world.journal = Some(Vec::new());
         come_back(&mut world, status);
         world
@@ -176,8 +176,8 @@ fn followers_that_are_fed_from_the_disk_share_one_window() {
     world.kill(3);
     world.tell_down(3, true);
     for key in keys.repeat(window) {
-        let mut answer = world.host(1).append(key, large_batch(), Acks::All, LATE);
-        world.wait(&mut answer).unwrap();
+        let mut response = world.host(1).append(key, large_batch(), Acks::All, LATE);
+        world.wait(&mut response).unwrap();
     }
     world
         .until("nothing is in memory", |world| !world.nodes[&NodeId(1)].host.as_ref().unwrap().needs_ticks());

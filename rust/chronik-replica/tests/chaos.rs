@@ -30,8 +30,8 @@ struct Client {
 impl Client {
     fn step(&mut self, world: &mut World, make_new: bool) {
         let mut failed = None;
-        while let Some((sequence, answer)) = self.open.front_mut() {
-            match answer.as_mut().map(AppendReceiver::try_recv) {
+        while let Some((sequence, response)) = self.open.front_mut() {
+            match response.as_mut().map(AppendReceiver::try_recv) {
                 Some(Ok(Ok(appended))) => {
                     self.acked.push((*sequence, appended.base_offset.0));
                     self.open.pop_front();
@@ -52,7 +52,7 @@ impl Client {
             if let Some(AppendError::InvalidProducerEpoch { .. } | AppendError::InvalidBatch) = &error {
                 self.fatal = error;
             }
-            self.open.iter_mut().for_each(|(_, answer)| *answer = None);
+            self.open.iter_mut().for_each(|(_, response)| *response = None);
         }
         while make_new && self.open.len() < IN_FLIGHT_MAX {
             self.open.push_back((self.next, None));
@@ -62,9 +62,9 @@ impl Client {
             self.target = leader.0;
         }
         let deadline_ms = world.now_ms + 500;
-        for (sequence, answer) in self.open.iter_mut().filter(|(_, answer)| answer.is_none()) {
+        for (sequence, response) in self.open.iter_mut().filter(|(_, response)| response.is_none()) {
             let batch = numbered(PRODUCER, 0, *sequence, &sequence.to_string());
-            *answer = world.try_append(self.target, batch, deadline_ms);
+            *response = world.try_append(self.target, batch, deadline_ms);
         }
     }
 }

@@ -74,8 +74,8 @@ impl Run {
                 self.sent += 1;
                 let value = format!("{}-{}", self.sent, "y".repeat(self.world.random(200) as usize));
                 let deadline_ms = self.world.now_ms + 1_000;
-                let answer = self.world.try_append(node, batch(&[&value]), deadline_ms).unwrap();
-                self.open.push((value, answer));
+                let response = self.world.try_append(node, batch(&[&value]), deadline_ms).unwrap();
+                self.open.push((value, response));
             }
             if self.world.random(4) == 0 {
                 let end = self.acked.keys().next_back().map_or(Offset(0), |offset| Offset(offset + 1));
@@ -86,9 +86,9 @@ impl Run {
         }
     }
 
-    fn answers(&mut self) {
+    fn collect_responses(&mut self) {
         let acked = &mut self.acked;
-        self.open.retain_mut(|(value, answer)| match answer.try_recv() {
+        self.open.retain_mut(|(value, response)| match response.try_recv() {
             Ok(Ok(appended)) => {
                 acked.insert(appended.base_offset.0, value.clone());
                 false
@@ -278,7 +278,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, usize) {
         }
         run.clients();
         run.world.tick();
-        run.answers();
+        run.collect_responses();
         run.settle_victim();
     }
     assert!(run.acked.len() > 30, "seed {seed}: only {} acknowledged", run.acked.len());

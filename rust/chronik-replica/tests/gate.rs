@@ -215,15 +215,15 @@ fn a_change_of_leader_moves_readers_to_a_new_round_at_once() {
     let mut gate = world.enter(3);
     world.settle();
     assert!(is_open(&mut gate));
-    let stale_answers = std::mem::take(&mut world.held);
+    let stale_responses = std::mem::take(&mut world.held);
     world.hold = None;
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
     world.settle();
     assert!(gate.try_recv().unwrap().is_ok(), "no tick passed");
     assert_eq!(world.counters(3).read_gate_rounds.get(), 2);
     assert_eq!(world.counters(3).read_gate_retries.get(), 1);
-    for answer in stale_answers {
-        world.deliver(answer);
+    for response in stale_responses {
+        world.deliver(response);
     }
     assert_eq!(world.counters(3).barrier_answers_ignored.get(), 1);
 }
@@ -304,9 +304,9 @@ fn with_an_answer_under_way() -> (World, GateReceiver) {
     (world, early)
 }
 
-fn take_answer(world: &mut World) -> Flight {
-    let is_answer = |flight: &Flight| matches!(flight.message, ReplicaMessage::ReadIndexResponse { .. });
-    let at = world.held.iter().position(is_answer).unwrap();
+fn take_held_response(world: &mut World) -> Flight {
+    let is_response = |flight: &Flight| matches!(flight.message, ReplicaMessage::ReadIndexResponse { .. });
+    let at = world.held.iter().position(is_response).unwrap();
     world.held.remove(at)
 }
 
@@ -315,8 +315,8 @@ fn a_reader_that_comes_during_a_round_is_not_let_in_by_it() {
     let (mut world, mut early) = with_an_answer_under_way();
     let mut late = world.enter(3);
     world.settle();
-    let answer = take_answer(&mut world);
-    world.deliver(answer);
+    let response = take_held_response(&mut world);
+    world.deliver(response);
     world.settle();
     assert!(early.try_recv().unwrap().is_ok(), "nothing but the first record was there when it came");
     assert!(is_open(&mut late), "it came after the second one was acknowledged");
@@ -328,11 +328,11 @@ fn a_reader_that_comes_during_a_round_is_not_let_in_by_it() {
 #[test]
 fn an_answer_to_a_lost_round_lets_nobody_in() {
     let (mut world, _early) = with_an_answer_under_way();
-    let answer = take_answer(&mut world);
+    let response = take_held_response(&mut world);
     let mut late = world.enter(3);
     world.until("a second round", |world| world.counters(3).read_gate_rounds.get() > 1);
     assert!(is_open(&mut late));
-    world.deliver(answer);
+    world.deliver(response);
     world.settle();
     assert!(is_open(&mut late), "its round is another one");
     world.release();
@@ -446,5 +446,5 @@ fn the_scenarios_above_kill_their_bugs() {
     killed(Mutant::ContextReused, the_directed_stale_read_does_not_occur);
     killed(Mutant::OwnTermNotAwaited, a_reader_waits_for_the_leader_to_commit_in_its_own_term);
     killed(Mutant::RoundInFlightJoined, a_reader_that_comes_during_a_round_is_not_let_in_by_it);
-    killed(Mutant::AnswerToAnyRound, an_answer_to_a_lost_round_lets_nobody_in);
+    killed(Mutant::ResponseMatchesAnyRound, an_answer_to_a_lost_round_lets_nobody_in);
 }

@@ -88,10 +88,10 @@ fn batches_get_offsets_and_reach_every_replica() {
 fn batches_of_one_turn_share_one_ready() {
     let mut world = World::elected();
     world.delivered = 0;
-    let mut answers: Vec<_> = (0..100).map(|_| world.append(1, batch(&["x"]))).collect();
+    let mut responses: Vec<_> = (0..100).map(|_| world.append(1, batch(&["x"]))).collect();
     world.settle();
-    for (offset, answer) in answers.iter_mut().enumerate() {
-        assert_eq!(answer.try_recv().unwrap(), ok(offset as i64));
+    for (offset, response) in responses.iter_mut().enumerate() {
+        assert_eq!(response.try_recv().unwrap(), ok(offset as i64));
     }
     assert!(world.delivered <= 12, "{} messages for 100 batches", world.delivered);
 }
@@ -231,15 +231,15 @@ fn a_panic_stops_one_replica_and_the_others_go_on() {
     assert_eq!(refused.kind, GateErrorKind::Stopped);
     assert_eq!(world.produce(1, batch(&["b"])), ok(1), "the other two carry on");
     let other = world.confirmed_leader(key(3)).unwrap().0;
-    let mut answer = world.host(other).append(key(3), batch(&["c"]), Acks::All, LATE);
-    assert_eq!(world.wait(&mut answer), ok(0), "other groups of the host carry on");
+    let mut response = world.host(other).append(key(3), batch(&["c"]), Acks::All, LATE);
+    assert_eq!(world.wait(&mut response), ok(0), "other groups of the host carry on");
     world.host(2).close_replica(KEY).unwrap();
     world.open(NodeId(2), KEY, TopicSettings::default());
     world.until("opened anew it catches up", |world| world.view(2).high_watermark == Offset(2));
 }
 
 #[test]
-fn removal_answers_whoever_waits() {
+fn removing_a_replica_fails_pending_reads_and_wakes_parked_waiters() {
     let mut world = World::elected();
     world.isolate(2);
     let mut gate = world.enter(2);
@@ -318,11 +318,11 @@ fn a_disk_error_stops_the_replica_and_leadership_moves() {
     let mut world = World::elected();
     let disk: MemDisk = world.node(1).disk.clone();
     disk.fail_next_syncs(1);
-    let mut answer = world.append(1, batch(&["a"]));
+    let mut response = world.append(1, batch(&["a"]));
     world.settle();
     assert!(world.view(1).stopped);
     // The entry left for the followers before the leader's own sync, so its fate is open.
-    assert_eq!(answer.try_recv().unwrap(), Err(AppendError::TimedOut));
+    assert_eq!(response.try_recv().unwrap(), Err(AppendError::TimedOut));
     assert_eq!(world.produce(1, batch(&["b"])), Err(AppendError::Storage));
     world.until("another leader", |world| matches!(world.confirmed_leader(KEY), Some(NodeId(2 | 3))));
     let leader = world.confirmed_leader(KEY).unwrap().0;

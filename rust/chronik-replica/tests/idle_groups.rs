@@ -69,7 +69,7 @@ fn a_write_is_not_synced_together_with_the_votes_of_all_idle_groups() {
     let now_ms = world.now_ms;
     let host = world.host(1);
     let first = host.turn(now_ms).sync.unwrap();
-    let mut answer = host.append(used, batch(&["a"]), Acks::All, LATE);
+    let mut response = host.append(used, batch(&["a"]), Acks::All, LATE);
     while host.is_dirty() {
         host.turn(now_ms);
     }
@@ -80,7 +80,7 @@ fn a_write_is_not_synced_together_with_the_votes_of_all_idle_groups() {
     assert_eq!(logs.len(), 1 + limits::IDLE_LOGS_PER_SYNC_MAX);
     host.on_synced(SyncReport::new(id, logs.into_iter().map(LogSync::run).collect()));
     let third = host.turn(now_ms).sync.unwrap();
-    assert_eq!(answer.try_recv().unwrap(), ok(0));
+    assert_eq!(response.try_recv().unwrap(), ok(0));
 
     host.on_synced(third.run());
     world.settle();

@@ -51,9 +51,9 @@ fn swap_a_member() {
     world.crash(4, UnsyncedPolicy::Drop);
     assert!(world.produce(1, batch(&["two are enough"])).is_ok());
     world.crash(2, UnsyncedPolicy::Drop);
-    let mut answer = world.append(1, batch(&["one is not"]));
+    let mut response = world.append(1, batch(&["one is not"]));
     world.ticks(100);
-    assert!(!matches!(answer.try_recv(), Ok(Ok(_))), "the removed member still counts");
+    assert!(!matches!(response.try_recv(), Ok(Ok(_))), "the removed member still counts");
     world.drop_replica(3);
     world.restart(2);
     world.restart(4);
@@ -93,9 +93,9 @@ fn a_group_moves_to_other_nodes_altogether_while_it_is_written_to() {
     let mut acknowledged = 10;
     for number in 0..400 {
         if let Some(leader) = world.confirmed_leader(KEY) {
-            let mut answer = world.append(leader.0, batch(&[&number.to_string()]));
+            let mut response = world.append(leader.0, batch(&[&number.to_string()]));
             world.tick();
-            acknowledged += i64::from(matches!(answer.try_recv(), Ok(Ok(_))));
+            acknowledged += i64::from(matches!(response.try_recv(), Ok(Ok(_))));
         } else {
             world.tick();
         }
@@ -494,9 +494,9 @@ mod planted {
         world.want(&[(1, 0), (2, 0)]);
         arrives(&mut world);
         world.crash(2, UnsyncedPolicy::Drop);
-        let mut answer = world.append(1, batch(&["one is not enough"]));
+        let mut response = world.append(1, batch(&["one is not enough"]));
         world.ticks(100);
-        assert!(!matches!(answer.try_recv(), Ok(Ok(_))), "the removed member counts");
+        assert!(!matches!(response.try_recv(), Ok(Ok(_))), "the removed member counts");
     }
 
     /// A leader on its own changes nothing: nobody has agreed.

@@ -98,8 +98,8 @@ fn of_two_moves_of_the_log_start_the_farther_one_counts() {
 #[derive(Default)]
 struct Fed {
     largest: usize,
-    since_answer: usize,
-    most_since_answer: usize,
+    since_response: usize,
+    max_since_response: usize,
 }
 
 #[test]
@@ -118,10 +118,10 @@ fn a_member_far_behind_is_fed_in_portions() {
         if flight.to == NodeId(3) && message.get_msg_type() == MessageType::MsgAppend {
             let bytes: usize = message.get_entries().iter().map(|entry| entry.data.len()).sum();
             fed.largest = fed.largest.max(bytes);
-            fed.since_answer += bytes;
-            fed.most_since_answer = fed.most_since_answer.max(fed.since_answer);
+            fed.since_response += bytes;
+            fed.max_since_response = fed.max_since_response.max(fed.since_response);
         } else if flight.from == NodeId(3) {
-            fed.since_answer = 0;
+            fed.since_response = 0;
         }
         false
     }));
@@ -131,9 +131,9 @@ fn a_member_far_behind_is_fed_in_portions() {
     let portion = limits::APPEND_MESSAGE_BYTES_MAX as usize;
     let fed = fed.borrow();
     assert!(fed.largest <= portion, "an append of {} bytes", fed.largest);
-    assert!(fed.most_since_answer <= limits::APPEND_MESSAGES_IN_FLIGHT_MAX * portion);
-    assert!(fed.most_since_answer < 40 << 20, "{} bytes before an answer", fed.most_since_answer);
-    assert!(fed.most_since_answer > 2 * portion, "the window is used");
+    assert!(fed.max_since_response <= limits::APPEND_MESSAGES_IN_FLIGHT_MAX * portion);
+    assert!(fed.max_since_response < 40 << 20, "{} bytes before an answer", fed.max_since_response);
+    assert!(fed.max_since_response > 2 * portion, "the window is used");
 }
 
 #[test]

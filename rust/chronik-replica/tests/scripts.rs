@@ -81,7 +81,7 @@ fn the_stories_kill_their_bugs() {
         Mutant::LeaderUngated,
         Mutant::ApplyNotAwaited,
         Mutant::ContextReused,
-        Mutant::AnswerToAnyRound,
+        Mutant::ResponseMatchesAnyRound,
         Mutant::RoundInFlightJoined,
         Mutant::OwnTermNotAwaited,
         Mutant::AckBeforeQuorum,

@@ -32,13 +32,13 @@ fn a_followers_promise_leaves_after_its_sync() {
     let mut world = deferred();
     world.node(2).hold_syncs = true;
     world.node(3).hold_syncs = true;
-    let mut answer = world.append(1, batch(&["a"]));
+    let mut response = world.append(1, batch(&["a"]));
     world.settle();
-    assert!(is_open(&mut answer));
+    assert!(is_open(&mut response));
     assert_eq!(world.view(1).high_watermark, Offset(0), "two members wrote it and promised nothing");
     world.node(2).hold_syncs = false;
     world.settle();
-    assert_eq!(answer.try_recv().unwrap(), ok(0));
+    assert_eq!(response.try_recv().unwrap(), ok(0));
 }
 
 #[test]
@@ -65,17 +65,17 @@ fn what_comes_during_a_sync_shares_the_next_one() {
     world.until("a second leader", |world| world.confirmed_leader(key(3)) == Some(NodeId(1)));
     let before = world.node(1).disk.sync_count();
     world.node(1).hold_syncs = true;
-    let mut answers = vec![world.append(1, batch(&["first"]))];
+    let mut responses = vec![world.append(1, batch(&["first"]))];
     world.settle();
     for _ in 0..50 {
-        answers.push(world.append(1, batch(&["later"])));
-        answers.push(world.host(1).append(key(3), batch(&["other"]), Acks::All, LATE));
+        responses.push(world.append(1, batch(&["later"])));
+        responses.push(world.host(1).append(key(3), batch(&["other"]), Acks::All, LATE));
         world.settle();
     }
     world.node(1).hold_syncs = false;
     world.settle();
-    for mut answer in answers {
-        answer.try_recv().unwrap().unwrap();
+    for mut response in responses {
+        response.try_recv().unwrap().unwrap();
     }
     let syncs = world.node(1).disk.sync_count() - before;
     assert!(syncs <= 8, "{syncs} syncs for 101 batches of two partitions");
@@ -254,13 +254,13 @@ fn crashes(seed: u64, sync: SyncMode) {
                 sent += 1;
                 let value = format!("{sent}-{}", "y".repeat(world.random(300) as usize));
                 let deadline_ms = world.now_ms + 1_000;
-                if let Some(answer) = world.try_append(node, batch(&[&value]), deadline_ms) {
-                    open.push((value, answer));
+                if let Some(response) = world.try_append(node, batch(&[&value]), deadline_ms) {
+                    open.push((value, response));
                 }
             }
         }
         world.tick();
-        open.retain_mut(|(value, answer)| match answer.try_recv() {
+        open.retain_mut(|(value, response)| match response.try_recv() {
             Ok(Ok(appended)) => {
                 acked.push((appended.base_offset.0, value.clone()));
                 false
@@ -750,8 +750,8 @@ fn a_log_that_grows_all_the_time_keeps_no_other_from_its_index_files() {
     for key in [KEY, key(1)] {
         world.create_all(key, TopicSettings::default());
         for _ in 0..30 {
-            let mut answer = world.host(1).append(key, batch(&[&big()]), Acks::All, LATE);
-            world.wait(&mut answer).unwrap();
+            let mut response = world.host(1).append(key, batch(&[&big()]), Acks::All, LATE);
+            world.wait(&mut response).unwrap();
         }
     }
     let host = world.host(1);
@@ -768,17 +768,17 @@ fn settings_that_switch_syncs_off_strand_no_promise() {
     let mut world = deferred();
     world.node(2).hold_syncs = true;
     world.node(3).hold_syncs = true;
-    let mut answer = world.append(1, batch(&["a"]));
+    let mut response = world.append(1, batch(&["a"]));
     world.settle();
     for node in 1..=3 {
         world.host(node).set_log_config(KEY, Arc::new(LogConfig { fsync: false, ..LogConfig::default() }));
     }
     let mut later = world.append(1, batch(&["b"]));
     world.settle();
-    assert!(is_open(&mut answer) && is_open(&mut later), "the host syncs, whatever the settings say");
+    assert!(is_open(&mut response) && is_open(&mut later), "the host syncs, whatever the settings say");
     world.node(2).hold_syncs = false;
     world.settle();
-    assert_eq!(answer.try_recv().unwrap(), ok(0));
+    assert_eq!(response.try_recv().unwrap(), ok(0));
     assert_eq!(later.try_recv().unwrap(), ok(1));
 }
 
@@ -853,8 +853,8 @@ fn the_logs_of_a_host_share_one_budget_for_recent_entries() {
     let keys = (0..30).map(|number| key(3 * number));
     for (number, key) in keys.clone().enumerate() {
         world.create_all(key, TopicSettings::default());
-        let mut answer = world.host(1).append(key, batch(&[&"x".repeat(10_000)]), Acks::All, LATE);
-        assert!(world.wait(&mut answer).is_ok());
+        let mut response = world.host(1).append(key, batch(&[&"x".repeat(10_000)]), Acks::All, LATE);
+        assert!(world.wait(&mut response).is_ok());
         let held = held(&mut world);
         assert!(
             held <= BUDGET_BYTES && (number < 6 || held > BUDGET_BYTES / 2),

@@ -39,7 +39,7 @@ struct Write {
     late: bool,
     /// Steps that the way to the leader takes after the verification.
     delay: u64,
-    answer: Option<AppendReceiver>,
+    response: Option<AppendReceiver>,
 }
 
 struct Producer {
@@ -75,14 +75,14 @@ fn target(world: &mut World) -> i32 {
 impl Write {
     /// One step on its way; the offset once it is acknowledged, an error that is final.
     fn step(&mut self, world: &mut World, producer: i64) -> Option<Result<i64, AppendError>> {
-        match self.answer.as_mut().map(AppendReceiver::try_recv) {
+        match self.response.as_mut().map(AppendReceiver::try_recv) {
             Some(Ok(Ok(appended))) => return Some(Ok(appended.base_offset.0)),
             Some(Ok(Err(
                 error @ (AppendError::InvalidProducerEpoch { .. }
                 | AppendError::InvalidTransactionState { .. }),
             ))) => return Some(Err(error)),
             // Also a gap in the sequence: a deposed leader has not seen what came before.
-            Some(Ok(Err(_)) | Err(TryRecvError::Closed)) => (self.answer, self.guard) = (None, None),
+            Some(Ok(Err(_)) | Err(TryRecvError::Closed)) => (self.response, self.guard) = (None, None),
             Some(Err(TryRecvError::Empty)) => return None,
             None => {}
         }
@@ -105,7 +105,7 @@ impl Write {
             return None;
         }
         let batch = transactional(producer, self.epoch, self.sequence, &self.value);
-        self.answer = Some(host.append_verified(KEY, batch, Acks::All, deadline_ms, self.guard, true));
+        self.response = Some(host.append_verified(KEY, batch, Acks::All, deadline_ms, self.guard, true));
         None
     }
 }
@@ -159,7 +159,7 @@ impl Producer {
             let value = format!("{}-{}-{}", self.id, self.transaction, written);
             let (epoch, sequence) = (self.epoch, self.next_sequence);
             self.write =
-                Some(Write { epoch, sequence, value, guard: None, late: false, delay: 0, answer: None });
+                Some(Write { epoch, sequence, value, guard: None, late: false, delay: 0, response: None });
         }
     }
 
@@ -185,8 +185,8 @@ impl Producer {
     }
 
     fn end(&mut self, world: &mut World, story: &mut Story, seed: u64) {
-        let (marker, answer) = self.marker.as_mut().unwrap();
-        match answer.as_mut().map(AppendReceiver::try_recv) {
+        let (marker, response) = self.marker.as_mut().unwrap();
+        match response.as_mut().map(AppendReceiver::try_recv) {
             Some(Ok(Ok(_))) => {
                 let marker = *marker;
                 self.marker = None;
@@ -203,20 +203,20 @@ impl Producer {
             Some(Ok(Err(
                 error @ (AppendError::InvalidProducerEpoch { .. } | AppendError::CoordinatorFenced { .. }),
             ))) => panic!("seed {seed}: a marker of {} is refused: {error}", self.id),
-            Some(Ok(Err(_)) | Err(TryRecvError::Closed)) => *answer = None,
+            Some(Ok(Err(_)) | Err(TryRecvError::Closed)) => *response = None,
             Some(Err(TryRecvError::Empty)) if world.random(30) == 0 => {
                 // Another coordinator takes over and writes the marker again. The first one's may still be under way.
                 story.late_markers.push((1 + world.random(60), *marker));
                 self.coordinator_epoch += 1;
                 marker.coordinator_epoch = self.coordinator_epoch;
-                *answer = None;
+                *response = None;
             }
             Some(Err(TryRecvError::Empty)) => return,
             None => {}
         }
         let (node, deadline_ms) = (target(world), world.now_ms + TIMEOUT_MS);
         if let Some(host) = &mut world.node(node).host {
-            *answer = Some(host.append_marker(KEY, *marker, deadline_ms));
+            *response = Some(host.append_marker(KEY, *marker, deadline_ms));
         }
     }
 }

@@ -266,8 +266,8 @@ fn a_transaction_is_opened_only_under_a_guard_that_no_marker_ended() {
     let unverified = Err(AppendError::Unverified { producer: 7 });
     let append = |world: &mut World, sequence, guard| {
         let record = transactional(7, 0, sequence, "a");
-        let mut answer = world.host(1).append_verified(KEY, record, Acks::All, LATE, guard, false);
-        world.wait(&mut answer)
+        let mut response = world.host(1).append_verified(KEY, record, Acks::All, LATE, guard, false);
+        world.wait(&mut response)
     };
     assert_eq!(append(&mut world, 0, None), unverified);
     let guard = world.host(1).begin_verification(KEY, 7, 0);
@@ -294,12 +294,12 @@ fn a_transaction_is_opened_only_under_a_guard_that_no_marker_ended() {
 fn open_transactions_are_bounded() {
     let mut world = World::elected();
     let count = limits::OPEN_TRANSACTIONS_MAX as i64;
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for producer in 0..count {
-        answers.push(world.append(1, transactional(producer, 0, 0, "")));
-        if answers.len() >= 1_000 || producer == count - 1 {
-            for mut answer in std::mem::take(&mut answers) {
-                world.wait(&mut answer).unwrap();
+        responses.push(world.append(1, transactional(producer, 0, 0, "")));
+        if responses.len() >= 1_000 || producer == count - 1 {
+            for mut response in std::mem::take(&mut responses) {
+                world.wait(&mut response).unwrap();
             }
         }
     }
@@ -320,8 +320,8 @@ fn a_batch_refused_twice_is_still_awaited() {
     world.until("too few in sync", |world| world.view(1).in_sync.len() == 2);
     let append = |world: &mut World, sequence, guard| {
         let record = transactional(7, 0, sequence, "a");
-        let mut answer = world.host(1).append_verified(KEY, record, Acks::All, LATE, guard, false);
-        world.wait(&mut answer)
+        let mut response = world.host(1).append_verified(KEY, record, Acks::All, LATE, guard, false);
+        world.wait(&mut response)
     };
     assert_eq!(append(&mut world, 5, None), Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
     world.host(1).set_settings(KEY, TopicSettings::default());

@@ -79,9 +79,9 @@ fn a_vote_outlives_its_disk(voter_status: VoterStatus) -> (World, bool) {
     world.recover();
     world.isolate(2);
     world.no_ticks.extend([NodeId(2), NodeId(3)]);
-    let mut answer = world.append(1, batch(&["kept"]));
+    let mut response = world.append(1, batch(&["kept"]));
     world.settle();
-    let acknowledged = matches!(answer.try_recv(), Ok(Ok(_)));
+    let acknowledged = matches!(response.try_recv(), Ok(Ok(_)));
     world.deliver(vote);
     world.settle();
     assert!(world.host(2).replica(KEY).unwrap().leads(), "the old vote makes node 2 leader");
@@ -198,9 +198,9 @@ fn a_learner_is_no_heir_and_no_quorum() {
         Err(ReplicaError::NotVoter { node: NodeId(3), .. })
     ));
     world.crash(2, UnsyncedPolicy::Drop);
-    let mut answer = world.append(1, batch(&["b"]));
+    let mut response = world.append(1, batch(&["b"]));
     world.ticks(50);
-    assert!(!matches!(answer.try_recv(), Ok(Ok(_))), "one voter of three is no quorum");
+    assert!(!matches!(response.try_recv(), Ok(Ok(_))), "one voter of three is no quorum");
     assert!(!world.host(1).replica(KEY).unwrap().leads(), "nor does the learner keep it leading");
     assert_eq!(world.view(3).leader, None, "and the learner stops believing in it");
     world.restart(2);
@@ -222,11 +222,11 @@ fn a_node_told_that_it_is_a_member_counts_from_then_on() {
     world.host(1).set_voter_status(VoterStatus::Voter);
     world.until("node 1 leads at once", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
     world.crash(2, UnsyncedPolicy::Drop);
-    let mut answer = world.append(1, batch(&["a"]));
+    let mut response = world.append(1, batch(&["a"]));
     world.settle();
-    assert!(is_open(&mut answer), "node 3 does not count yet");
+    assert!(is_open(&mut response), "node 3 does not count yet");
     world.host(3).set_voter_status(VoterStatus::Voter);
-    assert_eq!(world.wait(&mut answer), ok(0));
+    assert_eq!(world.wait(&mut response), ok(0));
     world.crash(1, UnsyncedPolicy::Drop);
     world.restart(2);
     world.until("node 3 votes", |world| world.confirmed_leader(KEY).is_some());
@@ -266,7 +266,7 @@ fn with_sync_a_voter_that_lost_what_it_acknowledged_is_suspended_and_reports_it(
     assert!(world.host(3).take_disk_activity().has_lost_entries);
     assert_eq!(world.produce(1, batch(&["more"])), ok(10));
     world.crash(2, UnsyncedPolicy::Drop);
-    let mut answer = world.append(1, batch(&["alone"]));
+    let mut response = world.append(1, batch(&["alone"]));
     world.ticks(10);
-    assert!(is_open(&mut answer), "its acknowledgement counts");
+    assert!(is_open(&mut response), "its acknowledgement counts");
 }

@@ -44,7 +44,7 @@ class Network:
             text=True,
             bufsize=1,
         )
-        self._ports: dict[str, int] = self._answer()
+        self._ports: dict[str, int] = self._read_response()
         self._shapes = {(name, way): (False, 0.0) for name in self._names for way in ("forward", "backward")}
 
     # Addresses, as the others see them.
@@ -115,12 +115,12 @@ class Network:
             assert self._process.stdin is not None
             self._process.stdin.write(json.dumps(command) + "\n")
             self._process.stdin.flush()
-            self._answer()
+            self._read_response()
 
-    def _answer(self) -> dict[str, int]:
+    def _read_response(self) -> dict[str, int]:
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if not line:
             raise RuntimeError("the process of the proxies has ended")
-        answer = json.loads(line)
-        return answer if isinstance(answer, dict) else {}
+        response = json.loads(line)
+        return response if isinstance(response, dict) else {}

@@ -159,12 +159,12 @@ class Servers:
     def _sees_all(self, id: int, topic: str | None) -> bool:
         try:
             with Connection(self._real[id].kafka, timeout=1) as connection:
-                answer = connection.metadata([] if topic is None else [topic])
+                metadata = connection.metadata([] if topic is None else [topic])
         except chronik.ChronikError:
             return False
-        in_sync = all(len(part.in_sync) == len(NODES) for found in answer.topics for part in found.partitions)
-        led = all(part.leader > 0 for found in answer.topics for part in found.partitions)
-        return len(answer.brokers) == len(NODES) and in_sync and led
+        in_sync = all(len(part.in_sync) == len(NODES) for found in metadata.topics for part in found.partitions)
+        led = all(part.leader > 0 for found in metadata.topics for part in found.partitions)
+        return len(metadata.brokers) == len(NODES) and in_sync and led
 
     def _command(self, id: int) -> list[str]:
         return [str(PROGRAM), "--config", str(self._folder / f"node{id}.toml")]

@@ -20,7 +20,7 @@ PARTITIONS_OF_A_TOPIC = 1_000
 VALUE_BYTES = 100_000
 SAMPLE = 20
 """Partitions that are read from the first record to the last."""
-ANSWER_SECONDS = 120.0
+END_OFFSETS_SECONDS = 120.0
 READ_SECONDS = 30.0
 SECONDS_PER_GIGABYTE = 60.0
 SECONDS_PER_PARTITION = 0.1
@@ -79,14 +79,14 @@ class Stock:
             # Leaders moved a moment ago, and a client that does not know it yet is told so: the next one asks again.
             admin = AdminClient(settings_for(bootstrap_servers))
             left = {TopicPartition(*place): OffsetSpec.latest() for place in self._acknowledged if place not in ends}
-            for place, answer in admin.list_offsets(left, request_timeout=READ_SECONDS).items():
+            for place, future in admin.list_offsets(left, request_timeout=READ_SECONDS).items():
                 with suppress(KafkaException):
                     # A request that got no answer leaves its partitions without an offset and without an error.
-                    if (end := answer.result().offset) >= 0:
+                    if (end := future.result().offset) >= 0:
                         ends[place.topic, place.partition] = end
             return len(ends) == len(self._acknowledged)
 
-        wait_for(all_told, ANSWER_SECONDS, "the ends of all partitions")
+        wait_for(all_told, END_OFFSETS_SECONDS, "the ends of all partitions")
         problems = [
             f"{topic}/{partition} ends at {ends[topic, partition]}, and {count} records were acknowledged"
             for (topic, partition), count in self._acknowledged.items()

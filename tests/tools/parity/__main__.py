@@ -35,7 +35,7 @@ def main() -> int:
     known, problems, count = Known.read(), [], 0
     if identities.NAME in options.only and not (options.recorded or options.kafka):
         problems += identities.problems(record=options.record)
-    for area, kafka, chronik in answers(options):
+    for area, kafka, chronik in run_areas(options):
         found = list(differences(area, kafka, chronik))
         count += len(found)
         for one in found:
@@ -47,7 +47,7 @@ def main() -> int:
     return 1 if problems else 0
 
 
-def answers(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any], dict[str, Any]]]:
+def run_areas(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any], dict[str, Any]]]:
     """Both brokers' answers, area by area; those with equal settings have the same brokers."""
     for of_brokers, areas in groupby(
         sorted((area for area in options.only if area in AREAS), key=_settings), _settings

@@ -19,7 +19,7 @@ from kafka.protocol.producer import InitProducerIdRequest
 
 from chronik.testing import wait_for
 
-ANSWER_SECONDS = 20.0
+RESPONSE_TIMEOUT_SECONDS = 20.0
 READY_SECONDS = 20.0
 NO_ID = "AAAAAAAAAAAAAAAAAAAAAA"
 # The newest versions of Apache Kafka 4.3, where kafka-python knows a newer one.
@@ -70,7 +70,7 @@ class Broker:
     def send(self, data: bytes) -> None:
         if self._socket is None:
             host, port = self.address.split(":")
-            self._socket = socket.create_connection((host, int(port)), timeout=ANSWER_SECONDS)
+            self._socket = socket.create_connection((host, int(port)), timeout=RESPONSE_TIMEOUT_SECONDS)
             self.connected()
         self._socket.sendall(data)
 
@@ -122,8 +122,8 @@ class Broker:
         places = [{"partition_index": number, "timestamp": -1} for number in range(partitions)]
 
         def is_led() -> bool:
-            answer = self.ask(ListOffsetsRequest, 7, replica_id=-1, topics=[{"name": name, "partitions": places}])
-            return all(partition.error_code == 0 for partition in answer.topics[0].partitions)
+            response = self.ask(ListOffsetsRequest, 7, replica_id=-1, topics=[{"name": name, "partitions": places}])
+            return all(partition.error_code == 0 for partition in response.topics[0].partitions)
 
         wait_for(is_led, READY_SECONDS, f"leaders of {name}")
         return name
@@ -150,12 +150,12 @@ def wait_for_coordinators(address: str) -> None:
             found = broker.ask(FindCoordinatorRequest, key_type=key_type, coordinator_keys=[key])
             if found.coordinators[0].error_code != 0:
                 return False
-        answers = [
+        responses = [
             broker.ask(InitProducerIdRequest, transactional_id=None, transaction_timeout_ms=1000),
             broker.ask(InitProducerIdRequest, transactional_id="first", transaction_timeout_ms=1000),
             broker.ask(DescribeGroupsRequest, 5, groups=["group"]).groups[0],
         ]
-        return all(answer.error_code == 0 for answer in answers)
+        return all(response.error_code == 0 for response in responses)
 
     with Broker(address) as broker:
         wait_for(are_there, READY_SECONDS, "the coordinators")
@@ -186,9 +186,9 @@ def fitting(kind: Any, version: int, values: Mapping[str, Any]) -> dict[str, Any
     return kept
 
 
-def code(answer: Any) -> str:
+def code(response: Any) -> str:
     """The name of an answer's error, or of a number."""
-    number = answer if isinstance(answer, int) else answer.error_code
+    number = response if isinstance(response, int) else response.error_code
     if number == 0:
         return "NONE"
     name = for_code(number).message

@@ -37,12 +37,12 @@ def replace(broker: Broker, kind: int, name: str, configs: dict[str, str | None]
 
 def tried(broker: Broker, kind: int, name: str, values: Mapping[str, Sequence[str]]) -> dict[str, Any]:
     """Which of these values each key takes, and what is said to the others; none of them is set."""
-    answers = {
+    errors = {
         key: {value: alter(broker, kind, name, (key, SET, value), trial=True) for value in of_key}
         for key, of_key in values.items()
     }
-    refusals = {answer for of_key in answers.values() for answer in of_key.values() if answer != "NONE"}
-    taken = {key: [value for value in of_key if of_key[value] == "NONE"] for key, of_key in answers.items()}
+    refusals = {error for of_key in errors.values() for error in of_key.values() if error != "NONE"}
+    taken = {key: [value for value in of_key if of_key[value] == "NONE"] for key, of_key in errors.items()}
     return {"taken": taken, "refused_with": sorted(refusals)}
 
 

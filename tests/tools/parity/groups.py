@@ -48,9 +48,9 @@ def leave(broker: Broker, group: str, *members: tuple[str, str | None]) -> Any:
 def joined(broker: Broker, group: str, given: bytes = b"", **fields: Any) -> Any:
     """A member that went the whole way; it leads a group of its own, in its generation 1."""
     member = join(broker, group, **fields).member_id
-    answer = join(broker, group, member, **fields)
-    sync(broker, group, answer.generation_id, answer.member_id, given or assignment())
-    return answer
+    response = join(broker, group, member, **fields)
+    sync(broker, group, response.generation_id, response.member_id, given or assignment())
+    return response
 
 
 def assignment(*topics: str) -> bytes:
@@ -71,8 +71,8 @@ def commit(
     """The error of a commit by name; without a member it is one of a client that assigns by itself."""
     place = {"partition_index": partition, "committed_offset": offset, "committed_metadata": metadata}
     fields = {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": ""} | of
-    answer = broker.ask(OffsetCommitRequest, 9, topics=[{"name": topic, "partitions": [place]}], **fields)
-    return code(answer.topics[0].partitions[0])
+    response = broker.ask(OffsetCommitRequest, 9, topics=[{"name": topic, "partitions": [place]}], **fields)
+    return code(response.topics[0].partitions[0])
 
 
 def committed(broker: Broker, group: str, *topics: str, version: int = 9, **fields: Any) -> Any:

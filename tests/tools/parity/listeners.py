@@ -22,5 +22,5 @@ class Listeners:
             PROTOCOLS: ",".join(f"{name}:{protocol}" for name, protocol in protocols.items()),
         }
 
-    def answer(self) -> bool:
+    def are_listening(self) -> bool:
         return all(map(listens, self.ports.values()))

@@ -44,13 +44,13 @@ class Member:
         return self.beat(**{"subscribed_topic_names": list(topics)} | fields)
 
     def beat(self, **fields: Any) -> Any:
-        answer = self._beat(self._broker, self._group, self.id, self.epoch, **fields)
-        if answer.error_code == 0:
-            if answer.member_epoch != self.epoch:
-                self.before, self.epoch = self.epoch, answer.member_epoch
-            if answer.assignment is not None:
-                self.partitions = {one.topic_id: sorted(one.partitions) for one in answer.assignment.topic_partitions}
-        return answer
+        response = self._beat(self._broker, self._group, self.id, self.epoch, **fields)
+        if response.error_code == 0:
+            if response.member_epoch != self.epoch:
+                self.before, self.epoch = self.epoch, response.member_epoch
+            if response.assignment is not None:
+                self.partitions = {one.topic_id: sorted(one.partitions) for one in response.assignment.topic_partitions}
+        return response
 
     def owned(self) -> list[dict[str, Any]]:
         """Its partitions as a heartbeat names them."""

@@ -36,16 +36,16 @@ def produce(
 
 def outcome(broker: Broker, topic: str, records: bytes, **options: Any) -> dict[str, Any]:
     """What a producer is told: where the records are, or which of them were refused."""
-    answer = produce(broker, topic, records, **options)
-    told = {"code": code(answer), "offset": answer.base_offset}
-    if answer.record_errors:
-        told["refused"] = [one.batch_index for one in answer.record_errors]
-    if answer.log_append_time_ms != -1:
-        told["append_time"] = "now" if abs(answer.log_append_time_ms - now()) < DAY_MS else "another"
+    response = produce(broker, topic, records, **options)
+    told = {"code": code(response), "offset": response.base_offset}
+    if response.record_errors:
+        told["refused"] = [one.batch_index for one in response.record_errors]
+    if response.log_append_time_ms != -1:
+        told["append_time"] = "now" if abs(response.log_append_time_ms - now()) < DAY_MS else "another"
     return told
 
 
-def fetch_answer(broker: Broker, topics: list[dict[str, Any]], **fields: Any) -> Any:
+def fetch_topics(broker: Broker, topics: list[dict[str, Any]], **fields: Any) -> Any:
     fields = {"max_wait_ms": 0, "min_bytes": 1, "max_bytes": 50 << 20, "session_epoch": -1} | fields
     return broker.ask(FetchRequest, FETCH, topics=topics, **fields)
 
@@ -58,8 +58,8 @@ def wanted(topic: str, offset: int = 0, *, partition: int = 0, **fields: Any) ->
 
 
 def fetch(broker: Broker, topic: str, offset: int = 0, *, isolation_level: int = 0, **fields: Any) -> Any:
-    answer = fetch_answer(broker, [wanted(topic, offset, **fields)], isolation_level=isolation_level)
-    return answer.responses[0].partitions[0]
+    response = fetch_topics(broker, [wanted(topic, offset, **fields)], isolation_level=isolation_level)
+    return response.responses[0].partitions[0]
 
 
 def stored(broker: Broker, topic: str) -> list[dict[str, Any]]:
@@ -78,8 +78,8 @@ def list_offsets(
 
 def end_of_epoch(broker: Broker, topic: str, epoch: int, *, partition: int = 0, current: int = -1) -> Any:
     place = {"partition": partition, "current_leader_epoch": current, "leader_epoch": epoch}
-    answer = broker.ask(OffsetForLeaderEpochRequest, replica_id=-1, topics=[{"topic": topic, "partitions": [place]}])
-    return answer.topics[0].partitions[0]
+    response = broker.ask(OffsetForLeaderEpochRequest, replica_id=-1, topics=[{"topic": topic, "partitions": [place]}])
+    return response.topics[0].partitions[0]
 
 
 def leader_epoch(broker: Broker, topic: str) -> int:

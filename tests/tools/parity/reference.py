@@ -100,7 +100,7 @@ class ApacheKafka:
         with (FOLDER / "kafka.log").open("wb") as log:
             command = java("kafka.Kafka", str(self._properties))
             process = self._process = subprocess.Popen(command, stdout=log, stderr=log)
-        wait_for(lambda: process.poll() is not None or self.listeners.answer(), START_SECONDS, "Apache Kafka")
+        wait_for(lambda: process.poll() is not None or self.listeners.are_listening(), START_SECONDS, "Apache Kafka")
         if process.poll() is not None:
             raise RuntimeError(f"Apache Kafka ended at its start; {FOLDER / 'kafka.log'} says why")
         return process.pid

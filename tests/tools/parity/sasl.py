@@ -73,13 +73,13 @@ def log_in(client: Broker, mechanism: str | None, *tokens: Token, version: int =
                 return said
         while left:
             token = left.pop(0)
-            answer = client.ask(SaslAuthenticateRequest, version, auth_bytes=_made(token, challenge))
-            challenge = bytes(answer.auth_bytes or b"")
-            said.append(code(answer))
-            if answer.error_code:
+            response = client.ask(SaslAuthenticateRequest, version, auth_bytes=_made(token, challenge))
+            challenge = bytes(response.auth_bytes or b"")
+            said.append(code(response))
+            if response.error_code:
                 break
-            if answer.session_lifetime_ms:
-                said.append(f"for {round(answer.session_lifetime_ms / HOUR_MS)} h")
+            if response.session_lifetime_ms:
+                said.append(f"for {round(response.session_lifetime_ms / HOUR_MS)} h")
             if mechanism == BEARER and challenge:
                 # The refusal is a challenge, which the client has to acknowledge.
                 said.append(json.loads(challenge)["status"])

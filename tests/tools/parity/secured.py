@@ -102,8 +102,8 @@ def right(operation: Operation, resource: Resource, name: str = "kafka-cluster",
 def grant(broker: Broker, name: str, *rights: dict[str, Any]) -> None:
     """Returns when the user has them."""
     if rights:
-        answer = broker.ask(CreateAclsRequest, creations=[{"principal": f"User:{name}"} | one for one in rights])
-        assert {code(one) for one in answer.results} == {"NONE"}, answer
+        response = broker.ask(CreateAclsRequest, creations=[{"principal": f"User:{name}"} | one for one in rights])
+        assert {code(one) for one in response.results} == {"NONE"}, response
     broker.settle()
 
 
@@ -116,5 +116,5 @@ def user(broker: Broker, *rights: dict[str, Any], stem: str = "user") -> Session
 
 
 def _upsert(broker: Broker, upsertion: dict[str, Any]) -> None:
-    answer = broker.ask(AlterUserScramCredentialsRequest, upsertions=[upsertion], deletions=[])
-    assert code(answer.results[0]) == "NONE", answer
+    response = broker.ask(AlterUserScramCredentialsRequest, upsertions=[upsertion], deletions=[])
+    assert code(response.results[0]) == "NONE", response

@@ -49,7 +49,9 @@ def _server(settings: Mapping[str, str]) -> Iterator[str]:
             command += ["--set", f"{name}={value}"]
         with log.open("wb") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
             try:
-                wait_for(lambda: process.poll() is not None or listeners.answer(), READY_SECONDS, "chronik-server")
+                wait_for(
+                    lambda: process.poll() is not None or listeners.are_listening(), READY_SECONDS, "chronik-server"
+                )
                 if process.poll() is not None:
                     raise RuntimeError(f"chronik-server ended at its start: {log.read_text()}")
                 yield f"{HOST}:{port}"

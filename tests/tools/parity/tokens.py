@@ -36,10 +36,10 @@ def expire(client: Broker, hmac: bytes, period_ms: int = -1, version: int = 2) -
 
 def describe(client: Broker, token_id: str, owners: list[dict[str, str]] | None = None, version: int = 3) -> Any:
     """The error, or what is listed of one token."""
-    answer = client.ask(DescribeDelegationTokenRequest, version, owners=owners)
-    if answer.error_code:
-        return told(answer)
-    return next((shown(one) for one in answer.tokens if one.token_id == token_id), "not listed")
+    response = client.ask(DescribeDelegationTokenRequest, version, owners=owners)
+    if response.error_code:
+        return told(response)
+    return next((shown(one) for one in response.tokens if one.token_id == token_id), "not listed")
 
 
 def every_request(client: Broker, hmac: bytes = b"x" * 64) -> Any:

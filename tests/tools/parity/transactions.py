@@ -38,8 +38,8 @@ class Transaction:
         def is_clear() -> bool:
             nonlocal said
             request = {f"v3_and_below_{name}": value for name, value in fields.items()}
-            answer = self.broker.ask(AddPartitionsToTxnRequest, 3, **request)
-            said = code(answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code)
+            response = self.broker.ask(AddPartitionsToTxnRequest, 3, **request)
+            said = code(response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code)
             return said != BUSY
 
         wait_for(is_clear, READY_SECONDS, f"the end of a transaction of {self.name}")
@@ -50,10 +50,10 @@ class Transaction:
         fields = {"producer_id": self.id, "producer_epoch": self.epoch, "base_sequence": self._sequences.get(topic, 0)}
         fields |= {"attributes": TRANSACTIONAL} | header
         records = batch([(b"k", b"v", timestamp or now())], **fields)
-        answer = code(produce(self.broker, topic, records, transactional_id=self.name, version=version))
-        if answer == "NONE":
+        error = code(produce(self.broker, topic, records, transactional_id=self.name, version=version))
+        if error == "NONE":
             self._sequences[topic] = self._sequences.get(topic, 0) + 1
-        return answer
+        return error
 
     def write(self, topic: str, timestamp: int | None = None) -> None:
         assert self.add(topic) == "NONE"

@@ -28,7 +28,7 @@ GIGABYTES = RECORDS * len(VALUE) / 1e9
 WARM_ROUNDS, ROUNDS = 2, 5
 WARM_SECONDS, HANDSHAKE_SECONDS = 10.0, 3.0
 WARM_HANDSHAKES = 5_000
-ANSWER_SECONDS = 60.0
+TIMEOUT_SECONDS = 60.0
 API_VERSIONS = struct.pack(">ihhih", 10, 18, 0, 1, 0)
 
 
@@ -103,8 +103,8 @@ def _write(process: int, client: dict[str, Any], topic: str) -> Cost:
     """In batches of 1 MB, after one record that waits for the connection and the leader."""
     producer = Producer(client | {"batch.size": 1_000_000, "linger.ms": 50, "queue.buffering.max.messages": 500})
     producer.produce(topic, b"first", partition=0)
-    producer.list_topics(topic, timeout=ANSWER_SECONDS)
-    producer.flush(ANSWER_SECONDS)
+    producer.list_topics(topic, timeout=TIMEOUT_SECONDS)
+    producer.flush(TIMEOUT_SECONDS)
     cost = _stopwatch(process)
     for _ in range(RECORDS):
         while True:
@@ -113,7 +113,7 @@ def _write(process: int, client: dict[str, Any], topic: str) -> Cost:
                 break
             except BufferError:
                 producer.poll(0.001)
-    producer.flush(ANSWER_SECONDS)
+    producer.flush(TIMEOUT_SECONDS)
     return cost()
 
 
@@ -124,13 +124,13 @@ def _read(process: int, client: dict[str, Any], topic: str) -> Cost:
     with closing(Consumer(client | own)) as consumer:
 
         def take() -> None:
-            message = consumer.poll(ANSWER_SECONDS)
+            message = consumer.poll(TIMEOUT_SECONDS)
             if message is None or message.error():
                 raise RuntimeError(
                     f"{topic} was not read to its end: {'no answer' if message is None else message.error()}"
                 )
 
-        consumer.list_topics(topic, timeout=ANSWER_SECONDS)
+        consumer.list_topics(topic, timeout=TIMEOUT_SECONDS)
         consumer.assign([TopicPartition(topic, 0, 0)])
         take()
         cost = _stopwatch(process)
@@ -145,7 +145,7 @@ def _handshakes(process: int, port: int, context: ssl.SSLContext) -> float:
     def connect_for(seconds: float, at_most: float = float("inf")) -> int:
         count, deadline = 0, time.monotonic() + seconds
         while count < at_most and time.monotonic() < deadline:
-            with socket.create_connection((HOST, port), ANSWER_SECONDS) as connection:
+            with socket.create_connection((HOST, port), TIMEOUT_SECONDS) as connection:
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 with context.wrap_socket(connection, server_hostname=HOST) as encrypted:
                     encrypted.sendall(API_VERSIONS)

@@ -16,7 +16,7 @@ from ..connection.in_process import InProcessConnection
 from ..connection.negotiated import NegotiatedConnection
 from ..connection.settings import Settings
 from ..exceptions import check
-from ..protocol.messages import Answer
+from ..protocol.messages import FieldDict
 from .retry import Backoff
 
 T = TypeVar("T")
@@ -36,7 +36,7 @@ class Brokers:
         """Connects to nobody yet."""
         self.settings = settings
         # Both as the last Metadata answer had them.
-        self.nodes: dict[int, Answer] = {}
+        self.nodes: dict[int, FieldDict] = {}
         self.controller = -1
         self._idle: dict[str, BrokerConnection] = {}
         self._failed: set[str] = set()
@@ -58,7 +58,7 @@ class Brokers:
             raise AddressError("a partition has no leader" if node < 0 else f"node {node} is down")
         return self.address_of(self.nodes[node])
 
-    def address_of(self, broker: Answer) -> str:
+    def address_of(self, broker: FieldDict) -> str:
         """Returns the address of a broker that a Metadata or FindCoordinator response names."""
         return f"{broker['host']}:{broker['port']}"
 
@@ -78,12 +78,12 @@ class Brokers:
                 self._idle.pop(address).close()
             raise
 
-    def ask(self, node: int, api: str, /, **fields: object) -> Answer:
+    def ask(self, node: int, api: str, /, **fields: object) -> FieldDict:
         """One request to one node."""
         with self.at(self.address(node)) as connection:
             return connection.request(api, **fields)
 
-    def ask_while(self, work: Callable[[], None], node: int, api: str, /, **fields: object) -> Answer:
+    def ask_while(self, work: Callable[[], None], node: int, api: str, /, **fields: object) -> FieldDict:
         """Like ``ask``, but calls ``work`` while the broker serves the request."""
         with self.at(self.address(node)) as connection:
             version = connection.version(api)
@@ -92,7 +92,7 @@ class Brokers:
             work()
             return connection.finish(api, version, pending)
 
-    def ask_any(self, api: str, /, **fields: object) -> Answer:
+    def ask_any(self, api: str, /, **fields: object) -> FieldDict:
         """One request to the first broker that answers."""
         failures = []
         known = dict.fromkeys([*self._idle, *self.settings.servers, *map(self.address, self.nodes)])
@@ -110,16 +110,16 @@ class Brokers:
             f"and security.protocol (now {self.settings.protocol}) with its credentials"
         )
 
-    def ask_controller(self, api: str, /, **fields: object) -> Answer:
+    def ask_controller(self, api: str, /, **fields: object) -> FieldDict:
         """One request to the controller, which may take the whole time-out over it."""
         self.metadata([])
         if self.controller not in self.nodes:
             raise AddressError("the cluster has no controller")
         with self.at(self.address(self.controller)) as connection:
             connection.timeout = self.settings.timeout + limits.OPTIONAL_SECONDS
-            answer = connection.request(api, timeout_ms=int(self.settings.timeout * 1000), **fields)
+            response = connection.request(api, timeout_ms=int(self.settings.timeout * 1000), **fields)
             connection.timeout = self.settings.response_timeout
-            return answer
+            return response
 
     def backoff(self, seconds: float | None = None) -> Backoff:
         """A backoff that expires after ``seconds``, or by default after the timeout of the settings."""
@@ -134,15 +134,15 @@ class Brokers:
             except ChronikError as error:
                 backoff.wait(error)
 
-    def metadata(self, topics: Iterable[str] | None = None, *, create: bool = False) -> Answer:
+    def metadata(self, topics: Iterable[str] | None = None, *, create: bool = False) -> FieldDict:
         """The cluster with these topics, or with all."""
         named = None if topics is None else [{"name": topic} for topic in topics]
-        answer = self.ask_any("Metadata", topics=named, allow_auto_topic_creation=create)
-        self.nodes = {broker["node_id"]: broker for broker in answer["brokers"]} or self.nodes
-        self.controller = answer["controller_id"]
-        return answer
+        response = self.ask_any("Metadata", topics=named, allow_auto_topic_creation=create)
+        self.nodes = {broker["node_id"]: broker for broker in response["brokers"]} or self.nodes
+        self.controller = response["controller_id"]
+        return response
 
-    def partitions(self, topic: str, *, create: bool = False) -> dict[int, Answer]:
+    def partitions(self, topic: str, *, create: bool = False) -> dict[int, FieldDict]:
         """The partitions of a topic by their numbers; NotFoundError where there is no such topic."""
 
         found = self.retry(lambda: self.find_topic(topic, create=create))
@@ -150,7 +150,7 @@ class Brokers:
             raise self.unknown_topic(topic)
         return dict(sorted((partition["partition_index"], partition) for partition in found["partitions"]))
 
-    def find_topic(self, topic: str, *, create: bool = False) -> Answer | None:
+    def find_topic(self, topic: str, *, create: bool = False) -> FieldDict | None:
         """Returns the metadata of a topic, or None if it does not exist. Makes a single attempt."""
         (found,) = self.metadata([topic], create=create)["topics"]
         return found if _exists(found) else None
@@ -176,7 +176,7 @@ class Brokers:
         advice = did_you_mean(topic, self.topic_names()) or f"; {remedy or self.settings.hints.unknown_topic}"
         return NotFoundError(f"topic {topic!r} does not exist{advice}")
 
-    def wait_for_any(self, api: str, requests: Mapping[int, Answer], seconds: float) -> None:
+    def wait_for_any(self, api: str, requests: Mapping[int, FieldDict], seconds: float) -> None:
         """Sends a request to each of several nodes, and waits until one responds. The responses are discarded."""
         # Separate connections, because closing one is the only way to abandon its request.
         with contextlib.ExitStack() as stack, selectors.DefaultSelector() as selector:
@@ -191,7 +191,7 @@ class Brokers:
         """Pauses before the next lookup of a missing topic. The Kafka protocol has no request that waits for one."""
         clock.sleep(min(seconds, limits.BACKOFF_SECONDS_MIN))
 
-    def new_partitions(self, topic: str, *, create: bool = False) -> dict[int, Answer]:
+    def new_partitions(self, topic: str, *, create: bool = False) -> dict[int, FieldDict]:
         """Those of a topic that is being made, which Kafka's brokers deny for a moment."""
         backoff = self.backoff(limits.CREATION_SECONDS)
         while True:
@@ -202,7 +202,7 @@ class Brokers:
                     raise
                 backoff.wait(ClusterTimeoutError(str(error)))
 
-    def partitions_to_write(self, topic: str) -> dict[int, Answer]:
+    def partitions_to_write(self, topic: str) -> dict[int, FieldDict]:
         """Returns at least the ``leader_id`` of each partition. Creates the topic if the cluster auto-creates it."""
         return self.new_partitions(topic, create=True)
 
@@ -210,7 +210,7 @@ class Brokers:
         return NegotiatedConnection(address, self.settings)
 
 
-def _exists(topic: Answer) -> bool:
+def _exists(topic: FieldDict) -> bool:
     """Whether a topic in a Metadata response exists. Raises KafkaError if the broker reports another error."""
     error = _chronik.error_name(topic["error_code"]) if topic["error_code"] else None
     if error == "UNKNOWN_TOPIC_OR_PARTITION":

@@ -15,7 +15,7 @@ from .. import limits
 from ..connection.negotiated import NegotiatedConnection
 from ..exceptions import check, refusal
 from ..protocol.batch import Record, decode_records
-from ..protocol.messages import EARLIEST, Answer
+from ..protocol.messages import EARLIEST, FieldDict
 from .brokers import Brokers
 from .offsets import list_offsets
 from .retry import Backoff
@@ -166,22 +166,22 @@ class Consumer:
             isolation_level=self._isolation,
             topics=[{"topic": self._topic, "partitions": partitions}],
         )
-        self._fetches[node] = _Fetch(correlation, numbers, clock.monotonic() + limits.ANSWER_SECONDS)
+        self._fetches[node] = _Fetch(correlation, numbers, clock.monotonic() + limits.RESPONSE_TIMEOUT_SECONDS)
 
-    def _finish_fetch(self, node: int) -> list[Answer]:
+    def _finish_fetch(self, node: int) -> list[FieldDict]:
         fetch, connection = self._fetches.pop(node), self._connections[node]
         try:
-            answer = connection.finish("Fetch", connection.version("Fetch"), fetch.correlation)
-            check(answer.get("error_code", 0), f"reading {self._topic} at node {node}")
+            response = connection.finish("Fetch", connection.version("Fetch"), fetch.correlation)
+            check(response.get("error_code", 0), f"reading {self._topic} at node {node}")
         except ChronikError as error:
             self._disconnect(node, fetch.partitions, error)
             return []
         # Over a quota the broker reads nothing from the connection for that long (KIP-219).
         for number in fetch.partitions:
-            self.cursors[number].due = clock.monotonic() + answer["throttle_time_ms"] / 1000
-        return [result for topic in answer["responses"] for result in topic["partitions"]]
+            self.cursors[number].due = clock.monotonic() + response["throttle_time_ms"] / 1000
+        return [result for topic in response["responses"] for result in topic["partitions"]]
 
-    def _take(self, node: int, result: Answer) -> Iterator[Served]:
+    def _take(self, node: int, result: FieldDict) -> Iterator[Served]:
         number, code = result["partition_index"], result["error_code"]
         cursor = self.cursors[number]
         is_behind = cursor.end != NO_END and not result["records"] and result["high_watermark"] <= cursor.offset
@@ -222,7 +222,7 @@ class Consumer:
         self._refresh_due = min(self._refresh_due, cursor.due)
 
 
-def decode_batches(topic: str, result: Answer, remedy: str) -> Iterator[tuple[list[Record], int]]:
+def decode_batches(topic: str, result: FieldDict, remedy: str) -> Iterator[tuple[list[Record], int]]:
     """The records of each whole batch, none of a marker or an aborted transaction, and the offset after it."""
     data, at = result["records"] or b"", 0
     coming = sorted(

@@ -31,9 +31,9 @@ class GroupState(NamedTuple):
 
 def group_names(brokers: Brokers, node: int) -> list[str]:
     """The groups that a node coordinates."""
-    answer = brokers.ask(node, "ListGroups")
-    check(answer["error_code"], f"listing the groups of node {node}")
-    return [group["group_id"] for group in answer["groups"]]
+    response = brokers.ask(node, "ListGroups")
+    check(response["error_code"], f"listing the groups of node {node}")
+    return [group["group_id"] for group in response["groups"]]
 
 
 def read_group(brokers: Brokers, name: str) -> GroupState:
@@ -48,11 +48,11 @@ def read_group_at(connection: BrokerConnection, name: str) -> GroupState:
         group = describe_share_group(connection, name)
     if group.type != "share":
         return GroupState(group, committed_offsets(connection, name), {})
-    (answer,) = connection.request("DescribeShareGroupOffsets", groups=[{"group_id": name}])["groups"]
-    check(answer["error_code"], f"reading the offsets of group {name!r}", answer["error_message"])
+    (response,) = connection.request("DescribeShareGroupOffsets", groups=[{"group_id": name}])["groups"]
+    check(response["error_code"], f"reading the offsets of group {name!r}", response["error_message"])
     found = {
         (topic["topic_name"], partition["partition_index"]): partition
-        for topic in answer["topics"]
+        for topic in response["topics"]
         for partition in topic["partitions"]
         if partition["start_offset"] >= 0 and not partition["error_code"]
     }
@@ -67,9 +67,9 @@ def commit(brokers: Brokers, group: Group, offsets: Offsets) -> None:
     def ask(connection: BrokerConnection) -> None:
         if group.type == "share":
             topics = by_topic(((key, {"start_offset": offset}) for key, offset in offsets.items()), "topic_name")
-            answer = connection.request("AlterShareGroupOffsets", group_id=group.name, topics=topics)
-            check(answer["error_code"], doing, answer["error_message"])
-            results = answer["responses"]
+            response = connection.request("AlterShareGroupOffsets", group_id=group.name, topics=topics)
+            check(response["error_code"], doing, response["error_message"])
+            results = response["responses"]
         else:
             topics = by_topic((key, {"committed_offset": offset}) for key, offset in offsets.items())
             results = connection.request("OffsetCommit", group_id=group.name, topics=topics)["topics"]

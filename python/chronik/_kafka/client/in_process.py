@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from ... import _chronik
 from ..connection.in_process import InProcessConnection, first_response
 from ..connection.settings import Settings
-from ..protocol.messages import Answer
+from ..protocol.messages import FieldDict
 from .brokers import Brokers
 
 
@@ -26,15 +26,15 @@ class InProcessBrokers(Brokers):
         """Makes the requests that other threads are waiting for fail."""
         self._is_aborted = True
 
-    def address_of(self, broker: Answer) -> str:
+    def address_of(self, broker: FieldDict) -> str:
         """Returns the node id as text."""
         return str(broker["node_id"])
 
-    def ask_any(self, api: str, /, **fields: object) -> Answer:
+    def ask_any(self, api: str, /, **fields: object) -> FieldDict:
         """Sends a request to the controller, which has a majority behind it, or else to any node that is awake."""
         return self._connect(str(self._engine.preferred_node())).request(api, **fields)
 
-    def partitions_to_write(self, topic: str) -> dict[int, Answer]:
+    def partitions_to_write(self, topic: str) -> dict[int, FieldDict]:
         """Saves a Metadata request by reading what the nodes know. A write to a former leader is simply retried."""
         leaders = self._engine.known_leaders(topic)
         if leaders is None:
@@ -45,7 +45,7 @@ class InProcessBrokers(Brokers):
         """Returns the node id as text. No Metadata is needed for that."""
         return super().address(node) if node < 0 else str(node)
 
-    def wait_for_any(self, api: str, requests: Mapping[int, Answer], seconds: float) -> None:
+    def wait_for_any(self, api: str, requests: Mapping[int, FieldDict], seconds: float) -> None:
         """As ``Brokers.wait_for_any``."""
         pending = []
         for node, fields in requests.items():

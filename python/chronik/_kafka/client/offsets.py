@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple
 from ...errors import AddressError, ChronikError, KafkaError
 from .. import limits
 from ..exceptions import GaveUpError, refusal
-from ..protocol.messages import EARLIEST, LATEST, Answer
+from ..protocol.messages import EARLIEST, LATEST, FieldDict
 from .brokers import Brokers
 
 TopicPartition = tuple[str, int]
@@ -27,9 +27,9 @@ BEGINNING = Position("offset", 0)
 END = Position("before_end", 0)
 
 
-def by_topic(entries: Iterable[tuple[TopicPartition, Answer]], name: str = "name") -> list[Answer]:
+def by_topic(entries: Iterable[tuple[TopicPartition, FieldDict]], name: str = "name") -> list[FieldDict]:
     """Fields of partitions, nested as requests have them."""
-    topics: dict[str, list[Answer]] = {}
+    topics: dict[str, list[FieldDict]] = {}
     for (topic, partition), fields in entries:
         topics.setdefault(topic, []).append({"partition_index": partition, **fields})
     return [{name: topic, "partitions": partitions} for topic, partitions in topics.items()]
@@ -92,11 +92,11 @@ def _ask_leaders(
             continue
         topics = by_topic((key, {"timestamp": timestamp}) for key in led)
         try:
-            answer = brokers.ask(leader, "ListOffsets", isolation_level=isolation, topics=topics)
+            response = brokers.ask(leader, "ListOffsets", isolation_level=isolation, topics=topics)
         except ChronikError as error:
             failure = error
             continue
-        for topic in answer["topics"]:
+        for topic in response["topics"]:
             for partition in topic["partitions"]:
                 name, number = topic["name"], partition["partition_index"]
                 if partition["error_code"]:

@@ -13,7 +13,7 @@ from ... import _chronik
 from ...errors import ChronikError
 from .. import limits
 from ..exceptions import check, refusal
-from ..protocol.messages import Answer
+from ..protocol.messages import FieldDict
 from .brokers import Brokers, require_partitions
 from .retry import is_retriable
 
@@ -147,7 +147,7 @@ class Producer:
     def _while_waiting(self) -> None:
         """Called after each Produce request is sent, before its response is awaited."""
 
-    def _on_acknowledged(self, batch: Batch, result: Answer) -> None:
+    def _on_acknowledged(self, batch: Batch, result: FieldDict) -> None:
         """Called with each batch that is written, and its part of the Produce response."""
 
     def _write(self, leader: int, partitions: list[int]) -> list[ChronikError]:
@@ -158,13 +158,13 @@ class Producer:
         self.uncertain |= {number: len(self._queues[number].batches[0]) for number in partitions}
         try:
             topics = [{"name": self._topic, "partition_data": data}]
-            answer = self._brokers.ask_while(
+            response = self._brokers.ask_while(
                 self._while_waiting, leader, "Produce", acks=-1, timeout_ms=timeout_ms, topic_data=topics
             )
         except ChronikError as error:
             return [error]
         failures = []
-        for result in answer["responses"][0]["partition_responses"]:
+        for result in response["responses"][0]["partition_responses"]:
             failure = self._settle(result, is_repeated=result["index"] in repeated)
             if failure is None or not (is_retriable(failure) or result["index"] in repeated):
                 del self.uncertain[result["index"]]
@@ -180,7 +180,7 @@ class Producer:
         records = [(record.timestamp_ms, record.key, record.value, record.headers) for record in batch]
         return _chronik.encode_records(records, producer, self._compression)
 
-    def _settle(self, result: Answer, *, is_repeated: bool) -> ChronikError | None:
+    def _settle(self, result: FieldDict, *, is_repeated: bool) -> ChronikError | None:
         queue = self._queues[result["index"]]
         batch, error = queue.batches[0], _chronik.error_name(result["error_code"])
         if result["error_code"] == 0 or error == "DUPLICATE_SEQUENCE_NUMBER":
@@ -209,6 +209,6 @@ class Producer:
     def _new_identity(self) -> tuple[int, int]:
         if not self._brokers.settings.is_idempotent:
             return -1, -1
-        answer = self._brokers.ask_any("InitProducerId", transaction_timeout_ms=60_000)
-        check(answer["error_code"], f"asking for a producer id to write to topic {self._topic!r}")
-        return answer["producer_id"], answer["producer_epoch"]
+        response = self._brokers.ask_any("InitProducerId", transaction_timeout_ms=60_000)
+        check(response["error_code"], f"asking for a producer id to write to topic {self._topic!r}")
+        return response["producer_id"], response["producer_epoch"]

@@ -46,9 +46,9 @@ def _has_only_markers(brokers: Brokers, leader: int, key: TopicPartition, positi
     """Some clients commit the offset after their last record, and never see the marker that ends its transaction."""
     topic, number = key
     wanted = {"partition": number, "fetch_offset": position, "partition_max_bytes": limits.MARKER_FETCH_BYTES}
-    answer = brokers.ask(
+    response = brokers.ask(
         leader, "Fetch", max_bytes=limits.FETCH_BYTES, topics=[{"topic": topic, "partitions": [wanted]}]
     )
-    check(answer.get("error_code", 0), f"reading {topic}/{number}")
-    results = [result for topic in answer["responses"] for result in topic["partitions"]]
+    check(response.get("error_code", 0), f"reading {topic}/{number}")
+    results = [result for topic in response["responses"] for result in topic["partitions"]]
     return any(end_of_markers(result["records"] or b"") == end for result in results)

@@ -9,7 +9,7 @@ from ...errors import AddressError, ClusterTimeoutError
 from .. import limits
 from ..exceptions import check
 from ..protocol.batch import Record
-from ..protocol.messages import EARLIEST, LATEST, READ_COMMITTED, Answer
+from ..protocol.messages import EARLIEST, LATEST, READ_COMMITTED, FieldDict
 from .brokers import Brokers, require_partitions
 from .consumer import decode_batches
 from .offsets import try_list_offsets
@@ -87,9 +87,9 @@ class TopicReader:
 
     def _read_from(self, leader: int, unread: list[int], ends: dict[int, int]) -> None:
         while unread:
-            answer = self._brokers.ask(leader, "Fetch", **self._fetch(unread, limits.FETCH_PARTITION_BYTES))
-            check(answer.get("error_code", 0), f"reading topic {self._topic!r} at node {leader}")
-            results = [result for topic in answer["responses"] for result in topic["partitions"]]
+            response = self._brokers.ask(leader, "Fetch", **self._fetch(unread, limits.FETCH_PARTITION_BYTES))
+            check(response.get("error_code", 0), f"reading topic {self._topic!r} at node {leader}")
+            results = [result for topic in response["responses"] for result in topic["partitions"]]
             if len(results) < len(unread):
                 # A broker omits the partitions when the client is over its quota.
                 raise ClusterTimeoutError(f"node {leader} throttled a fetch of topic {self._topic!r}")
@@ -98,7 +98,7 @@ class TopicReader:
                 self._take(result, ends, is_exhausted=is_exhausted)
             unread = [number for number in unread if number not in ends or self._offsets[number] < ends[number]]
 
-    def _take(self, result: Answer, ends: dict[int, int], *, is_exhausted: bool) -> None:
+    def _take(self, result: FieldDict, ends: dict[int, int], *, is_exhausted: bool) -> None:
         number = result["partition_index"]
         offset = self._offsets.setdefault(number, 0)
         if result["error_code"]:
@@ -132,7 +132,7 @@ class TopicReader:
             self.records[number] = []
         self._offsets[number] = start
 
-    def _fetch(self, partitions: Iterable[int], max_bytes: int) -> Answer:
+    def _fetch(self, partitions: Iterable[int], max_bytes: int) -> FieldDict:
         wanted = [
             {"partition": number, "fetch_offset": self._offsets.get(number, 0), "partition_max_bytes": max_bytes}
             for number in partitions

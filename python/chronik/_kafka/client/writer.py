@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 from .. import limits
 from ..protocol.batch import Record, records_from_columns
-from ..protocol.messages import Answer
+from ..protocol.messages import FieldDict
 from .brokers import Brokers
 from .producer import RECORD_OVERHEAD, Batch, Columns, NewRecord, Producer, murmur2
 
@@ -106,7 +106,7 @@ class TopicWriter(Producer):
     def _on_flushed(self) -> None:
         """The partition changes with every record instead."""
 
-    def _on_acknowledged(self, batch: Batch, result: Answer) -> None:
+    def _on_acknowledged(self, batch: Batch, result: FieldDict) -> None:
         if self._acknowledged is not None:
             self._acknowledged.append((result["index"], batch, result["base_offset"], result["log_append_time_ms"]))
 

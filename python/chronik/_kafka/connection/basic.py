@@ -22,9 +22,9 @@ from ..protocol.batch import encode_batch
 from ..protocol.codec import Reader
 from ..protocol.messages import (
     LATEST,
-    Answer,
     FetchPartition,
     FetchResult,
+    FieldDict,
     ListOffsetsResult,
     MetadataResult,
     ProduceResult,
@@ -105,10 +105,10 @@ class Connection:
             except OSError as error:
                 raise AddressError(f"TLS handshake with {self.address} failed: {error}") from error
         if login.password is not None:
-            answer = self.ask("SaslHandshake", 1, mechanism="PLAIN")
-            check(answer["error_code"], f"SASL PLAIN handshake with {self.address}")
-            answer = self.ask("SaslAuthenticate", 0, auth_bytes=f"\0{login.user}\0{login.password}".encode())
-            check(answer["error_code"], f"authenticating to {self.address}")
+            response = self.ask("SaslHandshake", 1, mechanism="PLAIN")
+            check(response["error_code"], f"SASL PLAIN handshake with {self.address}")
+            response = self.ask("SaslAuthenticate", 0, auth_bytes=f"\0{login.user}\0{login.password}".encode())
+            check(response["error_code"], f"authenticating to {self.address}")
 
     def __enter__(self) -> Connection:
         return self
@@ -158,12 +158,12 @@ class Connection:
         key, body = _chronik.encode_request(api, version, fields)
         return self.send(key, version, body)
 
-    def finish(self, api: str, version: int, correlation: int) -> Answer:
+    def finish(self, api: str, version: int, correlation: int) -> FieldDict:
         """Returns the response to a request from :meth:`start`. Responses arrive in the order of the requests."""
         reader = self.receive(correlation)
         return _chronik.decode_response(api, version, reader.take(reader.remaining))
 
-    def ask(self, api: str, version: int, /, **fields: object) -> Answer:
+    def ask(self, api: str, version: int, /, **fields: object) -> FieldDict:
         """Sends any Kafka request and waits for its response.
 
         Args:
@@ -202,9 +202,9 @@ class Connection:
 
     def api_versions(self) -> dict[int, tuple[int, int]]:
         """Returns the lowest and highest supported version for each API key."""
-        answer = self.ask("ApiVersions", 0)
-        check(answer["error_code"], f"ApiVersions at {self.address}")
-        return {api["api_key"]: (api["min_version"], api["max_version"]) for api in answer["api_keys"]}
+        response = self.ask("ApiVersions", 0)
+        check(response["error_code"], f"ApiVersions at {self.address}")
+        return {api["api_key"]: (api["min_version"], api["max_version"]) for api in response["api_keys"]}
 
     def _version_up_to(self, api: str, preferred: int) -> int:
         """The preferred version of a request, or the highest one that the node's ``kafka_version`` allows."""
@@ -355,7 +355,7 @@ class Connection:
     ) -> list[FetchResult]:
         """Like :meth:`fetch`, for several partitions in one request. Returns one result per partition."""
         version = self._version_up_to("Fetch", 11)
-        answer = self.ask(
+        response = self.ask(
             "Fetch",
             version,
             max_wait_ms=milliseconds(max_wait_ms),
@@ -365,8 +365,8 @@ class Connection:
             topics=fetch_topics(partitions),
             **({"rack_id": rack} if version >= _FETCH_HAS_RACK_FROM else {}),
         )
-        check(answer["error_code"], f"Fetch at {self.address}")
-        return fetch_results(answer)
+        check(response["error_code"], f"Fetch at {self.address}")
+        return fetch_results(response)
 
     def list_offsets(
         self, topic: str, timestamp: int = LATEST, *, partition: int = 0, isolation: int = 0
@@ -384,11 +384,11 @@ class Connection:
         """
         asked = {"name": topic, "partitions": [{"partition_index": partition, "timestamp": timestamp}]}
         version = self._version_up_to("ListOffsets", 5)
-        (answered,) = self.ask("ListOffsets", version, isolation_level=isolation, topics=[asked])["topics"]
-        (found,) = answered["partitions"]
+        (topic_result,) = self.ask("ListOffsets", version, isolation_level=isolation, topics=[asked])["topics"]
+        (found,) = topic_result["partitions"]
         return ListOffsetsResult(found["error_code"], found["timestamp"], found["offset"], found["leader_epoch"])
 
     def init_producer_id(self) -> ProducerIdentity:
         """Returns a new producer ID and epoch for an idempotent producer."""
-        answer = self.ask("InitProducerId", 1, transaction_timeout_ms=60_000)
-        return ProducerIdentity(answer["error_code"], answer["producer_id"], answer["producer_epoch"])
+        response = self.ask("InitProducerId", 1, transaction_timeout_ms=60_000)
+        return ProducerIdentity(response["error_code"], response["producer_id"], response["producer_epoch"])

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from ... import _chronik
 from ..exceptions import check
-from ..protocol.messages import Answer
+from ..protocol.messages import FieldDict
 from .basic import Connection
 from .in_process import InProcessConnection
 
@@ -56,16 +56,16 @@ class Group:
 
 def list_groups(connection: Connection | InProcessConnection) -> list[str]:
     """The groups of consumers and of Kafka Streams that this broker coordinates."""
-    answer = connection.ask("ListGroups", 2)
-    check(answer["error_code"], f"listing the groups at {connection.address}")
-    return [group["group_id"] for group in answer["groups"] if group["protocol_type"] in _READERS]
+    response = connection.ask("ListGroups", 2)
+    check(response["error_code"], f"listing the groups at {connection.address}")
+    return [group["group_id"] for group in response["groups"] if group["protocol_type"] in _READERS]
 
 
 def committed_offsets(connection: Connection | InProcessConnection, group: str) -> dict[tuple[str, int], int]:
     """What the group has committed, by topic and partition; its coordinator knows."""
-    answer = connection.ask("OffsetFetch", 5, group_id=group)
-    found = [(topic["name"], partition) for topic in answer["topics"] for partition in topic["partitions"]]
-    for error_code in (answer["error_code"], *(partition["error_code"] for _, partition in found)):
+    response = connection.ask("OffsetFetch", 5, group_id=group)
+    found = [(topic["name"], partition) for topic in response["topics"] for partition in topic["partitions"]]
+    for error_code in (response["error_code"], *(partition["error_code"] for _, partition in found)):
         check(error_code, f"reading the offsets of group {group!r}")
     committed = {(topic, partition["partition_index"]): partition["committed_offset"] for topic, partition in found}
     return {partition: offset for partition, offset in committed.items() if offset >= 0}
@@ -96,7 +96,7 @@ def _describe(
     group: str,
     api: str,
     version: int,
-    members: Callable[[Answer], Iterable[Member]],
+    members: Callable[[FieldDict], Iterable[Member]],
     **asked: object,
 ) -> Group:
     (described,) = connection.ask(api, version, **asked)["groups"]
@@ -106,7 +106,7 @@ def _describe(
     return Group(group, described["group_state"], tuple(members(described)), _TYPES[api])
 
 
-def _classic_members(group: Answer) -> Iterable[Member]:
+def _classic_members(group: FieldDict) -> Iterable[Member]:
     for member in group["members"]:
         if group["protocol_type"] != "consumer":
             # Kafka Connect and others put bytes of their own there.
@@ -116,13 +116,13 @@ def _classic_members(group: Answer) -> Iterable[Member]:
         yield _member(member, membership.subscription, membership.assignment)
 
 
-def _consumer_members(group: Answer) -> Iterable[Member]:
+def _consumer_members(group: FieldDict) -> Iterable[Member]:
     for member in group["members"]:
         given = [(topic["topic_name"], topic["partitions"]) for topic in member["assignment"]["topic_partitions"]]
         yield _member(member, member["subscribed_topic_names"], given)
 
 
-def _streams_members(group: Answer) -> Iterable[Member]:
+def _streams_members(group: FieldDict) -> Iterable[Member]:
     """Each reads, of the topics of a subtopology, the partitions of its active tasks; the others process no records."""
     sources: dict[str, list[str]] = {
         part["subtopology_id"]: part["source_topics"] + [topic["name"] for topic in part["repartition_source_topics"]]
@@ -135,6 +135,6 @@ def _streams_members(group: Answer) -> Iterable[Member]:
         yield _member(member, topics, given)
 
 
-def _member(member: Answer, topics: Iterable[str], given: Iterable[tuple[str, Iterable[int]]]) -> Member:
+def _member(member: FieldDict, topics: Iterable[str], given: Iterable[tuple[str, Iterable[int]]]) -> Member:
     partitions = frozenset((topic, partition) for topic, partitions in given for partition in partitions)
     return Member(member["member_id"], member["client_id"], member["client_host"], frozenset(topics), partitions)

@@ -14,7 +14,7 @@ from ..._common import clock
 from ...errors import AddressError, ClusterTimeoutError
 from .. import limits
 from ..exceptions import check
-from ..protocol.messages import Answer
+from ..protocol.messages import FieldDict
 from ..protocol.versions import VERSIONS
 
 # The client id under which the timeline shows these requests.
@@ -41,19 +41,19 @@ class InProcessConnection:
 
     def api_versions(self) -> dict[int, tuple[int, int]]:
         """Returns the lowest and highest version of each API key."""
-        answer = self.ask("ApiVersions", 0)
-        check(answer["error_code"], f"ApiVersions at {self.address}")
-        return {api["api_key"]: (api["min_version"], api["max_version"]) for api in answer["api_keys"]}
+        response = self.ask("ApiVersions", 0)
+        check(response["error_code"], f"ApiVersions at {self.address}")
+        return {api["api_key"]: (api["min_version"], api["max_version"]) for api in response["api_keys"]}
 
     def version(self, api: str) -> int:
         """Returns the newest version of a request that the client knows. The node supports all of them."""
         return VERSIONS[api][1]
 
-    def request(self, api: str, /, **fields: object) -> Answer:
+    def request(self, api: str, /, **fields: object) -> FieldDict:
         """Sends a request in the newest version, and returns its response."""
         return self.ask(api, self.version(api), **fields)
 
-    def ask(self, api: str, version: int, /, **fields: object) -> Answer:
+    def ask(self, api: str, version: int, /, **fields: object) -> FieldDict:
         """Sends a request in the given version, and returns its response."""
         return self.finish(api, version, self.start(api, version, **fields))
 
@@ -63,7 +63,7 @@ class InProcessConnection:
         header = _HEADER.pack(key, version, 0, len(_CLIENT_ID_BYTES)) + _CLIENT_ID_BYTES
         return self._engine.send_request(self._node, header + body)
 
-    def finish(self, api: str, version: int, pending: _chronik.PendingResponse) -> Answer:
+    def finish(self, api: str, version: int, pending: _chronik.PendingResponse) -> FieldDict:
         """Waits for the response to a request that was sent with ``start``."""
         try:
             response = first_response([pending], self.timeout, self._is_aborted)

@@ -13,7 +13,7 @@ from ... import _chronik
 from ...errors import AddressError, ChronikError, DecodeError
 from .. import limits
 from ..exceptions import check
-from ..protocol.messages import Answer
+from ..protocol.messages import FieldDict
 from ..protocol.security import BY_TOKEN
 from ..protocol.versions import VERSIONS
 from .basic import Connection, parse_address
@@ -66,7 +66,7 @@ class NegotiatedConnection(Connection):
             )
         return min(last, newest)
 
-    def request(self, api: str, /, **fields: object) -> Answer:
+    def request(self, api: str, /, **fields: object) -> FieldDict:
         """One request and its answer."""
         return self.ask(api, self.version(api), **fields)
 
@@ -84,9 +84,9 @@ class NegotiatedConnection(Connection):
             raise AddressError(f"TLS handshake with {self.address} failed: {error}") from None
 
     def _authenticate(self, mechanism: str, settings: Settings) -> None:
-        answer = self.request("SaslHandshake", mechanism=mechanism)
-        offered = ", ".join(answer["mechanisms"]) or "none"
-        check(answer["error_code"], f"authenticating to {self.address} with {mechanism}", f"enabled: {offered}")
+        response = self.request("SaslHandshake", mechanism=mechanism)
+        offered = ", ".join(response["mechanisms"]) or "none"
+        check(response["error_code"], f"authenticating to {self.address} with {mechanism}", f"enabled: {offered}")
         if mechanism == "PLAIN":
             self._exchange(f"\0{settings.user}\0{settings.password}")
         elif mechanism == BY_TOKEN:
@@ -97,9 +97,9 @@ class NegotiatedConnection(Connection):
             self._scram(mechanism.replace("SCRAM-SHA-", "sha"), settings)
 
     def _exchange(self, message: str) -> str:
-        answer = self.request("SaslAuthenticate", auth_bytes=message.encode(errors="surrogateescape"))
-        check(answer["error_code"], f"authenticating to {self.address}", answer["error_message"])
-        return str(answer["auth_bytes"] or b"", "utf-8", "replace")
+        response = self.request("SaslAuthenticate", auth_bytes=message.encode(errors="surrogateescape"))
+        check(response["error_code"], f"authenticating to {self.address}", response["error_message"])
+        return str(response["auth_bytes"] or b"", "utf-8", "replace")
 
     def _scram(self, digest: str, settings: Settings) -> None:
         """RFC 5802; like Kafka, without normalising the password."""

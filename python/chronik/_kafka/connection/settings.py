@@ -62,7 +62,7 @@ class Settings:
         servers = values.get("bootstrap.servers", "localhost")
         self.servers = [_address(server.strip()) for server in servers.strip(", ").split(",")]
         self.timeout = timeout
-        self.response_timeout = min(timeout, limits.ANSWER_SECONDS)
+        self.response_timeout = min(timeout, limits.RESPONSE_TIMEOUT_SECONDS)
         self.hints = hints
         self.client_id = values.get("client.id", "chronik")
         self.is_idempotent = values.get("enable.idempotence", "").lower() != "false"

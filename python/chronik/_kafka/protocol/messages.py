@@ -9,7 +9,7 @@ from typing import Any
 from .batch import Record, decode_records
 
 # A structure as the extension gives it: its fields by Kafka's names.
-Answer = dict[str, Any]
+FieldDict = dict[str, Any]
 
 # The timestamps with which ListOffsets requests the end and the start of a log.
 LATEST = -1
@@ -125,18 +125,20 @@ class ProducerIdentity:
     producer_epoch: int
 
 
-def metadata_result(answer: Answer) -> MetadataResult:
+def metadata_result(response: FieldDict) -> MetadataResult:
     """What Metadata answered."""
-    brokers = tuple(BrokerInfo(**broker) for broker in answer["brokers"])
-    return MetadataResult(brokers, answer["cluster_id"], answer["controller_id"], tuple(map(_topic, answer["topics"])))
+    brokers = tuple(BrokerInfo(**broker) for broker in response["brokers"])
+    return MetadataResult(
+        brokers, response["cluster_id"], response["controller_id"], tuple(map(_topic, response["topics"]))
+    )
 
 
-def _topic(topic: Answer) -> TopicInfo:
+def _topic(topic: FieldDict) -> TopicInfo:
     partitions = tuple(map(_partition, topic["partitions"]))
     return TopicInfo(topic["error_code"], topic["name"], topic["is_internal"], partitions)
 
 
-def _partition(partition: Answer) -> PartitionInfo:
+def _partition(partition: FieldDict) -> PartitionInfo:
     return PartitionInfo(
         partition["error_code"],
         partition["partition_index"],
@@ -147,9 +149,9 @@ def _partition(partition: Answer) -> PartitionInfo:
     )
 
 
-def fetch_topics(partitions: Iterable[FetchPartition]) -> list[Answer]:
+def fetch_topics(partitions: Iterable[FetchPartition]) -> list[FieldDict]:
     """The field ``topics`` of a Fetch."""
-    by_topic: dict[str, list[Answer]] = {}
+    by_topic: dict[str, list[FieldDict]] = {}
     for wanted in partitions:
         by_topic.setdefault(wanted.topic, []).append(
             {
@@ -162,7 +164,7 @@ def fetch_topics(partitions: Iterable[FetchPartition]) -> list[Answer]:
     return [{"topic": topic, "partitions": entries} for topic, entries in by_topic.items()]
 
 
-def fetch_results(answer: Answer) -> list[FetchResult]:
+def fetch_results(response: FieldDict) -> list[FetchResult]:
     """What Fetch answered, one result per partition."""
     return [
         FetchResult(
@@ -176,6 +178,6 @@ def fetch_results(answer: Answer) -> list[FetchResult]:
             partition["records"] or b"",
             partition["records"] is None,
         )
-        for topic in answer["responses"]
+        for topic in response["responses"]
         for partition in topic["partitions"]
     ]

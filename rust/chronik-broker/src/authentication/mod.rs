@@ -46,8 +46,8 @@ pub(crate) async fn take_token(
         _ => {}
     }
     let (step, lifetime_ms) = taken?;
-    let (Step::Challenge(answer) | Step::ErrorChallenge(answer, _) | Step::Done { last: answer, .. }) = step;
-    Ok((answer.into(), lifetime_ms))
+    let (Step::Challenge(reply) | Step::ErrorChallenge(reply, _) | Step::Done { last: reply, .. }) = step;
+    Ok((reply.into(), lifetime_ms))
 }
 
 /// Takes a token that comes as a frame of its own, as after version 0 of SaslHandshake.
@@ -58,8 +58,8 @@ pub(crate) async fn take_bare_token(
     token: Bytes,
 ) -> Outcome {
     match take_token(store, runtime, connection, &token).await {
-        Ok((answer, _)) => Ok(Some(vec![answer])),
-        Err(Refusal::Login(_)) => Err(CloseReason::LoginRefused { answer: Vec::new() }),
-        Err(Refusal::State(message)) => Err(CloseReason::Unanswerable(message)),
+        Ok((reply, _)) => Ok(Some(vec![reply])),
+        Err(Refusal::Login(_)) => Err(CloseReason::LoginRefused { response: Vec::new() }),
+        Err(Refusal::State(message)) => Err(CloseReason::CannotRespond(message)),
     }
 }

@@ -11,7 +11,7 @@ use chronik_wire::error_response::ErrorResponse;
 use super::rights::{Allowed, Rights};
 use crate::admin::features;
 use crate::connection::CloseReason;
-use crate::request::{Answer, Context};
+use crate::request::{Context, HandlerResult};
 
 /// A request, and what its client needs for it.
 pub(crate) trait Authorized: ErrorResponse {
@@ -32,7 +32,7 @@ pub(crate) trait Authorized: ErrorResponse {
     fn hide(_response: &mut Self::Response, _rights: &Rights) {}
 
     /// Whether the client hears anything but a closed connection.
-    fn is_answered(&self) -> bool {
+    fn expects_response(&self) -> bool {
         true
     }
 }
@@ -52,12 +52,13 @@ pub(crate) async fn within_rights<Q, F>(
     context: Context,
     mut request: Q,
     handler: impl FnOnce(Context, Q) -> F,
-) -> Answer<Q::Response>
+) -> HandlerResult<Q::Response>
 where
     Q: Authorized,
-    F: Future<Output = Answer<Q::Response>>,
+    F: Future<Output = HandlerResult<Q::Response>>,
 {
-    let (rights, version, is_answered) = (context.rights.clone(), context.version, request.is_answered());
+    let (rights, version, expects_response) =
+        (context.rights.clone(), context.version, request.expects_response());
     // Kafka rejects a disabled API before it authorizes the request.
     if features::is_disabled(Q::KEY, context.release(), &context.broker.node.config.broker_config) {
         return Ok(Some(request.error_response(version, ErrorCode::UNSUPPORTED_VERSION)));
@@ -66,7 +67,7 @@ where
     if !rights.are_full() {
         if let Err(code) = request.check(version, &rights) {
             let response = request.error_response(version, code);
-            return if is_answered { Ok(Some(response)) } else { Err(unanswered(code)) };
+            return if expects_response { Ok(Some(response)) } else { Err(unacknowledged_failure(code)) };
         }
         // Not even compiled otherwise: there is a copy of this for every API.
         #[cfg(feature = "mutants")]
@@ -79,7 +80,11 @@ where
         }
         refused = request.take_refused(version, &rights);
         if let Some(refused) = refused.take_if(|refused| refused.is_all) {
-            return if is_answered { Ok(Some(refused.response)) } else { Err(unanswered(refused.code)) };
+            return if expects_response {
+                Ok(Some(refused.response))
+            } else {
+                Err(unacknowledged_failure(refused.code))
+            };
         }
     }
     let mut response = handler(context, request).await?;
@@ -88,13 +93,13 @@ where
     }
     match (&mut response, refused) {
         (Some(response), Some(refused)) => Q::add(response, refused.response),
-        (None, Some(refused)) => return Err(unanswered(refused.code)),
+        (None, Some(refused)) => return Err(unacknowledged_failure(refused.code)),
         (_, None) => {}
     }
     Ok(response)
 }
 
-fn unanswered(code: ErrorCode) -> CloseReason {
+fn unacknowledged_failure(code: ErrorCode) -> CloseReason {
     CloseReason::UnacknowledgedProduceFailed(code.0)
 }
 

@@ -66,7 +66,7 @@ pub(crate) struct Bootstrap {
     identity: Option<NodeIdentity>,
     stage: Stage,
     /// New disks that have answered this incarnation of the designated node.
-    answers: Members,
+    new_disks: Members,
     /// The highest level that each of those nodes supports.
     max_levels: BTreeMap<NodeId, Level>,
     /// The highest level that this node supports.
@@ -91,7 +91,7 @@ impl Bootstrap {
             incarnation,
             identity: None,
             stage: Stage::New,
-            answers: Members::new(),
+            new_disks: Members::new(),
             max_levels: BTreeMap::new(),
             max_level,
             confirmed: BTreeSet::new(),
@@ -109,7 +109,7 @@ impl Bootstrap {
             Some(known) if *known == identity.directory() => Stage::Member,
             _ => Stage::NotMember,
         };
-        self.answers.insert(self.node, identity.directory());
+        self.new_disks.insert(self.node, identity.directory());
         self.identity = Some(identity);
         if self.stage == Stage::New && self.voters.len() == 1 && self.voters.contains(&self.node) {
             self.write_new_cluster()?;
@@ -171,7 +171,7 @@ impl Bootstrap {
     /// The nodes that a first start still waits for, as far as this node knows.
     pub(crate) fn missing(&self) -> Vec<NodeId> {
         let waits = self.stage == Stage::New;
-        self.voters.iter().filter(|node| waits && !self.answers.contains_key(node)).copied().collect()
+        self.voters.iter().filter(|node| waits && !self.new_disks.contains_key(node)).copied().collect()
     }
 
     /// What this node says of itself: its disk, and the list if it has it. `None` before it looked at its disk.
@@ -233,9 +233,9 @@ impl Bootstrap {
         if self.node != self.designated || incarnation != self.incarnation || !self.voters.contains(&from) {
             return Ok(Progress::Wait);
         }
-        self.answers.insert(from, directory);
+        self.new_disks.insert(from, directory);
         self.max_levels.insert(from, max_level);
-        if self.answers.len() < self.voters.len() {
+        if self.new_disks.len() < self.voters.len() {
             return Ok(Progress::Wait);
         }
         self.write_new_cluster()?;
@@ -245,7 +245,7 @@ impl Bootstrap {
 
     fn write_new_cluster(&mut self) -> Result<(), LogError> {
         let level = self.max_levels.values().copied().fold(self.max_level, Level::min);
-        self.write(self.answers.clone(), StoredLevels::at(level))
+        self.write(self.new_disks.clone(), StoredLevels::at(level))
     }
 
     fn write(&mut self, members: Members, levels: StoredLevels) -> Result<(), LogError> {

@@ -15,7 +15,7 @@ impl Cluster {
         for node in gone {
             self.on_down(node, false);
         }
-        self.answered.borrow_mut().clear();
+        self.replied_unknown_peers.borrow_mut().clear();
         self.audit.on_interval(now_ms);
         self.advance_level();
         self.send_heartbeats();
@@ -45,7 +45,7 @@ impl Cluster {
         // controller. One answer an interval is enough, and two that have not heard of each other do not answer each
         // other for ever.
         let is_unheard_of = !self.others().any(|other| other == from);
-        if outcome.came_up || (is_unheard_of && self.answered.borrow_mut().insert(from)) {
+        if outcome.came_up || (is_unheard_of && self.replied_unknown_peers.borrow_mut().insert(from)) {
             self.send_heartbeat(from);
         }
         if outcome.came_up {

@@ -52,7 +52,7 @@ pub(crate) struct Cluster {
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     /// Nodes this one has not heard of whose heartbeats were answered in this interval.
-    answered: RefCell<BTreeSet<NodeId>>,
+    replied_unknown_peers: RefCell<BTreeSet<NodeId>>,
     /// Whether the task that recovers from a disk rollback is running.
     runs_recovery: Cell<bool>,
     /// What was last logged about the cluster level, so that each state is logged once.
@@ -72,7 +72,7 @@ impl Cluster {
             audit: Arc::clone(&node.access.audit),
             hosts,
             runtime,
-            answered: RefCell::default(),
+            replied_unknown_peers: RefCell::default(),
             runs_recovery: Cell::new(false),
             level_notice: Cell::new(None),
         })

@@ -17,7 +17,7 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use super::shared_view::SharedView;
 use crate::config::BrokerConfig;
 use crate::hosts::Hosts;
-use crate::internal_rpc::calls::CallAnswer;
+use crate::internal_rpc::calls::CallResponse;
 use crate::internal_rpc::controller::{ControllerClient, ControllerError};
 use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
@@ -244,7 +244,7 @@ impl Removal {
                 Some(leader) => {
                     let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
                     let question = |call| NodeMessage::QuorumQuestion { call, applied };
-                    self.controller.ask(leader, resend_ms, question).await? == Some(CallAnswer::Done)
+                    self.controller.ask(leader, resend_ms, question).await? == Some(CallResponse::Done)
                 }
                 None => false,
             };

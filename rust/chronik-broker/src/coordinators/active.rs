@@ -61,11 +61,11 @@ impl<K: Coordinator> ActiveCoordinators<K> {
         verified: Option<Verified>,
     ) -> Option<K::Reply> {
         let handle = self.find(key)?;
-        let (reply, answer) = oneshot::channel();
+        let (reply, reply_receiver) = oneshot::channel();
         handle.try_send(Asked { request, verified, reply }).ok()?;
         // The coordinator ends when its last handle is dropped, so none is held while waiting.
         drop(handle);
-        answer.await.ok()
+        reply_receiver.await.ok()
     }
 }
 

@@ -9,12 +9,12 @@
 //! lost or an append fails. What it had promised to nobody is lost with it; what was committed is in the log.
 
 mod active;
-mod answer;
 mod finder;
 mod kinds;
 mod local;
 mod markers;
 mod partition;
+mod routing;
 mod runner;
 mod topics;
 

@@ -334,9 +334,9 @@ impl<K: Kind> CoordinatorRunner<K> {
             self.pending.push_back(Pending { proof, replies: Vec::new(), orders: Vec::new() });
         }
         let (mut replies, mut orders) = (output.replies, self.machine.take_markers());
-        let early = if appends { Mutant::CommitAnsweredEarly } else { Mutant::CoordinatorUngated };
+        let early = if appends { Mutant::CoordinatorRespondsEarly } else { Mutant::CoordinatorUngated };
         if planted(early) {
-            self.answer(std::mem::take(&mut replies));
+            self.send_replies(std::mem::take(&mut replies));
         }
         if planted(Mutant::MarkersBeforeDecision) {
             self.order(std::mem::take(&mut orders));
@@ -362,7 +362,7 @@ impl<K: Kind> CoordinatorRunner<K> {
         self.shard.hosts.own().borrow_mut()
     }
 
-    fn answer(&mut self, replies: Vec<(RequestId, K::Reply)>) {
+    fn send_replies(&mut self, replies: Vec<(RequestId, K::Reply)>) {
         for (request_id, reply) in replies {
             assert!(request_id.0 <= self.last_request_id, "{request_id:?} is answered and was never asked");
             if let Some(waiting) = self.waiting.remove(&request_id) {
@@ -384,7 +384,7 @@ impl<K: Kind> CoordinatorRunner<K> {
         match outcome {
             Outcome::Proved => {
                 self.order(orders);
-                self.answer(replies);
+                self.send_replies(replies);
                 Next::Serve
             }
             // The next active coordinator orders its markers once more.

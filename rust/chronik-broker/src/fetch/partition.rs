@@ -97,7 +97,7 @@ pub(crate) struct Racks {
 #[derive(Debug)]
 pub(crate) enum Admission {
     /// The answer is known already: an error or a hint.
-    Answered(Box<PartitionData>),
+    Finished(Box<PartitionData>),
     /// No gate is needed for what this read will claim.
     Open(Role),
     /// The gate was entered.
@@ -110,23 +110,23 @@ pub(crate) struct Served {
     /// The part.
     pub(crate) data: PartitionData,
     /// Whether the answer must leave now instead of waiting for more.
-    pub(crate) final_answer: bool,
+    pub(crate) is_final: bool,
 }
 
 /// Refuses what can be refused without a claim about the end, and enters the gate for the rest.
 pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) -> Admission {
     let view = match host.view(spec.target.key) {
         Ok(view) => view,
-        Err(error) => return Admission::Answered(Box::new(refused(spec, errors::replica(&error), None))),
+        Err(error) => return Admission::Finished(Box::new(refused(spec, errors::replica(&error), None))),
     };
     if let Some(code) = refusal(spec, &view, view.role) {
-        return Admission::Answered(Box::new(refused(spec, code, Some(&view))));
+        return Admission::Finished(Box::new(refused(spec, code, Some(&view))));
     }
     if let Some(replica) = better_replica(spec, &view) {
-        return Admission::Answered(Box::new(redirected(spec.wanted.partition, replica)));
+        return Admission::Finished(Box::new(redirected(spec.wanted.partition, replica)));
     }
     if planted(Mutant::OutOfRangeWhenBehind) && spec.wanted.fetch_offset > view.high_watermark.0 {
-        return Admission::Answered(Box::new(refused(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view))));
+        return Admission::Finished(Box::new(refused(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view))));
     }
     let claims_the_end = spec.wanted.fetch_offset >= end(spec, &view).0;
     let mut gated = match spec.target.consistency {
@@ -163,35 +163,35 @@ pub(crate) fn gate_failed(
     if planted(Mutant::EmptyOnTimeout)
         && let Some(view) = &view
     {
-        return final_answer(figures(spec, view));
+        return final_result(figures(spec, view));
     }
     let mut data = refused(spec, errors::fetch_gate(error.kind, spec.options.version), view.as_ref());
     if let Some(leader) = error.leader {
         data.current_leader.leader_id = leader.0;
     }
-    Served { data, final_answer: true }
+    Served { data, is_final: true }
 }
 
 /// One snapshot, and an answer from it.
 pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_arrival: Role, limit: ReadLimit) -> Served {
     let view = match host.view(spec.target.key) {
         Ok(view) => view,
-        Err(error) => return final_answer(refused(spec, errors::replica(&error), None)),
+        Err(error) => return final_result(refused(spec, errors::replica(&error), None)),
     };
     if let Some(code) = refusal(spec, &view, role_at_arrival) {
-        return final_answer(refused(spec, code, Some(&view)));
+        return final_result(refused(spec, code, Some(&view)));
     }
     if spec.wanted.current_leader_epoch > view.leader_epoch.0 {
-        return final_answer(refused(spec, ErrorCode::UNKNOWN_LEADER_EPOCH, Some(&view)));
+        return final_result(refused(spec, ErrorCode::UNKNOWN_LEADER_EPOCH, Some(&view)));
     }
     if let Some(diverging) = divergence(host, spec) {
         let mut data = figures(spec, &view);
         data.diverging_epoch = diverging;
-        return final_answer(data);
+        return final_result(data);
     }
     let from = Offset(spec.wanted.fetch_offset);
     if from < view.log_start || from > view.high_watermark {
-        return final_answer(refused(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view)));
+        return final_result(refused(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view)));
     }
     let end = end(spec, &view);
     assert!(end <= view.high_watermark, "what is decided ends at {end}, above {}", view.high_watermark);
@@ -203,15 +203,15 @@ pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_arrival: Role, li
                 if spec.options.committed_only {
                     match aborted_among(host, spec.target.key, from, &batches) {
                         Ok(aborted) => data.aborted_transactions = Some(aborted),
-                        Err(error) => return final_answer(refused(spec, errors::read(&error), Some(&view))),
+                        Err(error) => return final_result(refused(spec, errors::read(&error), Some(&view))),
                     }
                 }
                 data.records = batches.into_iter().collect::<Records>();
             }
-            Err(error) => return final_answer(refused(spec, errors::read(&error), Some(&view))),
+            Err(error) => return final_result(refused(spec, errors::read(&error), Some(&view))),
         }
     }
-    Served { data, final_answer: false }
+    Served { data, is_final: false }
 }
 
 /// An error answer. It carries no watermarks: clients take them for claims.
@@ -231,8 +231,8 @@ fn refused(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadView>) -> Partit
     data
 }
 
-fn final_answer(data: PartitionData) -> Served {
-    Served { data, final_answer: true }
+fn final_result(data: PartitionData) -> Served {
+    Served { data, is_final: true }
 }
 
 /// Asked at every look: what makes this replica the wrong one to ask.

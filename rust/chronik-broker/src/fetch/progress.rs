@@ -125,7 +125,7 @@ impl PartitionFetch {
     /// `Resolved` to `Gated`, `Readable` or `Done`, as the replica decided.
     pub(crate) fn on_admission(&mut self, target: Target, admission: Admission) {
         match admission {
-            Admission::Answered(data) => self.finish(*data),
+            Admission::Finished(data) => self.finish(*data),
             Admission::Open(role) => self.skip_gate(target, role),
             Admission::Gated(role, gate) => self.state = State::Gated { target, role, gate },
         }
@@ -157,7 +157,7 @@ impl PartitionFetch {
     pub(crate) fn on_read(&mut self, permit: ReadPermit, served: Served) {
         self.diagnostics.role = Some(permit.role);
         self.result = served.data;
-        self.state = if served.final_answer { State::Done } else { State::Served(permit) };
+        self.state = if served.is_final { State::Done } else { State::Served(permit) };
     }
 
     /// `Served` to `Readable`; does nothing in other states. The gate is not passed a second time.

@@ -7,7 +7,7 @@
 use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, Transactions};
 use chronik_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::coordinators::InternalTopic;
 use crate::limits;
@@ -15,7 +15,7 @@ use crate::limits;
 pub(crate) async fn handle(
     context: Context,
     request: AddOffsetsToTxnRequest,
-) -> Answer<AddOffsetsToTxnResponse> {
+) -> HandlerResult<AddOffsetsToTxnResponse> {
     let id = request.transactional_id.clone();
     if let Some(response) = context.carry::<Transactions, _>(&id, &request).await {
         return Ok(Some(response));
@@ -33,6 +33,6 @@ pub(crate) async fn handle(
     let ask = TransactionRequest::AddOffsets { request, version, offsets_partition };
     match context.ask_coordinator::<Transactions>(&id, ask).await {
         TransactionReply::AddOffsets(response) => Ok(Some(response)),
-        _ => Err(CloseReason::Unanswerable("unexpected response type from coordinator")),
+        _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }
 }

@@ -14,7 +14,7 @@ use chronik_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult, AddPartitionsToTxnTransaction,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 use crate::metadata::lookup::Absent;
@@ -24,7 +24,7 @@ const SEVERAL_FROM: i16 = 4;
 pub(crate) async fn handle(
     context: Context,
     mut request: AddPartitionsToTxnRequest,
-) -> Answer<AddPartitionsToTxnResponse> {
+) -> HandlerResult<AddPartitionsToTxnResponse> {
     if context.version >= SEVERAL_FROM {
         let mut response = AddPartitionsToTxnResponse::default();
         for transaction in request.transactions {
@@ -62,7 +62,7 @@ async fn add(
         })
         .collect();
     if wanted.len() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in AddPartitionsToTxn request"));
+        return Err(CloseReason::CannotRespond("too many partitions in AddPartitionsToTxn request"));
     }
     let found = context.broker.lookup.find(context.gate_deadline_ms(), &wanted, |_, _, _| ()).await;
     if found.iter().any(Result::is_err) {
@@ -72,7 +72,7 @@ async fn add(
     let ask = TransactionRequest::AddPartitions { transaction, version: context.version };
     match context.ask_coordinator::<Transactions>(&id, ask).await {
         TransactionReply::AddPartitions(result) => Ok(result),
-        _ => Err(CloseReason::Unanswerable("unexpected response type from coordinator")),
+        _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }
 }
 

@@ -15,7 +15,7 @@ use chronik_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, EntityData, EntryData, EntryResult, OpData,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
@@ -25,7 +25,7 @@ const IP: &str = "ip";
 pub(crate) async fn handle(
     context: Context,
     request: AlterClientQuotasRequest,
-) -> Answer<AlterClientQuotasResponse> {
+) -> HandlerResult<AlterClientQuotasResponse> {
     let entities: Vec<Vec<EntityData>> = request.entries.iter().map(|entry| entry.entity.clone()).collect();
     let asked = entities.len();
     let outcomes = alter(&context, request).await.unwrap_or_else(|error| vec![Err(error); asked]);

@@ -15,10 +15,13 @@ use chronik_wire::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse, AlterConfigsResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::configs::Wish;
 
-pub(crate) async fn handle(context: Context, request: AlterConfigsRequest) -> Answer<AlterConfigsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: AlterConfigsRequest,
+) -> HandlerResult<AlterConfigsResponse> {
     let wishes = request.resources.iter().map(|resource| wish(&context, resource)).collect();
     let deadline_ms = context.admin_deadline_ms();
     let outcomes = context.broker.configs.alter(wishes, request.validate_only, deadline_ms).await;

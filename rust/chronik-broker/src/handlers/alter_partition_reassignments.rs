@@ -14,14 +14,14 @@ use chronik_wire::messages::alter_partition_reassignments::{
 };
 use chronik_wire::types::{NodeId, PartitionIndex};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
 pub(crate) async fn handle(
     context: Context,
     request: AlterPartitionReassignmentsRequest,
-) -> Answer<AlterPartitionReassignmentsResponse> {
+) -> HandlerResult<AlterPartitionReassignmentsResponse> {
     let deadline_ms = context.deadline_ms(request.timeout_ms);
     let allow = request.allow_replication_factor_change;
     let partitions = request.topics.iter().flat_map(wishes).collect();

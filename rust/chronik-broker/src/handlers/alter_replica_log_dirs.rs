@@ -12,13 +12,13 @@ use chronik_wire::messages::alter_replica_log_dirs::{
 };
 use chronik_wire::types::NodeId;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::metadata::view::MetadataView;
 
 pub(crate) async fn handle(
     context: Context,
     request: AlterReplicaLogDirsRequest,
-) -> Answer<AlterReplicaLogDirsResponse> {
+) -> HandlerResult<AlterReplicaLogDirsResponse> {
     let metadata = MetadataView::take(&context).await;
     let config = &context.broker.node.config;
     let own: NodeId = config.node;

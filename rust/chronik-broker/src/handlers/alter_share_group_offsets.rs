@@ -19,7 +19,7 @@ use chronik_wire::messages::alter_share_group_offsets::{
 use chronik_wire::messages::group_records::ShareTopicPartitions;
 use chronik_wire::types::{Offset, TopicId};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 use crate::share_groups::initialize::{ask_share_coordinators, report_shares};
@@ -27,10 +27,10 @@ use crate::share_groups::initialize::{ask_share_coordinators, report_shares};
 pub(crate) async fn handle(
     context: Context,
     request: AlterShareGroupOffsetsRequest,
-) -> Answer<AlterShareGroupOffsetsResponse> {
+) -> HandlerResult<AlterShareGroupOffsetsResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in AlterShareGroupOffsets request"));
+        return Err(CloseReason::CannotRespond("too many partitions in AlterShareGroupOffsets request"));
     }
     if let Some(response) = context.carry::<Groups, _>(&request.group_id, &request).await {
         return Ok(Some(response));

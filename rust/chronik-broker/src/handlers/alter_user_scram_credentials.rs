@@ -14,7 +14,7 @@ use chronik_wire::messages::alter_user_scram_credentials::{
     ScramCredentialUpsertion,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::change_everywhere;
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
@@ -25,7 +25,7 @@ type Change = ((String, u8), Option<ScramCredential>);
 pub(crate) async fn handle(
     context: Context,
     request: AlterUserScramCredentialsRequest,
-) -> Answer<AlterUserScramCredentialsResponse> {
+) -> HandlerResult<AlterUserScramCredentialsResponse> {
     let (changes, mut errors) = read(request);
     if !changes.is_empty() {
         let users: Vec<String> = changes.iter().map(|((user, _), _)| user.clone()).collect();

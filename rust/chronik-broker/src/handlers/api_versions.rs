@@ -12,12 +12,15 @@ use chronik_wire::messages::api_versions::{
     ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::features::{CLUSTER_LEVEL_FEATURE, Feature, features};
 use crate::apis::api_versions;
 use crate::release::Release;
 
-pub(crate) async fn handle(context: Context, _request: ApiVersionsRequest) -> Answer<ApiVersionsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    _request: ApiVersionsRequest,
+) -> HandlerResult<ApiVersionsResponse> {
     let release = context.release();
     let supported = |Feature { name, level }| SupportedFeatureKey {
         name: name.to_owned(),

@@ -10,13 +10,13 @@ use chronik_wire::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::authorization::group_operations;
 
 pub(crate) async fn handle(
     context: Context,
     request: ConsumerGroupDescribeRequest,
-) -> Answer<ConsumerGroupDescribeResponse> {
+) -> HandlerResult<ConsumerGroupDescribeResponse> {
     let (rights, with_operations) = (context.rights.clone(), request.include_authorized_operations);
     let alone =
         |group| ConsumerGroupDescribeRequest { group_ids: vec![group], include_authorized_operations: false };

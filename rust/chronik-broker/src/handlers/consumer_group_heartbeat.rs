@@ -10,16 +10,16 @@ use chronik_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 
 pub(crate) async fn handle(
     context: Context,
     request: ConsumerGroupHeartbeatRequest,
-) -> Answer<ConsumerGroupHeartbeatResponse> {
+) -> HandlerResult<ConsumerGroupHeartbeatResponse> {
     let group = request.group_id.clone();
     let pick = |reply| match reply {
         GroupReply::ConsumerHeartbeat(response) => Some(response),
         _ => None,
     };
-    context.answer_for_group(group, request, GroupCall::ConsumerHeartbeat, pick).await
+    context.handle_group_request(group, request, GroupCall::ConsumerHeartbeat, pick).await
 }

@@ -12,13 +12,16 @@ use chronik_wire::messages::create_acls::{
     AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::acls::{demand_authorizer, entry_number};
 use crate::admin::change_everywhere;
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
-pub(crate) async fn handle(context: Context, request: CreateAclsRequest) -> Answer<CreateAclsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: CreateAclsRequest,
+) -> HandlerResult<CreateAclsResponse> {
     let asked = request.creations.len();
     let outcomes = create(&context, request).await.unwrap_or_else(|error| vec![Err(error); asked]);
     let result = |outcome: Result<(), ItemError>| {

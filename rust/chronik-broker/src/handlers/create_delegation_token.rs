@@ -9,13 +9,13 @@ use chronik_security::{ResourceType, USER};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::delegation_tokens::{DelegationTokens, type_and_name};
 
 pub(crate) async fn handle(
     context: Context,
     request: CreateDelegationTokenRequest,
-) -> Answer<CreateDelegationTokenResponse> {
+) -> HandlerResult<CreateDelegationTokenResponse> {
     let requester = context.connection.login.principal();
     let owner = match request.owner_principal_name.as_deref().filter(|name| !name.is_empty()) {
         Some(name) => format!("{}:{name}", request.owner_principal_type.as_deref().unwrap_or_default()),

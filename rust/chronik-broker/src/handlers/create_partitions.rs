@@ -17,7 +17,7 @@ use chronik_wire::messages::create_partitions::{
 };
 use chronik_wire::types::NodeId;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::throttling::Mutations;
 
 const QUOTA_ERRORS_FROM: i16 = 3;
@@ -25,7 +25,7 @@ const QUOTA_ERRORS_FROM: i16 = 3;
 pub(crate) async fn handle(
     context: Context,
     request: CreatePartitionsRequest,
-) -> Answer<CreatePartitionsResponse> {
+) -> HandlerResult<CreatePartitionsResponse> {
     let deadline_ms = context.deadline_ms(request.timeout_ms);
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
     let mut mutations = Mutations::of(&context, QUOTA_ERRORS_FROM);

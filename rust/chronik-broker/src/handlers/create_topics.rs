@@ -17,15 +17,18 @@ use chronik_wire::messages::create_topics::{
 };
 use chronik_wire::types::{NodeId, PartitionIndex, TopicId};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::configs::tell_without_effect;
 use crate::admin::throttling::Mutations;
 use crate::admin::topics::check_new_topic;
 
-const CONFIGS_IN_ANSWER_FROM: i16 = 5;
+const CONFIGS_IN_RESPONSE_FROM: i16 = 5;
 const QUOTA_ERRORS_FROM: i16 = 6;
 
-pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Answer<CreateTopicsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: CreateTopicsRequest,
+) -> HandlerResult<CreateTopicsResponse> {
     let deadline_ms = context.deadline_ms(request.timeout_ms);
     let topics: Vec<NewTopic> = request.topics.into_iter().map(new_topic).collect();
     let mut mutations = Mutations::of(&context, QUOTA_ERRORS_FROM);
@@ -111,7 +114,7 @@ fn succeeded(
     created: &CreatedTopic,
 ) -> CreatableTopicResult {
     let configs =
-        if context.version >= CONFIGS_IN_ANSWER_FROM { configs(context, image, topic) } else { Vec::new() };
+        if context.version >= CONFIGS_IN_RESPONSE_FROM { configs(context, image, topic) } else { Vec::new() };
     CreatableTopicResult {
         name: topic.name.clone(),
         topic_id: created.id,

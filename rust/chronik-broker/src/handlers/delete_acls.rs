@@ -12,13 +12,16 @@ use chronik_wire::messages::delete_acls::{
     DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest, DeleteAclsResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::acls::{StatedFilter, demand_authorizer, shown_numbers};
 use crate::admin::change_everywhere;
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
-pub(crate) async fn handle(context: Context, request: DeleteAclsRequest) -> Answer<DeleteAclsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: DeleteAclsRequest,
+) -> HandlerResult<DeleteAclsResponse> {
     let filters: Vec<Result<AclFilter, ItemError>> = request.filters.into_iter().map(read).collect();
     let valid: Vec<AclFilter> = filters.iter().flatten().cloned().collect();
     let asked = valid.len();

@@ -13,10 +13,13 @@ use chronik_wire::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::share_groups::initialize::forget_shares;
 
-pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> Answer<DeleteGroupsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: DeleteGroupsRequest,
+) -> HandlerResult<DeleteGroupsResponse> {
     context.check_group_count(request.groups_names.len())?;
     let mut results = Vec::with_capacity(request.groups_names.len());
     let mut seen = HashSet::new();

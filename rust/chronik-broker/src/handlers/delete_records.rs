@@ -22,7 +22,7 @@ use chronik_wire::messages::delete_records::{
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use tokio::sync::oneshot;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::fetch::parked::Parked;
 use crate::hosts::HostReply;
@@ -37,10 +37,13 @@ const HIGH_WATERMARK: i64 = -1;
 /// The version in which nodes ask each other.
 const VERSION: i16 = 2;
 
-pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> Answer<DeleteRecordsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: DeleteRecordsRequest,
+) -> HandlerResult<DeleteRecordsResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in DeleteRecords request"));
+        return Err(CloseReason::CannotRespond("too many partitions in DeleteRecords request"));
     }
     let deadline_ms = context.deadline_ms(request.timeout_ms.max(limits::QUORUM_WAIT_MS_MIN));
     let wanted: Vec<_> = request

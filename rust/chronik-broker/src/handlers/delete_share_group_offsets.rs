@@ -13,7 +13,7 @@ use chronik_wire::messages::delete_share_group_offsets::{
 };
 use chronik_wire::types::TopicId;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 use crate::share_groups::initialize::forget_shares;
@@ -21,9 +21,9 @@ use crate::share_groups::initialize::forget_shares;
 pub(crate) async fn handle(
     context: Context,
     request: DeleteShareGroupOffsetsRequest,
-) -> Answer<DeleteShareGroupOffsetsResponse> {
+) -> HandlerResult<DeleteShareGroupOffsetsResponse> {
     if request.topics.len() > limits::METADATA_TOPICS_MAX {
-        return Err(CloseReason::Unanswerable("too many topics in one request"));
+        return Err(CloseReason::CannotRespond("too many topics in one request"));
     }
     if let Some(response) = context.carry::<Groups, _>(&request.group_id, &request).await {
         return Ok(Some(response));

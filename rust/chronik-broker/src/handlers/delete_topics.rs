@@ -16,13 +16,16 @@ use chronik_wire::messages::delete_topics::{
 };
 use chronik_wire::types::TopicId;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::throttling::Mutations;
 
 const BY_NAME_OR_ID_FROM: i16 = 6;
 const QUOTA_ERRORS_FROM: i16 = 5;
 
-pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> Answer<DeleteTopicsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: DeleteTopicsRequest,
+) -> HandlerResult<DeleteTopicsResponse> {
     let deadline_ms = context.deadline_ms(request.timeout_ms);
     let asked = asked(request, context.version);
     let mut mutations = Mutations::of(&context, QUOTA_ERRORS_FROM);

@@ -11,12 +11,15 @@ use chronik_wire::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::acls::{StatedFilter, demand_authorizer, shown_numbers};
 use crate::errors;
 use crate::metadata::view::MetadataView;
 
-pub(crate) async fn handle(context: Context, request: DescribeAclsRequest) -> Answer<DescribeAclsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: DescribeAclsRequest,
+) -> HandlerResult<DescribeAclsResponse> {
     Ok(Some(match describe(&context, request).await {
         Ok(resources) => DescribeAclsResponse { resources, ..DescribeAclsResponse::default() },
         Err(error) => DescribeAclsResponse {

@@ -15,7 +15,7 @@ use chronik_wire::messages::describe_client_quotas::{
     ValueData,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::configs::refusal;
 use crate::errors;
 use crate::metadata::view::MetadataView;
@@ -30,7 +30,7 @@ const SPECIFIED: i8 = 2;
 pub(crate) async fn handle(
     context: Context,
     request: DescribeClientQuotasRequest,
-) -> Answer<DescribeClientQuotasResponse> {
+) -> HandlerResult<DescribeClientQuotasResponse> {
     let filter = match filter(&request.components) {
         Ok(filter) => filter,
         Err(error) => return refused(error),
@@ -56,7 +56,7 @@ pub(crate) async fn handle(
     Ok(Some(response))
 }
 
-fn refused(error: ItemError) -> Answer<DescribeClientQuotasResponse> {
+fn refused(error: ItemError) -> HandlerResult<DescribeClientQuotasResponse> {
     Ok(Some(DescribeClientQuotasResponse {
         error_code: error.code,
         error_message: Some(error.message),

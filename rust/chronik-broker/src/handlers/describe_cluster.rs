@@ -12,7 +12,7 @@ use chronik_wire::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::authorization::cluster_operations;
 use crate::errors;
 use crate::metadata::view::MetadataView;
@@ -23,7 +23,7 @@ const CONTROLLERS: i8 = 2;
 pub(crate) async fn handle(
     context: Context,
     request: DescribeClusterRequest,
-) -> Answer<DescribeClusterResponse> {
+) -> HandlerResult<DescribeClusterResponse> {
     let refused = match request.endpoint_type {
         BROKERS => None,
         CONTROLLERS => Some((

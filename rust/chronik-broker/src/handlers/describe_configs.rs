@@ -19,7 +19,7 @@ use chronik_wire::messages::describe_configs::{
     DescribeConfigsResult, DescribeConfigsSynonym,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::configs::{BROKER, GROUP, TOPIC};
 use crate::config::BrokerConfig;
 use crate::connection::CloseReason;
@@ -31,9 +31,9 @@ use crate::metadata::view::MetadataView;
 pub(crate) async fn handle(
     context: Context,
     request: DescribeConfigsRequest,
-) -> Answer<DescribeConfigsResponse> {
+) -> HandlerResult<DescribeConfigsResponse> {
     if request.resources.len() > limits::METADATA_TOPICS_MAX {
-        return Err(CloseReason::Unanswerable("too many resources in one request"));
+        return Err(CloseReason::CannotRespond("too many resources in one request"));
     }
     let metadata = MetadataView::take(&context).await;
     let statics = shown_statics(&context.broker.node.config);

@@ -14,13 +14,13 @@ use chronik_wire::messages::describe_delegation_token::{
     DescribedDelegationTokenRenewer,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::delegation_tokens::{DelegationTokens, type_and_name};
 
 pub(crate) async fn handle(
     context: Context,
     request: DescribeDelegationTokenRequest,
-) -> Answer<DescribeDelegationTokenResponse> {
+) -> HandlerResult<DescribeDelegationTokenResponse> {
     let all = match DelegationTokens::take(&context).await {
         Ok(all) => all,
         Err(error_code) => {

@@ -8,13 +8,13 @@
 use chronik_coordinator::groups::{GroupCall, GroupReply};
 use chronik_wire::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::authorization::group_operations;
 
 pub(crate) async fn handle(
     context: Context,
     request: DescribeGroupsRequest,
-) -> Answer<DescribeGroupsResponse> {
+) -> HandlerResult<DescribeGroupsResponse> {
     let (rights, with_operations) = (context.rights.clone(), request.include_authorized_operations);
     let alone = |group| DescribeGroupsRequest { groups: vec![group], include_authorized_operations: false };
     let call = |group_id| GroupCall::Describe { group_id };

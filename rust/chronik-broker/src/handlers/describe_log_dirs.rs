@@ -14,13 +14,13 @@ use chronik_wire::messages::describe_log_dirs::{
     DescribeLogDirsTopic,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::inspection::{Inventory, ReplicaFacts, all_progress, inventory};
 
 pub(crate) async fn handle(
     context: Context,
     request: DescribeLogDirsRequest,
-) -> Answer<DescribeLogDirsResponse> {
+) -> HandlerResult<DescribeLogDirsResponse> {
     let wanted: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
         let pairs = topics
             .iter()

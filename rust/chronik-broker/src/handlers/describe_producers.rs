@@ -15,7 +15,7 @@ use chronik_wire::messages::describe_producers::{
 use chronik_wire::types::PartitionKey;
 use tokio::sync::oneshot;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::errors;
 use crate::hosts::HostReply;
@@ -26,10 +26,10 @@ use crate::metadata::topics::unknown_name;
 pub(crate) async fn handle(
     context: Context,
     request: DescribeProducersRequest,
-) -> Answer<DescribeProducersResponse> {
+) -> HandlerResult<DescribeProducersResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partition_indexes.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in DescribeProducers request"));
+        return Err(CloseReason::CannotRespond("too many partitions in DescribeProducers request"));
     }
     let deadline_ms = context.gate_deadline_ms();
     let of_topic = |topic: &TopicRequest| {
@@ -68,10 +68,10 @@ async fn settle(
     let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let gate = gate.await.map_err(|_| gone)?;
     let pass = gate.await.map_err(|_| gone)?.map_err(|error| errors::producers_gate(error.kind))?.index;
-    context.broker.hosts.with(key, move |host| answer(host, key, pass)).await.map_err(|_| gone)?
+    context.broker.hosts.with(key, move |host| read_producers(host, key, pass)).await.map_err(|_| gone)?
 }
 
-fn answer(host: &Host, key: PartitionKey, pass: Index) -> Result<Vec<ProducerState>, ErrorCode> {
+fn read_producers(host: &Host, key: PartitionKey, pass: Index) -> Result<Vec<ProducerState>, ErrorCode> {
     let view = host.view(key).map_err(|error| errors::replica(&error))?;
     errors::check_pass(pass, &view)?;
     let producers = host.producers(key).map_err(|error| errors::read(&error))?;

@@ -16,7 +16,7 @@ use chronik_wire::messages::describe_quorum::{
 };
 use chronik_wire::types::{NodeId, Offset, PartitionKey, TopicId};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::runtime::until;
 
 /// Kafka's name of the metadata log.
@@ -30,7 +30,7 @@ const UNKNOWN_TIME: i64 = -1;
 pub(crate) async fn handle(
     context: Context,
     request: DescribeQuorumRequest,
-) -> Answer<DescribeQuorumResponse> {
+) -> HandlerResult<DescribeQuorumResponse> {
     let asked_for = |topic: &str, partition: i32| topic == METADATA_LOG && partition == 0;
     let mut named =
         request.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |part| (topic, part)));
@@ -41,8 +41,8 @@ pub(crate) async fn handle(
     let mut view_changes = context.broker.node.view.subscribe();
     loop {
         view_changes.borrow_and_update();
-        if let Some(answer) = describe(&context, &request, deadline_ms).await {
-            return Ok(Some(answer));
+        if let Some(response) = describe(&context, &request, deadline_ms).await {
+            return Ok(Some(response));
         }
         // The leader has changed, or is being elected.
         let changed = until(&*context.broker.runtime, deadline_ms, view_changes.changed()).await;
@@ -87,8 +87,8 @@ async fn describe(
             return None;
         }
         let asked = broker.peers.send(leader, VERSION, request)?;
-        let answer = broker.peers.response(asked, deadline_ms).await?;
-        return Some(answer).filter(|answer| !answer.error_code.is_error());
+        let response = broker.peers.response(asked, deadline_ms).await?;
+        return Some(response).filter(|response| !response.error_code.is_error());
     }
     let quorum = broker.hosts.with(PartitionKey::META, Quorum::of).await.ok()??;
     Some(quorum.shown(broker.node.image(), leader, broker.runtime.wall_ms()))

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
-use chronik_coordinator::share::{ShareAnswer, ShareCall, ShareSummary};
+use chronik_coordinator::share::{ShareCall, ShareResponse, ShareSummary};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
 use chronik_wire::messages::describe_share_group_offsets::{
@@ -25,7 +25,7 @@ use chronik_wire::messages::list_offsets::{
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 use futures_util::stream::{self, StreamExt};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 use crate::share_groups::initialize::UNDECIDED;
@@ -38,11 +38,11 @@ const LIST_OFFSETS_VERSION: i16 = 6;
 pub(crate) async fn handle(
     context: Context,
     request: DescribeShareGroupOffsetsRequest,
-) -> Answer<DescribeShareGroupOffsetsResponse> {
+) -> HandlerResult<DescribeShareGroupOffsetsResponse> {
     context.check_group_count(request.groups.len())?;
     let topics = request.groups.iter().flat_map(|group| group.topics.iter().flatten());
     if topics.map(|topic| topic.partitions.len()).sum::<usize>() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in one request"));
+        return Err(CloseReason::CannotRespond("too many partitions in one request"));
     }
     let mut groups = Vec::with_capacity(request.groups.len());
     for group in request.groups {
@@ -88,7 +88,7 @@ async fn describe(
     let summaries: BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>> = said
         .into_iter()
         .map(|(place, reply)| match reply {
-            Ok(ShareAnswer::Summary(summary)) => (place, Ok(summary)),
+            Ok(ShareResponse::Summary(summary)) => (place, Ok(summary)),
             Ok(_) => (place, Err(ErrorCode::UNKNOWN_SERVER_ERROR)),
             Err(code) => (place, Err(code)),
         })
@@ -155,11 +155,11 @@ async fn end_of(context: &Context, topic: &str, place: (TopicId, i32)) -> Result
     let request = ListOffsetsRequest { replica_id: -1, topics, ..ListOffsetsRequest::default() };
     let deadline_ms = context.gate_deadline_ms();
     let served = context.broker.peers.served_by(leader, LIST_OFFSETS_VERSION, &request, deadline_ms).await;
-    let answers = served.into_iter().flat_map(|response| response.topics);
-    let answer = answers.flat_map(|topic| topic.partitions).next();
-    match answer.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)? {
-        answer if answer.error_code.is_none() => Ok(answer.offset),
-        answer => Err(answer.error_code),
+    let topic_responses = served.into_iter().flat_map(|response| response.topics);
+    let result = topic_responses.flat_map(|topic| topic.partitions).next();
+    match result.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)? {
+        result if result.error_code.is_none() => Ok(result.offset),
+        result => Err(result.error_code),
     }
 }
 

@@ -16,7 +16,7 @@ use chronik_wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::authorization::topic_operations;
 use crate::connection::CloseReason;
 use crate::limits;
@@ -26,9 +26,9 @@ use crate::metadata::view::{ListedPartition, MetadataView};
 pub(crate) async fn handle(
     context: Context,
     request: DescribeTopicPartitionsRequest,
-) -> Answer<DescribeTopicPartitionsResponse> {
+) -> HandlerResult<DescribeTopicPartitionsResponse> {
     if request.topics.len() > limits::METADATA_TOPICS_MAX {
-        return Err(CloseReason::Unanswerable("too many topics in one request"));
+        return Err(CloseReason::CannotRespond("too many topics in one request"));
     }
     if request.cursor.as_ref().is_some_and(|cursor| cursor.partition_index < 0) {
         return Ok(Some(refuse(request)));
@@ -36,7 +36,7 @@ pub(crate) async fn handle(
     let metadata = MetadataView::take(&context).await;
     let asks_for_all = request.topics.is_empty();
     if asks_for_all && !metadata.confirmed {
-        return Err(CloseReason::Unanswerable(
+        return Err(CloseReason::CannotRespond(
             "cannot confirm that the topic list is current; use another node",
         ));
     }

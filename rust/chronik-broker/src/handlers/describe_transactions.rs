@@ -9,12 +9,12 @@ use chronik_wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 
 pub(crate) async fn handle(
     context: Context,
     request: DescribeTransactionsRequest,
-) -> Answer<DescribeTransactionsResponse> {
+) -> HandlerResult<DescribeTransactionsResponse> {
     context.check_group_count(request.transactional_ids.len())?;
     let mut response = DescribeTransactionsResponse::default();
     for transactional_id in request.transactional_ids {

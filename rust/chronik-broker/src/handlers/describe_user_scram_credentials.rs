@@ -13,14 +13,14 @@ use chronik_wire::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsResult,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::errors;
 use crate::metadata::view::MetadataView;
 
 pub(crate) async fn handle(
     context: Context,
     request: DescribeUserScramCredentialsRequest,
-) -> Answer<DescribeUserScramCredentialsResponse> {
+) -> HandlerResult<DescribeUserScramCredentialsResponse> {
     let metadata = MetadataView::take(&context).await;
     if !metadata.confirmed {
         return Ok(Some(DescribeUserScramCredentialsResponse {

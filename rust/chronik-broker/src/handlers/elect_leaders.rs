@@ -20,7 +20,7 @@ use chronik_wire::messages::elect_leaders::{
 };
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::internal_rpc::peer_requests::PeerRequest;
 use crate::limits;
@@ -35,10 +35,13 @@ const KINDS_FROM: i16 = 1;
 /// The version in which nodes ask each other.
 const VERSION: i16 = 2;
 
-pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> Answer<ElectLeadersResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: ElectLeadersRequest,
+) -> HandlerResult<ElectLeadersResponse> {
     let named: usize = request.topic_partitions.iter().flatten().map(|topic| topic.partitions.len()).sum();
     if named > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in ElectLeaders request"));
+        return Err(CloseReason::CannotRespond("too many partitions in ElectLeaders request"));
     }
     let kind = if context.version < KINDS_FROM { PREFERRED } else { request.election_type };
     if ![PREFERRED, UNCLEAN].contains(&kind) {
@@ -86,7 +89,7 @@ pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> An
     Ok(Some(response))
 }
 
-fn refused_each(request: ElectLeadersRequest, error_code: ErrorCode) -> Answer<ElectLeadersResponse> {
+fn refused_each(request: ElectLeadersRequest, error_code: ErrorCode) -> HandlerResult<ElectLeadersResponse> {
     let partition = |partition_id| PartitionResult { partition_id, error_code, ..Default::default() };
     let topic = |topic: TopicPartitions| ReplicaElectionResult {
         topic: topic.topic,
@@ -96,7 +99,7 @@ fn refused_each(request: ElectLeadersRequest, error_code: ErrorCode) -> Answer<E
     Ok(Some(ElectLeadersResponse { error_code, replica_election_results, ..Default::default() }))
 }
 
-fn refused(error_code: ErrorCode) -> Answer<ElectLeadersResponse> {
+fn refused(error_code: ErrorCode) -> HandlerResult<ElectLeadersResponse> {
     Ok(Some(ElectLeadersResponse { error_code, ..ElectLeadersResponse::default() }))
 }
 
@@ -195,8 +198,8 @@ async fn hold(context: &Context, elections: &mut [Election], deadline_ms: u64) {
     let place = |(place, election): (usize, &Election)| ((election.topic.clone(), election.partition), place);
     let places: BTreeMap<(String, i32), usize> = elections.iter().enumerate().map(place).collect();
     for asked in asked {
-        let answer = broker.peers.response(asked, deadline_ms).await;
-        take_over(elections, &places, answer);
+        let response = broker.peers.response(asked, deadline_ms).await;
+        take_over(elections, &places, response);
     }
     for election in elections.iter_mut().filter(|election| election.outcome.is_none()) {
         let Some(transfer) = election.transfer else { continue };
@@ -236,9 +239,9 @@ fn ask_leaders(
 fn take_over(
     elections: &mut [Election],
     places: &BTreeMap<(String, i32), usize>,
-    answer: Option<ElectLeadersResponse>,
+    response: Option<ElectLeadersResponse>,
 ) {
-    for topic in answer.into_iter().flat_map(|answer| answer.replica_election_results) {
+    for topic in response.into_iter().flat_map(|response| response.replica_election_results) {
         for result in topic.partition_result {
             // What that node found done already, this node will soon know.
             let refused = result.error_code.is_error() && result.error_code != ErrorCode::ELECTION_NOT_NEEDED;

@@ -11,10 +11,10 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use super::init_producer_id::ask_with_producer_id;
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 
-pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> Answer<EndTxnResponse> {
+pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> HandlerResult<EndTxnResponse> {
     let id = request.transactional_id.clone();
     if let Some(response) = context.carry::<Transactions, _>(&id, &request).await {
         return Ok(Some(response));
@@ -27,7 +27,7 @@ pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> Answer<E
     };
     match ask_with_producer_id(&context, &id, ask).await {
         Some(TransactionReply::EndTxn(response)) => Ok(Some(response)),
-        Some(_) => Err(CloseReason::Unanswerable("unexpected response type from coordinator")),
+        Some(_) => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
         None => {
             let error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
             Ok(Some(EndTxnResponse { error_code, ..EndTxnResponse::default() }))

@@ -7,13 +7,13 @@
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::delegation_tokens::DelegationTokens;
 
 pub(crate) async fn handle(
     context: Context,
     request: ExpireDelegationTokenRequest,
-) -> Answer<ExpireDelegationTokenResponse> {
+) -> HandlerResult<ExpireDelegationTokenResponse> {
     let expiry = match DelegationTokens::take(&context).await {
         Ok(tokens) => tokens.expire(&request.hmac, request.expiry_time_period_ms).await,
         Err(code) => Err(code),

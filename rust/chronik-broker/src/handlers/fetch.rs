@@ -31,7 +31,7 @@ use chronik_wire::messages::common::LeaderIdAndEpoch;
 use chronik_wire::messages::fetch::{FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData};
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::quotas::{Direction, Quota};
 use crate::admin::throttling::{charge, quota_of};
 use crate::connection::CloseReason;
@@ -55,9 +55,9 @@ const READ_COMMITTED: i8 = 1;
 /// A read gate responds by its deadline. If it still has not after this grace period, the fetch stops waiting.
 const GATE_GRACE_MS: u64 = 500;
 
-pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Answer<FetchResponse> {
+pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> HandlerResult<FetchResponse> {
     if request.replica_id >= 0 || request.replica_state.replica_id >= 0 {
-        return Err(CloseReason::Unanswerable(
+        return Err(CloseReason::CannotRespond(
             "Fetch requests from replicas are not supported; chronik replicates with Raft",
         ));
     }
@@ -66,7 +66,7 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Answe
         Err(code) => return Ok(Some(FetchResponse { error_code: code, ..FetchResponse::default() })),
     };
     if plan.wanted.len() > limits::FETCH_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in Fetch request"));
+        return Err(CloseReason::CannotRespond("too many partitions in Fetch request"));
     }
     let faults = intercept(&mut context, ApiKey::Fetch, &|image| subject(image, &plan.wanted)).await;
     let mut fetch = Fetch::new(context, &request, plan.wanted);
@@ -218,7 +218,7 @@ impl Fetch {
         let entered_us = broker.runtime.now_us();
         let mut deadline_ms = self.gate_deadline_ms + GATE_GRACE_MS;
         while self.is_gated() {
-            if planted(Mutant::PendingGateAnswered) && self.has_result() {
+            if planted(Mutant::PendingGateSkipped) && self.has_result() {
                 self.read_without_gates().await;
                 break;
             }

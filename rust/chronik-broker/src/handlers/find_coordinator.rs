@@ -13,7 +13,7 @@ use chronik_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse, GROUP, SHARE, TRANSACTION,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::coordinators::InternalTopic;
 use crate::limits;
@@ -24,9 +24,9 @@ const NOBODY: i32 = -1;
 pub(crate) async fn handle(
     context: Context,
     mut request: FindCoordinatorRequest,
-) -> Answer<FindCoordinatorResponse> {
+) -> HandlerResult<FindCoordinatorResponse> {
     if request.coordinator_keys.len() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many keys in FindCoordinator request"));
+        return Err(CloseReason::CannotRespond("too many keys in FindCoordinator request"));
     }
     if context.version < SEVERAL_KEYS_FROM {
         let found = find(&context, request.key_type, std::mem::take(&mut request.key)).await;

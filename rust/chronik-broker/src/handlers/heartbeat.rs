@@ -8,13 +8,13 @@
 use chronik_coordinator::groups::{GroupCall, GroupReply};
 use chronik_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 
-pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> Answer<HeartbeatResponse> {
+pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> HandlerResult<HeartbeatResponse> {
     let group = request.group_id.clone();
     let pick = |reply| match reply {
         GroupReply::Heartbeat(response) => Some(response),
         _ => None,
     };
-    context.answer_for_group(group, request, GroupCall::Heartbeat, pick).await
+    context.handle_group_request(group, request, GroupCall::Heartbeat, pick).await
 }

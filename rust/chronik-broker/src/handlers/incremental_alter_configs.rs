@@ -17,13 +17,13 @@ use chronik_wire::messages::incremental_alter_configs::{
     IncrementalAlterConfigsResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::configs::{Wish, refusal};
 
 pub(crate) async fn handle(
     context: Context,
     request: IncrementalAlterConfigsRequest,
-) -> Answer<IncrementalAlterConfigsResponse> {
+) -> HandlerResult<IncrementalAlterConfigsResponse> {
     let wishes = request.resources.iter().map(|resource| wish(&context, resource)).collect();
     let deadline_ms = context.admin_deadline_ms();
     let outcomes = context.broker.configs.alter(wishes, request.validate_only, deadline_ms).await;

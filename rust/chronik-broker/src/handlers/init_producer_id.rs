@@ -11,14 +11,14 @@ use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, Tr
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 
 pub(crate) async fn handle(
     context: Context,
     request: InitProducerIdRequest,
-) -> Answer<InitProducerIdResponse> {
+) -> HandlerResult<InitProducerIdResponse> {
     match request.transactional_id.clone() {
         None => Ok(Some(idempotent(&context).await)),
         Some(id) if id.is_empty() => Ok(Some(failed(ErrorCode::INVALID_REQUEST))),
@@ -37,7 +37,7 @@ async fn transactional(
     context: &Context,
     id: &str,
     request: InitProducerIdRequest,
-) -> Answer<InitProducerIdResponse> {
+) -> HandlerResult<InitProducerIdResponse> {
     if let Some(response) = context.carry::<Transactions, _>(id, &request).await {
         return Ok(Some(response));
     }
@@ -49,7 +49,7 @@ async fn transactional(
     };
     match ask_with_producer_id(context, id, ask).await {
         Some(TransactionReply::InitProducerId(response)) => Ok(Some(response)),
-        Some(_) => Err(CloseReason::Unanswerable("unexpected response type from coordinator")),
+        Some(_) => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
         None => Ok(Some(failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))),
     }
 }

@@ -8,13 +8,13 @@
 use chronik_coordinator::groups::{GroupCall, GroupReply};
 use chronik_wire::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 
-pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> Answer<JoinGroupResponse> {
+pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> HandlerResult<JoinGroupResponse> {
     let group = request.group_id.clone();
     let pick = |reply| match reply {
         GroupReply::Join(response) => Some(response),
         _ => None,
     };
-    context.answer_for_group(group, request, GroupCall::Join, pick).await
+    context.handle_group_request(group, request, GroupCall::Join, pick).await
 }

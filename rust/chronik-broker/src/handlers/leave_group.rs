@@ -7,13 +7,16 @@
 use chronik_coordinator::groups::{GroupCall, GroupReply};
 use chronik_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 
-pub(crate) async fn handle(context: Context, request: LeaveGroupRequest) -> Answer<LeaveGroupResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: LeaveGroupRequest,
+) -> HandlerResult<LeaveGroupResponse> {
     let group = request.group_id.clone();
     let pick = |reply| match reply {
         GroupReply::Leave(response) => Some(response),
         _ => None,
     };
-    context.answer_for_group(group, request, GroupCall::Leave, pick).await
+    context.handle_group_request(group, request, GroupCall::Leave, pick).await
 }

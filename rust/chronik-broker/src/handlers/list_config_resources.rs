@@ -11,7 +11,7 @@ use chronik_wire::messages::list_config_resources::{
     ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::metadata::view::MetadataView;
 
@@ -20,7 +20,7 @@ const ALL: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 pub(crate) async fn handle(
     context: Context,
     request: ListConfigResourcesRequest,
-) -> Answer<ListConfigResourcesResponse> {
+) -> HandlerResult<ListConfigResourcesResponse> {
     let kinds = match (context.version, request.resource_types.as_slice()) {
         (0, _) => &[CLIENT_METRICS],
         (_, []) => &ALL[..],
@@ -52,6 +52,6 @@ pub(crate) async fn handle(
     Ok(Some(ListConfigResourcesResponse { config_resources, ..ListConfigResourcesResponse::default() }))
 }
 
-fn refused(error_code: ErrorCode) -> Answer<ListConfigResourcesResponse> {
+fn refused(error_code: ErrorCode) -> HandlerResult<ListConfigResourcesResponse> {
     Ok(Some(ListConfigResourcesResponse { error_code, ..ListConfigResourcesResponse::default() }))
 }

@@ -10,9 +10,12 @@ use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 
-pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> Answer<ListGroupsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: ListGroupsRequest,
+) -> HandlerResult<ListGroupsResponse> {
     let mut listed = ListGroupsResponse::default();
     match list(&context, &request).await {
         Ok(groups) => listed.groups = groups,

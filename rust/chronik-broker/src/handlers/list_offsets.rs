@@ -24,7 +24,7 @@ use chronik_wire::messages::list_offsets::{
 };
 use chronik_wire::types::{Offset, PartitionKey};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::counters::count;
 use crate::errors;
@@ -38,10 +38,13 @@ const NONE: i64 = -1;
 type Found = (i64, i64, i32);
 const NOTHING: Found = (NONE, NONE, -1);
 
-pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Answer<ListOffsetsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: ListOffsetsRequest,
+) -> HandlerResult<ListOffsetsResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in ListOffsets request"));
+        return Err(CloseReason::CannotRespond("too many partitions in ListOffsets request"));
     }
     let committed_only = request.isolation_level == READ_COMMITTED;
     let deadline_ms = context.gate_deadline_ms();
@@ -119,13 +122,13 @@ async fn settle(
     context
         .broker
         .logs
-        .read(key, move |host| answer(host, (key, pass), &wanted, committed_only))
+        .read(key, move |host| find_offset(host, (key, pass), &wanted, committed_only))
         .await
         .map_err(|_| gone)?
 }
 
 /// One snapshot, one answer.
-fn answer(
+fn find_offset(
     host: &mut Host,
     (key, pass): (PartitionKey, Index),
     wanted: &ListOffsetsPartition,

@@ -12,13 +12,13 @@ use chronik_wire::messages::list_partition_reassignments::{
 };
 use chronik_wire::types::NodeId;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::metadata::view::MetadataView;
 
 pub(crate) async fn handle(
     context: Context,
     request: ListPartitionReassignmentsRequest,
-) -> Answer<ListPartitionReassignmentsResponse> {
+) -> HandlerResult<ListPartitionReassignmentsResponse> {
     let metadata = MetadataView::take(&context).await;
     if !metadata.confirmed {
         return Ok(Some(ListPartitionReassignmentsResponse {

@@ -9,12 +9,12 @@ use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, Tr
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 
 pub(crate) async fn handle(
     context: Context,
     request: ListTransactionsRequest,
-) -> Answer<ListTransactionsResponse> {
+) -> HandlerResult<ListTransactionsResponse> {
     let mut parts = Vec::new();
     match context.ask_all_here::<Transactions>(|| TransactionRequest::List(request.clone())).await {
         Ok(replies) => parts.extend(replies.into_iter().filter_map(|reply| match reply {

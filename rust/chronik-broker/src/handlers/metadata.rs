@@ -24,7 +24,7 @@ use chronik_wire::messages::metadata::{
 };
 use chronik_wire::types::TopicId;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::topics::{check_collision, plain_topic};
 use crate::authorization::{Rights, cluster_operations, topic_operations};
 use crate::connection::CloseReason;
@@ -58,9 +58,12 @@ impl Asked {
 /// Why topics that were asked for could not be created, by name.
 type Refusals = BTreeMap<String, ErrorCode>;
 
-pub(crate) async fn handle(mut context: Context, request: MetadataRequest) -> Answer<MetadataResponse> {
+pub(crate) async fn handle(
+    mut context: Context,
+    request: MetadataRequest,
+) -> HandlerResult<MetadataResponse> {
     if request.topics.as_ref().is_some_and(|topics| topics.len() > limits::METADATA_TOPICS_MAX) {
-        return Err(CloseReason::Unanswerable("too many topics in Metadata request"));
+        return Err(CloseReason::CannotRespond("too many topics in Metadata request"));
     }
     let asked = asked(&request, context.version);
     let faults = intercept(&mut context, ApiKey::Metadata, &|image| {
@@ -72,7 +75,7 @@ pub(crate) async fn handle(mut context: Context, request: MetadataRequest) -> An
         asked.as_ref().map(|asked| asked.iter().filter_map(Asked::id).collect());
     let mut topics: Vec<_> = match asked {
         None if !metadata.confirmed => {
-            return Err(CloseReason::Unanswerable(
+            return Err(CloseReason::CannotRespond(
                 "cannot confirm that the topic list is current; use another node",
             ));
         }
@@ -82,7 +85,9 @@ pub(crate) async fn handle(mut context: Context, request: MetadataRequest) -> An
         }
         Some(asked) => {
             let refusals = create_missing(&context, &request, &mut metadata, &asked, &faults).await;
-            let each = asked.iter().map(|asked| answer(&context, &request, &metadata, asked, &refusals));
+            let each = asked
+                .iter()
+                .map(|asked| describe_requested_topic(&context, &request, &metadata, asked, &refusals));
             each.collect()
         }
     };
@@ -224,7 +229,7 @@ fn refusal(code: ErrorCode) -> ErrorCode {
     }
 }
 
-fn answer(
+fn describe_requested_topic(
     context: &Context,
     request: &MetadataRequest,
     metadata: &MetadataView,

@@ -1,7 +1,7 @@
 //! One file per Kafka API. A handler decodes nothing, locks nothing across an await and knows no file or socket: it
 //! turns a request into a response by asking the image, the replicas and the controller.
 
-pub(crate) use crate::request::{Answer, Context};
+pub(crate) use crate::request::{Context, HandlerResult};
 
 pub(crate) mod add_offsets_to_txn;
 pub(crate) mod add_partitions_to_txn;

@@ -15,7 +15,7 @@ use chronik_wire::messages::offset_commit::{
     OffsetCommitResponseTopic,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 
@@ -24,10 +24,10 @@ const BY_ID_FROM: i16 = 10;
 pub(crate) async fn handle(
     context: Context,
     mut request: OffsetCommitRequest,
-) -> Answer<OffsetCommitResponse> {
+) -> HandlerResult<OffsetCommitResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in offset commit request"));
+        return Err(CloseReason::CannotRespond("too many partitions in offset commit request"));
     }
     let group = request.group_id.clone();
     if let Some(response) = context.carry::<Groups, _>(&group, &request).await {
@@ -41,7 +41,7 @@ pub(crate) async fn handle(
     } else {
         match context.ask_group(&group, GroupCall::OffsetCommit(request)).await {
             GroupReply::OffsetCommit(taken) => taken,
-            _ => return Err(CloseReason::Unanswerable("unexpected response type from coordinator")),
+            _ => return Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
         }
     };
     fill(&mut response, taken);
@@ -65,7 +65,7 @@ async fn sort_out(
     let mut response = OffsetCommitResponse::default();
     let mut known = Vec::with_capacity(topics.len());
     for mut topic in topics {
-        let mut answered = OffsetCommitResponseTopic {
+        let mut topic_response = OffsetCommitResponseTopic {
             name: topic.name.clone(),
             topic_id: topic.topic_id,
             partitions: Vec::with_capacity(topic.partitions.len()),
@@ -80,10 +80,10 @@ async fn sort_out(
                 None => ErrorCode::UNKNOWN_SERVER_ERROR,
             };
             let partition_index = partition.partition_index;
-            answered.partitions.push(OffsetCommitResponsePartition { partition_index, error_code });
+            topic_response.partitions.push(OffsetCommitResponsePartition { partition_index, error_code });
             error_code == ErrorCode::NONE
         });
-        response.topics.push(answered);
+        response.topics.push(topic_response);
         if !topic.partitions.is_empty() {
             known.push(topic);
         }

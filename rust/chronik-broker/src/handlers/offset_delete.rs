@@ -7,13 +7,16 @@
 use chronik_coordinator::groups::{GroupCall, GroupReply};
 use chronik_wire::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 
-pub(crate) async fn handle(context: Context, request: OffsetDeleteRequest) -> Answer<OffsetDeleteResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: OffsetDeleteRequest,
+) -> HandlerResult<OffsetDeleteResponse> {
     let group = request.group_id.clone();
     let pick = |reply| match reply {
         GroupReply::OffsetDelete(response) => Some(response),
         _ => None,
     };
-    context.answer_for_group(group, request, GroupCall::OffsetDelete, pick).await
+    context.handle_group_request(group, request, GroupCall::OffsetDelete, pick).await
 }

@@ -18,7 +18,7 @@ use chronik_wire::messages::offset_fetch::{
 };
 use chronik_wire::types::TopicId;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 
 const SEVERAL_GROUPS_FROM: i16 = 8;
 const BY_ID_FROM: i16 = 10;
@@ -27,7 +27,10 @@ const GROUP_ERROR_FROM: i16 = 2;
 const NO_OFFSET: i64 = -1;
 const NO_EPOCH: i32 = -1;
 
-pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Answer<OffsetFetchResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: OffsetFetchRequest,
+) -> HandlerResult<OffsetFetchResponse> {
     if context.version < SEVERAL_GROUPS_FROM {
         if let Some(response) = context.carry::<Groups, _>(&request.group_id, &request).await {
             return Ok(Some(response));

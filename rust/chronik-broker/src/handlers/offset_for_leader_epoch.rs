@@ -17,7 +17,7 @@ use chronik_wire::messages::offset_for_leader_epoch::{
 use chronik_wire::types::{LeaderEpoch, PartitionKey};
 use tokio::sync::oneshot;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::errors;
 use crate::hosts::HostReply;
@@ -27,10 +27,10 @@ use crate::metadata::lookup::Absent;
 pub(crate) async fn handle(
     context: Context,
     request: OffsetForLeaderEpochRequest,
-) -> Answer<OffsetForLeaderEpochResponse> {
+) -> HandlerResult<OffsetForLeaderEpochResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in OffsetForLeaderEpoch request"));
+        return Err(CloseReason::CannotRespond("too many partitions in OffsetForLeaderEpoch request"));
     }
     let deadline_ms = context.gate_deadline_ms();
     let name = |topic: &OffsetForLeaderTopic| TopicName::Name(topic.topic.clone());
@@ -92,12 +92,14 @@ async fn settle(
     context
         .broker
         .logs
-        .read(key, move |host| answer(host, (key, pass), wanted.current_leader_epoch, wanted.leader_epoch))
+        .read(key, move |host| {
+            find_epoch_end(host, (key, pass), wanted.current_leader_epoch, wanted.leader_epoch)
+        })
         .await
         .map_err(|_| gone)?
 }
 
-fn answer(
+fn find_epoch_end(
     host: &Host,
     (key, pass): (PartitionKey, Index),
     client_epoch: i32,

@@ -28,7 +28,7 @@ use chronik_wire::messages::produce::{
 };
 use chronik_wire::types::Offset;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::quotas::Direction;
 use crate::admin::throttling::{charge, quota_of};
 use crate::connection::CloseReason;
@@ -58,7 +58,7 @@ struct Common {
     faults: Faults,
 }
 
-pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Answer<ProduceResponse> {
+pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> HandlerResult<ProduceResponse> {
     let version = context.version;
     let faults =
         intercept(&mut context, ApiKey::Produce, &|image| Subject::of(image, &request, &Named::Nothing))
@@ -83,7 +83,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Ans
     };
     let (wanted, mut records) = flatten(request, version);
     if wanted.len() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in Produce request"));
+        return Err(CloseReason::CannotRespond("too many partitions in Produce request"));
     }
     let pending = start_all(&context, &wanted, &mut records, &common).await;
     match pending.iter().find(|step| !matches!(step, Pending::Refused(_))) {

@@ -7,13 +7,13 @@
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::delegation_tokens::DelegationTokens;
 
 pub(crate) async fn handle(
     context: Context,
     request: RenewDelegationTokenRequest,
-) -> Answer<RenewDelegationTokenResponse> {
+) -> HandlerResult<RenewDelegationTokenResponse> {
     let expiry = match DelegationTokens::take(&context).await {
         Ok(tokens) => tokens.renew(&request.hmac, request.renew_period_ms).await,
         Err(code) => Err(code),

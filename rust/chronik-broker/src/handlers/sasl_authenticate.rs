@@ -9,13 +9,13 @@
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::authentication::{Refusal, take_token};
 
 pub(crate) async fn handle(
     context: Context,
     request: SaslAuthenticateRequest,
-) -> Answer<SaslAuthenticateResponse> {
+) -> HandlerResult<SaslAuthenticateResponse> {
     let broker = &context.broker;
     let taken =
         take_token(&broker.node.credentials, &*broker.runtime, &context.connection, &request.auth_bytes)

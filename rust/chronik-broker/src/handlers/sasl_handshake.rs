@@ -9,10 +9,13 @@
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::authentication::nonce;
 
-pub(crate) async fn handle(context: Context, request: SaslHandshakeRequest) -> Answer<SaslHandshakeResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: SaslHandshakeRequest,
+) -> HandlerResult<SaslHandshakeResponse> {
     let login = &context.connection.login;
     let chosen = login.choose(&request.mechanism, context.version, nonce(&*context.broker.runtime));
     if chosen == Err(ErrorCode::UNSUPPORTED_SASL_MECHANISM) {

@@ -12,7 +12,7 @@ use chronik_wire::messages::share_acknowledge::{
     PartitionData, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 use crate::share_groups::partitions::share_hints;
@@ -23,7 +23,7 @@ const RENEWALS_FROM: i16 = 2;
 pub(crate) async fn handle(
     context: Context,
     request: ShareAcknowledgeRequest,
-) -> Answer<ShareAcknowledgeResponse> {
+) -> HandlerResult<ShareAcknowledgeResponse> {
     let refused =
         |code| Ok(Some(ShareAcknowledgeResponse { error_code: code, ..ShareAcknowledgeResponse::default() }));
     let who = match ShareMember::named(request.group_id.as_ref(), request.member_id.as_ref()) {
@@ -33,7 +33,7 @@ pub(crate) async fn handle(
     if request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
         > limits::REQUEST_PARTITIONS_MAX
     {
-        return Err(CloseReason::Unanswerable("too many partitions in ShareAcknowledge request"));
+        return Err(CloseReason::CannotRespond("too many partitions in ShareAcknowledge request"));
     }
     let plan = match context.broker.node.share.begin_acknowledge(&who, request.share_session_epoch) {
         Ok(plan) => plan,

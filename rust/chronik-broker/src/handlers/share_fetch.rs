@@ -26,7 +26,7 @@ use chronik_wire::types::PartitionKey;
 use tokio::sync::{oneshot, watch};
 
 use super::share_acknowledge::acknowledge;
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::quotas::{Direction, Quota};
 use crate::admin::throttling::{charge, quota_of};
 use crate::connection::CloseReason;
@@ -45,7 +45,10 @@ const RECORD_LIMIT: i8 = 1;
 /// A partition as a session names it.
 type SharedPartition = (chronik_wire::types::TopicId, i32);
 
-pub(crate) async fn handle(context: Context, mut request: ShareFetchRequest) -> Answer<ShareFetchResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    mut request: ShareFetchRequest,
+) -> HandlerResult<ShareFetchResponse> {
     let refused = |code| Ok(Some(ShareFetchResponse { error_code: code, ..ShareFetchResponse::default() }));
     let who = match ShareMember::named(request.group_id.as_ref(), request.member_id.as_ref()) {
         Ok(who) => who,
@@ -59,7 +62,7 @@ pub(crate) async fn handle(context: Context, mut request: ShareFetchRequest) -> 
     if request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
         > limits::REQUEST_PARTITIONS_MAX
     {
-        return Err(CloseReason::Unanswerable("too many partitions in ShareFetch request"));
+        return Err(CloseReason::CannotRespond("too many partitions in ShareFetch request"));
     }
     let plan = match begin(&context, &who, &request) {
         Ok(plan) => plan,
@@ -165,7 +168,7 @@ impl Fetching {
         };
         let mut parts: Vec<Part> = partitions.into_iter().zip(led).map(part).collect();
         self.look(&mut parts).await;
-        if !is_answer(&parts) {
+        if !has_result(&parts) {
             self.park(&mut parts).await;
         }
         Fetched { parts, quota: self.quota }
@@ -188,11 +191,11 @@ impl Fetching {
                 batch_records: self.batch_records,
                 mode: self.mode,
             };
-            let (reply, answer) = oneshot::channel();
+            let (reply, receiver) = oneshot::channel();
             let ask = ShareAsk::Fetch { wanted, bytes_max: self.bytes_max - bytes, reply };
             let asked = async {
                 handle.inbox.send(ask).await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-                answer.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?
+                receiver.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?
             };
             let deadline_ms = self.gate_deadline_ms.max(self.park_deadline_ms);
             match until(&*self.context.broker.runtime, deadline_ms, asked).await {
@@ -221,7 +224,7 @@ impl Fetching {
         loop {
             // Something may have come since the last look; from here on a change wakes.
             self.look(parts).await;
-            if is_answer(parts) {
+            if has_result(parts) {
                 return;
             }
             let handles = parts.iter_mut().filter_map(|part| part.leader.as_mut());
@@ -251,7 +254,7 @@ async fn any_change(receivers: Vec<&mut watch::Receiver<u64>>) {
 }
 
 /// Whether nothing more is waited for: records, which run out of time from now on, or an error.
-fn is_answer(parts: &[Part]) -> bool {
+fn has_result(parts: &[Part]) -> bool {
     parts.iter().any(|part| part.error != ErrorCode::NONE || !part.acquired.ranges.is_empty())
 }
 

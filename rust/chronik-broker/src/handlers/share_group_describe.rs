@@ -7,13 +7,13 @@
 use chronik_coordinator::groups::{GroupCall, GroupReply};
 use chronik_wire::messages::share_group_describe::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::authorization::group_operations;
 
 pub(crate) async fn handle(
     context: Context,
     request: ShareGroupDescribeRequest,
-) -> Answer<ShareGroupDescribeResponse> {
+) -> HandlerResult<ShareGroupDescribeResponse> {
     let (rights, with_operations) = (context.rights.clone(), request.include_authorized_operations);
     let alone =
         |group| ShareGroupDescribeRequest { group_ids: vec![group], include_authorized_operations: false };

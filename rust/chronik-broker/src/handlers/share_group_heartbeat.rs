@@ -8,14 +8,14 @@
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
 use chronik_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::share_groups::initialize::begin_shares;
 
 pub(crate) async fn handle(
     context: Context,
     request: ShareGroupHeartbeatRequest,
-) -> Answer<ShareGroupHeartbeatResponse> {
+) -> HandlerResult<ShareGroupHeartbeatResponse> {
     let group = request.group_id.clone();
     if let Some(response) = context.carry::<Groups, _>(&group, &request).await {
         return Ok(Some(response));
@@ -26,6 +26,6 @@ pub(crate) async fn handle(
             Ok(Some(begin_shares(&context, &group, member, begin).await))
         }
         GroupReply::ShareHeartbeat { response, begin: None } => Ok(Some(response)),
-        _ => Err(CloseReason::Unanswerable("unexpected response type from coordinator")),
+        _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }
 }

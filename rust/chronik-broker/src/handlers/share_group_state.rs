@@ -19,16 +19,16 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
 use chronik_wire::types::{PartitionIndex, TopicId};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 use crate::metadata::lookup::Absent;
 use crate::share_groups::StateRequest;
 
-pub(crate) async fn handle<Q: StateRequest>(context: Context, request: Q) -> Answer<Q::Response> {
+pub(crate) async fn handle<Q: StateRequest>(context: Context, request: Q) -> HandlerResult<Q::Response> {
     let (group, asked) = request.into_asked();
     if asked.len() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many share partitions in one request"));
+        return Err(CloseReason::CannotRespond("too many share partitions in one request"));
     }
     let asked: Vec<(TopicId, i32, ShareCall)> = asked
         .into_iter()

@@ -9,13 +9,13 @@ use chronik_wire::messages::streams_group_describe::{
     StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::authorization::group_operations;
 
 pub(crate) async fn handle(
     context: Context,
     request: StreamsGroupDescribeRequest,
-) -> Answer<StreamsGroupDescribeResponse> {
+) -> HandlerResult<StreamsGroupDescribeResponse> {
     let (rights, with_operations) = (context.rights.clone(), request.include_authorized_operations);
     let alone =
         |group| StreamsGroupDescribeRequest { group_ids: vec![group], include_authorized_operations: false };

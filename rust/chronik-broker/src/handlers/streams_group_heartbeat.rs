@@ -12,7 +12,7 @@ use chronik_wire::messages::streams_common::TopicInfo;
 use chronik_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 use chronik_wire::types::TopicId;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::topics::check_new_topic;
 use crate::connection::CloseReason;
 use crate::limits;
@@ -23,7 +23,7 @@ const DEFAULT_REPLICATION: i16 = -1;
 pub(crate) async fn handle(
     context: Context,
     request: StreamsGroupHeartbeatRequest,
-) -> Answer<StreamsGroupHeartbeatResponse> {
+) -> HandlerResult<StreamsGroupHeartbeatResponse> {
     if let Some(response) = context.carry::<Groups, _>(&request.group_id, &request).await {
         return Ok(Some(response));
     }
@@ -49,7 +49,7 @@ async fn ask(
     let group = request.group_id.clone();
     match context.ask_group(&group, GroupCall::StreamsHeartbeat { request, creation }).await {
         GroupReply::StreamsHeartbeat { response, create } => Ok((response, create)),
-        _ => Err(CloseReason::Unanswerable("unexpected response type from coordinator")),
+        _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }
 }
 

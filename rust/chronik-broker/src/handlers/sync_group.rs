@@ -7,13 +7,13 @@
 use chronik_coordinator::groups::{GroupCall, GroupReply};
 use chronik_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 
-pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> Answer<SyncGroupResponse> {
+pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> HandlerResult<SyncGroupResponse> {
     let group = request.group_id.clone();
     let pick = |reply| match reply {
         GroupReply::Sync(response) => Some(response),
         _ => None,
     };
-    context.answer_for_group(group, request, GroupCall::Sync, pick).await
+    context.handle_group_request(group, request, GroupCall::Sync, pick).await
 }

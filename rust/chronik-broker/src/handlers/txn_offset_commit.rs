@@ -19,7 +19,7 @@ use chronik_wire::messages::txn_offset_commit::{
 };
 use chronik_wire::types::PartitionKey;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::coordinators::{InternalTopic, Verified};
 use crate::errors;
@@ -31,7 +31,7 @@ const ADDS_FROM: i16 = 5;
 pub(crate) async fn handle(
     context: Context,
     request: TxnOffsetCommitRequest,
-) -> Answer<TxnOffsetCommitResponse> {
+) -> HandlerResult<TxnOffsetCommitResponse> {
     let mut response = commit(&context, request).await?;
     for partition in
         response.iter_mut().flat_map(|response| &mut response.topics).flat_map(|topic| &mut topic.partitions)
@@ -42,10 +42,13 @@ pub(crate) async fn handle(
     Ok(response)
 }
 
-async fn commit(context: &Context, mut request: TxnOffsetCommitRequest) -> Answer<TxnOffsetCommitResponse> {
+async fn commit(
+    context: &Context,
+    mut request: TxnOffsetCommitRequest,
+) -> HandlerResult<TxnOffsetCommitResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in offset commit request"));
+        return Err(CloseReason::CannotRespond("too many partitions in offset commit request"));
     }
     let group = request.group_id.clone();
     if let Some(response) = context.carry::<Groups, _>(&group, &request).await {
@@ -66,10 +69,10 @@ async fn commit(context: &Context, mut request: TxnOffsetCommitRequest) -> Answe
     if let Ok(verified) = verified {
         let call = GroupCall::TxnOffsetCommit(request);
         match context.ask_group_verified(&group, call, verified).await {
-            GroupReply::TxnOffsetCommit(answer) => {
-                taken.extend(answer.topics.into_iter().flat_map(|topic| topic.partitions));
+            GroupReply::TxnOffsetCommit(coordinator_response) => {
+                taken.extend(coordinator_response.topics.into_iter().flat_map(|topic| topic.partitions));
             }
-            _ => return Err(CloseReason::Unanswerable("unexpected response type from coordinator")),
+            _ => return Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
         }
     }
     let mut taken = taken.into_iter().map(|partition| partition.error_code);
@@ -138,7 +141,8 @@ async fn sort_out(
     let mut response = TxnOffsetCommitResponse::default();
     let mut known = Vec::with_capacity(topics.len());
     for mut topic in topics {
-        let mut answered = TxnOffsetCommitResponseTopic { name: topic.name.clone(), partitions: Vec::new() };
+        let mut topic_response =
+            TxnOffsetCommitResponseTopic { name: topic.name.clone(), partitions: Vec::new() };
         topic.partitions.retain(|partition| {
             let error_code = match found.next() {
                 Some(Ok(_)) => ErrorCode::NONE,
@@ -146,10 +150,10 @@ async fn sort_out(
                 None => ErrorCode::UNKNOWN_SERVER_ERROR,
             };
             let partition_index = partition.partition_index;
-            answered.partitions.push(TxnOffsetCommitResponsePartition { partition_index, error_code });
+            topic_response.partitions.push(TxnOffsetCommitResponsePartition { partition_index, error_code });
             error_code == ErrorCode::NONE
         });
-        response.topics.push(answered);
+        response.topics.push(topic_response);
         if !topic.partitions.is_empty() {
             known.push(topic);
         }

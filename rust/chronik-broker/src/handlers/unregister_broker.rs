@@ -10,14 +10,14 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use chronik_wire::types::NodeId;
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
 pub(crate) async fn handle(
     context: Context,
     request: UnregisterBrokerRequest,
-) -> Answer<UnregisterBrokerResponse> {
+) -> HandlerResult<UnregisterBrokerResponse> {
     let (id, deadline_ms) = (NodeId(request.broker_id), context.admin_deadline_ms());
     let reply = match context.broker.removal.check(id, deadline_ms).await {
         Ok(_) => context.broker.controller.call(Action::UnregisterBroker { id }, deadline_ms).await,

@@ -12,7 +12,7 @@ use chronik_wire::messages::update_features::{
     FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::admin::features::{CLUSTER_LEVEL_FEATURE, features};
 use crate::cluster::levels::RaiseError;
 use crate::release::Release;
@@ -27,7 +27,7 @@ const UPGRADE: i8 = 1;
 pub(crate) async fn handle(
     context: Context,
     request: UpdateFeaturesRequest,
-) -> Answer<UpdateFeaturesResponse> {
+) -> HandlerResult<UpdateFeaturesResponse> {
     let kinds = if context.version >= KINDS_FROM { 1..=3 } else { i8::MIN..=i8::MAX };
     let refusal = |update: &FeatureUpdateKey| {
         refusal(update, context.release()).or_else(|| {

@@ -15,7 +15,7 @@ use chronik_wire::messages::write_txn_markers::{
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-use super::{Answer, Context};
+use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 use crate::metadata::lookup::Absent;
@@ -24,10 +24,10 @@ use crate::produce::markers::{bumps_epoch, write_marker};
 pub(crate) async fn handle(
     context: Context,
     request: WriteTxnMarkersRequest,
-) -> Answer<WriteTxnMarkersResponse> {
+) -> HandlerResult<WriteTxnMarkersResponse> {
     let (wanted, markers) = flatten(&context, &request);
     if wanted.len() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::Unanswerable("too many partitions in WriteTxnMarkers request"));
+        return Err(CloseReason::CannotRespond("too many partitions in WriteTxnMarkers request"));
     }
     let broker = &context.broker;
     let deadline_ms = context.arrived_ms + limits::MARKER_WAIT_MS_MAX;

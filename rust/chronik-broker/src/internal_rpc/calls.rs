@@ -11,7 +11,7 @@ use crate::limits;
 
 /// What came back for a call to another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum CallAnswer {
+pub(crate) enum CallResponse {
     /// The controller's encoded reply, or a forwarded response.
     Bytes(Bytes),
     /// The node got there.
@@ -22,7 +22,7 @@ pub(crate) enum CallAnswer {
 
 /// The open calls of one node, over all its shards.
 pub(crate) struct Calls {
-    open: Mutex<HashMap<u64, oneshot::Sender<CallAnswer>>>,
+    open: Mutex<HashMap<u64, oneshot::Sender<CallResponse>>>,
     next: AtomicU64,
 }
 
@@ -34,7 +34,7 @@ impl Calls {
     }
 
     /// Opens a call: its number and where its answer arrives. `None` when too many are open.
-    pub(crate) fn open(&self) -> Option<(u64, oneshot::Receiver<CallAnswer>)> {
+    pub(crate) fn open(&self) -> Option<(u64, oneshot::Receiver<CallResponse>)> {
         let call = self.next.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         let mut open = self.open.lock();
@@ -50,9 +50,9 @@ impl Calls {
     }
 
     /// Ends a call; an unknown number is ignored, since its caller has gone or was answered already.
-    pub(crate) fn answer(&self, call: u64, answer: CallAnswer) {
+    pub(crate) fn complete(&self, call: u64, response: CallResponse) {
         if let Some(waiting) = self.open.lock().remove(&call) {
-            let _ = waiting.send(answer);
+            let _ = waiting.send(response);
         }
     }
 

@@ -21,7 +21,7 @@ use crate::cluster::shared_view::SharedView;
 use crate::config::BrokerConfig;
 use crate::counters::{BrokerCounters, count};
 use crate::hosts::Hosts;
-use crate::internal_rpc::calls::CallAnswer;
+use crate::internal_rpc::calls::CallResponse;
 use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
 use crate::metadata::state::MetadataState;
@@ -213,9 +213,10 @@ impl ControllerClient {
         deadline_ms: u64,
     ) -> Result<Option<CommandReply>, ControllerError> {
         let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-        let answer = self.ask(node, resend_ms, |call| NodeMessage::ControllerCall { call, command }).await?;
-        Ok(match answer {
-            Some(CallAnswer::Bytes(reply)) => CommandReply::decode(&reply).ok(),
+        let response =
+            self.ask(node, resend_ms, |call| NodeMessage::ControllerCall { call, command }).await?;
+        Ok(match response {
+            Some(CallResponse::Bytes(reply)) => CommandReply::decode(&reply).ok(),
             _ => None,
         })
     }
@@ -226,13 +227,13 @@ impl ControllerClient {
         node: NodeId,
         until_ms: u64,
         message: impl FnOnce(u64) -> NodeMessage,
-    ) -> Result<Option<CallAnswer>, ControllerError> {
-        let (call, answer) =
+    ) -> Result<Option<CallResponse>, ControllerError> {
+        let (call, response) =
             self.rpc.calls.open().ok_or(ControllerError::Overloaded(limits::PENDING_CALLS_MAX))?;
         self.rpc.send(node, message(call));
-        let answer = until(&*self.runtime, until_ms, answer).await;
+        let response = until(&*self.runtime, until_ms, response).await;
         self.rpc.calls.close(call);
-        Ok(answer.and_then(Result::ok))
+        Ok(response.and_then(Result::ok))
     }
 
     /// Another node asks this one, as leader of the metadata group, to apply a command.

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use chronik_wire::types::NodeId;
 
-use crate::internal_rpc::calls::CallAnswer;
+use crate::internal_rpc::calls::CallResponse;
 use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
 use crate::parts::BrokerParts;
@@ -45,16 +45,16 @@ pub(crate) fn receive(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessa
         }
         NodeMessage::QuorumQuestion { call, applied } => {
             let settled = removal.is_quorum_settled(applied);
-            node.rpc.send(from, NodeMessage::QuorumAnswer { call, settled });
+            node.rpc.send(from, NodeMessage::QuorumStatusReply { call, settled });
         }
         NodeMessage::ForwardRequest { call, client, frame } => peers.on_request(from, call, client, frame),
-        NodeMessage::AwaitTopicsReply { call } => node.rpc.calls.answer(call, CallAnswer::Done),
-        NodeMessage::QuorumAnswer { call, settled } => {
-            node.rpc.calls.answer(call, if settled { CallAnswer::Done } else { CallAnswer::Refused });
+        NodeMessage::AwaitTopicsReply { call } => node.rpc.calls.complete(call, CallResponse::Done),
+        NodeMessage::QuorumStatusReply { call, settled } => {
+            node.rpc.calls.complete(call, if settled { CallResponse::Done } else { CallResponse::Refused });
         }
         NodeMessage::ControllerReply { call, reply: bytes }
         | NodeMessage::ForwardReply { call, frame: bytes } => {
-            node.rpc.calls.answer(call, bytes.map_or(CallAnswer::Refused, CallAnswer::Bytes));
+            node.rpc.calls.complete(call, bytes.map_or(CallResponse::Refused, CallResponse::Bytes));
         }
     }
 }

@@ -85,7 +85,7 @@ pub enum NodeMessage {
         applied: Offset,
     },
     /// The answer to `QuorumQuestion`; no, too, when the sender does not lead the group.
-    QuorumAnswer {
+    QuorumStatusReply {
         /// The call answered.
         call: u64,
         /// Whether it does.
@@ -189,7 +189,7 @@ const KIND_FORWARD_REPLY: u8 = 9;
 const KIND_VOTER_STATUS_REQUEST: u8 = 10;
 const KIND_VOTER_STATUS_REPLY: u8 = 11;
 const KIND_QUORUM_QUESTION: u8 = 12;
-const KIND_QUORUM_ANSWER: u8 = 13;
+const KIND_QUORUM_STATUS_REPLY: u8 = 13;
 const KIND_FORWARD_REQUEST_OF_CLIENT: u8 = 14;
 const KIND_DISK_HISTORY: u8 = 17;
 const KIND_DISK_HISTORY_REPLY: u8 = 18;
@@ -275,7 +275,7 @@ impl NodeMessage {
             | NodeMessage::AwaitTopics { .. }
             | NodeMessage::AwaitTopicsReply { .. }
             | NodeMessage::QuorumQuestion { .. }
-            | NodeMessage::QuorumAnswer { .. }
+            | NodeMessage::QuorumStatusReply { .. }
             | NodeMessage::ForwardRequest { .. }
             | NodeMessage::VoterStatusRequest { .. }
             | NodeMessage::VoterStatusReply { .. }
@@ -333,8 +333,8 @@ impl NodeMessage {
                 out.put_u64(*call);
                 out.put_i64(applied.0);
             }
-            NodeMessage::QuorumAnswer { call, settled } => {
-                out.put_u8(KIND_QUORUM_ANSWER);
+            NodeMessage::QuorumStatusReply { call, settled } => {
+                out.put_u8(KIND_QUORUM_STATUS_REPLY);
                 out.put_u64(*call);
                 out.put_u8(u8::from(*settled));
             }
@@ -416,8 +416,8 @@ impl NodeMessage {
             KIND_QUORUM_QUESTION => {
                 NodeMessage::QuorumQuestion { call: reader.read_u64()?, applied: Offset(reader.read_i64()?) }
             }
-            KIND_QUORUM_ANSWER => {
-                NodeMessage::QuorumAnswer { call: reader.read_u64()?, settled: reader.read_u8()? != 0 }
+            KIND_QUORUM_STATUS_REPLY => {
+                NodeMessage::QuorumStatusReply { call: reader.read_u64()?, settled: reader.read_u8()? != 0 }
             }
             KIND_FORWARD_REQUEST => {
                 NodeMessage::ForwardRequest { call: reader.read_u64()?, client: None, frame: rest(reader)? }
@@ -623,7 +623,7 @@ mod tests {
             (any::<u64>(), any::<i64>().prop_map(Offset))
                 .prop_map(|(call, applied)| NodeMessage::QuorumQuestion { call, applied }),
             (any::<u64>(), any::<bool>())
-                .prop_map(|(call, settled)| NodeMessage::QuorumAnswer { call, settled }),
+                .prop_map(|(call, settled)| NodeMessage::QuorumStatusReply { call, settled }),
             (any::<u64>(), any::<Option<(String, IpAddr)>>(), any_payload()).prop_map(
                 |(call, client, frame)| {
                     let client = client.map(|(principal, address)| ForwardedClient {

@@ -33,22 +33,22 @@ impl ControllerClient {
         let mut view_changes = self.view.subscribe();
         let mut asked = Vec::new();
         for node in self.view.with(|view| view.live_peers()) {
-            let Some((call, answer)) = self.rpc.calls.open() else { return false };
+            let Some((call, response)) = self.rpc.calls.open() else { return false };
             self.ask_for_topics(node, call, applied, topics);
-            asked.push((node, call, answer));
+            asked.push((node, call, response));
         }
         let mut resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
         let mut all = self.await_topics_here(applied, topics, deadline_ms).await;
-        for (node, call, mut answer) in asked {
+        for (node, call, mut response) in asked {
             let arrived = loop {
-                let answered = async {
+                let received = async {
                     tokio::select! {
                         biased;
-                        answered = &mut answer => Some(answered.is_ok()),
+                        received = &mut response => Some(received.is_ok()),
                         _ = view_changes.changed() => None,
                     }
                 };
-                match until(&*self.runtime, deadline_ms.min(resend_ms), answered).await {
+                match until(&*self.runtime, deadline_ms.min(resend_ms), received).await {
                     Some(Some(arrived)) => break arrived,
                     // A node that dies meanwhile is not waited for: it will learn everything when it comes back.
                     Some(None) if !self.view.with(|view| view.is_alive(node)) => break true,

@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 
 use super::node_rpc::NodeRpc;
 use crate::cluster::shared_view::SharedView;
-use crate::internal_rpc::calls::CallAnswer;
+use crate::internal_rpc::calls::CallResponse;
 use crate::internal_rpc::message::{ForwardedClient, NodeMessage};
 use crate::limits;
 use crate::runtime::{LocalFuture, Runtime, until};
@@ -42,7 +42,7 @@ pub(crate) struct Origin {
 pub(crate) struct PeerRequest<Q> {
     call: u64,
     version: i16,
-    answer: oneshot::Receiver<CallAnswer>,
+    response: oneshot::Receiver<CallResponse>,
     request: PhantomData<Q>,
 }
 
@@ -81,9 +81,9 @@ impl PeerRequests {
         request: &Q,
     ) -> Option<PeerRequest<Q>> {
         let frame = request_frame(version, client_id, request)?;
-        let (call, answer) = self.rpc.calls.open()?;
+        let (call, response) = self.rpc.calls.open()?;
         self.rpc.send(to, NodeMessage::ForwardRequest { call, client, frame });
-        Some(PeerRequest { call, version, answer, request: PhantomData })
+        Some(PeerRequest { call, version, response, request: PhantomData })
     }
 
     /// The response of the other node. `None` when it refused or did not answer soon after `deadline_ms`.
@@ -93,24 +93,28 @@ impl PeerRequests {
         deadline_ms: u64,
     ) -> Option<Q::Response> {
         let version = sent.version;
-        response::<Q>(self.answer(sent, deadline_ms).await?, version)
+        response::<Q>(self.await_call_response(sent, deadline_ms).await?, version)
     }
 
     /// What came of a request, be it a response or a refusal. `None` if there was nothing soon after `deadline_ms`.
-    pub(crate) async fn answer<Q>(&self, sent: PeerRequest<Q>, deadline_ms: u64) -> Option<CallAnswer> {
-        self.answer_of_call(sent.call, sent.answer, deadline_ms).await
+    pub(crate) async fn await_call_response<Q>(
+        &self,
+        sent: PeerRequest<Q>,
+        deadline_ms: u64,
+    ) -> Option<CallResponse> {
+        self.await_call(sent.call, sent.response, deadline_ms).await
     }
 
     /// Apart from the type of the request, so that there is one copy.
-    async fn answer_of_call(
+    async fn await_call(
         &self,
         call: u64,
-        answer: oneshot::Receiver<CallAnswer>,
+        response: oneshot::Receiver<CallResponse>,
         deadline_ms: u64,
-    ) -> Option<CallAnswer> {
-        let answer = until(&*self.runtime, deadline_ms + GRACE_MS, answer).await;
+    ) -> Option<CallResponse> {
+        let response = until(&*self.runtime, deadline_ms + GRACE_MS, response).await;
         self.rpc.calls.close(call);
-        answer?.ok()
+        response?.ok()
     }
 
     /// The response of a node that is waited for as long as the cluster's view says that it is the one to ask.
@@ -121,20 +125,20 @@ impl PeerRequests {
     ) -> Option<Q::Response> {
         let version = sent.version;
         let mut view_changes = self.view.subscribe();
-        let mut answer = sent.answer;
-        let answer = loop {
+        let mut response = sent.response;
+        let response = loop {
             view_changes.borrow_and_update();
             if !is_the_one() {
                 break None;
             }
             tokio::select! {
                 biased;
-                answer = &mut answer => break answer.ok(),
+                response = &mut response => break response.ok(),
                 _ = view_changes.changed() => {}
             }
         };
         self.rpc.calls.close(sent.call);
-        response::<Q>(answer?, version)
+        response::<Q>(response?, version)
     }
 
     /// Has a node, which may be this one, serve a request. `None` when it refused or did not answer in time.
@@ -145,9 +149,9 @@ impl PeerRequests {
         request: &Q,
         deadline_ms: u64,
     ) -> Option<Q::Response> {
-        let answer =
+        let response =
             self.frame_served_by(node, None, request_frame(version, None, request)?, deadline_ms).await?;
-        response::<Q>(CallAnswer::Bytes(answer), version)
+        response::<Q>(CallResponse::Bytes(response), version)
     }
 
     /// The same for a request that is encoded already, and for a client if it may not do everything.
@@ -161,9 +165,9 @@ impl PeerRequests {
         if node == self.node_id {
             return until(&*self.runtime, deadline_ms, (self.serve_here)(client, frame)).await?;
         }
-        let (call, answer) = self.rpc.calls.open()?;
+        let (call, response) = self.rpc.calls.open()?;
         self.rpc.send(node, NodeMessage::ForwardRequest { call, client, frame });
-        let CallAnswer::Bytes(frame) = self.answer_of_call(call, answer, deadline_ms).await? else {
+        let CallResponse::Bytes(frame) = self.await_call(call, response, deadline_ms).await? else {
             return None;
         };
         Some(frame)
@@ -216,8 +220,8 @@ fn request_frame<Q: Request>(version: i16, client_id: Option<String>, request: &
 }
 
 /// The response in an answer, if it is one.
-pub(crate) fn response<Q: Request>(answer: CallAnswer, version: i16) -> Option<Q::Response> {
-    let CallAnswer::Bytes(frame) = answer else { return None };
+pub(crate) fn response<Q: Request>(response: CallResponse, version: i16) -> Option<Q::Response> {
+    let CallResponse::Bytes(frame) = response else { return None };
     decode_response::<Q>(frame, version).ok().map(|(_, response)| response)
 }
 

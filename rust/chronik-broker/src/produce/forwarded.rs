@@ -11,7 +11,7 @@ use chronik_wire::messages::produce::{
 };
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use crate::internal_rpc::calls::CallAnswer;
+use crate::internal_rpc::calls::CallResponse;
 use crate::internal_rpc::peer_requests::{self, PeerRequest, PeerRequests};
 use crate::produce::verification::ProducedTransaction;
 
@@ -77,9 +77,9 @@ impl Forwarded {
     /// What became of the batch. Without an answer its fate is open.
     pub(crate) async fn result(self, peers: &PeerRequests, key: PartitionKey) -> PartitionProduceResponse {
         let Forwarded { version, sent, acknowledged, deadline_ms } = self;
-        let result = match peers.answer(sent, deadline_ms).await {
-            Some(CallAnswer::Refused) if !acknowledged => Some(PartitionProduceResponse::default()),
-            Some(answer) => first_result(answer, version),
+        let result = match peers.await_call_response(sent, deadline_ms).await {
+            Some(CallResponse::Refused) if !acknowledged => Some(PartitionProduceResponse::default()),
+            Some(reply) => first_result(reply, version),
             None => None,
         };
         PartitionProduceResponse {
@@ -93,7 +93,7 @@ impl Forwarded {
     }
 }
 
-fn first_result(answer: CallAnswer, version: i16) -> Option<PartitionProduceResponse> {
-    let response = peer_requests::response::<ProduceRequest>(answer, version)?;
+fn first_result(reply: CallResponse, version: i16) -> Option<PartitionProduceResponse> {
+    let response = peer_requests::response::<ProduceRequest>(reply, version)?;
     response.responses.into_iter().next()?.partition_responses.into_iter().next()
 }

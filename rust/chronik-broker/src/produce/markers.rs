@@ -34,7 +34,7 @@ pub(crate) fn write_marker(
     let counters = Arc::clone(counters);
     async move {
         let outcome = match reply.await {
-            Ok(answer) => answer.await.unwrap_or(Err(AppendError::TimedOut)),
+            Ok(receiver) => receiver.await.unwrap_or(Err(AppendError::TimedOut)),
             Err(_) => Err(AppendError::TimedOut),
         };
         let code = outcome.map_or_else(|error| errors::append(&error), |_| ErrorCode::NONE);

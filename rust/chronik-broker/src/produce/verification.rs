@@ -88,8 +88,9 @@ impl TransactionVerifier {
             transactions: vec![question(check)],
             ..AddPartitionsToTxnRequest::default()
         };
-        let answer = self.peers.served_by(node, VERSION, &request, until_ms).await;
-        let Some(result) = answer.and_then(|answer| answer.results_by_transaction.into_iter().next()) else {
+        let response = self.peers.served_by(node, VERSION, &request, until_ms).await;
+        let Some(result) = response.and_then(|response| response.results_by_transaction.into_iter().next())
+        else {
             return refused(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         };
         let code_of = |(key, topic): &(PartitionKey, Arc<str>)| {

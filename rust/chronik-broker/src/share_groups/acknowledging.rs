@@ -25,16 +25,16 @@ impl ShareLeaders {
         said: Vec<Said>,
         may_renew: bool,
     ) -> Vec<ErrorCode> {
-        let mut answers = Vec::with_capacity(said.len());
+        let mut pending_replies = Vec::with_capacity(said.len());
         for (partition, batches) in said {
-            answers.push(match understood(&batches, may_renew) {
+            pending_replies.push(match understood(&batches, may_renew) {
                 Ok(said) => self.tell_leader(&who, partition, said).await,
                 Err(code) => Err(code),
             });
         }
-        let mut codes = Vec::with_capacity(answers.len());
-        for answer in answers {
-            let code = match answer {
+        let mut codes = Vec::with_capacity(pending_replies.len());
+        for pending_reply in pending_replies {
+            let code = match pending_reply {
                 // A leader that goes says nothing to those who wait.
                 Ok(reply) => reply.await.unwrap_or(ErrorCode::NOT_LEADER_OR_FOLLOWER),
                 Err(code) => code,
@@ -58,11 +58,11 @@ impl ShareLeaders {
         let key = PartitionKey::new(topic, PartitionIndex(partition));
         let absent = || self.absent_leader(key);
         let handle = self.share.handle(&who.group, key).ok_or_else(absent)?;
-        let (reply, answer) = oneshot::channel();
+        let (reply, pending_reply) = oneshot::channel();
         let member = Arc::clone(&who.member);
         let ask = ShareAsk::Acknowledge { member, said, reply };
         handle.inbox.send(ask).await.map_err(|_| absent())?;
-        Ok(answer)
+        Ok(pending_reply)
     }
 
     /// Why there is no leader of a share-partition here: the partition is led elsewhere or nowhere, or nothing of it

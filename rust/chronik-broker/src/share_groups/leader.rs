@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_coordinator::share::{
-    Accepted, AcknowledgeType, Acknowledgement, AcquiredRange, ReadRange, ShareAnswer, ShareCall, ShareKey,
-    SharePartition, SharePartitionState, ShareReply, Wanted,
+    Accepted, AcknowledgeType, Acknowledgement, AcquiredRange, ReadRange, ShareCall, ShareKey,
+    SharePartition, SharePartitionState, ShareReply, ShareResponse, Wanted,
 };
 use chronik_metadata::config_catalogue::AutoOffsetReset;
 use chronik_wire::error_code::ErrorCode;
@@ -143,7 +143,7 @@ async fn load(
         leaders.states.ask(id, &begin, deadline_ms).await?;
         reply = leaders.states.ask(id, &read, deadline_ms).await;
     }
-    let ShareAnswer::State(mut persisted) = reply? else { return Err(ErrorCode::UNKNOWN_SERVER_ERROR) };
+    let ShareResponse::State(mut persisted) = reply? else { return Err(ErrorCode::UNKNOWN_SERVER_ERROR) };
     if persisted.start.0 < 0 {
         persisted.start = beginning(leaders, &id.group, key, epoch).await?;
         // Written down before anything is handed out: the next leader must not begin elsewhere.

@@ -1,7 +1,7 @@
 //! The messages between brokers about the state of share partitions, as questions to the share coordinator and back.
 
 use chronik_coordinator::share::{
-    ShareAnswer, ShareCall, SharePartitionState, ShareReply, ShareSummary, read_batches, wire_batches,
+    ShareCall, SharePartitionState, ShareReply, ShareResponse, ShareSummary, read_batches, wire_batches,
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::delete_share_group_state as delete;
@@ -40,7 +40,11 @@ macro_rules! told_no_more_than_an_error {
         }
 
         fn reply(result: $module::PartitionResult) -> ShareReply {
-            if result.error_code == ErrorCode::NONE { Ok(ShareAnswer::Done) } else { Err(result.error_code) }
+            if result.error_code == ErrorCode::NONE {
+                Ok(ShareResponse::Done)
+            } else {
+                Err(result.error_code)
+            }
         }
     };
 }
@@ -82,7 +86,7 @@ impl StateRequest for ReadShareGroupStateRequest {
     fn result(partition: i32, reply: ShareReply) -> read::PartitionResult {
         let nothing = read::PartitionResult { partition, ..read::PartitionResult::default() };
         match reply {
-            Ok(ShareAnswer::State(persisted)) => read::PartitionResult {
+            Ok(ShareResponse::State(persisted)) => read::PartitionResult {
                 state_epoch: persisted.state_epoch,
                 start_offset: persisted.start.0,
                 state_batches: wire_batches(&persisted.batches),
@@ -99,7 +103,7 @@ impl StateRequest for ReadShareGroupStateRequest {
         }
         let batches = read_batches(&result.state_batches).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
         let (state_epoch, start) = (result.state_epoch, Offset(result.start_offset));
-        Ok(ShareAnswer::State(SharePartitionState { state_epoch, start, batches }))
+        Ok(ShareResponse::State(SharePartitionState { state_epoch, start, batches }))
     }
 }
 
@@ -111,7 +115,7 @@ impl StateRequest for ReadShareGroupStateSummaryRequest {
     fn result(partition: i32, reply: ShareReply) -> summary::PartitionResult {
         let nothing = summary::PartitionResult { partition, ..summary::PartitionResult::default() };
         match reply {
-            Ok(ShareAnswer::Summary(told)) => summary::PartitionResult {
+            Ok(ShareResponse::Summary(told)) => summary::PartitionResult {
                 state_epoch: told.state_epoch,
                 leader_epoch: told.leader_epoch.0,
                 start_offset: told.start.0,
@@ -127,7 +131,7 @@ impl StateRequest for ReadShareGroupStateSummaryRequest {
         if result.error_code != ErrorCode::NONE {
             return Err(result.error_code);
         }
-        Ok(ShareAnswer::Summary(ShareSummary {
+        Ok(ShareResponse::Summary(ShareSummary {
             state_epoch: result.state_epoch,
             leader_epoch: LeaderEpoch(result.leader_epoch),
             start: Offset(result.start_offset),

@@ -79,9 +79,9 @@ impl<'a> UnderWay<'a> {
 
 impl Drop for UnderWay<'_> {
     fn drop(&mut self) {
-        let unanswered =
+        let no_response =
             || (self.runtime.now_us(), Err("the connection ended or the node stopped".to_owned()));
-        let (end_us, outcome) = self.end.take().unwrap_or_else(unanswered);
+        let (end_us, outcome) = self.end.take().unwrap_or_else(no_response);
         self.timeline.requests(|requests| {
             if self.is_discarded_on_failure && outcome != Ok(ErrorCode::NONE) {
                 return requests.discard(self.key);

@@ -237,8 +237,8 @@ fn the_narrowest_quota_counts_and_every_client_has_its_own_account() {
     let pieces = request_frame(9, 7, Some("other"), &request).expect("encodes");
     let frame = Bytes::from(pieces.concat()).slice(4..);
     let broker = cluster.node(leader).broker.clone();
-    let answer = cluster.run(async move { broker.handle(&connection(false), frame).await });
-    let pieces = answer.expect("open").expect("an answer");
+    let result = cluster.run(async move { broker.handle(&connection(false), frame).await });
+    let pieces = result.expect("open").expect("an answer");
     let (_, response) = decode_response::<ProduceRequest>(Bytes::from(pieces.concat()), 9).expect("decodes");
     assert_eq!(response.throttle_time_ms, 0, "another client starts even");
 }

@@ -200,8 +200,8 @@ impl TestCluster {
         let frame = Bytes::from(pieces.concat()).slice(4..);
         let (broker, connection) = (Rc::clone(&self.node(node).broker), connection.clone());
         async move {
-            let answer = broker.handle(&connection, frame).await?;
-            Ok(answer.map(|pieces| {
+            let encoded = broker.handle(&connection, frame).await?;
+            Ok(encoded.map(|pieces| {
                 let (correlation, response) =
                     decode_response::<R>(Bytes::from(pieces.concat()), version).expect("response decodes");
                 assert_eq!(correlation, 7);
@@ -212,8 +212,8 @@ impl TestCluster {
 
     /// Asks and waits for the answer.
     pub fn call<R: Request>(&mut self, node: NodeId, version: i16, request: &R) -> R::Response {
-        let answer = self.ask(node, false, version, request);
-        self.run(answer).expect("the connection stays open").expect("there is an answer")
+        let pending = self.ask(node, false, version, request);
+        self.run(pending).expect("the connection stays open").expect("there is an answer")
     }
 
     /// The node that leads a partition, as node 1 knows it.

@@ -128,7 +128,7 @@ impl Coordinator for Groups {
             };
             return Output::reply(request_id, request.call.refusal(error));
         }
-        self.step(inputs, |ctx, classics| answer(ctx, classics, request_id, request))
+        self.step(inputs, |ctx, classics| dispatch(ctx, classics, request_id, request))
     }
 
     fn on_time(&mut self, inputs: Inputs) -> Output<GroupReply> {
@@ -210,7 +210,7 @@ fn refusal(request: &GroupRequest) -> Option<ErrorCode> {
 }
 
 /// Answers a call, or keeps it until others have joined or the leading member has assigned.
-fn answer(ctx: &mut Context<'_>, classics: &mut Classics, request_id: RequestId, request: GroupRequest) {
+fn dispatch(ctx: &mut Context<'_>, classics: &mut Classics, request_id: RequestId, request: GroupRequest) {
     let GroupRequest { call, caller } = request;
     let topics = &ctx.config.topics;
     let reply = match call {

@@ -15,7 +15,7 @@ use super::delivery::{self, StateBatch};
 use super::limits;
 use super::record::{ShareRecord, ShareUpdate};
 use super::request::{
-    ShareAnswer, ShareCall, ShareKey, SharePartitionState, ShareReply, ShareRequest, ShareSummary,
+    ShareCall, ShareKey, SharePartitionState, ShareReply, ShareRequest, ShareResponse, ShareSummary,
 };
 use super::state::{ShareState, ShareStates, stored_bytes};
 use crate::capacity::{Growth, StateFull};
@@ -94,16 +94,16 @@ impl ShareCoordinator {
         if self.rejection.is_some() { Err(ErrorCode::INVALID_REQUEST) } else { Ok(()) }
     }
 
-    fn answer(
+    fn handle_call(
         &mut self,
         key: ShareKey,
         call: ShareCall,
         inputs: Inputs,
-    ) -> Result<(ShareOutput, ShareAnswer), ErrorCode> {
+    ) -> Result<(ShareOutput, ShareResponse), ErrorCode> {
         match call {
             ShareCall::Initialize { state_epoch, start } => {
                 let output = self.initialize(key, state_epoch, start, inputs)?;
-                Ok((output, ShareAnswer::Done))
+                Ok((output, ShareResponse::Done))
             }
             ShareCall::Read { leader_epoch } => {
                 let state = self.open_to(&key, leader_epoch)?;
@@ -118,7 +118,7 @@ impl ShareCoordinator {
                 } else {
                     Output::default()
                 };
-                Ok((output, ShareAnswer::State(persisted)))
+                Ok((output, ShareResponse::State(persisted)))
             }
             ShareCall::Write { state_epoch, leader_epoch, start, batches } => {
                 let state = self.open_to(&key, leader_epoch)?;
@@ -139,12 +139,12 @@ impl ShareCoordinator {
                 } else {
                     self.advance(key, &state, state.leader_epoch, start, batches, inputs)
                 };
-                Ok((output, ShareAnswer::Done))
+                Ok((output, ShareResponse::Done))
             }
-            ShareCall::Summarize => Ok((Output::default(), ShareAnswer::Summary(self.summarize(&key)))),
+            ShareCall::Summarize => Ok((Output::default(), ShareResponse::Summary(self.summarize(&key)))),
             ShareCall::Delete => {
                 let deleted = if self.state.get(&key).is_some() { deleted(&key) } else { Vec::new() };
-                Ok((self.put(deleted), ShareAnswer::Done))
+                Ok((self.put(deleted), ShareResponse::Done))
             }
         }
     }
@@ -272,8 +272,8 @@ impl Coordinator for ShareCoordinator {
 
     fn handle(&mut self, request_id: RequestId, request: ShareRequest, inputs: Inputs) -> ShareOutput {
         self.now_ms = inputs.now_ms;
-        match self.answer(request.key, request.call, inputs) {
-            Ok((output, answer)) => output.and(Output::reply(request_id, Ok(answer))),
+        match self.handle_call(request.key, request.call, inputs) {
+            Ok((output, result)) => output.and(Output::reply(request_id, Ok(result))),
             Err(error) => Output::reply(request_id, Err(error)),
         }
     }

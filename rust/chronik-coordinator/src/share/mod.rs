@@ -33,6 +33,6 @@ pub use partition::{
 };
 pub use record::{read_batches, wire_batches};
 pub use request::{
-    ShareAnswer, ShareCall, ShareKey, SharePartitionState, ShareReply, ShareRequest, ShareSummary,
+    ShareCall, ShareKey, SharePartitionState, ShareReply, ShareRequest, ShareResponse, ShareSummary,
 };
 pub use state::ShareStates;

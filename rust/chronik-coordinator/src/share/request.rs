@@ -101,7 +101,7 @@ pub struct ShareSummary {
 
 /// An answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ShareAnswer {
+pub enum ShareResponse {
     /// It is done.
     Done,
     /// What a new leader goes on with.
@@ -111,7 +111,7 @@ pub enum ShareAnswer {
 }
 
 /// An answer or the error that there is instead.
-pub type ShareReply = Result<ShareAnswer, ErrorCode>;
+pub type ShareReply = Result<ShareResponse, ErrorCode>;
 
 #[cfg(test)]
 mod tests {

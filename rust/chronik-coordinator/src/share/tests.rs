@@ -70,7 +70,7 @@ impl TestCoordinator {
 
     fn read(&mut self, leader_epoch: i32) -> Result<SharePartitionState, ErrorCode> {
         match self.ask(ShareCall::Read { leader_epoch: LeaderEpoch(leader_epoch) })? {
-            ShareAnswer::State(persisted) => Ok(persisted),
+            ShareResponse::State(persisted) => Ok(persisted),
             other => panic!("{other:?}"),
         }
     }
@@ -88,7 +88,7 @@ impl TestCoordinator {
 
     fn summary(&mut self) -> ShareSummary {
         match self.ask(ShareCall::Summarize) {
-            Ok(ShareAnswer::Summary(summary)) => summary,
+            Ok(ShareResponse::Summary(summary)) => summary,
             other => panic!("{other:?}"),
         }
     }
@@ -100,7 +100,7 @@ fn a_state_is_initialized_read_written_and_read_again() {
     assert_eq!(broker.read(1), Err(ErrorCode::INVALID_REQUEST), "never begun");
     assert_eq!(broker.write(0, 1, 0, vec![]), Err(ErrorCode::INVALID_REQUEST));
     assert_eq!(broker.summary().start, Offset(-1));
-    assert_eq!(broker.initialize(0, -1), Ok(ShareAnswer::Done));
+    assert_eq!(broker.initialize(0, -1), Ok(ShareResponse::Done));
     let persisted = broker.read(3).expect("begun");
     assert_eq!(persisted, SharePartitionState { state_epoch: 0, start: Offset(-1), batches: vec![] });
     broker.write(0, 3, 10, vec![]).expect("the leader's");
@@ -183,9 +183,9 @@ fn every_so_often_the_state_is_written_whole() {
 #[test]
 fn a_deleted_state_is_gone() {
     let mut broker = TestCoordinator::new(500);
-    assert_eq!(broker.ask(ShareCall::Delete), Ok(ShareAnswer::Done), "nothing to delete");
+    assert_eq!(broker.ask(ShareCall::Delete), Ok(ShareResponse::Done), "nothing to delete");
     broker.initialize(0, 0).expect("new");
-    assert_eq!(broker.ask(ShareCall::Delete), Ok(ShareAnswer::Done));
+    assert_eq!(broker.ask(ShareCall::Delete), Ok(ShareResponse::Done));
     assert!(broker.log.is_empty());
     assert_eq!(broker.write(0, 1, 0, vec![]), Err(ErrorCode::INVALID_REQUEST));
 }

@@ -11,7 +11,7 @@ use chronik_wire::types::PartitionIndex;
 
 use super::limits;
 use super::machine::{TransactionOutput, Transactions};
-use super::request::{TransactionReply, fenced, offsets_answered, partitions_answered};
+use super::request::{TransactionReply, add_offsets_reply, add_partitions_result, fenced};
 use super::state::TransactionsState;
 use super::transaction::{EPOCH_RAISING_VERSION, Partitions, Transaction, TransactionStatus};
 use crate::coordinator::{Inputs, Output, RequestId};
@@ -45,7 +45,7 @@ impl Transactions {
             Ok(output) => (ErrorCode::NONE, output),
             Err(code) => (code, Output::default()),
         };
-        let reply = TransactionReply::AddPartitions(partitions_answered(request, |_, _| code));
+        let reply = TransactionReply::AddPartitions(add_partitions_result(request, |_, _| code));
         output.and(Output::reply(request_id, reply))
     }
 
@@ -60,8 +60,8 @@ impl Transactions {
         let producer = (request.producer_id, request.producer_epoch);
         let partitions = Partitions::from([(Arc::from(OFFSETS_TOPIC), offsets_partition)]);
         match self.add(&request.transactional_id, producer, partitions, version, 0, inputs) {
-            Ok(output) => output.and(Output::reply(request_id, offsets_answered(ErrorCode::NONE))),
-            Err(code) => Output::reply(request_id, offsets_answered(code)),
+            Ok(output) => output.and(Output::reply(request_id, add_offsets_reply(ErrorCode::NONE))),
+            Err(code) => Output::reply(request_id, add_offsets_reply(code)),
         }
     }
 
@@ -97,7 +97,7 @@ impl TransactionsState {
     ) -> TransactionReply {
         let producer = (request.producer_id, request.producer_epoch);
         let present = open_to(self, &request.transactional_id, producer, version);
-        TransactionReply::AddPartitions(partitions_answered(request, |topic, partition| match present {
+        TransactionReply::AddPartitions(add_partitions_result(request, |topic, partition| match present {
             Err(code) => code,
             Ok((_, present)) if present.partitions.contains(&(Arc::from(topic), partition)) => {
                 ErrorCode::NONE

@@ -116,9 +116,9 @@ impl TransactionRequest {
         match self {
             TransactionRequest::InitProducerId { .. } => init_refused(error_code),
             TransactionRequest::AddPartitions { transaction, .. } => {
-                TransactionReply::AddPartitions(partitions_answered(transaction, |_, _| error_code))
+                TransactionReply::AddPartitions(add_partitions_result(transaction, |_, _| error_code))
             }
-            TransactionRequest::AddOffsets { .. } => offsets_answered(error_code),
+            TransactionRequest::AddOffsets { .. } => add_offsets_reply(error_code),
             TransactionRequest::EndTxn { .. } => end_refused(error_code),
             TransactionRequest::Describe { transactional_id } => {
                 TransactionReply::Describe(DescribedTransaction {
@@ -150,12 +150,12 @@ pub(crate) fn list_refused(error_code: ErrorCode) -> TransactionReply {
     TransactionReply::List(ListTransactionsResponse { error_code, ..Default::default() })
 }
 
-pub(crate) fn offsets_answered(error_code: ErrorCode) -> TransactionReply {
+pub(crate) fn add_offsets_reply(error_code: ErrorCode) -> TransactionReply {
     TransactionReply::AddOffsets(AddOffsetsToTxnResponse { error_code, ..Default::default() })
 }
 
 /// A result for every partition of the request, in the request's order.
-pub(crate) fn partitions_answered(
+pub(crate) fn add_partitions_result(
     transaction: &AddPartitionsToTxnTransaction,
     code: impl Fn(&str, PartitionIndex) -> ErrorCode,
 ) -> AddPartitionsToTxnResult {

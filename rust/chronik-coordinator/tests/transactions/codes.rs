@@ -94,8 +94,8 @@ fn every_status_answers_every_request_as_kafka_does() {
             let (mut broker, _) = voter_status(row.status, KEEPING);
             let refused = expected != 0 && name != "init" && name != "init_claim";
             let records = broker.records;
-            let answer = code(broker.ask(request));
-            assert_eq!(answer, ErrorCode(expected), "{name} while {:?}", row.status);
+            let actual = code(broker.ask(request));
+            assert_eq!(actual, ErrorCode(expected), "{name} while {:?}", row.status);
             assert!(
                 !refused || broker.records == records,
                 "{name} while {:?}: refused yet on record",
@@ -122,8 +122,8 @@ fn an_end_that_raised_the_epoch_is_answered_again() {
             (present, false, abort),
         ] {
             let (mut broker, _) = voter_status(status, RAISING);
-            let answer = broker.ask(end(ID, producer, committed, RAISING));
-            assert_eq!(code(answer), ErrorCode(expected), "{producer:?} {committed} while {status:?}");
+            let reply = broker.ask(end(ID, producer, committed, RAISING));
+            assert_eq!(code(reply), ErrorCode(expected), "{producer:?} {committed} while {status:?}");
         }
     }
 }

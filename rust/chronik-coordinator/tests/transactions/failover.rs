@@ -38,8 +38,8 @@ fn whoever_leads_carries_out_what_is_decided() {
                 let order = broker.orders[0].clone();
                 broker.report(&order, &order.partitions[..steps - 2]);
             }
-            let answered = request_id.is_some_and(|request_id| broker.replies.contains_key(&request_id));
-            assert_eq!(answered, steps == 5, "answered when all markers are reported and not before");
+            let replied = request_id.is_some_and(|request_id| broker.replies.contains_key(&request_id));
+            assert_eq!(replied, steps == 5, "answered when all markers are reported and not before");
             let before = broker.status();
 
             broker.fail_over();

@@ -139,7 +139,7 @@ struct World {
     owners: BTreeMap<&'static str, usize>,
     asked_to_commit: BTreeSet<Uid>,
     acknowledged: BTreeMap<Uid, bool>,
-    answered: BTreeSet<RequestId>,
+    replied: BTreeSet<RequestId>,
     last_request_id: u64,
     last_producer_id: i64,
     last_uid: Uid,
@@ -167,7 +167,7 @@ impl World {
             owners: BTreeMap::new(),
             asked_to_commit: BTreeSet::new(),
             acknowledged: BTreeMap::new(),
-            answered: BTreeSet::new(),
+            replied: BTreeSet::new(),
             last_request_id: 0,
             last_producer_id: 0,
             last_uid: 0,
@@ -212,7 +212,7 @@ impl World {
         self.log.extend(output.batches);
         let needs = self.committed_batches + self.log.len();
         for (request_id, reply) in output.replies {
-            assert!(self.answered.insert(request_id), "answered twice");
+            assert!(self.replied.insert(request_id), "answered twice");
             self.held.push((needs, request_id, reply));
         }
         let orders = self.machine.take_markers();
@@ -404,10 +404,10 @@ impl World {
             return self.ask(client, request);
         }
         let stage = self.clients[client].stage.clone();
-        let answer = code(reply.clone());
+        let error = code(reply.clone());
         let zombie = self.clients[client].replaced && stage != Stage::Fresh;
-        assert!(!(zombie && answer == ErrorCode::NONE), "{stage:?} of a fenced producer succeeded");
-        self.clients[client].stage = match (stage, answer) {
+        assert!(!(zombie && error == ErrorCode::NONE), "{stage:?} of a fenced producer succeeded");
+        self.clients[client].stage = match (stage, error) {
             (stage, ErrorCode::CONCURRENT_TRANSACTIONS) => stage,
             // Producers of the newer kind abort when they are in doubt, whatever has become of them.
             (Stage::Adding { producer, uid, .. }, ErrorCode::PRODUCER_FENCED)

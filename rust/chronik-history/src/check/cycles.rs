@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::findings::{Findings, Story};
-use super::subjects::{Answer, EventId, Subjects};
+use super::subjects::{EventId, Subjects, SuccessfulFetch};
 use super::transactions::{TransactionId, Transactions};
 use super::values::{Fate, Value, Values, fate};
 use crate::event::Event;
@@ -42,20 +42,25 @@ impl Dependencies {
     }
 
     /// Takes in who read what in one partition. What a `read_uncommitted` reader saw of a transaction orders nothing.
-    pub(super) fn take(&mut self, transactions: &Transactions, values: &Values<'_>, answer: &Answer<'_>) {
+    pub(super) fn take(
+        &mut self,
+        transactions: &Transactions,
+        values: &Values<'_>,
+        fetch: &SuccessfulFetch<'_>,
+    ) {
         if !self.is_needed {
             return;
         }
-        let reader = match &answer.args.transaction {
+        let reader = match &fetch.args.transaction {
             Some(name) => match transactions.find(name) {
                 Some(id) => Subject::Transaction(id),
                 None => return,
             },
-            None => Subject::Operation(answer.id),
+            None => Subject::Operation(fetch.id),
         };
-        for record in &answer.result.records {
+        for record in &fetch.result.records {
             let Some(value) = values.find(&record.value).map(|id| values.get(id)) else { continue };
-            if value.transaction.is_some() && answer.args.isolation != Isolation::ReadCommitted {
+            if value.transaction.is_some() && fetch.args.isolation != Isolation::ReadCommitted {
                 continue;
             }
             let edge = (writer(value), reader);

@@ -46,14 +46,14 @@ pub fn describe(event: &Event) -> String {
     if !event.key.is_empty() {
         line.push_str(&format!(" on {}", event.key));
     }
-    let answer = answered(&event.operation);
+    let response = describe_response(&event.operation);
     match event.status {
-        Status::Ok if event.error == 0 && answer.is_empty() => line.push_str(" -> ok"),
-        Status::Ok if event.error == 0 => line.push_str(&format!(" -> {answer}")),
+        Status::Ok if event.error == 0 && response.is_empty() => line.push_str(" -> ok"),
+        Status::Ok if event.error == 0 => line.push_str(&format!(" -> {response}")),
         Status::Ok | Status::Fail if event.error != 0 => {
             line.push_str(&format!(" -> error {}", event.error));
-            if !answer.is_empty() {
-                line.push_str(&format!(" with {answer}"));
+            if !response.is_empty() {
+                line.push_str(&format!(" with {response}"));
             }
         }
         Status::Ok | Status::Fail => line.push_str(" -> failed before it was sent"),
@@ -157,13 +157,13 @@ fn asked_list(args: &ListArgs) -> String {
 }
 
 /// The content of the answer; empty if it has none.
-pub(crate) fn answered(operation: &Operation) -> String {
+pub(crate) fn describe_response(operation: &Operation) -> String {
     match operation {
         Operation::Send(Call { result: Some(result), .. }) => match result.offset {
             Some(offset) => format!("offset {offset}"),
             None => String::new(),
         },
-        Operation::Fetch(Call { result: Some(result), .. }) => answered_fetch(result),
+        Operation::Fetch(Call { result: Some(result), .. }) => describe_fetch_response(result),
         Operation::List(Call { result: Some(result), .. }) => format!("offset {}", result.offset),
         Operation::EpochEnd(Call { result: Some(result), .. }) => {
             format!("epoch {} ends at {}", result.epoch, result.offset)
@@ -187,7 +187,7 @@ pub(crate) fn answered(operation: &Operation) -> String {
     }
 }
 
-fn answered_fetch(result: &FetchResult) -> String {
+fn describe_fetch_response(result: &FetchResult) -> String {
     let mut text = records(&result.records);
     for (name, watermark) in [("HW", result.hw), ("LSO", result.lso), ("log start", result.log_start)] {
         if let Some(watermark) = watermark {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::findings::{Findings, Story};
 use super::floors::{Floors, listed};
 use super::registers::{MinAfter, Proof};
-use super::subjects::{Answer, EventId, KeyEvents, Subjects};
+use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::values::Values;
 use crate::operation::{Call, Consistency, EARLIEST, Isolation, LATEST, Operation};
 use crate::verdict::Rule;
@@ -23,9 +23,9 @@ pub(super) fn judge(
     floors: &Floors,
 ) {
     let births = births(values);
-    for answer in subjects.answers(key) {
-        let judge = Judge { findings, key, floors, births: &births, id: answer.id };
-        judge_answer(judge, &answer);
+    for fetch in subjects.successful_fetches(key) {
+        let judge = Judge { findings, key, floors, births: &births, id: fetch.id };
+        check_fetch(judge, &fetch);
     }
     for &id in &key.lists {
         let judge = Judge { findings, key, floors, births: &births, id };
@@ -53,16 +53,16 @@ struct Judge<'j, 's, 'a> {
     id: EventId,
 }
 
-fn judge_answer(mut judge: Judge<'_, '_, '_>, answer: &Answer<'_>) {
-    let result = answer.result;
+fn check_fetch(mut judge: Judge<'_, '_, '_>, fetch: &SuccessfulFetch<'_>) {
+    let result = fetch.result;
     let given = |watermark: Option<i64>| watermark.filter(|offset| *offset >= 0);
     let (hw, lso, log_start) = (given(result.hw), given(result.lso), given(result.log_start));
-    judge.not_beyond_itself(answer, hw, lso, log_start);
+    judge.not_beyond_itself(fetch, hw, lso, log_start);
     if let Some(hw) = hw {
-        judge.not_beyond_births(hw, answer.returned_ns);
+        judge.not_beyond_births(hw, fetch.returned_ns);
     }
-    let asked_ns = answer.event.invoked_ns;
-    if answer.args.consistency == Consistency::Linearizable {
+    let asked_ns = fetch.event.invoked_ns;
+    if fetch.args.consistency == Consistency::Linearizable {
         if let Some(hw) = hw {
             judge.end(Isolation::ReadUncommitted, hw, asked_ns);
         }
@@ -73,8 +73,8 @@ fn judge_answer(mut judge: Judge<'_, '_, '_>, answer: &Answer<'_>) {
             judge.log_start(log_start, asked_ns);
         }
     }
-    if answer.args.consistency != Consistency::Local && answer.says_empty() {
-        judge.empty(answer);
+    if fetch.args.consistency != Consistency::Local && fetch.says_empty() {
+        judge.empty(fetch);
     }
 }
 
@@ -129,11 +129,11 @@ impl Judge<'_, '_, '_> {
     }
 
     /// "Nothing there" is true only if nothing had been proved to be there.
-    fn empty(&mut self, answer: &Answer<'_>) {
-        let (from, isolation) = (answer.args.offset, answer.args.isolation);
-        let Some(proof) = self.floors.end_before(isolation, answer.event.invoked_ns) else { return };
+    fn empty(&mut self, fetch: &SuccessfulFetch<'_>) {
+        let (from, isolation) = (fetch.args.offset, fetch.args.isolation);
+        let Some(proof) = self.floors.end_before(isolation, fetch.event.invoked_ns) else { return };
         // With everything deleted up to the end there is indeed nothing to see.
-        let all_deleted = answer.result.log_start.is_some_and(|log_start| log_start >= proof.number);
+        let all_deleted = fetch.result.log_start.is_some_and(|log_start| log_start >= proof.number);
         if proof.number <= from || all_deleted {
             return;
         }
@@ -161,13 +161,13 @@ impl Judge<'_, '_, '_> {
     /// An answer does not show more than its own watermarks allow.
     fn not_beyond_itself(
         &mut self,
-        answer: &Answer<'_>,
+        fetch: &SuccessfulFetch<'_>,
         hw: Option<i64>,
         lso: Option<i64>,
         log_start: Option<i64>,
     ) {
-        let last = answer.result.records.last().map_or(-1, |record| record.offset);
-        let is_committed = answer.args.isolation == Isolation::ReadCommitted;
+        let last = fetch.result.records.last().map_or(-1, |record| record.offset);
+        let is_committed = fetch.args.isolation == Isolation::ReadCommitted;
         let (hw_or_more, lso_or_more) = (hw.unwrap_or(i64::MAX), lso.unwrap_or(i64::MAX));
         let (what, expected) = if last >= hw_or_more {
             (format!("Record {last} was returned with a HW of {hw_or_more}"), "only records below the HW")
@@ -190,7 +190,7 @@ impl Judge<'_, '_, '_> {
 
 /// Ends of epochs grow while the epoch lasts and stand still afterwards; no epoch ends above a later one.
 fn judge_epoch_ends(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>, key: &KeyEvents) {
-    let answered = |id: &EventId| match &subjects.event(*id).operation {
+    let successful_response = |id: &EventId| match &subjects.event(*id).operation {
         Operation::EpochEnd(Call { args, result: Some(result) }) if subjects.event(*id).is_ok() => (result
             .epoch
             >= 0
@@ -198,7 +198,7 @@ fn judge_epoch_ends(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>, ke
             .then_some((*id, args.consistency, result.epoch, result.offset)),
         _ => None,
     };
-    let asked: Vec<_> = key.epoch_ends.iter().filter_map(answered).collect();
+    let asked: Vec<_> = key.epoch_ends.iter().filter_map(successful_response).collect();
     let mut returned = asked.clone();
     returned.sort_by_key(|(id, ..)| subjects.returned_ns(*id));
     let mut returned = returned.into_iter().peekable();

@@ -39,7 +39,7 @@ impl Floors {
         for &id in &key.sends {
             proofs.take_send(subjects, id);
         }
-        proofs.take_answers(subjects, key);
+        proofs.add_fetches(subjects, key);
         for &id in &key.lists {
             proofs.take_list(subjects, id);
         }
@@ -199,12 +199,12 @@ impl Proofs {
         }
     }
 
-    fn take_answers(&mut self, subjects: &Subjects<'_>, key: &KeyEvents) {
-        for answer in subjects.answers(key) {
-            let at = |number| Proof { at_ns: answer.returned_ns, number, event: answer.id };
-            let result = answer.result;
+    fn add_fetches(&mut self, subjects: &Subjects<'_>, key: &KeyEvents) {
+        for fetch in subjects.successful_fetches(key) {
+            let at = |number| Proof { at_ns: fetch.returned_ns, number, event: fetch.id };
+            let result = fetch.result;
             let after_last = result.records.last().map_or(-1, |record| record.offset.saturating_add(1));
-            let is_committed = answer.args.isolation == Isolation::ReadCommitted;
+            let is_committed = fetch.args.isolation == Isolation::ReadCommitted;
             let lso = result.lso.unwrap_or(-1).max(if is_committed { after_last } else { -1 });
             let hw = result.hw.unwrap_or(-1).max(after_last);
             if hw >= 0 {
@@ -217,10 +217,10 @@ impl Proofs {
                 self.seen_log_start.push(at(log_start));
             }
             // Only a gated answer knows the log start; a replica that lags may serve what is deleted elsewhere.
-            if !answer.is_redirect() && answer.args.consistency == Consistency::Linearizable {
+            if !fetch.is_redirect() && fetch.args.consistency == Consistency::Linearizable {
                 let number =
-                    result.log_start.filter(|start| *start >= 0).unwrap_or(i64::MAX).min(answer.args.offset);
-                self.readable.push(Proof { at_ns: answer.event.invoked_ns, number, event: answer.id });
+                    result.log_start.filter(|start| *start >= 0).unwrap_or(i64::MAX).min(fetch.args.offset);
+                self.readable.push(Proof { at_ns: fetch.event.invoked_ns, number, event: fetch.id });
             }
         }
     }

@@ -7,7 +7,7 @@
 
 use super::findings::{Findings, Story};
 use super::floors::Floors;
-use super::subjects::{Answer, EventId, KeyEvents, Subjects};
+use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::transactions::Transactions;
 use super::values::{Value, ValueId, Values};
 use crate::operation::Isolation;
@@ -83,45 +83,45 @@ pub(super) fn judge(
     gaps: &Gaps<'_>,
     values: &mut Values<'_>,
 ) {
-    for answer in subjects.answers(gaps.key) {
-        if !answer.is_redirect() {
-            judge_answer(findings, gaps, values, &answer);
+    for fetch in subjects.successful_fetches(gaps.key) {
+        if !fetch.is_redirect() {
+            check_fetch_for_gaps(findings, gaps, values, &fetch);
         }
     }
     judge_final_phase(findings, subjects, gaps, values);
 }
 
-fn judge_answer(
+fn check_fetch_for_gaps(
     findings: &mut Findings<'_, '_>,
     gaps: &Gaps<'_>,
     values: &mut Values<'_>,
-    answer: &Answer<'_>,
+    fetch: &SuccessfulFetch<'_>,
 ) {
-    let mut position = answer.args.offset;
-    let mut shown: Vec<i64> = answer.result.records.iter().map(|record| record.offset).collect();
+    let mut position = fetch.args.offset;
+    let mut shown: Vec<i64> = fetch.result.records.iter().map(|record| record.offset).collect();
     // Disorder is another rule's matter.
     shown.sort_unstable();
-    shown.push(answer.next());
+    shown.push(fetch.next());
     let mut skips = Vec::new();
     for stop in shown {
-        if position == answer.args.offset {
-            skips.extend(gaps.visible_from_start(values, answer.args.isolation, position, stop));
+        if position == fetch.args.offset {
+            skips.extend(gaps.visible_from_start(values, fetch.args.isolation, position, stop));
         } else {
-            skips.extend(gaps.visible(values, answer.args.isolation, position, stop));
+            skips.extend(gaps.visible(values, fetch.args.isolation, position, stop));
         }
         position = position.max(stop.saturating_add(1));
     }
     let mut is_accused = false;
     for (offset, id) in skips {
         let value = values.get_mut(id);
-        if is_torn(gaps, value, answer.args.isolation) {
-            accuse_torn(findings, gaps, value, offset, answer.id);
+        if is_torn(gaps, value, fetch.args.isolation) {
+            accuse_torn(findings, gaps, value, offset, fetch.id);
         } else if value.read.is_none() {
             if !std::mem::replace(&mut value.lost, true) {
-                accuse_lost(findings, gaps, value, offset, answer.id);
+                accuse_lost(findings, gaps, value, offset, fetch.id);
             }
         } else if !std::mem::replace(&mut is_accused, true) {
-            accuse_skip(findings, gaps, value, offset, answer.id);
+            accuse_skip(findings, gaps, value, offset, fetch.id);
         }
     }
 }

@@ -24,7 +24,7 @@ mod values;
 mod zombies;
 
 pub use describe::describe;
-pub(crate) use describe::{answered, asked};
+pub(crate) use describe::{asked, describe_response};
 
 use crate::event::History;
 use crate::operation::Operation;
@@ -75,8 +75,8 @@ fn judge_key(
     replicas::judge(findings, subjects, &gaps, values);
     codes::judge_refusals(findings, subjects, key, &floors);
     groups::judge(findings, subjects, transactions, key);
-    for answer in subjects.answers(key) {
-        dependencies.take(transactions, values, &answer);
+    for fetch in subjects.successful_fetches(key) {
+        dependencies.take(transactions, values, &fetch);
     }
 }
 
@@ -95,7 +95,7 @@ fn statistics(history: &History, subjects: &Subjects<'_>) -> Statistics {
                 Fate::Provisional | Fate::Unknown => statistics.sends_unknown += 1,
             },
             Operation::Fetch(call) if event.is_ok() => {
-                statistics.fetches_answered += 1;
+                statistics.fetches_succeeded += 1;
                 statistics.records_read +=
                     call.result.as_ref().map_or(0, |result| result.records.len() as u64);
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::findings::{Findings, Story};
 use super::gaps::Gaps;
-use super::subjects::{Answer, EventId, Subjects};
+use super::subjects::{EventId, Subjects, SuccessfulFetch};
 use super::values::Values;
 use crate::operation::Operation;
 use crate::verdict::Rule;
@@ -17,17 +17,17 @@ pub(super) fn judge(
     gaps: &Gaps<'_>,
     values: &Values<'_>,
 ) {
-    for answer in subjects.answers(gaps.key) {
-        judge_order(findings, gaps, &answer);
+    for fetch in subjects.successful_fetches(gaps.key) {
+        judge_order(findings, gaps, &fetch);
     }
     judge_assignments(findings, subjects, gaps, values);
 }
 
-fn judge_order(findings: &mut Findings<'_, '_>, gaps: &Gaps<'_>, answer: &Answer<'_>) {
-    let mut least = answer.args.offset;
-    for record in &answer.result.records {
+fn judge_order(findings: &mut Findings<'_, '_>, gaps: &Gaps<'_>, fetch: &SuccessfulFetch<'_>) {
+    let mut least = fetch.args.offset;
+    for record in &fetch.result.records {
         if record.offset < least {
-            findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[answer.id], || Story {
+            findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[fetch.id], || Story {
                 what: format!(
                     "A response contains offset {}, but the next offset must be at least {least}",
                     record.offset
@@ -72,10 +72,11 @@ fn judge_assignments(
             }
             continue;
         }
-        let (Some(answer), Some(position)) = (subjects.answer(id), positions.get_mut(&reader)) else {
+        let (Some(fetch), Some(position)) = (subjects.successful_fetch(id), positions.get_mut(&reader))
+        else {
             continue;
         };
-        if answer.is_redirect() {
+        if fetch.is_redirect() {
             continue;
         }
         if event.invoked_ns < position.since_ns {
@@ -83,8 +84,8 @@ fn judge_assignments(
             positions.remove(&reader);
             continue;
         }
-        judge_step(findings, gaps, values, *position, &answer);
-        *position = Position { offset: answer.next(), by: id, since_ns: answer.returned_ns };
+        judge_step(findings, gaps, values, *position, &fetch);
+        *position = Position { offset: fetch.next(), by: id, since_ns: fetch.returned_ns };
     }
 }
 
@@ -93,19 +94,19 @@ fn judge_step(
     gaps: &Gaps<'_>,
     values: &Values<'_>,
     position: Position,
-    answer: &Answer<'_>,
+    fetch: &SuccessfulFetch<'_>,
 ) {
-    let (expected, asked) = (position.offset, answer.args.offset);
+    let (expected, asked) = (position.offset, fetch.args.offset);
     if asked < expected {
-        findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[position.by, answer.id], || Story {
+        findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[position.by, fetch.id], || Story {
             what: format!("A consumer at position {expected} moved back to {asked}"),
             expected: format!("a fetch from {expected}, or a new assignment"),
         });
     } else if let Some((offset, id)) =
-        gaps.visible_from_start(values, answer.args.isolation, expected, asked).next()
+        gaps.visible_from_start(values, fetch.args.isolation, expected, asked).next()
     {
         let text = values.get(id).text;
-        findings.accuse(Rule::PollSkip, &gaps.key.key, &[position.by, answer.id], || Story {
+        findings.accuse(Rule::PollSkip, &gaps.key.key, &[position.by, fetch.id], || Story {
             what: format!(
                 "A consumer at position {expected} continued at {asked} and skipped {text:?} at offset {offset}"
             ),

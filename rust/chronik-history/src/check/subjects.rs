@@ -128,16 +128,19 @@ impl<'a> Subjects<'a> {
     }
 
     /// The answers of a key's fetches that succeeded, ascending in time of invocation.
-    pub(super) fn answers<'b>(&'b self, key: &'b KeyEvents) -> impl Iterator<Item = Answer<'a>> + 'b {
-        key.fetches.iter().filter_map(|id| self.answer(*id))
+    pub(super) fn successful_fetches<'b>(
+        &'b self,
+        key: &'b KeyEvents,
+    ) -> impl Iterator<Item = SuccessfulFetch<'a>> + 'b {
+        key.fetches.iter().filter_map(|id| self.successful_fetch(*id))
     }
 
     /// The answer of a fetch that succeeded and has content.
-    pub(super) fn answer(&self, id: EventId) -> Option<Answer<'a>> {
+    pub(super) fn successful_fetch(&self, id: EventId) -> Option<SuccessfulFetch<'a>> {
         let event = self.event(id);
         match &event.operation {
             Operation::Fetch(Call { args, result: Some(result) }) if event.is_ok() => {
-                Some(Answer { id, event, args, result, returned_ns: event.returned_ns? })
+                Some(SuccessfulFetch { id, event, args, result, returned_ns: event.returned_ns? })
             }
             _ => None,
         }
@@ -151,7 +154,7 @@ impl<'a> Subjects<'a> {
 
 /// A successful answer to a fetch.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Answer<'a> {
+pub(super) struct SuccessfulFetch<'a> {
     pub(super) id: EventId,
     pub(super) event: &'a Event,
     pub(super) args: &'a FetchArgs,
@@ -159,7 +162,7 @@ pub(super) struct Answer<'a> {
     pub(super) returned_ns: u64,
 }
 
-impl Answer<'_> {
+impl SuccessfulFetch<'_> {
     /// "Ask another replica": neither records nor a claim that there are none.
     pub(super) fn is_redirect(&self) -> bool {
         self.result.records.is_empty() && self.result.preferred.is_some_and(|node| node >= 0)

@@ -44,20 +44,20 @@ impl Shown<'_> {
 
 /// Judges all Metadata answers.
 pub(super) fn judge(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
-    let answers = answers(subjects);
-    if answers.is_empty() {
+    let listings = metadata_listings(subjects);
+    if listings.is_empty() {
         return;
     }
-    let lives = lives(subjects, &answers);
-    for answer in &answers {
+    let lives = lives(subjects, &listings);
+    for listing in &listings {
         for (topic, life) in &lives {
-            judge_topic(findings, subjects, answer, topic, life);
+            judge_topic(findings, subjects, listing, topic, life);
         }
     }
 }
 
-fn answers<'a>(subjects: &Subjects<'a>) -> Vec<Shown<'a>> {
-    let answer = |id: &EventId| {
+fn metadata_listings<'a>(subjects: &Subjects<'a>) -> Vec<Shown<'a>> {
+    let to_listing = |id: &EventId| {
         let event = subjects.event(*id);
         match &event.operation {
             Operation::Meta(Call { args, result: Some(result) }) if event.is_ok() => {
@@ -69,10 +69,10 @@ fn answers<'a>(subjects: &Subjects<'a>) -> Vec<Shown<'a>> {
             _ => None,
         }
     };
-    subjects.in_order.iter().filter_map(answer).collect()
+    subjects.in_order.iter().filter_map(to_listing).collect()
 }
 
-fn lives<'a>(subjects: &Subjects<'a>, answers: &[Shown<'a>]) -> BTreeMap<&'a str, Life> {
+fn lives<'a>(subjects: &Subjects<'a>, listings: &[Shown<'a>]) -> BTreeMap<&'a str, Life> {
     let mut lives: BTreeMap<&str, Life> = BTreeMap::new();
     let mut alive = |topic: &'a str, at_ns: u64, by: EventId| {
         let life = lives.entry(topic).or_insert(Life { alive_ns: at_ns, alive_by: by, gone: None });
@@ -88,19 +88,19 @@ fn lives<'a>(subjects: &Subjects<'a>, answers: &[Shown<'a>]) -> BTreeMap<&'a str
             alive(&result.topic_id, subjects.returned_ns(id), id);
         }
     }
-    for answer in answers {
-        answer.shown.iter().for_each(|topic| alive(topic, answer.returned_ns, answer.id));
+    for listing in listings {
+        listing.shown.iter().for_each(|topic| alive(topic, listing.returned_ns, listing.id));
     }
     for (topic, delete) in &subjects.deleted {
         let Some(life) = lives.get_mut(topic) else { continue };
         let event = subjects.event(*delete);
         let acknowledged = event.is_ok().then(|| (subjects.returned_ns(*delete), *delete));
-        let missed = answers
-            .iter()
-            .filter(|answer| answer.asked_ns > life.alive_ns && answer.covers(topic) && !answer.shows(topic));
+        let missed = listings.iter().filter(|listing| {
+            listing.asked_ns > life.alive_ns && listing.covers(topic) && !listing.shows(topic)
+        });
         // Missing although nobody had asked to delete it yet is an anomaly of its own and proves nothing.
         let missed = missed
-            .map(|answer| (answer.returned_ns, answer.id))
+            .map(|listing| (listing.returned_ns, listing.id))
             .filter(|(at_ns, _)| *at_ns >= event.invoked_ns);
         life.gone = missed.chain(acknowledged).min();
     }
@@ -110,14 +110,14 @@ fn lives<'a>(subjects: &Subjects<'a>, answers: &[Shown<'a>]) -> BTreeMap<&'a str
 fn judge_topic(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
-    answer: &Shown<'_>,
+    listing: &Shown<'_>,
     topic: &str,
     life: &Life,
 ) {
-    let is_shown = answer.shows(topic);
+    let is_shown = listing.shows(topic);
     if let (true, Some((gone_ns, by))) = (is_shown, life.gone) {
-        if gone_ns < answer.asked_ns {
-            findings.accuse(Rule::MetaRegress, &no_key(), &[by, answer.id], || Story {
+        if gone_ns < listing.asked_ns {
+            findings.accuse(Rule::MetaRegress, &no_key(), &[by, listing.id], || Story {
                 what: format!("Topic {topic} is listed, although it was deleted before the request"),
                 expected: "a deleted topic stays deleted; a recreated topic has a new id".to_owned(),
             });
@@ -127,9 +127,9 @@ fn judge_topic(
     let deleted_ns =
         subjects.deleted.get(topic).map_or(u64::MAX, |delete| subjects.event(*delete).invoked_ns);
     let must_be_shown =
-        life.alive_ns < answer.asked_ns && answer.returned_ns < deleted_ns && answer.covers(topic);
+        life.alive_ns < listing.asked_ns && listing.returned_ns < deleted_ns && listing.covers(topic);
     if must_be_shown && !is_shown {
-        findings.accuse(Rule::MetaRegress, &no_key(), &[life.alive_by, answer.id], || Story {
+        findings.accuse(Rule::MetaRegress, &no_key(), &[life.alive_by, listing.id], || Story {
             what: format!(
                 "Topic {topic} is not listed, although it existed before the request and was not deleted"
             ),

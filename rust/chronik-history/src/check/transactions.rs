@@ -6,7 +6,7 @@
 
 use super::findings::{Findings, Story};
 use super::hash::QuickMap;
-use super::subjects::{Answer, EventId, KeyEvents, Subjects};
+use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::values::Value;
 use crate::event::Status;
 use crate::operation::{Isolation, Operation, Record};
@@ -149,18 +149,18 @@ impl Transactions {
         findings: &mut Findings<'_, '_>,
         subjects: &Subjects<'_>,
         key: &KeyEvents,
-        answer: &Answer<'_>,
+        fetch: &SuccessfulFetch<'_>,
         record: &Record,
         value: &Value<'_>,
     ) {
         let Some(id) = value.transaction else { return };
-        if answer.args.isolation != Isolation::ReadCommitted {
+        if fetch.args.isolation != Isolation::ReadCommitted {
             return;
         }
         let transaction = self.get_mut(id);
         if transaction.is_aborted() {
             let events: Vec<EventId> =
-                [Some(value.send), transaction.abort, Some(answer.id)].into_iter().flatten().collect();
+                [Some(value.send), transaction.abort, Some(fetch.id)].into_iter().flatten().collect();
             findings.accuse(Rule::G1a, &key.key, &events, || Story {
                 what: format!(
                     "A read_committed fetch returned {:?} at offset {}, though transaction {:?} was aborted",
@@ -171,9 +171,9 @@ impl Transactions {
             return;
         }
         let asked_ns = transaction.commit.map(|commit| subjects.event(commit).invoked_ns);
-        if asked_ns.is_none_or(|asked_ns| asked_ns > answer.returned_ns) {
+        if asked_ns.is_none_or(|asked_ns| asked_ns > fetch.returned_ns) {
             let events: Vec<EventId> =
-                [Some(value.send), Some(answer.id), transaction.commit].into_iter().flatten().collect();
+                [Some(value.send), Some(fetch.id), transaction.commit].into_iter().flatten().collect();
             findings.accuse(Rule::Precommitted, &key.key, &events, || Story {
                 what: format!(
                     "A read_committed fetch returned {:?} at offset {} while transaction {:?} was still open",
@@ -183,7 +183,7 @@ impl Transactions {
             });
             return;
         }
-        transaction.shown.get_or_insert(answer.id);
+        transaction.shown.get_or_insert(fetch.id);
     }
 }
 

@@ -6,7 +6,7 @@
 
 use super::findings::{Findings, Story};
 use super::hash::QuickMap;
-use super::subjects::{Answer, EventId, KeyEvents, Subjects};
+use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::transactions::{TransactionId, Transactions};
 use crate::event::{Event, Status};
 use crate::operation::{ACKS_ALL, Call, Isolation, Operation, Producer, Record, SendArgs};
@@ -116,9 +116,9 @@ impl<'a> Values<'a> {
         for &id in &key.sends {
             values.take_acknowledgement(findings, subjects, key, id);
         }
-        for answer in subjects.answers(key) {
-            for record in &answer.result.records {
-                values.take_record(findings, subjects, transactions, key, &answer, record);
+        for fetch in subjects.successful_fetches(key) {
+            for record in &fetch.result.records {
+                values.take_record(findings, subjects, transactions, key, &fetch, record);
             }
         }
         values.in_order = values.slots.iter().map(|(offset, slot)| (*offset, *slot)).collect();
@@ -262,30 +262,30 @@ impl<'a> Values<'a> {
         subjects: &Subjects<'a>,
         transactions: &mut Transactions,
         key: &KeyEvents,
-        answer: &Answer<'a>,
+        fetch: &SuccessfulFetch<'a>,
         record: &Record,
     ) {
         self.largest_read = self.largest_read.max(record.offset);
         let Some(id) = self.find(&record.value) else {
-            accuse_garbage(findings, key, answer.id, record);
+            accuse_garbage(findings, key, fetch.id, record);
             return;
         };
-        self.take_place(findings, key, id, record.offset, answer.id);
+        self.take_place(findings, key, id, record.offset, fetch.id);
         let value = self.get_mut(id);
         let is_first_reading = value.read.is_none();
-        value.read.get_or_insert(answer.id);
-        if value.born_ns > answer.returned_ns {
+        value.read.get_or_insert(fetch.id);
+        if value.born_ns > fetch.returned_ns {
             let send = value.send;
-            findings.accuse(Rule::Phantom, &key.key, &[answer.id, send], || Story {
+            findings.accuse(Rule::Phantom, &key.key, &[fetch.id, send], || Story {
                 what: format!("{:?} was read at offset {} before it was sent", record.value, record.offset),
                 expected: "only records that a client had already sent".to_owned(),
             });
         } else if value.failed && is_first_reading {
-            accuse_wrong_failure(findings, subjects, key, value, answer, record);
+            accuse_wrong_failure(findings, subjects, key, value, fetch, record);
         }
         let is_decided = value.transaction.is_some() && !value.of_several_transactions;
-        if is_decided && answer.args.isolation == Isolation::ReadCommitted {
-            transactions.on_shown(findings, subjects, key, answer, record, self.get(id));
+        if is_decided && fetch.args.isolation == Isolation::ReadCommitted {
+            transactions.on_shown(findings, subjects, key, fetch, record, self.get(id));
         }
     }
 }
@@ -307,15 +307,15 @@ fn accuse_wrong_failure(
     subjects: &Subjects<'_>,
     key: &KeyEvents,
     value: &Value<'_>,
-    answer: &Answer<'_>,
+    fetch: &SuccessfulFetch<'_>,
     record: &Record,
 ) {
     let error = subjects.event(value.send).error;
     if error == 0 {
-        accuse_garbage(findings, key, answer.id, record);
+        accuse_garbage(findings, key, fetch.id, record);
         return;
     }
-    findings.accuse(Rule::WrongCode, &key.key, &[value.send, answer.id], || Story {
+    findings.accuse(Rule::WrongCode, &key.key, &[value.send, fetch.id], || Story {
         what: format!(
             "The send of {:?} returned error {error}, which means that nothing was stored, but the record is stored \
              at offset {}",

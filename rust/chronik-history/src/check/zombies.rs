@@ -30,13 +30,13 @@ struct Producers {
     /// Ascending in time of invocation.
     all: Vec<Producer>,
     /// For each, which of it and of those after it was answered first.
-    first_answered: Vec<Producer>,
+    earliest_returned: Vec<Producer>,
 }
 
 impl Producers {
     fn index(&mut self) {
         let mut first = None;
-        self.first_answered = self
+        self.earliest_returned = self
             .all
             .iter()
             .rev()
@@ -45,13 +45,13 @@ impl Producers {
                 *first.insert(earliest.unwrap_or(*producer))
             })
             .collect();
-        self.first_answered.reverse();
+        self.earliest_returned.reverse();
     }
 
     /// The producer that was the first to replace this one for sure.
     fn replaced_by(&self, producer: &Producer) -> Option<&Producer> {
         let later = self.all.partition_point(|other| other.invoked_ns <= producer.returned_ns);
-        self.first_answered.get(later)
+        self.earliest_returned.get(later)
     }
 }
 

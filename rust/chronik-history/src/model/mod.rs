@@ -138,11 +138,11 @@ impl World {
     fn record(&mut self, client: &mut Client, key: &Text, operation: Operation, status: Status, error: i16) {
         let invoked_ns = self.now_ns.saturating_sub(self.random.below(REACH_NS)).max(client.free_ns + 1);
         let returned_ns = (self.now_ns + self.random.below(REACH_NS)).max(invoked_ns);
-        let is_answered = status != Status::Info || self.random.chance(50);
+        let has_returned = status != Status::Info || self.random.chance(50);
         let mut event = Event::invoked(invoked_ns, client.name.clone(), key.clone(), operation);
         event.node = Some(self.random.below(NODES) as i32 + 1);
         event.role = Some(if self.random.chance(33) { Role::Leader } else { Role::Follower });
-        event.returned_ns = is_answered.then_some(returned_ns);
+        event.returned_ns = has_returned.then_some(returned_ns);
         event.error = error;
         event.status = status;
         client.free_ns = returned_ns;

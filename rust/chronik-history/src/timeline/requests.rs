@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::error_names::error_name;
-use crate::check::{answered, asked};
+use crate::check::{asked, describe_response};
 use crate::event::{Event, History, Status};
 use crate::operation::{Call, Operation};
 
@@ -86,7 +86,7 @@ impl<'a> Converter<'a> {
             client: &event.client,
             api: api(&event.operation).unwrap_or(event.operation.name()),
             asked: asked(&event.operation),
-            answered: answered(&event.operation),
+            answered: describe_response(&event.operation),
             group: group(&event.operation),
             error: (event.error != 0).then(|| error_name(event.error)),
             closed,

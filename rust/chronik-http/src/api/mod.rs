@@ -15,7 +15,7 @@ use crate::request::Request;
 use crate::response::{Refusal, Status};
 use crate::visit::Visit;
 
-pub(crate) async fn answer(
+pub(crate) async fn handle_request(
     visit: &Visit<'_>,
     request: &Request,
     reading: &Mutex<()>,

@@ -225,8 +225,8 @@ pub(super) fn set_password(shards: &Shards, user: &str, password: Option<&str>) 
             Some(password) => change.upsertions.push(upsertion(mechanism, password)),
             None => change.deletions.push(deletion(mechanism)),
         }
-        let answer = request(shards, &change, 0, "a password change")?;
-        let results = answer.results.into_iter().map(|result| (result.error_code, result.error_message));
+        let response = request(shards, &change, 0, "a password change")?;
+        let results = response.results.into_iter().map(|result| (result.error_code, result.error_message));
         all_done(&format!("changing the password of {user:?}"), results)
     })
 }
@@ -247,8 +247,9 @@ pub(super) fn change_acls(shards: &Shards, entries: &[AclEntry], add: bool) -> R
             permission_type: permission(entry),
         };
         let creations = entries.iter().map(creation).collect();
-        let answer = request(shards, &CreateAclsRequest { creations }, ACLS_VERSION, "a CreateAcls request")?;
-        let results = answer.results.into_iter().map(|result| (result.error_code, result.error_message));
+        let response =
+            request(shards, &CreateAclsRequest { creations }, ACLS_VERSION, "a CreateAcls request")?;
+        let results = response.results.into_iter().map(|result| (result.error_code, result.error_message));
         return all_done("adding ACLs", results);
     }
     let filter = |entry: &AclEntry| DeleteAclsFilter {
@@ -261,15 +262,15 @@ pub(super) fn change_acls(shards: &Shards, entries: &[AclEntry], add: bool) -> R
         permission_type: permission(entry),
     };
     let filters = entries.iter().map(filter).collect();
-    let answer = request(shards, &DeleteAclsRequest { filters }, ACLS_VERSION, "a DeleteAcls request")?;
+    let response = request(shards, &DeleteAclsRequest { filters }, ACLS_VERSION, "a DeleteAcls request")?;
     let is_missing =
-        answer.filter_results.iter().zip(entries).find(|(result, _)| result.matching_acls.is_empty());
+        response.filter_results.iter().zip(entries).find(|(result, _)| result.matching_acls.is_empty());
     if let Some((_, missing)) = is_missing.filter(|(result, _)| result.error_code == ErrorCode::NONE) {
         return Err(ClusterError::InvalidOption(format!(
             "cannot remove an ACL that does not exist: {missing:?}"
         )));
     }
-    let results = answer.filter_results.into_iter().map(|result| (result.error_code, result.error_message));
+    let results = response.filter_results.into_iter().map(|result| (result.error_code, result.error_message));
     all_done("removing ACLs", results)
 }
 

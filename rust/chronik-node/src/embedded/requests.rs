@@ -32,7 +32,7 @@ pub(super) fn request<R: Request>(
     let pieces =
         request_frame(version, 0, Some("cluster"), request).map_err(|error| failed(error.to_string()))?;
     let frame = joined(pieces).split_off(LENGTH_BYTES);
-    let answer = shards.ask(0, what, move |shard| {
+    let response_frame = shards.ask(0, what, move |shard| {
         Box::pin(async move {
             let Some(hosted) = node_to_ask(&shard) else { return Err(None) };
             let connection = Connection::of_the_process();
@@ -41,12 +41,13 @@ pub(super) fn request<R: Request>(
             broker.handle(&connection, frame).await.map_err(|reason| Some(reason.to_string()))
         })
     })?;
-    let answer = match answer {
+    let response_frame = match response_frame {
         Ok(pieces) => joined(pieces.unwrap_or_default()),
         Err(None) => return Err(ClusterError::NobodyToAsk),
         Err(Some(reason)) => return Err(failed(reason)),
     };
-    let (_, response) = decode_response::<R>(answer, version).map_err(|error| failed(error.to_string()))?;
+    let (_, response) =
+        decode_response::<R>(response_frame, version).map_err(|error| failed(error.to_string()))?;
     Ok(response)
 }
 

@@ -55,8 +55,8 @@ impl Shards {
         what: &str,
         work: impl Fn(Rc<Shard>) -> LocalFuture<R> + Clone + Send + 'static,
     ) -> Result<Vec<R>, ClusterError> {
-        let answers: Vec<Receiver<R>> = self.ports.iter().map(|port| port.call(work.clone())).collect();
-        answers.iter().map(|answer| wait(what, limits::CONTROL_TIMEOUT, answer)).collect()
+        let receivers: Vec<Receiver<R>> = self.ports.iter().map(|port| port.call(work.clone())).collect();
+        receivers.iter().map(|receiver| wait(what, limits::CONTROL_TIMEOUT, receiver)).collect()
     }
 
     /// The same with work that has no answer.
@@ -97,8 +97,8 @@ impl Shards {
     }
 }
 
-fn wait<R>(what: &str, limit: Duration, answer: &Receiver<R>) -> Result<R, ClusterError> {
-    answer.recv_timeout(limit).map_err(|error| match error {
+fn wait<R>(what: &str, limit: Duration, receiver: &Receiver<R>) -> Result<R, ClusterError> {
+    receiver.recv_timeout(limit).map_err(|error| match error {
         RecvTimeoutError::Disconnected => ClusterError::Stopped,
         RecvTimeoutError::Timeout => timed_out(what, limit, "check the load on this machine"),
     })

@@ -15,7 +15,7 @@ use super::{NodeOptions, addresses_of};
 use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
-use crate::peers::tcp::questions::{self, Answer, Question};
+use crate::peers::tcp::questions::{self, AdminResponse, Question};
 use crate::peers::tcp::{ANYBODY, Hello, PeerSecurity, key_of};
 use crate::system::random::os_random_u64;
 
@@ -81,13 +81,13 @@ fn look_for_cluster(
         let before = std::mem::take(&mut last);
         for address in options.join.iter().map(HostPort::to_string) {
             match runtime.block_on(questions::ask(&address, own.clone(), security, &Question::Join)) {
-                Ok((there, Answer::Members { initial_members, mut nodes })) => {
+                Ok((there, AdminResponse::Members { initial_members, mut nodes })) => {
                     tracing::info!(node = options.node.0, %address, there = there.0, "joining a cluster");
                     nodes.insert(there, address);
                     nodes.remove(&options.node);
                     return Ok((initial_members, nodes));
                 }
-                Ok((_, Answer::No(reason))) => last = format!("{address}: {reason}"),
+                Ok((_, AdminResponse::No(reason))) => last = format!("{address}: {reason}"),
                 Ok(_) => last = format!("{address} sent an unexpected response"),
                 Err(error) => last = format!("{address}: {error}"),
             }

@@ -10,7 +10,7 @@ use chronik_wire::types::NodeId;
 use super::joining::{hello, runtime};
 use crate::error::NodeError;
 use crate::network::address::HostPort;
-use crate::peers::tcp::questions::{self, Answer, Question};
+use crate::peers::tcp::questions::{self, AdminResponse, Question};
 use crate::peers::tcp::{ANYBODY, Hello, PeerSecurity};
 
 /// One node of a cluster, as an operator's machine sees it.
@@ -82,7 +82,7 @@ impl LevelClient {
             )));
         };
         let problem = match self.ask(&address, Question::RaiseLevel(level)) {
-            Ok((_, Answer::LevelRaised)) => return Ok(()),
+            Ok((_, AdminResponse::LevelRaised)) => return Ok(()),
             Ok(_) => format!("{address} sent an unexpected response"),
             Err(problem) => problem,
         };
@@ -93,7 +93,7 @@ impl LevelClient {
         let mut problems = Vec::new();
         for address in &self.addresses {
             match self.ask(address, Question::Join) {
-                Ok((node, Answer::Members { mut nodes, .. })) => {
+                Ok((node, AdminResponse::Members { mut nodes, .. })) => {
                     nodes.insert(node, address.clone());
                     return Ok(nodes);
                 }
@@ -104,10 +104,10 @@ impl LevelClient {
         Err(NodeError::Level(format!("cannot reach the cluster: {}", problems.join("; "))))
     }
 
-    fn ask(&self, address: &str, question: Question) -> Result<(NodeId, Answer), String> {
+    fn ask(&self, address: &str, question: Question) -> Result<(NodeId, AdminResponse), String> {
         match self.runtime.block_on(questions::ask(address, self.hello.clone(), &self.security, &question)) {
-            Ok((_, Answer::No(reason))) => Err(format!("{address}: {reason}")),
-            Ok(answer) => Ok(answer),
+            Ok((_, AdminResponse::No(reason))) => Err(format!("{address}: {reason}")),
+            Ok(response) => Ok(response),
             Err(error) => Err(format!("{address}: {error}")),
         }
     }

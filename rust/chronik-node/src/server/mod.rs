@@ -237,10 +237,10 @@ impl NodeServer {
     }
 
     /// Waits as long as it takes: how long the log of the metadata is read depends on its size and on the disk.
-    fn await_start<R>(&self, answer: &Receiver<R>) -> Result<R, NodeError> {
+    fn await_start<R>(&self, result: &Receiver<R>) -> Result<R, NodeError> {
         loop {
-            match answer.recv_timeout(limits::START_NOTICE) {
-                Ok(answer) => return Ok(answer),
+            match result.recv_timeout(limits::START_NOTICE) {
+                Ok(result) => return Ok(result),
                 Err(RecvTimeoutError::Disconnected) => return Err(NodeError::Stopped),
                 Err(RecvTimeoutError::Timeout) => {
                     tracing::info!("node {} is still loading its logs", self.node)
@@ -265,12 +265,12 @@ impl NodeServer {
     /// Waits until this node has opened its logs, is registered and knows a controller. False when that takes longer
     /// than `limit`.
     pub fn wait_ready(&self, limit: Duration) -> Result<bool, NodeError> {
-        let answer = self.ports[0].call(move |shard| {
+        let receiver = self.ports[0].call(move |shard| {
             Box::pin(async move {
                 shard.find(limit, |shard| launch::all_joined(shard).then_some(())).await.is_some()
             })
         });
-        answer.recv_timeout(limit + limits::CONTROL_TIMEOUT).map_err(|_| NodeError::Stopped)
+        receiver.recv_timeout(limit + limits::CONTROL_TIMEOUT).map_err(|_| NodeError::Stopped)
     }
 
     /// Stops in order: leadership is handed over where somebody can take it, what was written gets its index files,
@@ -308,9 +308,9 @@ impl NodeServer {
         if self.threads.lock().is_empty() {
             return;
         }
-        let answers: Vec<_> = self.ports.iter().map(|port| port.call(work)).collect();
-        for answer in answers {
-            let _ = answer.recv_timeout(limit);
+        let receivers: Vec<_> = self.ports.iter().map(|port| port.call(work)).collect();
+        for receiver in receivers {
+            let _ = receiver.recv_timeout(limit);
         }
     }
 

@@ -139,17 +139,17 @@ impl Shard {
         // A thawed node takes a little of its backlog per turn, so that its clients get in between.
         let mut backlogged = false;
         awake().for_each(|(_, hosted)| backlogged |= hosted.catch_up());
-        let mut has_answers = false;
+        let mut has_responses = false;
         for _ in 0..limits::TURN_PASSES_MAX {
             let mut moved = false;
             for (at, hosted) in awake() {
-                if has_answers && hosted.host.borrow().is_dirty() {
+                if has_responses && hosted.host.borrow().is_dirty() {
                     self.next_node.set(at);
                     return false;
                 }
                 let applied = hosted.applied();
                 moved |= self.pass(hosted, now_ms);
-                has_answers |= hosted.applied() != applied;
+                has_responses |= hosted.applied() != applied;
             }
             if !moved {
                 return !backlogged;

@@ -121,8 +121,8 @@ pub fn a_parked_fetch_is_woken_by_the_record(carried: Carried) {
     reader.send(&fetch_request("t", 0, 300_000), FETCH);
     eventually("the fetch is parked", || stat(&cluster, follower, "fetches_parked") > parked);
     produce_acked(&cluster, "t", b"x");
-    let (_, answer) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH).unwrap();
-    let partition = &answer.responses[0].partitions[0];
+    let (_, response) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH).unwrap();
+    let partition = &response.responses[0].partitions[0];
     assert!(!partition.records.is_empty());
 }
 
@@ -162,8 +162,8 @@ fn readable_everywhere(cluster: &Cluster, end: i64) {
     for node in cluster.node_ids() {
         let mut reader = Client::to(cluster, node);
         eventually("every node reads to the end", || {
-            let answer = reader.fetch("t", end - 1, 0).unwrap();
-            answer.error_code == ErrorCode::NONE && answer.high_watermark == end
+            let response = reader.fetch("t", end - 1, 0).unwrap();
+            response.error_code == ErrorCode::NONE && response.high_watermark == end
         });
     }
 }
@@ -180,8 +180,8 @@ pub fn a_frozen_node_answers_after_the_thaw(carried: Carried) {
     let before = stat(&cluster, follower, "requests");
     assert_eq!(stat(&cluster, follower, "requests"), before, "a frozen node took a request");
     cluster.thaw(follower).unwrap();
-    let (_, answer) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH).unwrap();
-    let partition = &answer.responses[0].partitions[0];
+    let (_, response) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH).unwrap();
+    let partition = &response.responses[0].partitions[0];
     // It was asked before the record and answers after it: either it shows it, or it says that it cannot tell yet.
     if partition.error_code == ErrorCode::NONE {
         assert_eq!(partition.high_watermark, offset + 1, "the frozen node lied about the end");
@@ -230,8 +230,8 @@ pub fn a_wiped_node_follows_without_a_vote(carried: Carried) {
     cluster.kill(other).unwrap();
     let before = refused(&cluster);
     eventually("the leader to step down and ask for votes", || refused(&cluster) > before);
-    let mut answer = Client::to(&cluster, leader);
-    let alone = answer.produce("t", b"on one member");
+    let mut leader_client = Client::to(&cluster, leader);
+    let alone = leader_client.produce("t", b"on one member");
     assert!(!matches!(alone, Ok(Ok(_))), "acknowledged by one member of three: {alone:?}");
     cluster.restart(other).unwrap();
     let offset = produce_acked(&cluster, "t", b"after");
@@ -306,8 +306,8 @@ pub fn a_lost_disk_is_admitted_again(carried: Carried) {
     assert_eq!(produce_acked(&cluster, "t", b"without it"), 1);
     assert_eq!(stat(&cluster, wiped, "entries_applied"), applied, "it was told before it was admitted");
     cluster.readmit(wiped).unwrap();
-    let (_, mut answer) = waiting.receive::<FetchRequest>(FETCH).expect("who waited is answered");
-    let mut partition = answer.responses.remove(0).partitions.remove(0);
+    let (_, mut response) = waiting.receive::<FetchRequest>(FETCH).expect("who waited is answered");
+    let mut partition = response.responses.remove(0).partitions.remove(0);
     eventually("the node to follow", || {
         // A shard may hear the request before it has its replica; it says so, and the client asks again.
         let is_told = partition.error_code != ErrorCode::NOT_LEADER_OR_FOLLOWER;
@@ -351,9 +351,9 @@ pub fn a_follower_that_hears_nothing_claims_nothing(carried: Carried) {
     let mut reader = Client::to(&cluster, followers[0]);
     for _ in 0..5 {
         let offset = produce_acked(&cluster, "t", b"x");
-        let answer = reader.fetch("t", offset, 0).unwrap();
-        let told = answer.error_code != ErrorCode::NONE || answer.high_watermark > offset;
-        assert!(told, "an end of {} after an ack of {offset}", answer.high_watermark);
+        let response = reader.fetch("t", offset, 0).unwrap();
+        let told = response.error_code != ErrorCode::NONE || response.high_watermark > offset;
+        assert!(told, "an end of {} after an ack of {offset}", response.high_watermark);
     }
     cluster.recover().unwrap();
 }
@@ -386,15 +386,15 @@ pub fn a_pipeline_keeps_its_order(carried: Carried) {
     }
     for round in 0..50_i64 {
         for place in 0..2 {
-            let (answered, answer) =
+            let (correlation_id, response) =
                 client.receive::<chronik_wire::messages::produce::ProduceRequest>(PRODUCE).unwrap();
-            assert_eq!(answered, sent[(3 * round + place) as usize]);
-            assert_eq!(answer.responses[0].partition_responses[0].base_offset, 3 * round + place);
+            assert_eq!(correlation_id, sent[(3 * round + place) as usize]);
+            assert_eq!(response.responses[0].partition_responses[0].base_offset, 3 * round + place);
         }
-        let (answered, answer) =
+        let (correlation_id, response) =
             client.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH).unwrap();
-        assert_eq!(answered, sent[(3 * round + 2) as usize]);
-        assert!(answer.responses[0].partitions[0].high_watermark >= 3 * round + 2);
+        assert_eq!(correlation_id, sent[(3 * round + 2) as usize]);
+        assert!(response.responses[0].partitions[0].high_watermark >= 3 * round + 2);
     }
 }
 
@@ -415,8 +415,8 @@ pub fn many_partitions_work(carried: Carried) {
         let leader = partition.leader.unwrap();
         let mut request = produce_request("many", b"x", -1);
         request.topic_data[0].partition_data[0].index = partition.partition.0;
-        let answer = Client::to(&cluster, leader).call(&request, PRODUCE).unwrap();
-        assert_eq!(answer.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+        let response = Client::to(&cluster, leader).call(&request, PRODUCE).unwrap();
+        assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
     }
     assert_quiet(&cluster);
 }

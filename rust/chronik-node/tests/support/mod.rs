@@ -71,8 +71,8 @@ impl Client {
 
     /// Produces one record with acks=all; its offset, or the error.
     pub fn produce(&mut self, topic: &str, value: &[u8]) -> std::io::Result<Result<i64, ErrorCode>> {
-        let answer = self.call(&produce_request(topic, value, -1), PRODUCE)?;
-        let partition = &answer.responses[0].partition_responses[0];
+        let response = self.call(&produce_request(topic, value, -1), PRODUCE)?;
+        let partition = &response.responses[0].partition_responses[0];
         Ok(if partition.error_code == ErrorCode::NONE {
             Ok(partition.base_offset)
         } else {
@@ -81,8 +81,8 @@ impl Client {
     }
 
     pub fn fetch(&mut self, topic: &str, offset: i64, max_wait_ms: i32) -> std::io::Result<PartitionData> {
-        let answer = self.call(&fetch_request(topic, offset, max_wait_ms), FETCH)?;
-        let topic = answer.responses.into_iter().next().expect("one topic");
+        let response = self.call(&fetch_request(topic, offset, max_wait_ms), FETCH)?;
+        let topic = response.responses.into_iter().next().expect("one topic");
         Ok(topic.partitions.into_iter().next().expect("one partition"))
     }
 
@@ -91,8 +91,8 @@ impl Client {
         let partition = ListOffsetsPartition { timestamp: -1, ..Default::default() };
         let topic = ListOffsetsTopic { name: topic.to_owned(), partitions: vec![partition] };
         let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
-        let answer = self.call(&request, 7)?;
-        let partition = &answer.topics[0].partitions[0];
+        let response = self.call(&request, 7)?;
+        let partition = &response.topics[0].partitions[0];
         Ok(if partition.error_code == ErrorCode::NONE {
             Ok(partition.offset)
         } else {
@@ -179,6 +179,6 @@ pub fn create_topic(client: &mut Client, name: &str, replication_factor: i16) {
     let topic =
         CreatableTopic { name: name.to_owned(), num_partitions: 1, replication_factor, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-    let answer = client.call(&request, 5).expect("an answer");
-    assert_eq!(answer.topics[0].error_code, ErrorCode::NONE, "{:?}", answer.topics[0].error_message);
+    let response = client.call(&request, 5).expect("an answer");
+    assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "{:?}", response.topics[0].error_message);
 }

@@ -47,7 +47,7 @@ pub(crate) struct ReadGate<W> {
     next: Vec<Waiting<W>>,
     round: Option<Round<W>>,
     /// Answered and waiting to be applied. An answer stays good for ever, whatever the term does.
-    answered: BTreeMap<Index, Vec<Waiting<W>>>,
+    awaiting_apply: BTreeMap<Index, Vec<Waiting<W>>>,
     /// A refused round rests until then, unless the leader changes first.
     resting_until_ms: Option<u64>,
     /// Rounds lost in a row; each doubles the patience, so that a slow leader is not asked for ever in vain.
@@ -63,7 +63,7 @@ impl<W> ReadGate<W> {
         ReadGate {
             next: Vec::new(),
             round: None,
-            answered: BTreeMap::new(),
+            awaiting_apply: BTreeMap::new(),
             resting_until_ms: None,
             lost: 0,
             round_timeout_ms,
@@ -104,12 +104,12 @@ impl<W> ReadGate<W> {
     /// Requests in the gate.
     pub(crate) fn waiting(&self) -> usize {
         let in_round = self.round.as_ref().map_or(0, |round| round.waiters.len());
-        self.next.len() + in_round + self.answered.values().map(Vec::len).sum::<usize>()
+        self.next.len() + in_round + self.awaiting_apply.values().map(Vec::len).sum::<usize>()
     }
 
     /// Whether nobody waits.
     pub(crate) fn is_idle(&self) -> bool {
-        self.next.is_empty() && self.round.is_none() && self.answered.is_empty()
+        self.next.is_empty() && self.round.is_none() && self.awaiting_apply.is_empty()
     }
 
     /// Whether a round should be started now, given that a leader is known.
@@ -136,14 +136,14 @@ impl<W> ReadGate<W> {
     }
 
     /// The answer to round `id`. Returns `None` for an unknown id, else the requests that pass at once.
-    pub(crate) fn on_answer(&mut self, id: u64, index: Index, applied: Index) -> Option<Settled<W>> {
-        let round = self.round.take_if(|round| round.id == id || planted(Mutant::AnswerToAnyRound))?;
+    pub(crate) fn on_response(&mut self, id: u64, index: Index, applied: Index) -> Option<Settled<W>> {
+        let round = self.round.take_if(|round| round.id == id || planted(Mutant::ResponseMatchesAnyRound))?;
         self.lost = 0;
         if index <= applied || planted(Mutant::ApplyNotAwaited) {
             let pass = GatePass { waited: false, index };
             return Some(round.waiters.into_iter().map(|waiting| (waiting.handle, Ok(pass))).collect());
         }
-        self.answered.entry(index).or_default().extend(round.waiters);
+        self.awaiting_apply.entry(index).or_default().extend(round.waiters);
         Some(Vec::new())
     }
 
@@ -169,7 +169,7 @@ impl<W> ReadGate<W> {
     /// This replica applied up to `applied`.
     pub(crate) fn on_applied(&mut self, applied: Index) -> Settled<W> {
         let mut passed = Vec::new();
-        while let Some(entry) = self.answered.first_entry() {
+        while let Some(entry) = self.awaiting_apply.first_entry() {
             if *entry.key() > applied {
                 break;
             }
@@ -191,7 +191,7 @@ impl<W> ReadGate<W> {
         if now_ms < self.earliest_deadline_ms {
             return (Vec::new(), lost);
         }
-        let unanswered = if leader_known { GateErrorKind::Behind } else { GateErrorKind::NoLeader };
+        let no_response_error = if leader_known { GateErrorKind::Behind } else { GateErrorKind::NoLeader };
         let mut expired = Vec::new();
         let mut earliest = u64::MAX;
         let mut sift = |waiters: &mut Vec<Waiting<W>>, kind| {
@@ -204,14 +204,14 @@ impl<W> ReadGate<W> {
                 }
             }
         };
-        sift(&mut self.next, unanswered);
+        sift(&mut self.next, no_response_error);
         if let Some(round) = &mut self.round {
-            sift(&mut round.waiters, unanswered);
+            sift(&mut round.waiters, no_response_error);
         }
-        for waiters in self.answered.values_mut() {
+        for waiters in self.awaiting_apply.values_mut() {
             sift(waiters, GateErrorKind::Behind);
         }
-        self.answered.retain(|_, waiters| !waiters.is_empty());
+        self.awaiting_apply.retain(|_, waiters| !waiters.is_empty());
         self.earliest_deadline_ms = earliest;
         (expired, lost)
     }
@@ -219,8 +219,8 @@ impl<W> ReadGate<W> {
     /// The replica is gone or stopped: everybody leaves.
     pub(crate) fn fail_all(&mut self, kind: GateErrorKind) -> Settled<W> {
         self.fail_round();
-        let answered = std::mem::take(&mut self.answered).into_values().flatten();
-        let all = std::mem::take(&mut self.next).into_iter().chain(answered);
+        let awaiting_apply = std::mem::take(&mut self.awaiting_apply).into_values().flatten();
+        let all = std::mem::take(&mut self.next).into_iter().chain(awaiting_apply);
         all.map(|waiting| (waiting.handle, Err(kind))).collect()
     }
 
@@ -249,7 +249,7 @@ mod tests {
         gate.start_round(10, RoundTarget::Remote(NodeId(1)), 0);
         gate.enter(2, 1_000).unwrap();
         assert!(!gate.wants_round(0), "one round in flight");
-        let passed = gate.on_answer(10, Index(5), Index(5)).unwrap();
+        let passed = gate.on_response(10, Index(5), Index(5)).unwrap();
         assert_eq!(passed, vec![(1, Ok(GatePass { waited: false, index: Index(5) }))]);
         assert!(gate.wants_round(0), "the later request needs its own round");
     }
@@ -262,9 +262,9 @@ mod tests {
         for waiter in 1..1_000 {
             gate.enter(waiter, 1_000).unwrap();
         }
-        assert_eq!(gate.on_answer(1, Index(1), Index(1)).unwrap().len(), 1);
+        assert_eq!(gate.on_response(1, Index(1), Index(1)).unwrap().len(), 1);
         gate.start_round(2, RoundTarget::Local, 0);
-        assert_eq!(gate.on_answer(2, Index(1), Index(1)).unwrap().len(), 999);
+        assert_eq!(gate.on_response(2, Index(1), Index(1)).unwrap().len(), 999);
         assert!(gate.is_idle());
     }
 
@@ -273,7 +273,7 @@ mod tests {
         let mut gate = gate();
         gate.enter(1, 1_000).unwrap();
         gate.start_round(1, RoundTarget::Remote(NodeId(1)), 0);
-        assert!(gate.on_answer(1, Index(7), Index(5)).unwrap().is_empty());
+        assert!(gate.on_response(1, Index(7), Index(5)).unwrap().is_empty());
         assert!(gate.on_applied(Index(6)).is_empty());
         gate.on_leader_change();
         assert!(!gate.wants_round(0), "an answer stays good over a leader change");
@@ -286,7 +286,7 @@ mod tests {
         gate.enter(1, 1_000).unwrap();
         gate.start_round(1, RoundTarget::Remote(NodeId(1)), 0);
         assert!(gate.on_leader_change());
-        assert_eq!(gate.on_answer(1, Index(1), Index(1)), None);
+        assert_eq!(gate.on_response(1, Index(1), Index(1)), None);
         assert!(gate.wants_round(0), "at once");
         gate.start_round(2, RoundTarget::Remote(NodeId(2)), 0);
         assert!(gate.on_refusal(2, 50));
@@ -314,7 +314,7 @@ mod tests {
         gate.on_leader_change();
         gate.enter(3, 70).unwrap();
         gate.start_round(2, RoundTarget::Remote(NodeId(1)), 60);
-        gate.on_answer(2, Index(9), Index(1)).unwrap();
+        gate.on_response(2, Index(9), Index(1)).unwrap();
         assert_eq!(gate.on_tick(70, false).0, vec![(3, Err(GateErrorKind::Behind))]);
         assert!(gate.is_idle());
     }

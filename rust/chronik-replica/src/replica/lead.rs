@@ -140,7 +140,7 @@ impl Followers {
     }
 
     /// A voter of this leader's group answered.
-    pub(super) fn on_answer(
+    pub(super) fn on_response(
         &mut self,
         from: NodeId,
         member: &RaftMember,
@@ -155,7 +155,7 @@ impl Followers {
     }
 
     /// A member without a vote answered.
-    pub(super) fn on_learner_answer(
+    pub(super) fn on_learner_response(
         &mut self,
         from: NodeId,
         message: Message,
@@ -165,7 +165,7 @@ impl Followers {
     ) {
         if member.leads() && message.term == member.term().0 {
             self.in_sync.expel(from);
-            self.learners.on_answer(from, message, member, env, queues);
+            self.learners.on_response(from, message, member, env, queues);
         } else if message.term > member.term().0 {
             // Answers of the past are nobody's; a higher term ends this leadership, whoever brings it.
             member.step(message, env, queues);

@@ -56,7 +56,7 @@ impl Learners {
     }
 
     /// A member without a vote answered this leader, in its term.
-    pub(super) fn on_answer(
+    pub(super) fn on_response(
         &mut self,
         from: NodeId,
         mut message: Message,
@@ -89,8 +89,8 @@ impl Learners {
     }
 
     /// Whether a learner holds everything and knows that it is committed.
-    fn is_level(&self, node: NodeId, answer: &Message, member: &RaftMember) -> bool {
-        self.holds(node) == Some(member.last_index()) && answer.commit == member.committed().0
+    fn is_level(&self, node: NodeId, response: &Message, member: &RaftMember) -> bool {
+        self.holds(node) == Some(member.last_index()) && response.commit == member.committed().0
     }
 
     /// A follower answered: whoever holds everything makes room for the next.

@@ -45,7 +45,7 @@ impl Replica {
                 self.on_word(from, term, index, shared);
             }
             ReplicaMessage::Raft(message) => self.on_raft_message(from, message, shared),
-            ReplicaMessage::Learner(message) => self.on_learner_answer(from, message, shared),
+            ReplicaMessage::Learner(message) => self.on_learner_response(from, message, shared),
             ReplicaMessage::Checksum { term, checkpoint, wants_reply } => {
                 self.on_checkpoint((from, term), checkpoint, wants_reply, &shared.env, &mut shared.outbox);
             }
@@ -152,13 +152,13 @@ impl Replica {
             followers.learners.forget(from);
             notice_lost_entries(from, &message, member, &shared.env);
         }
-        let answers = is_answer(message.get_msg_type());
-        if answers {
+        let is_response = is_replication_response(message.get_msg_type());
+        if is_response {
             member.on_space_report(from, &message);
         }
         member.step(message, &shared.env, &mut shared.queues);
-        if answers {
-            followers.on_answer(from, member, &shared.env, &mut shared.queues);
+        if is_response {
+            followers.on_response(from, member, &shared.env, &mut shared.queues);
             self.wake_to_hand_over(&shared.env, &mut shared.queues);
         }
         if let Some(acknowledged) = lost {
@@ -167,7 +167,7 @@ impl Replica {
     }
 
     /// A member answered whose word counts for nothing.
-    fn on_learner_answer(&mut self, from: NodeId, message: Message, shared: &mut Shared) {
+    fn on_learner_response(&mut self, from: NodeId, message: Message, shared: &mut Shared) {
         let Replica { member, readies, .. } = self;
         wake_for_message(member, &message, &shared.env, &mut shared.queues);
         let is_for_this = is_for(member, from, &message, &shared.env) && message.from == member.id_of(from);
@@ -176,7 +176,7 @@ impl Replica {
             && accepts(member, &message, &shared.env)
             && self.screen_for_conflicts(&message, shared)
         {
-            self.followers.on_learner_answer(
+            self.followers.on_learner_response(
                 from,
                 message,
                 &mut self.member,
@@ -249,6 +249,6 @@ fn find_own_place(member: &RaftMember, message: &mut Message) {
 
 /// Whether a message answers one of its leader. Nothing else proves that a member hears what it is told: one that can
 /// call and cannot be called sends requests for votes.
-fn is_answer(kind: MessageType) -> bool {
+fn is_replication_response(kind: MessageType) -> bool {
     matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse)
 }

@@ -56,22 +56,22 @@ impl ReadIndexExchange {
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
         let (sender, receiver) = oneshot::channel();
         if member.is_stopped() {
-            answer(sender, Err(GateErrorKind::Stopped), member, env);
+            complete_read(sender, Err(GateErrorKind::Stopped), member, env);
         } else if member.has_left() {
-            answer(sender, Err(GateErrorKind::Removed), member, env);
+            complete_read(sender, Err(GateErrorKind::Removed), member, env);
         } else if env.config.faults.gate == GateMode::Off || is_ungated(member) {
             env.counters.read_gate_bypasses.increment();
-            answer(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
+            complete_read(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
         } else if member.is_alone_and_current() {
             // A group with one voter needs nobody's word.
             env.counters.read_gate_rounds.increment();
-            answer(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
+            complete_read(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
         } else {
             member.wake_for_client(env, queues);
             env.counters.read_gate_waits.increment();
             match self.gate.enter(sender, deadline_ms) {
                 Ok(()) => member.mark_dirty(queues),
-                Err(sender) => answer(sender, Err(GateErrorKind::Behind), member, env),
+                Err(sender) => complete_read(sender, Err(GateErrorKind::Behind), member, env),
             }
         }
         receiver
@@ -207,7 +207,7 @@ impl ReadIndexExchange {
         }
         match outcome {
             ReadIndexOutcome::Ok { index, term, .. } => {
-                self.on_round_answered(request_id, index, term, member, env, queues);
+                self.on_round_confirmed(request_id, index, term, member, env, queues);
             }
             ReadIndexOutcome::NotLeader { .. } | ReadIndexOutcome::NotReady => {
                 if self.gate.on_refusal(request_id, env.now_ms) {
@@ -220,7 +220,7 @@ impl ReadIndexExchange {
         }
     }
 
-    fn on_round_answered(
+    fn on_round_confirmed(
         &mut self,
         id: u64,
         index: Index,
@@ -233,7 +233,7 @@ impl ReadIndexExchange {
         if planted(Mutant::CommittedNotApplied) {
             reached = member.committed();
         }
-        match self.gate.on_answer(id, index, reached) {
+        match self.gate.on_response(id, index, reached) {
             Some(passed) => {
                 tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id, index = index.0, term = term.0, "round answered");
                 settle(passed, member, env);
@@ -261,7 +261,7 @@ impl ReadIndexExchange {
         for request in requests {
             match request.origin {
                 ReadIndexOrigin::Local => {
-                    self.on_round_answered(request.request_id, index, term, member, env, queues);
+                    self.on_round_confirmed(request.request_id, index, term, member, env, queues);
                 }
                 ReadIndexOrigin::Remote(node) => {
                     env.counters.barriers_served.increment();
@@ -333,7 +333,7 @@ pub(super) fn reject(
     env: &Environment,
 ) -> oneshot::Receiver<Result<GatePass, GateError>> {
     let (sender, receiver) = oneshot::channel();
-    answer(sender, Err(GateErrorKind::Stopped), member, env);
+    complete_read(sender, Err(GateErrorKind::Stopped), member, env);
     receiver
 }
 
@@ -370,11 +370,11 @@ fn refuse(
 /// Answers requests that leave the gate.
 fn settle(settled: Settled<GateSender>, member: &RaftMember, env: &Environment) {
     for (sender, outcome) in settled {
-        answer(sender, outcome, member, env);
+        complete_read(sender, outcome, member, env);
     }
 }
 
-fn answer(
+fn complete_read(
     sender: GateSender,
     outcome: Result<GatePass, GateErrorKind>,
     member: &RaftMember,

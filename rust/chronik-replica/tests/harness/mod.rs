@@ -568,8 +568,8 @@ impl World {
 
     /// Appends at `node` and waits for the answer.
     pub fn produce(&mut self, node: i32, batch: BytesMut) -> Result<Appended, AppendError> {
-        let mut answer = self.append(node, batch);
-        self.wait(&mut answer)
+        let mut response = self.append(node, batch);
+        self.wait(&mut response)
     }
 
     /// Like `append`, for a node that may be down.
@@ -587,14 +587,14 @@ impl World {
 
     /// Enters the gate at `node` and waits for the answer.
     pub fn pass(&mut self, node: i32) -> Result<GatePass, GateError> {
-        let mut answer = self.enter(node);
-        self.wait(&mut answer)
+        let mut response = self.enter(node);
+        self.wait(&mut response)
     }
 
-    pub fn wait<T>(&mut self, answer: &mut tokio::sync::oneshot::Receiver<T>) -> T {
+    pub fn wait<T>(&mut self, response: &mut tokio::sync::oneshot::Receiver<T>) -> T {
         self.settle();
         for _ in 0..1_000 {
-            if let Ok(value) = answer.try_recv() {
+            if let Ok(value) = response.try_recv() {
                 return value;
             }
             self.tick();
@@ -604,8 +604,8 @@ impl World {
 
     /// Ends a transaction at `node` and waits for the answer.
     pub fn end(&mut self, node: i32, marker: EndMarker) -> Result<Appended, AppendError> {
-        let mut answer = self.host(node).append_marker(KEY, marker, LATE);
-        self.wait(&mut answer)
+        let mut response = self.host(node).append_marker(KEY, marker, LATE);
+        self.wait(&mut response)
     }
 
     /// What a consumer of committed records reads at `node`: up to the last stable offset, without the records of
@@ -688,8 +688,8 @@ pub fn values_of(batch: &Bytes) -> Vec<String> {
     records.map(|record| String::from_utf8(record.unwrap().value.unwrap().to_vec()).unwrap()).collect()
 }
 
-pub fn is_open<T>(answer: &mut tokio::sync::oneshot::Receiver<T>) -> bool {
-    matches!(answer.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Empty))
+pub fn is_open<T>(response: &mut tokio::sync::oneshot::Receiver<T>) -> bool {
+    matches!(response.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Empty))
 }
 
 pub fn ok(base_offset: i64) -> Result<Appended, AppendError> {

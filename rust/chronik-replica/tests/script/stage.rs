@@ -30,7 +30,7 @@ struct Readers {
 
 struct Append {
     name: String,
-    answer: AppendReceiver,
+    response: AppendReceiver,
 }
 
 pub(super) struct Stage {
@@ -67,7 +67,7 @@ impl Stage {
             let said = self.command(&words).unwrap_or_else(|| panic!("no such command: `{command}`"));
             let journal = self.world.journal.as_mut().map(std::mem::take).unwrap_or_default();
             lines.extend(journal.iter().filter_map(|(fate, flight)| self.names.tell(*fate, flight)));
-            self.collect_answers(&mut lines);
+            self.collect_responses(&mut lines);
             lines.extend(said);
         }
         self.tell_states(&mut lines);
@@ -153,24 +153,24 @@ impl Stage {
         }
         self.appended += 1;
         let name = format!("append {}", self.appended);
-        let answer = self.world.append(node, batch(words));
-        self.appends.push(Append { name, answer });
+        let response = self.world.append(node, batch(words));
+        self.appends.push(Append { name, response });
     }
 
     /// `write NODE PRODUCER SEQUENCE VALUE`: one record of a producer's transaction.
     fn write(&mut self, node: i32, producer: i64, sequence: i32, value: &str) {
         self.appended += 1;
         let name = format!("append {}", self.appended);
-        let answer = self.world.append(node, transactional(producer, 0, sequence, value));
-        self.appends.push(Append { name, answer });
+        let response = self.world.append(node, transactional(producer, 0, sequence, value));
+        self.appends.push(Append { name, response });
     }
 
     /// `end NODE PRODUCER commit|abort`: its coordinator ends the transaction.
     fn end(&mut self, node: i32, producer: i64, commit: bool) {
         self.appended += 1;
         let name = format!("append {}", self.appended);
-        let answer = self.world.host(node).append_marker(KEY, ending(producer, 0, commit), LATE);
-        self.appends.push(Append { name, answer });
+        let response = self.world.host(node).append_marker(KEY, ending(producer, 0, commit), LATE);
+        self.appends.push(Append { name, response });
     }
 
     /// `show NODE`: what a reader of committed records sees there, who does not pass the gate.
@@ -269,9 +269,9 @@ impl Stage {
 
     // ---- what came of it
 
-    fn collect_answers(&mut self, lines: &mut Vec<String>) {
+    fn collect_responses(&mut self, lines: &mut Vec<String>) {
         let mut appends = std::mem::take(&mut self.appends);
-        appends.retain_mut(|append| match append.answer.try_recv() {
+        appends.retain_mut(|append| match append.response.try_recv() {
             Ok(Ok(appended)) => {
                 let place = match appended.base_offset {
                     Offset::UNKNOWN => "it had ended before".to_owned(),
@@ -299,8 +299,8 @@ impl Stage {
         for group in &mut readers {
             let (name, node) = (group.name.clone(), group.node);
             group.gates.retain_mut(|gate| {
-                let Ok(answer) = gate.try_recv() else { return true };
-                lines.push(match answer {
+                let Ok(response) = gate.try_recv() else { return true };
+                lines.push(match response {
                     Ok(_) => format!("{name} passes at {node} and sees {}", self.seen_at(node)),
                     Err(error) => format!("{name} is refused at {node}: {:?}", error.kind),
                 });

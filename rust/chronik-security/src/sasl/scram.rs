@@ -193,15 +193,15 @@ impl ScramExchange {
         let ScramCredential { salt, iterations, .. } =
             self.account(&user, by_token, credentials).map_or(decoy, |account| account.keys);
         let nonce = format!("{nonce}{}", self.nonce);
-        let answer = format!("r={nonce},s={},i={iterations}", BASE64.encode(salt));
+        let server_first = format!("r={nonce},s={},i={iterations}", BASE64.encode(salt));
         let header = &first[..first.len() - bare.len()];
         self.challenged = Some(Challenged {
             name: user,
             by_token,
-            said: format!("{bare},{answer}"),
+            said: format!("{bare},{server_first}"),
             repeated: format!("c={},r={nonce}", BASE64.encode(header)),
         });
-        Ok(Step::Challenge(answer.into_bytes()))
+        Ok(Step::Challenge(server_first.into_bytes()))
     }
 
     fn account(&self, name: &str, by_token: bool, credentials: &dyn Credentials) -> Option<Account> {
@@ -273,10 +273,10 @@ mod tests {
         users.keys.insert(("user".to_owned(), Mechanism::ScramSha256), keys);
         let mut exchange =
             ScramExchange::new(Mechanism::ScramSha256, "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0".to_owned());
-        let answer = exchange.step(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO", &users).unwrap();
+        let server_first = exchange.step(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO", &users).unwrap();
         let expected =
             "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
-        assert_eq!(answer, Step::Challenge(expected.as_bytes().to_vec()));
+        assert_eq!(server_first, Step::Challenge(expected.as_bytes().to_vec()));
         let last = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                     p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
         let done = exchange.step(last.as_bytes(), &users).unwrap();
@@ -292,8 +292,10 @@ mod tests {
         for user in ["alice", "nobody"] {
             let mut exchange = ScramExchange::new(Mechanism::ScramSha512, "server".to_owned());
             let first = format!("n,,n={user},r=client");
-            let Step::Challenge(answer) = exchange.step(first.as_bytes(), &users).unwrap() else { panic!() };
-            assert!(answer.starts_with(b"r=clientserver,s=") && answer.ends_with(b",i=4096"));
+            let Step::Challenge(server_first) = exchange.step(first.as_bytes(), &users).unwrap() else {
+                panic!()
+            };
+            assert!(server_first.starts_with(b"r=clientserver,s=") && server_first.ends_with(b",i=4096"));
             let last = format!("c=biws,r=clientserver,p={}", BASE64.encode([7; 64]));
             let refused = exchange.step(last.as_bytes(), &users).unwrap_err();
             assert_eq!(refused, LoginError::WrongProof("SCRAM-SHA-512"));

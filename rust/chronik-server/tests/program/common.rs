@@ -155,9 +155,9 @@ impl Cluster {
         for id in self.processes.keys() {
             wait_for(&format!("node {id} shows {nodes} nodes\n{}", self.log(*id)), || {
                 let mut client = Client::try_connect(self.address(*id))?;
-                let answer = client
+                let response = client
                     .try_call(8, &MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?;
-                (answer.brokers.len() == nodes).then_some(())
+                (response.brokers.len() == nodes).then_some(())
             });
         }
     }
@@ -266,30 +266,32 @@ impl Client {
 
     /// The nodes, as this one sees them.
     pub(crate) fn brokers(&mut self) -> Option<Vec<i32>> {
-        let answer = self.try_call(8, &MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?;
-        Some(answer.brokers.iter().map(|broker| broker.node_id).collect())
+        let response =
+            self.try_call(8, &MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?;
+        Some(response.brokers.iter().map(|broker| broker.node_id).collect())
     }
 
     /// The controller, as this node sees it.
     pub(crate) fn controller(&mut self) -> Option<i32> {
-        let answer = self.try_call(8, &MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?;
-        (answer.controller_id >= 0).then_some(answer.controller_id)
+        let response =
+            self.try_call(8, &MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?;
+        (response.controller_id >= 0).then_some(response.controller_id)
     }
 
     /// The leader of partition 0, as this node sees it.
     pub(crate) fn leader(&mut self, topic: &str) -> Option<i32> {
         let topic = MetadataRequestTopic { name: Some(topic.into()), ..Default::default() };
-        let answer =
+        let response =
             self.try_call(8, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() })?;
-        let leader = answer.topics.first()?.partitions.first()?.leader_id;
+        let leader = response.topics.first()?.partitions.first()?.leader_id;
         (leader >= 0).then_some(leader)
     }
 
     /// The replicas of partition 0, and those that come and go, as this node sees them.
     pub(crate) fn replicas(&mut self, topic: &str) -> Vec<i32> {
         let topic = MetadataRequestTopic { name: Some(topic.into()), ..Default::default() };
-        let answer = self.call(8, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
-        answer.topics[0].partitions[0].replica_nodes.clone()
+        let response = self.call(8, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
+        response.topics[0].partitions[0].replica_nodes.clone()
     }
 
     /// Has partition 0 move to these nodes.
@@ -301,8 +303,8 @@ impl Client {
             topics: vec![topic],
             ..Default::default()
         };
-        let answer = self.call(0, &request);
-        let result = &answer.responses[0].partitions[0];
+        let response = self.call(0, &request);
+        let result = &response.responses[0].partitions[0];
         assert_eq!(result.error_code, ErrorCode::NONE, "{:?}", result.error_message);
     }
 
@@ -312,8 +314,8 @@ impl Client {
         let partition_data = vec![PartitionProduceData { index: 0, records: Some(batch) }];
         let topic_data = vec![TopicProduceData { name: topic.into(), partition_data, ..Default::default() }];
         let request = ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data, ..Default::default() };
-        let answer = self.try_call(8, &request).ok_or(ErrorCode::NETWORK_EXCEPTION)?;
-        let result = &answer.responses[0].partition_responses[0];
+        let response = self.try_call(8, &request).ok_or(ErrorCode::NETWORK_EXCEPTION)?;
+        let result = &response.responses[0].partition_responses[0];
         if result.error_code.is_none() { Ok(result.base_offset) } else { Err(result.error_code) }
     }
 
@@ -329,8 +331,8 @@ impl Client {
             let topics =
                 vec![FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() }];
             let request = FetchRequest { max_bytes: 1 << 20, topics, ..Default::default() };
-            let answer = self.try_call(11, &request).ok_or(ErrorCode::NETWORK_EXCEPTION)?;
-            let partition = &answer.responses[0].partitions[0];
+            let response = self.try_call(11, &request).ok_or(ErrorCode::NETWORK_EXCEPTION)?;
+            let partition = &response.responses[0].partitions[0];
             if partition.error_code.is_error() {
                 return Err(partition.error_code);
             }

@@ -30,7 +30,7 @@ const OPTIONS: ClientOptions = ClientOptions {
 pub struct Client {
     connection: KafkaClient,
     /// The correlation id of the last response, not counting raw frames.
-    answered: i32,
+    last_correlation_id: i32,
     versions: Vec<ApiVersion>,
 }
 
@@ -41,18 +41,18 @@ impl Client {
             ClientError::Connect(source) => BenchError::io(format!("connecting to {address}"))(source),
             other => other.into(),
         })?;
-        Ok(Client { connection, answered: 0, versions: Vec::new() })
+        Ok(Client { connection, last_correlation_id: 0, versions: Vec::new() })
     }
 
     /// Connects and asks for the peer's versions.
     pub fn connect(address: &str) -> Result<Client, BenchError> {
         let mut client = Client::plain(address)?;
         // Version 0 is the one layout that every broker answers in.
-        let answer = client.call(0, &ApiVersionsRequest::default())?;
-        if answer.error_code != ErrorCode::NONE {
-            return Err(BenchError::Refused { what: "ApiVersions".into(), code: answer.error_code });
+        let response = client.call(0, &ApiVersionsRequest::default())?;
+        if response.error_code != ErrorCode::NONE {
+            return Err(BenchError::Refused { what: "ApiVersions".into(), code: response.error_code });
         }
-        client.versions = answer.api_keys;
+        client.versions = response.api_keys;
         Ok(client)
     }
 
@@ -81,10 +81,10 @@ impl Client {
 
     /// Waits for the answer to the oldest request that was posted and has none yet.
     pub fn collect<R: Request>(&mut self, version: i16) -> Result<R::Response, BenchError> {
-        self.answered = self.answered.wrapping_add(1);
+        self.last_correlation_id = self.last_correlation_id.wrapping_add(1);
         let (received, response) = self.connection.receive::<R>(version)?;
-        if received != self.answered {
-            return Err(ClientError::Correlation { expected: self.answered, received }.into());
+        if received != self.last_correlation_id {
+            return Err(ClientError::Correlation { expected: self.last_correlation_id, received }.into());
         }
         Ok(response)
     }

@@ -23,9 +23,9 @@ pub fn find(client: &mut Client, key: &str, key_type: i8) -> Result<String, Benc
     loop {
         let request =
             FindCoordinatorRequest { key: key.into(), key_type, ..FindCoordinatorRequest::default() };
-        let answer = client.call(version, &request)?;
-        match answer.error_code {
-            ErrorCode::NONE => return Ok(format!("{}:{}", answer.host, answer.port)),
+        let response = client.call(version, &request)?;
+        match response.error_code {
+            ErrorCode::NONE => return Ok(format!("{}:{}", response.host, response.port)),
             ErrorCode::COORDINATOR_NOT_AVAILABLE if Instant::now() < deadline => {
                 std::thread::sleep(FIND_PAUSE);
             }

@@ -62,14 +62,14 @@ impl Member {
     /// then.
     pub fn collect_join(&mut self, client: &mut Client) -> Result<Option<JoinGroupResponse>, BenchError> {
         let version = client.version::<JoinGroupRequest>(JOIN_VERSION_MAX)?;
-        let answer = client.collect::<JoinGroupRequest>(version)?;
-        match answer.error_code {
+        let response = client.collect::<JoinGroupRequest>(version)?;
+        match response.error_code {
             ErrorCode::NONE => {
-                (self.id, self.generation) = (answer.member_id.clone(), answer.generation_id);
-                Ok(Some(answer))
+                (self.id, self.generation) = (response.member_id.clone(), response.generation_id);
+                Ok(Some(response))
             }
             ErrorCode::MEMBER_ID_REQUIRED => {
-                self.id = answer.member_id;
+                self.id = response.member_id;
                 Ok(None)
             }
             code => Err(refused("JoinGroup", code)),
@@ -95,9 +95,9 @@ impl Member {
     /// Takes its part.
     pub fn collect_sync(&self, client: &mut Client) -> Result<Bytes, BenchError> {
         let version = client.version::<SyncGroupRequest>(SYNC_VERSION_MAX)?;
-        let answer = client.collect::<SyncGroupRequest>(version)?;
-        match answer.error_code {
-            ErrorCode::NONE => Ok(answer.assignment),
+        let response = client.collect::<SyncGroupRequest>(version)?;
+        match response.error_code {
+            ErrorCode::NONE => Ok(response.assignment),
             code => Err(refused("SyncGroup", code)),
         }
     }

@@ -15,7 +15,7 @@ use crate::latencies::Latencies;
 use crate::requests::ProduceFrame;
 
 /// Largest answer to a produce.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 /// Longest round.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -119,7 +119,7 @@ async fn lane(
 ) -> Result<Part, BenchError> {
     let mut part = Part { acks: 0, errors: 0, bytes: 0, latencies: Latencies::new() };
     let mut sent = VecDeque::with_capacity(depth);
-    let mut input = Vec::with_capacity(ANSWER_BYTES_MAX);
+    let mut input = Vec::with_capacity(RESPONSE_BYTES_MAX);
     loop {
         while sent.len() < depth && take_one(&left) {
             sent.push_back(Instant::now());
@@ -133,13 +133,13 @@ async fn lane(
             return Err(BenchError::Unexpected("the peer closed the connection".into()));
         }
         let mut taken = 0;
-        while let Some(answer) = next_answer(input.get(taken..).unwrap_or_default())? {
-            taken += 4 + answer.len();
+        while let Some(response) = next_response(input.get(taken..).unwrap_or_default())? {
+            taken += 4 + response.len();
             let Some(at) = sent.pop_front() else {
                 return Err(BenchError::Unexpected("an answer came without a request".into()));
             };
             part.latencies.record(at.elapsed());
-            if frame.succeeded(answer) {
+            if frame.succeeded(response) {
                 part.acks += 1;
                 part.bytes += frame.batch_bytes as u64;
             } else {
@@ -154,10 +154,10 @@ fn take_one(left: &AtomicU64) -> bool {
     left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
 }
 
-fn next_answer(input: &[u8]) -> Result<Option<&[u8]>, BenchError> {
+fn next_response(input: &[u8]) -> Result<Option<&[u8]>, BenchError> {
     let Some(length) = input.first_chunk::<4>() else { return Ok(None) };
     match usize::try_from(i32::from_be_bytes(*length)) {
-        Ok(length) if length <= ANSWER_BYTES_MAX => Ok(input.get(4..4 + length)),
+        Ok(length) if length <= RESPONSE_BYTES_MAX => Ok(input.get(4..4 + length)),
         _ => Err(BenchError::Unexpected("the peer's answer has an absurd length".into())),
     }
 }

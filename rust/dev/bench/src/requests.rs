@@ -54,13 +54,13 @@ impl ProduceFrame {
     }
 
     /// Whether the answer says that the batch was appended.
-    pub fn succeeded(&self, answer: &[u8]) -> bool {
-        answer.get(self.error_at..self.error_at + 2) == Some(&[0, 0])
+    pub fn succeeded(&self, response: &[u8]) -> bool {
+        response.get(self.error_at..self.error_at + 2) == Some(&[0, 0])
     }
 
     /// The offset that the answer gives the batch's first record.
-    pub fn base_offset(&self, answer: &[u8]) -> Option<i64> {
-        let bytes = answer.get(self.error_at + 2..)?.first_chunk::<8>()?;
+    pub fn base_offset(&self, response: &[u8]) -> Option<i64> {
+        let bytes = response.get(self.error_at + 2..)?.first_chunk::<8>()?;
         Some(i64::from_be_bytes(*bytes))
     }
 }

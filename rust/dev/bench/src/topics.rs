@@ -67,8 +67,8 @@ pub fn create(
         ..CreatableTopic::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: false };
-    let answer = client.call(version, &request)?;
-    let code = answer.topics.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |topic| topic.error_code);
+    let response = client.call(version, &request)?;
+    let code = response.topics.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |topic| topic.error_code);
     if code != ErrorCode::NONE && code != ErrorCode::TOPIC_ALREADY_EXISTS {
         return Err(BenchError::Refused { what: format!("CreateTopics of {name}"), code });
     }
@@ -83,8 +83,8 @@ pub fn delete(client: &mut Client, name: &str) -> Result<(), BenchError> {
         timeout_ms: 30_000,
         ..DeleteTopicsRequest::default()
     };
-    let answer = client.call(version, &request)?;
-    match answer.responses.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |topic| topic.error_code) {
+    let response = client.call(version, &request)?;
+    match response.responses.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |topic| topic.error_code) {
         ErrorCode::NONE => Ok(()),
         code => Err(BenchError::Refused { what: format!("DeleteTopics of {name}"), code }),
     }
@@ -133,13 +133,13 @@ fn placement(client: &mut Client, name: &str) -> Result<Option<Placement>, Bench
     let version = client.version::<MetadataRequest>(METADATA_VERSION_MAX)?;
     let topic = MetadataRequestTopic { name: Some(name.into()), ..MetadataRequestTopic::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() };
-    let answer = client.call(version, &request)?;
-    let addresses: BTreeMap<i32, String> = answer
+    let response = client.call(version, &request)?;
+    let addresses: BTreeMap<i32, String> = response
         .brokers
         .iter()
         .map(|broker| (broker.node_id, format!("{}:{}", broker.host, broker.port)))
         .collect();
-    let Some(topic) = answer.topics.first().filter(|topic| topic.error_code == ErrorCode::NONE) else {
+    let Some(topic) = response.topics.first().filter(|topic| topic.error_code == ErrorCode::NONE) else {
         return Ok(None);
     };
     let mut partitions: Vec<_> = topic.partitions.iter().collect();

@@ -55,7 +55,7 @@ mutants! {
     /// do not name their owner: an answer to an earlier round or incarnation opens a gate. Caught by: stale-read.
     RoundIdsRepeat = "round-ids-repeat",
     /// Any answer of the leader settles the round in flight, also one to an earlier round. Caught by: stale-read.
-    AnswerToAnyRound = "answer-to-any-round",
+    ResponseMatchesAnyRound = "answer-to-any-round",
     /// A reader joins the round in flight, whose index may be older than the reader. Caught by: stale-read.
     RoundInFlightJoined = "round-in-flight-joined",
     /// A new leader lets readers pass before it has committed in its own term. Caught by: stale-read.
@@ -65,7 +65,7 @@ mutants! {
     /// A position beyond what this replica has applied is called out of range. Caught by: wrong-code.
     OutOfRangeWhenBehind = "out-of-range-when-behind",
     /// Once one partition has records the others are answered without waiting for their gates. Caught by: false-empty.
-    PendingGateAnswered = "pending-gate-answered",
+    PendingGateSkipped = "pending-gate-answered",
     /// The high watermark covers entries that are not committed. Caught by: phantom, end-went-back.
     UncommittedVisible = "uncommitted-visible",
 
@@ -182,7 +182,7 @@ mutants! {
 
     // Coordinators.
     /// A coordinator answers before its records are committed. Caught by: offset-regress.
-    CommitAnsweredEarly = "commit-answered-early",
+    CoordinatorRespondsEarly = "commit-answered-early",
     /// A coordinator says what it knows without showing that it still leads. Caught by: offset-regress.
     CoordinatorUngated = "coordinator-ungated",
     /// Members commit whatever their generation or epoch. Caught by: fencing, and by its scenario sooner.

@@ -201,13 +201,13 @@ impl Simulation {
             Event::ColdRead(id, incarnation, read) => self.cold_read(id, incarnation, read),
             Event::LogTask(id, incarnation, kind) => self.work_on_log(id, incarnation, kind),
             Event::Request(number) => self.request(number),
-            Event::Answer(number, answer) => {
-                let digest = match &answer {
+            Event::Response(number, response) => {
+                let digest = match &response {
                     Ok(frame) => Trace::digest(frame.as_deref().unwrap_or_default()),
                     Err(error) => *error as u64,
                 };
                 self.board.note(6, number, digest);
-                self.board.deliver_answer(number, answer);
+                self.board.deliver_response(number, response);
             }
             Event::FaultBegins(number) => self.begin_fault(number),
             Event::FaultEnds(number) => self.end_fault(number),
@@ -380,7 +380,7 @@ impl Simulation {
         self.board.note(5, number, Trace::digest(&frame));
         let Some(server) = self.servers.get(id) else { return };
         let Some(node) = server.node() else {
-            self.board.answer(number, Err(CallError::Refused));
+            self.board.respond(number, Err(CallError::Refused));
             return;
         };
         // A login ends with the process. Other connections hold nothing, and stand for a new one.
@@ -391,7 +391,7 @@ impl Simulation {
             .get_mut(&connection)
             .map(|by| *by.get_or_insert(node.incarnation));
         if accepted_by.is_some_and(|by| by != node.incarnation) {
-            self.board.answer(number, Err(CallError::Closed));
+            self.board.respond(number, Err(CallError::Closed));
             return;
         }
         if let Some(call) = self.board.calls.borrow_mut().get_mut(&number) {
@@ -403,19 +403,19 @@ impl Simulation {
         self.board.tasks.borrow().spawn(
             Owner::Node(id),
             Box::pin(async move {
-                let answer = broker.handle(&connection, frame).await;
+                let response = broker.handle(&connection, frame).await;
                 if disk.power_is_cut() {
                     return;
                 }
-                let answer = match answer {
+                let response = match response {
                     Ok(pieces) => Ok(pieces.map(|pieces| Bytes::from(pieces.concat()))),
-                    Err(CloseReason::LoginRefused { answer }) => Ok(Some(answer.concat().into())),
+                    Err(CloseReason::LoginRefused { response }) => Ok(Some(response.concat().into())),
                     Err(reason) => {
                         board.tell(|| format!("node {id} closes a connection: {reason}"));
                         Err(CallError::Closed)
                     }
                 };
-                board.answer(number, answer);
+                board.respond(number, response);
             }),
         );
     }

@@ -43,7 +43,7 @@ pub(crate) enum Event {
     /// A client's request arrives.
     Request(u64),
     /// The answer to a client's request arrives.
-    Answer(u64, Result<Option<Bytes>, CallError>),
+    Response(u64, Result<Option<Bytes>, CallError>),
     /// Fault number so-and-so begins.
     FaultBegins(usize),
     /// It ends.
@@ -93,11 +93,11 @@ pub(crate) struct Call {
     pub(crate) frame: Bytes,
     /// The incarnation of the node that serves it, once it arrived.
     pub(crate) served_by: Option<Incarnation>,
-    answer: Option<Result<Option<Bytes>, CallError>>,
+    response: Option<Result<Option<Bytes>, CallError>>,
     waker: Option<Waker>,
     /// The client has given up; the node does not know.
     abandoned: bool,
-    answer_came: bool,
+    is_response_received: bool,
 }
 
 /// The shared side of a simulation.
@@ -234,10 +234,10 @@ impl Switchboard {
             pinned,
             frame,
             served_by: None,
-            answer: None,
+            response: None,
             waker: None,
             abandoned: false,
-            answer_came: false,
+            is_response_received: false,
         };
         self.calls.borrow_mut().insert(number, call);
         let mut connections = self.connections.borrow_mut();
@@ -254,21 +254,21 @@ impl Switchboard {
     }
 
     /// The node's answer leaves.
-    pub(crate) fn answer(&self, number: u64, answer: Result<Option<Bytes>, CallError>) {
+    pub(crate) fn respond(&self, number: u64, response: Result<Option<Bytes>, CallError>) {
         let latency_us = self.client_latency_us();
-        self.after(latency_us, Event::Answer(number, answer));
+        self.after(latency_us, Event::Response(number, response));
     }
 
     /// The node's answer is here.
-    pub(crate) fn deliver_answer(&self, number: u64, answer: Result<Option<Bytes>, CallError>) {
+    pub(crate) fn deliver_response(&self, number: u64, response: Result<Option<Bytes>, CallError>) {
         let mut calls = self.calls.borrow_mut();
         let Some(call) = calls.get_mut(&number) else { return };
         if call.abandoned {
             calls.remove(&number);
             return;
         }
-        call.answer = Some(answer);
-        call.answer_came = true;
+        call.response = Some(response);
+        call.is_response_received = true;
         let waker = call.waker.take();
         drop(calls);
         if let Some(waker) = waker {
@@ -288,7 +288,7 @@ impl Switchboard {
         calls.retain(|number, call| !(call.abandoned && served.contains(number)));
         drop(calls);
         if closes {
-            served.into_iter().for_each(|number| self.answer(number, Err(CallError::Closed)));
+            served.into_iter().for_each(|number| self.respond(number, Err(CallError::Closed)));
         }
     }
 
@@ -333,8 +333,8 @@ impl Future for CallFuture {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let number = self.number;
         if let Some(call) = self.board.calls.borrow_mut().get_mut(&number) {
-            if let Some(answer) = call.answer.take() {
-                return Poll::Ready(answer);
+            if let Some(response) = call.response.take() {
+                return Poll::Ready(response);
             }
             call.waker = Some(context.waker().clone());
         }
@@ -347,7 +347,7 @@ impl Drop for CallFuture {
         let mut calls = self.board.calls.borrow_mut();
         if let Some(call) = calls.get_mut(&self.number) {
             call.abandoned = true;
-            if call.answer_came {
+            if call.is_response_received {
                 calls.remove(&self.number);
             }
         }

@@ -11,12 +11,12 @@ def _define(name: str) -> type[ApiMessage]:
         type(ApiMessage)(f"{name}{end}", (ApiMessage,), {"__module__": __name__}, load_json=__name__)
         for end in ("Request", "Response")
     ]
-    _ANSWERS.append(kinds[1])
+    _RESPONSE_CLASSES.append(kinds[1])
     return kinds[0]
 
 
 # The register of the library holds answers by weak references only.
-_ANSWERS: list[type[ApiMessage]] = []
+_RESPONSE_CLASSES: list[type[ApiMessage]] = []
 
 AlterShareGroupOffsetsRequest = _define("AlterShareGroupOffsets")
 ConsumerGroupDescribeRequest = _define("ConsumerGroupDescribe")

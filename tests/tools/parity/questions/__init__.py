@@ -56,7 +56,7 @@ def questions(area: str) -> dict[str, Question]:
 def ask(area: str, address: str) -> dict[str, Any]:
     """All answers of an area. A question that fails is answered by its exception."""
 
-    def answer(question: Question) -> Any:
+    def run_scenario(question: Question) -> Any:
         with Broker(address) as broker:
             try:
                 return question(broker)
@@ -66,7 +66,7 @@ def ask(area: str, address: str) -> dict[str, Any]:
 
     asked = questions(area)
     with ThreadPoolExecutor(getattr(_module(area), "AT_A_TIME", AT_A_TIME)) as pool:
-        return dict(zip(asked, pool.map(answer, asked.values()), strict=True))
+        return dict(zip(asked, pool.map(run_scenario, asked.values()), strict=True))
 
 
 def _module(area: str) -> ModuleType:

@@ -122,16 +122,16 @@ def logins_where_none_are_wanted(broker: Broker) -> Any:
 def _alter(broker: Broker, entity: Entity, values: dict[str, float | None], *, trial: bool = False) -> Any:
     operations = [{"key": key, "value": value or 0.0, "remove": value is None} for key, value in values.items()]
     of = [{"entity_type": kind, "entity_name": name} for kind, name in entity.items()]
-    answer = broker.ask(AlterClientQuotasRequest, entries=[{"entity": of, "ops": operations}], validate_only=trial)
-    return code(answer.entries[0])
+    response = broker.ask(AlterClientQuotasRequest, entries=[{"entity": of, "ops": operations}], validate_only=trial)
+    return code(response.entries[0])
 
 
 def _describe(broker: Broker, *components: tuple[str, int, str | None], strict: bool = False) -> Any:
     wanted = [{"entity_type": kind, "match_type": how, "match": name} for kind, how, name in components]
-    answer = reply(broker, DescribeClientQuotasRequest, components=wanted, strict=strict)
-    if isinstance(answer, dict) and answer["entries"]:
-        answer["entries"].sort(key=str)
-    return answer
+    response = reply(broker, DescribeClientQuotasRequest, components=wanted, strict=strict)
+    if isinstance(response, dict) and response["entries"]:
+        response["entries"].sort(key=str)
+    return response
 
 
 def _trial(broker: Broker, user: str) -> Any:

@@ -33,7 +33,7 @@ from ..messages import (
     StreamsGroupDescribeRequest,
     StreamsGroupHeartbeatRequest,
 )
-from ..partition import fetch, fetch_answer, plain, produce, producer_id, wanted
+from ..partition import fetch, fetch_topics, plain, produce, producer_id, wanted
 from ..secured import BY_PASSWORD, DENY, Operation, Resource, grant, right, user
 from ..told import reply, told
 from ..transactions import Transaction
@@ -221,7 +221,7 @@ def a_right_that_is_withdrawn(broker: Broker) -> Any:
     """From a fetch session, whose later requests name no topic."""
     topic = broker.topic()
     with user(broker, right(READ, TOPIC, topic)) as client:
-        session = fetch_answer(client, [wanted(topic)], session_epoch=0).session_id
+        session = fetch_topics(client, [wanted(topic)], session_epoch=0).session_id
         of_user = {"principal_filter": f"User:{client.user}", "resource_name_filter": topic, "host_filter": None}
         broker.ask(
             DeleteAclsRequest,
@@ -229,9 +229,9 @@ def a_right_that_is_withdrawn(broker: Broker) -> Any:
         )
         broker.settle()
         produce(broker, topic, plain())
-        withdrawn = told(fetch_answer(client, [], session_id=session, session_epoch=1))
+        withdrawn = told(fetch_topics(client, [], session_id=session, session_epoch=1))
         grant(broker, client.user, right(READ, TOPIC, topic))
-        return {"withdrawn": withdrawn, "back": told(fetch_answer(client, [], session_id=session, session_epoch=2))}
+        return {"withdrawn": withdrawn, "back": told(fetch_topics(client, [], session_id=session, session_epoch=2))}
 
 
 def a_right_that_comes_late(broker: Broker) -> Any:
@@ -239,10 +239,10 @@ def a_right_that_comes_late(broker: Broker) -> Any:
     _, names = _shown_and_hidden(broker)
     produce(broker, names[1], plain())
     with user(broker, right(READ, TOPIC, names[0])) as client:
-        first = fetch_answer(client, [wanted(name) for name in names], session_epoch=0)
-        again = fetch_answer(client, [], session_id=first.session_id, session_epoch=1)
+        first = fetch_topics(client, [wanted(name) for name in names], session_epoch=0)
+        again = fetch_topics(client, [], session_id=first.session_id, session_epoch=1)
         grant(broker, client.user, right(READ, TOPIC, names[1]))
-        granted = fetch_answer(client, [], session_id=first.session_id, session_epoch=2)
+        granted = fetch_topics(client, [], session_id=first.session_id, session_epoch=2)
         return {"first": told(first), "again": told(again), "granted": told(granted)}
 
 

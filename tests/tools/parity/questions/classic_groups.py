@@ -194,6 +194,6 @@ def deletion(broker: Broker) -> Any:
     }
 
 
-def _of(answer: Any) -> Any:
+def _of(response: Any) -> Any:
     """An answer without the members, which are in the order of chance."""
-    return told(answer, "members")
+    return told(response, "members")

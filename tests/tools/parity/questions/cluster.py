@@ -31,8 +31,8 @@ def requests_offered(broker: Broker) -> Any:
 
 
 def features(broker: Broker) -> Any:
-    answer = broker.ask(ApiVersionsRequest, client_software_name="parity", client_software_version="1")
-    return told(answer, "api_keys", "finalized_features_epoch")
+    response = broker.ask(ApiVersionsRequest, client_software_name="parity", client_software_version="1")
+    return told(response, "api_keys", "finalized_features_epoch")
 
 
 def description(broker: Broker) -> Any:
@@ -52,12 +52,12 @@ def quorum(broker: Broker) -> Any:
         topics = [{"topic_name": topic, "partitions": [{"partition_index": partition}]}]
         return broker.ask(DescribeQuorumRequest, topics=topics)
 
-    answer = describe("__cluster_metadata", 0)
-    partition = answer.topics[0].partitions[0]
+    response = describe("__cluster_metadata", 0)
+    partition = response.topics[0].partitions[0]
     return {
         "leader_votes": partition.leader_id in [voter.replica_id for voter in partition.current_voters],
         "observers": len(partition.observers),
-        "nodes": len(answer.nodes),
+        "nodes": len(response.nodes),
         "has_offsets": partition.high_watermark > 0 and partition.current_voters[0].log_end_offset > 0,
         "partition_1": told(describe("__cluster_metadata", 1)),
         "another_topic": told(describe(broker.topic(), 0)),

@@ -23,15 +23,15 @@ def unknown_requests(broker: Broker) -> Any:
         "version_of_long_ago": _request(1, 0, b"\0" * 16),
         "of_brokers": _request(4, 7, b"\0" * 40),
     }
-    return {name: _answered(broker, frame) for name, frame in frames.items()}
+    return {name: _exchange_outcome(broker, frame) for name, frame in frames.items()}
 
 
 def unknown_versions_of_api_versions(broker: Broker) -> Any:
     """Whoever asks what there is may do so in a version that is not."""
-    answer = broker.exchange(_request(API_VERSIONS, 99, b"\0\0"))
-    correlation, error, count = struct.unpack_from(">ihi", answer)
-    offered = [struct.unpack_from(">hhh", answer, 10 + 6 * number) for number in range(count)]
-    return {"correlation": correlation, "error": code(error), "offered": offered, "length": len(answer)}
+    response = broker.exchange(_request(API_VERSIONS, 99, b"\0\0"))
+    correlation, error, count = struct.unpack_from(">ihi", response)
+    offered = [struct.unpack_from(">hhh", response, 10 + 6 * number) for number in range(count)]
+    return {"correlation": correlation, "error": code(error), "offered": offered, "length": len(response)}
 
 
 def wrong_lengths(broker: Broker) -> Any:
@@ -50,12 +50,14 @@ def wrong_lengths(broker: Broker) -> Any:
         "broken_utf8": _request(METADATA, 1, struct.pack(">ih", 1, 2) + b"\xff\xfe"),
         "http": b"GET / HTTP/1.1\r\n\r\n",
     }
-    return {name: _answered(broker, frame) for name, frame in frames.items()}
+    return {name: _exchange_outcome(broker, frame) for name, frame in frames.items()}
 
 
 def clients_without_names(broker: Broker) -> Any:
     frames = {"none": None, "empty": b"", "long": b"x" * 5000, "broken_utf8": b"\xff\xfe"}
-    return {name: _answered(broker, _request(METADATA, 1, ALL_TOPICS, client)) for name, client in frames.items()}
+    return {
+        name: _exchange_outcome(broker, _request(METADATA, 1, ALL_TOPICS, client)) for name, client in frames.items()
+    }
 
 
 def several_at_once(broker: Broker) -> Any:
@@ -67,8 +69,8 @@ def several_at_once(broker: Broker) -> Any:
     for number, request in enumerate(requests):
         request.with_header(correlation_id=number, client_id="parity")
         frames += request.encode(header=True, framed=True)
-    answers = [broker.exchange(frames), *(broker.exchange(b"") for _ in requests[1:])]
-    return [struct.unpack_from(">i", answer)[0] for answer in answers]
+    responses = [broker.exchange(frames), *(broker.exchange(b"") for _ in requests[1:])]
+    return [struct.unpack_from(">i", response)[0] for response in responses]
 
 
 def _request(key: int, version: int, body: bytes = b"", client: bytes | None = b"parity") -> bytes:
@@ -78,7 +80,7 @@ def _request(key: int, version: int, body: bytes = b"", client: bytes | None = b
     return struct.pack(">i", len(content)) + content
 
 
-def _answered(broker: Broker, frame: bytes) -> str:
+def _exchange_outcome(broker: Broker, frame: bytes) -> str:
     try:
         broker.exchange(frame)
     except ConnectionError:

@@ -61,10 +61,10 @@ def members_that_do_not_join_again(broker: Broker) -> Any:
     second = join(broker, group, rebalance_timeout_ms=500).member_id
     with Broker(broker.address) as other, ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(join, other, group, second, rebalance_timeout_ms=500)
-        answer = waiting.result()
+        response = waiting.result()
     return {
-        "members": len(answer.members),
-        "generation": answer.generation_id,
+        "members": len(response.members),
+        "generation": response.generation_id,
         "the_first": heartbeat(broker, group, 2, first),
     }
 
@@ -104,8 +104,8 @@ def transactions(broker: Broker) -> Any:
     one.write(topic)
 
     def is_aborted() -> bool:
-        answer = broker.ask(DescribeTransactionsRequest, transactional_ids=[one.name])
-        return answer.transaction_states[0].transaction_state == "CompleteAbort"
+        response = broker.ask(DescribeTransactionsRequest, transactional_ids=[one.name])
+        return response.transaction_states[0].transaction_state == "CompleteAbort"
 
     wait_for(is_aborted, SOON, "an abort by the coordinator")
     return {

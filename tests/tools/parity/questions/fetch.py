@@ -11,7 +11,7 @@ from ..broker import Broker
 from ..partition import (
     FETCH,
     fetch,
-    fetch_answer,
+    fetch_topics,
     leader_epoch,
     now,
     plain,
@@ -34,7 +34,7 @@ def limits_of_bytes(broker: Broker) -> Any:
     limits = {"negative": -1, "0": 0, "one_batch": len(plain(3)), "both": 2 * len(plain(3))}
     return {
         f"{name_of_all}_{name}": _first(
-            fetch_answer(broker, [wanted(topic, partition_max_bytes=limit)], max_bytes=of_all)
+            fetch_topics(broker, [wanted(topic, partition_max_bytes=limit)], max_bytes=of_all)
         )
         for name_of_all, of_all in limits.items()
         for name, limit in limits.items()
@@ -50,8 +50,8 @@ def partitions_that_are_none(broker: Broker) -> Any:
         "topic_without_a_name": told(fetch(broker, "")),
         "id": _by_id(broker, uuid.uuid4()),
         "id_of_zeros": _by_id(broker, uuid.UUID(int=0)),
-        "one_of_two": told(fetch_answer(broker, [wanted(topic), wanted(broker.name("unknown"))])),
-        "partition_twice": told(fetch_answer(broker, [wanted(topic), wanted(topic, 5)])),
+        "one_of_two": told(fetch_topics(broker, [wanted(topic), wanted(broker.name("unknown"))])),
+        "partition_twice": told(fetch_topics(broker, [wanted(topic), wanted(topic, 5)])),
     }
 
 
@@ -81,7 +81,7 @@ def waiting(broker: Broker) -> Any:
     """More is wanted than there is: the answer comes after the wait, with what there is."""
     topic = _filled(broker)
     begin = now()
-    answer = _first(fetch_answer(broker, [wanted(topic, 3)], min_bytes=1 << 20, max_wait_ms=300))
+    answer = _first(fetch_topics(broker, [wanted(topic, 3)], min_bytes=1 << 20, max_wait_ms=300))
     return {"answer": answer, "waited": now() - begin >= 290}
 
 
@@ -100,14 +100,14 @@ def transactions(broker: Broker) -> Any:
 
 def sessions(broker: Broker) -> Any:
     topic, other = _filled(broker), broker.topic(name=broker.name("other"))
-    whole = fetch_answer(broker, [wanted(topic), wanted(other)], session_epoch=0)
+    whole = fetch_topics(broker, [wanted(topic), wanted(other)], session_epoch=0)
     session = whole.session_id
     produce(broker, other, plain())
 
     def ask(epoch: int, topics: tuple[dict[str, Any], ...] = (), forgotten: tuple[str, ...] = (), **fields: Any) -> Any:
         gone = [{"topic": name, "partitions": [0]} for name in forgotten]
         fields = {"session_id": session, "session_epoch": epoch, "forgotten_topics_data": gone} | fields
-        return told(fetch_answer(broker, list(topics), **fields))
+        return told(fetch_topics(broker, list(topics), **fields))
 
     return {
         "new": told(whole),
@@ -125,8 +125,8 @@ def sessions(broker: Broker) -> Any:
     }
 
 
-def _first(answer: Any) -> Any:
-    return told(answer.responses[0].partitions[0])
+def _first(response: Any) -> Any:
+    return told(response.responses[0].partitions[0])
 
 
 def _filled(broker: Broker) -> str:

@@ -33,8 +33,8 @@ STEPS = {
 def handshakes(broker: Broker) -> Any:
     def shake(mechanism: str, at: str = "SASL", version: int = 1) -> Any:
         with Broker(listener(broker, at)) as client:
-            answer = client.ask(SaslHandshakeRequest, version, mechanism=mechanism)
-            return [code(answer), *sorted(answer.mechanisms)]
+            response = client.ask(SaslHandshakeRequest, version, mechanism=mechanism)
+            return [code(response), *sorted(response.mechanisms)]
 
     return {
         "good": shake(PLAIN),
@@ -60,7 +60,7 @@ def order(broker: Broker) -> Any:
 
 
 def frames_before_a_login(broker: Broker) -> Any:
-    def is_answered(frame: bytes) -> bool:
+    def gets_response(frame: bytes) -> bool:
         with Broker(listener(broker)) as client:
             try:
                 return bool(client.exchange(frame))
@@ -68,10 +68,10 @@ def frames_before_a_login(broker: Broker) -> Any:
                 return False
 
     return {
-        "above_the_largest": is_answered(struct.pack(">i", LARGEST + 1)),
-        "bare_token": is_answered(struct.pack(">i", len(ALICE)) + ALICE),
-        "unknown_version_of_api_versions": is_answered(struct.pack(">ihhihb", 11, 18, 99, 7, 0, 0)),
-        "tls": is_answered(b"\x16\x03\x01\x02\x00"),
+        "above_the_largest": gets_response(struct.pack(">i", LARGEST + 1)),
+        "bare_token": gets_response(struct.pack(">i", len(ALICE)) + ALICE),
+        "unknown_version_of_api_versions": gets_response(struct.pack(">ihhihb", 11, 18, 99, 7, 0, 0)),
+        "tls": gets_response(b"\x16\x03\x01\x02\x00"),
     }
 
 

@@ -164,8 +164,8 @@ def lists_of_resources(broker: Broker) -> Any:
     kinds = {"topics": [TOPIC], "brokers": [BROKER], "loggers": [LOGGER], "groups": [GROUP], "unknown": [3], "all": []}
     answers = {}
     for name, wanted in kinds.items():
-        answer = broker.ask(ListConfigResourcesRequest, resource_types=wanted)
-        answers[name] = [code(answer), sorted({one.resource_type for one in answer.config_resources})]
+        response = broker.ask(ListConfigResourcesRequest, resource_types=wanted)
+        answers[name] = [code(response), sorted({one.resource_type for one in response.config_resources})]
     return answers
 
 

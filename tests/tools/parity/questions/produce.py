@@ -173,8 +173,8 @@ def sequence_numbers(broker: Broker) -> Any:
     def send(sequence: int, epoch: int = 0, count: int = 1) -> Any:
         records = [(b"k", b"v", now())] * count
         fields = {"producer_id": identity.producer_id, "producer_epoch": epoch, "base_sequence": sequence}
-        answer = produce(broker, topic, batch(records, **fields))
-        return [code(answer), answer.base_offset]
+        response = produce(broker, topic, batch(records, **fields))
+        return [code(response), response.base_offset]
 
     return {
         "in_order": [send(sequence) for sequence in range(7)],

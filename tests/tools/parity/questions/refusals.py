@@ -32,25 +32,25 @@ def no_rights_in_every_version(broker: Broker) -> Any:
         ends = (one.kind, offered[one.kind.API_KEY])
         versions = range(max(end.min_version for end in ends), min(end.max_version for end in ends) + 1)
         same = groupby(versions, lambda version: _said(client, one, _errors, version))
-        return {f"from {next(of_answer)}": answer for answer, of_answer in same}
+        return {f"from {next(run)}": errors for errors, run in same}
 
     with user(broker) as client:
         return {one.name: by_version(one) for one in _about_a_topic(broker, broker.name()) if one.version is None}
 
 
 def only_describe(broker: Broker) -> Any:
-    return _answers(broker, Operation.DESCRIBE, *RESOURCES)
+    return _errors_with_permission(broker, Operation.DESCRIBE, *RESOURCES)
 
 
 def operations_that_suffice(broker: Broker) -> Any:
     """Each is allowed alone, on all that the requests name and on the cluster."""
     operations = [one for one in Operation if not one.name.endswith("TOKENS")]
-    return _not_refused({one.name: _answers(broker, one, *RESOURCES) for one in operations})
+    return _not_refused({one.name: _errors_with_permission(broker, one, *RESOURCES) for one in operations})
 
 
 def resources_that_suffice(broker: Broker) -> Any:
     """Everything is allowed on each alone."""
-    return _not_refused({one.name: _answers(broker, Operation.ALL, one) for one in RESOURCES})
+    return _not_refused({one.name: _errors_with_permission(broker, Operation.ALL, one) for one in RESOURCES})
 
 
 def one_topic_of_two(broker: Broker) -> Any:
@@ -91,7 +91,7 @@ def _rights(stem: str, operation: Operation, *resources: Resource) -> list[dict[
     return [right(operation, one, f"{stem}*") if one in NAMED else right(operation, one) for one in resources]
 
 
-def _answers(broker: Broker, operation: Operation, *resources: Resource) -> dict[str, str]:
+def _errors_with_permission(broker: Broker, operation: Operation, *resources: Resource) -> dict[str, str]:
     stem = broker.name()
     with user(broker, *_rights(stem, operation, *resources)) as client:
         return {one.name: _said(client, one, _errors) for one in _about_a_topic(broker, stem)}
@@ -112,9 +112,9 @@ def _said(client: Broker, request: Request, show: Callable[[Any], Any], version:
         return "closed"
 
 
-def _errors(answer: Any) -> str:
+def _errors(response: Any) -> str:
     """All errors of an answer, each with a dot for every list that it is in."""
-    return " ".join(sorted(_codes(answer, ""))) or "NONE"
+    return " ".join(sorted(_codes(response, ""))) or "NONE"
 
 
 def _codes(part: Any, depth: str) -> Iterator[str]:

@@ -159,7 +159,7 @@ class _Thread:
     def beat(self) -> None:
         tasks = [{"subtopology_id": part, "partitions": [number]} for part, number in self.active]
         fields = NOTHING | {"active_tasks": tasks} | (self._topology if self.epoch == 0 else {})
-        answer = self._broker.ask(
+        response = self._broker.ask(
             StreamsGroupHeartbeatRequest,
             0,
             group_id=self._group,
@@ -168,10 +168,12 @@ class _Thread:
             endpoint_information_epoch=0,
             **fields,
         )
-        assert answer.error_code == 0, f"{code(answer)}: {answer.error_message}"
-        self.epoch = answer.member_epoch
-        if answer.active_tasks is not None:
-            self.active = [(part.subtopology_id, number) for part in answer.active_tasks for number in part.partitions]
+        assert response.error_code == 0, f"{code(response)}: {response.error_message}"
+        self.epoch = response.member_epoch
+        if response.active_tasks is not None:
+            self.active = [
+                (part.subtopology_id, number) for part in response.active_tasks for number in part.partitions
+            ]
 
 
 def _group_at_once(broker: Broker) -> str:
@@ -200,12 +202,12 @@ def _commits(broker: Broker, group: str, topic: str, member: str, epoch: int) ->
 
 def _beat(broker: Broker, group: str, member: str, epoch: int, **fields: Any) -> Any:
     fields = {"endpoint_information_epoch": 0} | fields
-    answer = reply(
+    response = reply(
         broker, StreamsGroupHeartbeatRequest, 0, group_id=group, member_id=member, member_epoch=epoch, **fields
     )
-    if isinstance(answer, dict):
-        answer.pop("active_tasks", None)
-    return answer
+    if isinstance(response, dict):
+        response.pop("active_tasks", None)
+    return response
 
 
 def _joins(topic: str) -> dict[str, Any]:

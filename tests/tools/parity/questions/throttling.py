@@ -9,7 +9,7 @@ from kafka.protocol.producer import ProduceRequest
 
 from ..batches import batch
 from ..broker import Broker, code
-from ..partition import fetch_answer, now, plain, produce, wanted
+from ..partition import fetch_topics, now, plain, produce, wanted
 
 LARGE = 50_000
 
@@ -19,8 +19,8 @@ def writing(broker: Broker) -> Any:
     with _limited(broker, "producer_byte_rate") as client:
         topic = broker.topic()
         data = {"name": topic, "partition_data": [{"index": 0, "records": _large()}]}
-        answer = client.ask(ProduceRequest, 12, acks=-1, timeout_ms=9000, transactional_id=None, topic_data=[data])
-        return {"waits": answer.throttle_time_ms > 0, "code": code(answer.responses[0].partition_responses[0])}
+        response = client.ask(ProduceRequest, 12, acks=-1, timeout_ms=9000, transactional_id=None, topic_data=[data])
+        return {"waits": response.throttle_time_ms > 0, "code": code(response.responses[0].partition_responses[0])}
 
 
 def reading(broker: Broker) -> Any:
@@ -28,13 +28,13 @@ def reading(broker: Broker) -> Any:
     topic = broker.topic()
     produce(broker, topic, _large())
     with _limited(broker, "consumer_byte_rate") as client:
-        answers = [fetch_answer(client, [wanted(topic)]) for _ in range(2)]
+        responses = [fetch_topics(client, [wanted(topic)]) for _ in range(2)]
     return [
         {
-            "waits": answer.throttle_time_ms > 0,
-            "brings": [len(one.partitions[0].records or b"") > 0 for one in answer.responses],
+            "waits": response.throttle_time_ms > 0,
+            "brings": [len(one.partitions[0].records or b"") > 0 for one in response.responses],
         }
-        for answer in answers
+        for response in responses
     ]
 
 

@@ -90,8 +90,8 @@ def only_validated(broker: Broker) -> Any:
 
     def create(name: str, **fields: Any) -> Any:
         topics = [{"name": name} | wanted | fields]
-        answer = broker.ask(CreateTopicsRequest, topics=topics, timeout_ms=5000, validate_only=True)
-        return _made(answer.topics[0])
+        response = broker.ask(CreateTopicsRequest, topics=topics, timeout_ms=5000, validate_only=True)
+        return _made(response.topics[0])
 
     return {
         "new": create(topic),
@@ -121,8 +121,8 @@ def more_partitions(broker: Broker) -> Any:
     def grow(count: int, *places: list[int], name: str = topic, only_validated: bool = False) -> Any:
         assignments = [{"broker_ids": brokers} for brokers in places] or None
         topics = [{"name": name, "count": count, "assignments": assignments}]
-        answer = broker.ask(CreatePartitionsRequest, topics=topics, timeout_ms=5000, validate_only=only_validated)
-        return told(answer.results[0])
+        response = broker.ask(CreatePartitionsRequest, topics=topics, timeout_ms=5000, validate_only=only_validated)
+        return told(response.results[0])
 
     return {
         "validated": grow(3, only_validated=True),
@@ -184,10 +184,10 @@ def metadata(broker: Broker) -> Any:
         "internal": {"name": "__transaction_state"},
     }
     fields = {"allow_auto_topic_creation": False, "include_topic_authorized_operations": True}
-    answers = {name: broker.ask(MetadataRequest, topics=[wanted], **fields) for name, wanted in cases.items()}
-    return {name: told(answer.topics[0]) for name, answer in answers.items() if name != "internal"} | {
-        "internal": told(answers["internal"].topics[0], "partitions"),
-        "all_of_one": told(answers["one"]),
+    responses = {name: broker.ask(MetadataRequest, topics=[wanted], **fields) for name, wanted in cases.items()}
+    return {name: told(response.topics[0]) for name, response in responses.items() if name != "internal"} | {
+        "internal": told(responses["internal"].topics[0], "partitions"),
+        "all_of_one": told(responses["one"]),
     }
 
 

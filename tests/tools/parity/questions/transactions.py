@@ -199,13 +199,13 @@ def producers(broker: Broker) -> Any:
     topic, one = broker.topic(), Transaction(broker)
     one.write(topic)
     produce(broker, topic, plain())
-    answer = broker.ask(DescribeProducersRequest, topics=[{"name": topic, "partition_indexes": [0, 9]}]).topics[0]
-    active = answer.partitions[0].active_producers[0]
+    response = broker.ask(DescribeProducersRequest, topics=[{"name": topic, "partition_indexes": [0, 9]}]).topics[0]
+    active = response.partitions[0].active_producers[0]
     unknown = [{"name": broker.name(), "partition_indexes": [0]}, {"name": "", "partition_indexes": [0]}]
     return {
         "active": told(active, "last_timestamp"),
         "has_a_time": active.last_timestamp > 0,
-        "partition_9": told(answer.partitions[1]),
+        "partition_9": told(response.partitions[1]),
         "unknown": reply(broker, DescribeProducersRequest, topics=unknown),
     }
 

@@ -166,6 +166,6 @@ def _in_every_version(broker: Broker, asked: Mapping[type[ApiMessage], Fields], 
         for version in versions:
             values = fields() if callable(fields) else fields
             told_in.append((version, reply(broker, kind, version, *left_out, **fitting(kind, version, values))))
-        same = [[*of_answer] for _, of_answer in groupby(told_in, lambda one: one[1])]
+        same = [[*group] for _, group in groupby(told_in, lambda one: one[1])]
         answers[kind.name] = {f"{of[0][0]}-{of[-1][0]}": of[0][1] for of in same}
     return answers

@@ -30,7 +30,7 @@ impl Authorized for ProduceRequest {
         rights.topic_named(&name)
     });
 
-    fn is_answered(&self) -> bool {
+    fn expects_response(&self) -> bool {
         self.acks != 0
     }
 }

@@ -163,9 +163,11 @@ impl ClassicGroup {
         match self.state {
             ClassicState::PreparingRebalance => self.update_member(ctx, &id, request),
             // It missed the answer: here it is again.
-            ClassicState::CompletingRebalance if unchanged => self.answer_join(ctx, &id, request.request_id),
+            ClassicState::CompletingRebalance if unchanged => {
+                self.respond_to_join(ctx, &id, request.request_id)
+            }
             ClassicState::Stable if unchanged && !self.members.is_leader(&id) => {
-                self.answer_join(ctx, &id, request.request_id);
+                self.respond_to_join(ctx, &id, request.request_id);
             }
             ClassicState::CompletingRebalance | ClassicState::Stable => {
                 self.update_member(ctx, &id, request);
@@ -241,7 +243,7 @@ impl ClassicGroup {
                 }
                 ctx.write(self.to_record());
                 self.restart_session(ctx, &id);
-                self.answer_static_join(ctx, &id, present, led, request_id, version);
+                self.respond_to_static_join(ctx, &id, present, led, request_id, version);
             }
             _ => self.rebalance_or_complete(ctx),
         }
@@ -249,7 +251,7 @@ impl ClassicGroup {
 
     /// Tells a static client that came back where its group stands. Before version 9 a leader that came back would take
     /// the list of members as an order to assign, so it is told that its former self still leads.
-    fn answer_static_join(
+    fn respond_to_static_join(
         &self,
         ctx: &mut Context<'_>,
         id: &Arc<str>,
@@ -271,7 +273,7 @@ impl ClassicGroup {
     }
 
     /// Tells a member of this generation where it stands.
-    pub(super) fn answer_join(&self, ctx: &mut Context<'_>, id: &Arc<str>, request_id: RequestId) {
+    pub(super) fn respond_to_join(&self, ctx: &mut Context<'_>, id: &Arc<str>, request_id: RequestId) {
         ctx.reply(request_id, GroupReply::Join(self.join_response(id)));
     }
 

@@ -113,7 +113,7 @@ impl ClassicGroup {
             let Some(member) = self.members.get_mut(&id) else { continue };
             member.is_new = false;
             if let Some(request_id) = member.join.take() {
-                self.answer_join(ctx, &id, request_id);
+                self.respond_to_join(ctx, &id, request_id);
             }
             self.restart_session(ctx, &id);
         }

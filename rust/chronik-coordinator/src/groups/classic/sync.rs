@@ -33,7 +33,7 @@ impl ClassicGroup {
         }
         let id: Arc<str> = Arc::from(request.member_id.as_str());
         if self.state == ClassicState::Stable {
-            self.answer_sync(ctx, &id, request_id);
+            self.respond_to_sync(ctx, &id, request_id);
             return;
         }
         let Some(member) = self.members.get_mut(&id) else { return };
@@ -86,12 +86,12 @@ impl ClassicGroup {
         for id in self.members.ids() {
             let parked = self.members.get_mut(&id).and_then(|member| member.sync.take());
             if let Some(request_id) = parked {
-                self.answer_sync(ctx, &id, request_id);
+                self.respond_to_sync(ctx, &id, request_id);
             }
         }
     }
 
-    fn answer_sync(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, request_id: RequestId) {
+    fn respond_to_sync(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, request_id: RequestId) {
         let Some(member) = self.members.all().get(id) else { return };
         let response = SyncGroupResponse {
             protocol_type: self.protocol_type.clone(),

@@ -57,12 +57,12 @@ pub(crate) fn heartbeat(
         Err(refused(ErrorCode::UNSUPPORTED_VERSION, message))
     } else {
         check(request).and_then(|()| match request.member_epoch {
-            LEAVE => leave::leave(ctx, request).map(Told::Answer),
+            LEAVE => leave::leave(ctx, request).map(Told::Respond),
             _ => join_or_stay(ctx, classics, request, creation, caller),
         })
     };
     match result {
-        Ok(Told::Answer(response)) => (response, None),
+        Ok(Told::Respond(response)) => (response, None),
         Ok(Told::Create(topics)) => (StreamsGroupHeartbeatResponse::default(), Some(topics)),
         Err((error_code, message)) => {
             let error_message = Some(message);
@@ -74,7 +74,7 @@ pub(crate) fn heartbeat(
 /// What a heartbeat leads to.
 enum Told {
     /// The member is answered.
-    Answer(StreamsGroupHeartbeatResponse),
+    Respond(StreamsGroupHeartbeatResponse),
     /// The topics are not as they should be. That has to be made sure of, and these have to be created, first.
     Create(Vec<TopicInfo>),
 }
@@ -134,7 +134,7 @@ fn join_or_stay(
     let knows = before.as_ref().filter(|before| owned.as_ref().is_none_or(|owned| owned == *before));
     let mut response = response(ctx, &group, &id, request, knows)?;
     response.status = Some(status(ctx, &group, &id, configured, delayed, creation.unwrap_or_default()));
-    Ok(Told::Answer(response))
+    Ok(Told::Respond(response))
 }
 
 /// The streams group of a name; `None` if there is none and this member makes it.

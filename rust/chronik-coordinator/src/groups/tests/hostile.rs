@@ -148,8 +148,8 @@ impl Anarchy {
                 let request_id = self.broker.send(self.call((kind, who, number, what)), version);
                 match self.broker.take(request_id) {
                     Some(GroupReply::Join(joined)) => self.learn(joined.member_id),
-                    Some(GroupReply::ConsumerHeartbeat(answer)) => {
-                        self.learn(answer.member_id.unwrap_or_default())
+                    Some(GroupReply::ConsumerHeartbeat(response)) => {
+                        self.learn(response.member_id.unwrap_or_default())
                     }
                     Some(_) => {}
                     None => self.open.push(request_id),

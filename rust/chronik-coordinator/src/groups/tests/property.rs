@@ -319,7 +319,7 @@ impl World {
 enum Heartbeat {
     Told(usize),
     /// The coordinator hears, the client does not.
-    AnswerLost(usize),
+    ResponseLost(usize),
     Leave(usize),
     /// The client forgets everything and comes back with its id.
     Restart(usize),
@@ -340,7 +340,7 @@ fn heartbeats() -> impl Strategy<Value = Vec<Heartbeat>> {
     let client = || 0..CLIENTS;
     let heartbeat = prop_oneof![
         12 => client().prop_map(Heartbeat::Told),
-        3 => client().prop_map(Heartbeat::AnswerLost),
+        3 => client().prop_map(Heartbeat::ResponseLost),
         1 => client().prop_map(Heartbeat::Leave),
         1 => client().prop_map(Heartbeat::Restart),
         1 => (client(), 0..SUBSCRIPTIONS.len()).prop_map(|(client, topics)| Heartbeat::Subscribe(client, topics)),
@@ -365,7 +365,7 @@ impl Consumers {
                     (client.epoch, client.owned) = (0, Vec::new());
                 }
             }
-            Heartbeat::AnswerLost(client) => {
+            Heartbeat::ResponseLost(client) => {
                 self.broker.consumer_heartbeat(self.clients[client].heartbeat());
             }
             Heartbeat::Leave(client) => {

@@ -168,7 +168,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         self.now = Instant::now();
         self.pipeline.drive(context);
         loop {
-            let mut progress = self.collect_answers();
+            let mut progress = self.collect_responses();
             progress |= self.start_requests(context);
             if progress {
                 continue;
@@ -195,7 +195,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
     }
 
     /// Moves finished answers to the writing half.
-    fn collect_answers(&mut self) -> bool {
+    fn collect_responses(&mut self) -> bool {
         let mut progress = false;
         while self.closing.is_none()
             && let Some(outcome) = self.pipeline.take_done()
@@ -203,14 +203,14 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             progress = true;
             self.active_at = self.now;
             match outcome {
-                Ok(Some(answer)) => self.answer(answer),
+                Ok(Some(response)) => self.queue_response(response),
                 Ok(None) => {}
-                Err(CloseReason::LoginRefused { answer }) => {
+                Err(CloseReason::LoginRefused { response }) => {
                     // A token that is refused without a header is answered by the end alone.
-                    if !answer.is_empty() {
-                        self.answer(answer);
+                    if !response.is_empty() {
+                        self.queue_response(response);
                     }
-                    self.closing = Some(Ended::Broker(CloseReason::LoginRefused { answer: Vec::new() }));
+                    self.closing = Some(Ended::Broker(CloseReason::LoginRefused { response: Vec::new() }));
                 }
                 Err(reason) => self.closing = Some(Ended::Broker(reason)),
             }
@@ -222,14 +222,14 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         progress
     }
 
-    fn answer(&mut self, answer: Vec<Bytes>) {
+    fn queue_response(&mut self, response: Vec<Bytes>) {
         if !self.writable {
             return;
         }
         if self.output.pending_bytes() == 0 {
             self.write_since = self.now;
         }
-        self.output.push(answer);
+        self.output.push(response);
     }
 
     /// Whether everything that was answered is on its way.
@@ -240,7 +240,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
     fn start_requests(&mut self, context: &mut Context<'_>) -> bool {
         let mut progress = false;
         while self.closing.is_none()
-            && self.output.pending_bytes() < limits::ANSWER_BYTES_MAX
+            && self.output.pending_bytes() < limits::RESPONSE_BYTES_MAX
             && let Some((class, frame)) = self.pipeline.take_startable()
         {
             progress = true;

@@ -27,12 +27,12 @@ pub(crate) struct Output {
 
 impl Output {
     /// Queues an answer; its length prefix is put in front.
-    pub(crate) fn push(&mut self, answer: Vec<Bytes>) {
-        let length: usize = answer.iter().map(Bytes::len).sum();
+    pub(crate) fn push(&mut self, frame: Vec<Bytes>) {
+        let length: usize = frame.iter().map(Bytes::len).sum();
         // Answers are far below 2 GiB: a fetch is bounded by the broker, everything else by its request.
         let prefix = u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes();
         self.tail.put_slice(&prefix);
-        for piece in answer {
+        for piece in frame {
             if piece.len() < SHARE_BYTES {
                 self.tail.put_slice(&piece);
             } else {
@@ -108,12 +108,13 @@ mod tests {
     fn small_answers_are_one_piece_and_a_buffer_that_grew_is_given_back() {
         let mut output = Output::default();
         let mut context = Context::from_waker(std::task::Waker::noop());
-        for (answers, is_kept) in [(1, true), (1_000, false)] {
-            (0..answers).for_each(|_| output.push(vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")]));
+        for (responses, is_kept) in [(1, true), (1_000, false)] {
+            (0..responses)
+                .for_each(|_| output.push(vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")]));
             assert!(output.pieces.is_empty());
             let mut sent = Vec::new();
             assert!(output.poll_write(&mut context, &mut sent).is_ready());
-            assert_eq!(sent, b"\0\0\0\x02ab".repeat(answers));
+            assert_eq!(sent, b"\0\0\0\x02ab".repeat(responses));
             assert_eq!((output.pending_bytes(), output.tail.capacity() > 0), (0, is_kept));
         }
     }

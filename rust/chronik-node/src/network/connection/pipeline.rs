@@ -134,7 +134,7 @@ mod tests {
         Bytes::from(vec![byte])
     }
 
-    fn answer(byte: u8) -> Outcome {
+    fn response(byte: u8) -> Outcome {
         Ok(Some(vec![frame(byte)]))
     }
 
@@ -153,12 +153,12 @@ mod tests {
 
     fn drain(pipeline: &mut Pipeline) -> Vec<u8> {
         let mut context = Context::from_waker(Waker::noop());
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         pipeline.drive(&mut context);
         while let Some(outcome) = pipeline.take_done() {
-            answers.push(outcome.unwrap().unwrap()[0][0]);
+            responses.push(outcome.unwrap().unwrap()[0][0]);
         }
-        answers
+        responses
     }
 
     #[test]
@@ -170,10 +170,10 @@ mod tests {
         let mut senders = start(&mut pipeline);
         assert_eq!(senders.len(), 3);
         let (_, last) = senders.pop().unwrap();
-        last.send(answer(3)).unwrap();
+        last.send(response(3)).unwrap();
         assert!(drain(&mut pipeline).is_empty(), "the third answer waits for the first");
         for (byte, sender) in senders {
-            sender.send(answer(byte)).unwrap();
+            sender.send(response(byte)).unwrap();
         }
         assert_eq!(drain(&mut pipeline), [1, 2, 3]);
         assert!(pipeline.is_empty());
@@ -191,7 +191,7 @@ mod tests {
             assert_eq!(senders.len(), 1);
             let (started, sender) = senders.pop().unwrap();
             assert_eq!(started, byte);
-            sender.send(answer(byte)).unwrap();
+            sender.send(response(byte)).unwrap();
             assert_eq!(drain(&mut pipeline), [byte]);
         }
     }

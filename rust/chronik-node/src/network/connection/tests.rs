@@ -39,7 +39,7 @@ impl Service for Echo {
                     let _parked = Parked(Rc::clone(&echo.parked));
                     echo.bell.notified().await;
                 }
-                Some(b'x') => return Err(CloseReason::Unanswerable("told to")),
+                Some(b'x') => return Err(CloseReason::CannotRespond("told to")),
                 _ => {}
             }
             Ok(Some(vec![frame]))
@@ -174,7 +174,7 @@ fn a_client_that_does_not_read_is_neither_buffered_for_without_bound_nor_kept() 
             "the flood must be stopped"
         );
         let executed = echo.executed.borrow().len();
-        assert!(executed <= limits::ANSWER_BYTES_MAX / payload.len() + 1, "{executed} executed");
+        assert!(executed <= limits::RESPONSE_BYTES_MAX / payload.len() + 1, "{executed} executed");
         assert!(matches!(client.ended.await, Ok(Ended::WriteStalled)));
     });
 }
@@ -186,7 +186,7 @@ fn a_client_that_reads_late_gets_every_answer() {
         let payload = vec![b'p'; 1 << 20];
         let (mut reader, mut writer) = tokio::io::split(client.pipe);
         let sent = async {
-            for _ in 0..3 * limits::ANSWER_BYTES_MAX / payload.len() {
+            for _ in 0..3 * limits::RESPONSE_BYTES_MAX / payload.len() {
                 writer.write_all(&(payload.len() as u32).to_be_bytes()).await.unwrap();
                 writer.write_all(&payload).await.unwrap();
             }
@@ -194,9 +194,9 @@ fn a_client_that_reads_late_gets_every_answer() {
         let received = async {
             // Longer than it takes to fill every queue, shorter than a stall.
             tokio::time::sleep(Duration::from_secs(10)).await;
-            let mut answer = vec![0; 4 + payload.len()];
-            for _ in 0..3 * limits::ANSWER_BYTES_MAX / payload.len() {
-                reader.read_exact(&mut answer).await.unwrap();
+            let mut response = vec![0; 4 + payload.len()];
+            for _ in 0..3 * limits::RESPONSE_BYTES_MAX / payload.len() {
+                reader.read_exact(&mut response).await.unwrap();
             }
         };
         let both = async { tokio::join!(sent, received) };

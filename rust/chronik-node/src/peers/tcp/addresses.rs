@@ -20,7 +20,7 @@ pub(super) struct Addresses {
     by_others: Option<String>,
     /// Where it has answered last, or has just moved.
     likely: Option<String>,
-    answered: Option<String>,
+    last_connected: Option<String>,
 }
 
 /// A peer answers where it did not before.
@@ -65,11 +65,11 @@ impl Addresses {
     }
 
     /// The peer has answered there. What has changed, if it was called elsewhere before.
-    pub(super) fn on_answer(&mut self, address: &str) -> Option<Move> {
-        let before = self.answered.as_ref().or(self.configured.as_ref()).or(self.by_others.as_ref());
+    pub(super) fn on_connected(&mut self, address: &str) -> Option<Move> {
+        let before = self.last_connected.as_ref().or(self.configured.as_ref()).or(self.by_others.as_ref());
         let former = before.filter(|before| *before != address).cloned();
-        self.answered = Some(address.to_owned());
-        self.likely.clone_from(&self.answered);
+        self.last_connected = Some(address.to_owned());
+        self.likely.clone_from(&self.last_connected);
         let is_misconfigured = self.configured.as_ref().is_some_and(|configured| configured != address);
         Some(Move { former: former?, is_misconfigured })
     }
@@ -94,7 +94,7 @@ mod tests {
         let mut peer = Addresses::new(Some("proxy:1".to_owned()));
         peer.tell(Source::Itself, "own:1");
         assert_eq!(in_order(&peer), ["proxy:1", "own:1"]);
-        assert_eq!(peer.on_answer("proxy:1"), None);
+        assert_eq!(peer.on_connected("proxy:1"), None);
         peer.tell(Source::Others, "own:1");
         peer.tell(Source::Itself, "own:1");
         assert_eq!(in_order(&peer), ["proxy:1", "own:1"], "it has not moved");
@@ -104,12 +104,12 @@ mod tests {
     fn a_peer_that_has_moved_is_called_there_first_and_it_is_told_once() {
         let mut peer = Addresses::new(Some("old:1".to_owned()));
         peer.tell(Source::Itself, "old:1");
-        assert_eq!(peer.on_answer("old:1"), None);
+        assert_eq!(peer.on_connected("old:1"), None);
         peer.tell(Source::Itself, "new:1");
         assert_eq!(in_order(&peer), ["new:1", "old:1"]);
         let moved = Move { former: "old:1".to_owned(), is_misconfigured: true };
-        assert_eq!(peer.on_answer("new:1"), Some(moved));
-        assert_eq!(peer.on_answer("new:1"), None);
+        assert_eq!(peer.on_connected("new:1"), Some(moved));
+        assert_eq!(peer.on_connected("new:1"), None);
         // The metadata of its former incarnation does not bring it back.
         peer.tell(Source::Others, "old:1");
         assert_eq!(in_order(&peer)[0], "new:1");
@@ -120,14 +120,14 @@ mod tests {
         let mut peer = Addresses::new(Some("old:1".to_owned()));
         peer.tell(Source::Others, "new:1");
         assert_eq!(in_order(&peer), ["old:1", "new:1"]);
-        assert!(peer.on_answer("new:1").is_some_and(|moved| moved.is_misconfigured));
+        assert!(peer.on_connected("new:1").is_some_and(|moved| moved.is_misconfigured));
         let mut unconfigured = Addresses::new(None);
         unconfigured.tell(Source::Others, "new:1");
-        assert_eq!(unconfigured.on_answer("new:1"), None);
+        assert_eq!(unconfigured.on_connected("new:1"), None);
         unconfigured.tell(Source::Itself, "newer:1");
         let moved = Move { former: "new:1".to_owned(), is_misconfigured: false };
-        assert_eq!(unconfigured.on_answer("newer:1"), Some(moved));
-        assert_eq!(unconfigured.on_answer("newer:1"), None);
+        assert_eq!(unconfigured.on_connected("newer:1"), Some(moved));
+        assert_eq!(unconfigured.on_connected("newer:1"), None);
     }
 
     #[test]

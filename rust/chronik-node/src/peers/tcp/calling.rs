@@ -96,7 +96,7 @@ async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Hell
     while let Some(address) = next_address(outbound, &tried) {
         match dial::call(&address, &own, &peers.plan.security).await {
             Ok((stream, theirs)) if theirs.from == outbound.peer => {
-                let moved = outbound.addresses.borrow_mut().on_answer(&address);
+                let moved = outbound.addresses.borrow_mut().on_connected(&address);
                 moved.iter().for_each(|moved| say_moved(outbound.peer, moved, &address));
                 return Ok((stream, theirs));
             }
@@ -218,7 +218,7 @@ mod tests {
     use chronik_broker::{NodeMessage, PeerMessage};
     use tokio::net::TcpListener;
 
-    use super::super::testing::{Listening, NOWHERE, PEER, answer, hello, is_closed, run, settled};
+    use super::super::testing::{Listening, NOWHERE, PEER, accept_as_peer, hello, is_closed, run, settled};
 
     const SILENCE_LIMIT: Duration = Duration::from_millis(200);
 
@@ -233,10 +233,10 @@ mod tests {
         run(async {
             let (there, addresses) = listener().await;
             let node = Listening::start_with(addresses, SILENCE_LIMIT).await;
-            let mut called = answer(&there, 5).await;
+            let mut called = accept_as_peer(&there, 5).await;
             let (_, mut calling) = node.meet(hello(5)).await;
             // From here on it neither speaks nor hangs up, as if its power was cut.
-            let _called_again = answer(&there, 5).await;
+            let _called_again = accept_as_peer(&there, 5).await;
             assert!(is_closed(&mut called).await && is_closed(&mut calling).await);
             node.scope.end().await;
         });
@@ -247,7 +247,7 @@ mod tests {
         run(async {
             let (there, addresses) = listener().await;
             let node = Listening::start_with(addresses, SILENCE_LIMIT).await;
-            let _deaf = answer(&there, 5).await;
+            let _deaf = accept_as_peer(&there, 5).await;
             let outbound = Rc::clone(&node.peers.known.borrow()[&PEER].outbound);
             let frame = Some(Bytes::from(vec![0; 1 << 20]));
             let speaks_and_is_spoken_to = async {
@@ -260,7 +260,7 @@ mod tests {
             };
             tokio::select! {
                 () = speaks_and_is_spoken_to => {}
-                _called_again = answer(&there, 5) => {}
+                _called_again = accept_as_peer(&there, 5) => {}
             }
             node.scope.end().await;
         });
@@ -272,9 +272,9 @@ mod tests {
             let (there, addresses) = listener().await;
             let node = Listening::start(addresses).await;
             // Its former connections stay open: nobody is there to end them.
-            let _vanished = answer(&there, 5).await;
+            let _vanished = accept_as_peer(&there, 5).await;
             let (_, _calling) = node.meet(hello(6)).await;
-            let _called = answer(&there, 6).await;
+            let _called = accept_as_peer(&there, 6).await;
             node.scope.end().await;
         });
     }
@@ -284,14 +284,14 @@ mod tests {
         run(async {
             let (there, addresses) = listener().await;
             let node = Listening::start(addresses).await;
-            let _vanished = answer(&there, 5).await;
+            let _vanished = accept_as_peer(&there, 5).await;
             let (_, _calling) =
                 node.meet(Hello { address: there.local_addr().unwrap().to_string(), ..hello(5) }).await;
             let (elsewhere, _) = listener().await;
             let address = elsewhere.local_addr().unwrap().to_string();
             // Its former connections stay open: nobody is there to end them.
             let (_, _calling_again) = node.meet(Hello { address: address.clone(), ..hello(6) }).await;
-            let _called = answer(&elsewhere, 6).await;
+            let _called = accept_as_peer(&elsewhere, 6).await;
             let outbound = Rc::clone(&node.peers.known.borrow()[&PEER].outbound);
             settled(|| outbound.address() == address).await;
             node.scope.end().await;
@@ -305,7 +305,7 @@ mod tests {
             let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
             let address = there.local_addr().unwrap().to_string();
             let (_, _calling) = node.meet(Hello { address, ..hello(5) }).await;
-            let _called = answer(&there, 5).await;
+            let _called = accept_as_peer(&there, 5).await;
             node.scope.end().await;
         });
     }
@@ -319,7 +319,7 @@ mod tests {
             let longest_pause = limits::PEER_RECONNECT_PAUSE.1;
             // 10 ms, 20 ms and so on to 320 ms; without a rising pause they take less than a tenth of it.
             for _ in 0..7 {
-                drop(answer(&there, 5).await);
+                drop(accept_as_peer(&there, 5).await);
             }
             let passed = begun.elapsed();
             assert!(passed >= longest_pause / 2, "{passed:?}");

@@ -35,7 +35,7 @@ async fn call_one_of(
     for place in places.into_iter().take(limits::PEER_ADDRESSES_MAX) {
         match greet(address, place, own, security).await {
             Err(error) => failure = failure.or_later(error),
-            answered => return answered,
+            connected => return connected,
         }
     }
     Err(failure)
@@ -144,12 +144,12 @@ async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
         return Ok(vec![place]);
     }
     let (look_up, name) = (LookUp::begin()?, address.to_owned());
-    let (answer, found) = oneshot::channel();
+    let (sender, found) = oneshot::channel();
     std::thread::Builder::new().name("chronik-names".to_owned()).spawn(move || {
         let places = name.to_socket_addrs().map(Iterator::collect);
         drop(look_up);
         // Nobody may wait for it any more.
-        let _ = answer.send(places);
+        let _ = sender.send(places);
     })?;
     let found = timeout(limits::LOOK_UP_TIMEOUT, found).await;
     let found = found.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "DNS lookup timed out"))?;
@@ -163,7 +163,7 @@ mod tests {
     use socket2::{Domain, Socket, Type};
     use tokio::net::TcpListener;
 
-    use super::super::testing::{PATIENCE, PEER, answer, hello, run};
+    use super::super::testing::{PATIENCE, PEER, accept_as_peer, hello, run};
 
     fn own() -> Hello {
         Hello { from: super::super::testing::ME, to: PEER, ..hello(1) }
@@ -198,8 +198,8 @@ mod tests {
             let places = [refuses, hole, hangs_up.local_addr().unwrap(), there.local_addr().unwrap()];
             let hang_up = async { drop(hangs_up.accept().await.unwrap()) };
             let own = own();
-            let (called, (), _answered) =
-                tokio::join!(call_one_of("", places, &own, &UNSECURED), hang_up, answer(&there, 5));
+            let (called, (), _accepted) =
+                tokio::join!(call_one_of("", places, &own, &UNSECURED), hang_up, accept_as_peer(&there, 5));
             let (stream, theirs) = called.unwrap();
             assert_eq!((stream.socket().peer_addr().unwrap(), theirs.from), (places[3], PEER));
             // What somebody said tells more than that nobody is there.
@@ -226,7 +226,8 @@ mod tests {
                     continue;
                 }
                 let own = own();
-                let (called, _answered) = tokio::join!(call(&name, &own, &UNSECURED), answer(&there, 5));
+                let (called, _accepted) =
+                    tokio::join!(call(&name, &own, &UNSECURED), accept_as_peer(&there, 5));
                 assert_eq!(called.unwrap().0.socket().peer_addr().unwrap(), address);
             }
         });

@@ -12,7 +12,7 @@ use chronik_metadata::MetaImage;
 use chronik_wire::types::NodeId;
 
 use super::addresses::Source;
-use super::questions::{self, Answer, Question};
+use super::questions::{self, AdminResponse, Question};
 use super::{ANYBODY, Peers, key_of};
 use crate::limits;
 use crate::network::address::HostPort;
@@ -73,9 +73,9 @@ async fn look_around(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScop
     let mut addresses = peers.plan.joins.clone();
     while !state.membership.is_registered() {
         for address in &addresses {
-            let answer =
+            let response =
                 questions::ask(address, peers.hello(ANYBODY), &peers.plan.security, &Question::Join).await;
-            if let Ok((_, Answer::Members { nodes, .. })) = answer {
+            if let Ok((_, AdminResponse::Members { nodes, .. })) = response {
                 for (node, address) in nodes.iter().filter(|(node, _)| **node != peers.plan.node) {
                     peers.meet(*node, Source::Others, address, &scope);
                 }

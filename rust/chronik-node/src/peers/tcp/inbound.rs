@@ -84,7 +84,7 @@ impl Peers {
             Err(_) => return Err(io::Error::from(io::ErrorKind::TimedOut).into()),
         };
         if hello.to == ANYBODY {
-            return self.answer(&mut stream, &hello, shard).await;
+            return self.handle_admin_request(&mut stream, &hello, shard).await;
         }
         let from = hello.from;
         let number = self.next_number();
@@ -216,7 +216,7 @@ mod tests {
     use chronik_wire::level::{Level, LevelSupport};
     use tokio::net::TcpListener;
 
-    use super::super::questions::{Answer, Question};
+    use super::super::questions::{AdminResponse, Question};
     use super::super::testing::{Listening, ME, NOWHERE, PEER, hello, is_closed, run, settled};
 
     #[test]
@@ -250,10 +250,10 @@ mod tests {
             assert!(is_closed(&mut stream).await);
             let (_, mut stream) = node.meet(Hello { to: ANYBODY, ..old }).await;
             Question::Join.send(&mut stream).await.unwrap();
-            let answer = Answer::receive(&mut stream).await.unwrap();
+            let response = AdminResponse::receive(&mut stream).await.unwrap();
             assert!(
-                matches!(&answer, Answer::No(reason) if reason.contains("requires level 2")),
-                "{answer:?}"
+                matches!(&response, AdminResponse::No(reason) if reason.contains("requires level 2")),
+                "{response:?}"
             );
             node.scope.end().await;
         });

@@ -8,12 +8,12 @@
 //! cluster once it has registered.
 
 mod addresses;
-mod answering;
 mod calling;
 mod dial;
 pub(crate) mod directory;
 mod hello;
 mod inbound;
+mod inbound_handlers;
 mod outbound;
 pub(crate) mod questions;
 mod queue;

@@ -39,7 +39,7 @@ pub(crate) enum Question {
 
 /// What is answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum AdminResponse {
     /// To `Join`.
     Members {
         /// The disks that the cluster was bootstrapped with.
@@ -121,12 +121,12 @@ impl Question {
     }
 }
 
-impl Answer {
+impl AdminResponse {
     /// Gives it.
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         match self {
-            Answer::Members { initial_members, nodes } => {
+            AdminResponse::Members { initial_members, nodes } => {
                 bytes.put_u8(KIND_MEMBERS);
                 bytes.put_u32(initial_members.len() as u32);
                 for (node, directory) in initial_members {
@@ -139,18 +139,18 @@ impl Answer {
                     put_text(&mut bytes, address);
                 }
             }
-            Answer::Removed => bytes.put_u8(KIND_REMOVED),
-            Answer::Accepted(warnings) => {
+            AdminResponse::Removed => bytes.put_u8(KIND_REMOVED),
+            AdminResponse::Accepted(warnings) => {
                 bytes.put_u8(KIND_ACCEPTED);
                 bytes.put_u32(warnings.len() as u32);
                 warnings.iter().for_each(|warning| put_text(&mut bytes, warning));
             }
-            Answer::Pending(progress) => {
+            AdminResponse::Pending(progress) => {
                 bytes.put_u8(KIND_PENDING);
                 put_text(&mut bytes, progress);
             }
-            Answer::LevelRaised => bytes.put_u8(KIND_LEVEL_RAISED),
-            Answer::No(reason) => {
+            AdminResponse::LevelRaised => bytes.put_u8(KIND_LEVEL_RAISED),
+            AdminResponse::No(reason) => {
                 bytes.put_u8(KIND_NO);
                 put_text(&mut bytes, reason);
             }
@@ -159,7 +159,7 @@ impl Answer {
     }
 
     /// Hears it.
-    pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Answer, HelloError> {
+    pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<AdminResponse, HelloError> {
         decode(receive_frame(stream).await?)
     }
 }
@@ -170,15 +170,15 @@ pub(crate) async fn ask(
     own: Hello,
     security: &PeerSecurity,
     question: &Question,
-) -> Result<(NodeId, Answer), HelloError> {
+) -> Result<(NodeId, AdminResponse), HelloError> {
     let (mut stream, theirs) = dial::call(address, &own, security).await?;
     let exchange = async {
         question.send(&mut stream).await?;
-        Answer::receive(&mut stream).await
+        AdminResponse::receive(&mut stream).await
     };
     let late = |_| Err(HelloError::Socket(io::ErrorKind::TimedOut.into()));
-    let answer = tokio::time::timeout(question.patience(), exchange).await.unwrap_or_else(late)?;
-    Ok((theirs.from, answer))
+    let response = tokio::time::timeout(question.patience(), exchange).await.unwrap_or_else(late)?;
+    Ok((theirs.from, response))
 }
 
 /// Exchanges only hellos with the node at `address`, and returns that node's.
@@ -195,7 +195,7 @@ async fn send_frame(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io:
 
 async fn receive_frame(stream: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, HelloError> {
     let length = stream.read_u32().await? as usize;
-    if length > limits::PEER_ANSWER_BYTES_MAX {
+    if length > limits::PEER_ADMIN_FRAME_BYTES_MAX {
         return Err(HelloError::NotAPeer);
     }
     // Grows as bytes arrive, never ahead of them.
@@ -216,7 +216,7 @@ fn put_text(bytes: &mut BytesMut, text: &str) {
     bytes.put_slice(&text.as_bytes()[..end]);
 }
 
-fn decode(bytes: Bytes) -> Result<Answer, HelloError> {
+fn decode(bytes: Bytes) -> Result<AdminResponse, HelloError> {
     let mut reader = Reader::new(bytes);
     match reader.read_u8()? {
         KIND_MEMBERS => {
@@ -231,19 +231,19 @@ fn decode(bytes: Bytes) -> Result<Answer, HelloError> {
             if initial_members.len() > IDENTITY_MEMBERS_MAX {
                 return Err(HelloError::NotAPeer);
             }
-            Ok(Answer::Members { initial_members, nodes })
+            Ok(AdminResponse::Members { initial_members, nodes })
         }
-        KIND_REMOVED => Ok(Answer::Removed),
+        KIND_REMOVED => Ok(AdminResponse::Removed),
         KIND_ACCEPTED => {
             let mut warnings = Vec::new();
             for _ in 0..reader.read_u32()? {
                 warnings.push(read_text(&mut reader)?);
             }
-            Ok(Answer::Accepted(warnings))
+            Ok(AdminResponse::Accepted(warnings))
         }
-        KIND_PENDING => Ok(Answer::Pending(read_text(&mut reader)?)),
-        KIND_LEVEL_RAISED => Ok(Answer::LevelRaised),
-        KIND_NO => Ok(Answer::No(read_text(&mut reader)?)),
+        KIND_PENDING => Ok(AdminResponse::Pending(read_text(&mut reader)?)),
+        KIND_LEVEL_RAISED => Ok(AdminResponse::LevelRaised),
+        KIND_NO => Ok(AdminResponse::No(read_text(&mut reader)?)),
         _ => Err(HelloError::NotAPeer),
     }
 }
@@ -257,7 +257,7 @@ mod tests {
         tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(future)
     }
 
-    fn any_answer() -> impl Strategy<Value = Answer> {
+    fn any_response() -> impl Strategy<Value = AdminResponse> {
         let initial_members = prop::collection::btree_map(
             any::<i32>().prop_map(NodeId),
             any::<u128>().prop_map(DirectoryId),
@@ -266,21 +266,21 @@ mod tests {
         let nodes = prop::collection::btree_map(any::<i32>().prop_map(NodeId), "[a-z.:0-9]{0,40}", 0..5);
         prop_oneof![
             (initial_members, nodes)
-                .prop_map(|(initial_members, nodes)| Answer::Members { initial_members, nodes }),
-            Just(Answer::Removed),
-            prop::collection::vec(".{0,60}", 0..3).prop_map(Answer::Accepted),
-            ".{0,60}".prop_map(Answer::Pending),
-            Just(Answer::LevelRaised),
-            ".{0,60}".prop_map(Answer::No),
+                .prop_map(|(initial_members, nodes)| AdminResponse::Members { initial_members, nodes }),
+            Just(AdminResponse::Removed),
+            prop::collection::vec(".{0,60}", 0..3).prop_map(AdminResponse::Accepted),
+            ".{0,60}".prop_map(AdminResponse::Pending),
+            Just(AdminResponse::LevelRaised),
+            ".{0,60}".prop_map(AdminResponse::No),
         ]
     }
 
     proptest! {
         #[test]
-        fn every_question_and_answer_is_understood(answer in any_answer(), node in any::<i32>()) {
+        fn every_question_and_answer_is_understood(response in any_response(), node in any::<i32>()) {
             let mut bytes = Vec::new();
-            run(answer.send(&mut bytes)).unwrap();
-            prop_assert_eq!(run(Answer::receive(&mut &bytes[..])).unwrap(), answer);
+            run(response.send(&mut bytes)).unwrap();
+            prop_assert_eq!(run(AdminResponse::receive(&mut &bytes[..])).unwrap(), response);
             let others = [Question::Join, Question::RaiseLevel(Level::V2)];
             let about = [Question::Remove, Question::StartRemoval, Question::FinishRemoval, Question::CancelRemoval];
             for question in about.map(|about| about(NodeId(node))).into_iter().chain(others) {
@@ -292,7 +292,7 @@ mod tests {
 
         #[test]
         fn any_bytes_are_refused_or_read(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
-            let _ = run(Answer::receive(&mut &bytes[..]));
+            let _ = run(AdminResponse::receive(&mut &bytes[..]));
             let _ = run(Question::receive(&mut &bytes[..]));
             let _ = decode(bytes.into());
         }
@@ -306,7 +306,7 @@ mod tests {
         bytes.clear();
         let initial_members = Members::from([(NodeId(1), DirectoryId(5))]);
         let nodes = BTreeMap::from([(NodeId(2), "h:1".to_owned())]);
-        run(Answer::Members { initial_members, nodes }.send(&mut bytes)).unwrap();
+        run(AdminResponse::Members { initial_members, nodes }.send(&mut bytes)).unwrap();
         assert_eq!(bytes[..13], *b"\0\0\0\x26\0\0\0\0\x01\0\0\0\x01");
         assert_eq!(bytes[13..29], 5_u128.to_be_bytes());
         assert_eq!(bytes[29..], *b"\0\0\0\x01\0\0\0\x02\0\x03h:1");
@@ -314,7 +314,7 @@ mod tests {
 
     #[test]
     fn an_absurd_length_is_refused() {
-        let refused = run(Answer::receive(&mut &u32::MAX.to_be_bytes()[..]));
+        let refused = run(AdminResponse::receive(&mut &u32::MAX.to_be_bytes()[..]));
         assert!(matches!(refused, Err(HelloError::NotAPeer)), "{refused:?}");
     }
 }

@@ -104,14 +104,14 @@ impl Listening {
 }
 
 /// Answers the next call of the node, as the peer in this incarnation.
-pub(super) async fn answer(listener: &TcpListener, incarnation: u64) -> TcpStream {
-    let answered = async {
+pub(super) async fn accept_as_peer(listener: &TcpListener, incarnation: u64) -> TcpStream {
+    let accepted = async {
         let (mut stream, _) = listener.accept().await.unwrap();
         assert_eq!(Hello::receive(&mut stream).await.unwrap().to, PEER);
         hello(incarnation).send(&mut stream).await.unwrap();
         stream
     };
-    tokio::time::timeout(PATIENCE, answered).await.expect("the node calls")
+    tokio::time::timeout(PATIENCE, accepted).await.expect("the node calls")
 }
 
 pub(super) fn run(test: impl Future<Output = ()>) {

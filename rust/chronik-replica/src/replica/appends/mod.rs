@@ -2,9 +2,9 @@
 //!
 //! Owns: batches that wait to be proposed, proposals whose fate is open, and committed batches that too few members
 //! hold yet. Appends queue up and all that came in one turn are proposed together, so that they share a ready, a sync
-//! and a message per follower. [`place`] judges each and gives it its offset; [`answer`] tells what became of it.
+//! and a message per follower. [`place`] judges each and gives it its offset; [`completion`] tells what became of it.
 
-mod answer;
+mod completion;
 mod place;
 
 use std::collections::VecDeque;

@@ -125,7 +125,7 @@ impl Appends {
         let entry = Entry { data: batch.freeze(), ..Entry::default() };
         let bytes = entry.data.len();
         let waiters = if waiting.acks == Acks::None {
-            waiting.answer(Ok(Appended::at(base_offset, by.member)));
+            waiting.complete(Ok(Appended::at(base_offset, by.member)));
             smallvec![]
         } else {
             smallvec![waiting]
@@ -151,8 +151,8 @@ impl Appends {
             Some(proposal) if waiting.acks != Acks::None && !planted(Mutant::RepetitionAckedEarly) => {
                 proposal.waiters.push(waiting);
             }
-            Some(proposal) => waiting.answer(Ok(Appended::at(proposal.base_offset, member))),
-            None => waiting.answer(Err(AppendError::TimedOut)),
+            Some(proposal) => waiting.complete(Ok(Appended::at(proposal.base_offset, member))),
+            None => waiting.complete(Err(AppendError::TimedOut)),
         }
     }
 

@@ -12,16 +12,16 @@ use crate::storage::LogStorage;
 /// Gives raft one message. Its errors are messages of strangers and of the past, which it has already ignored.
 pub(super) fn step(raw: &mut RawNode<LogStorage>, message: Message) {
     let from = message.from;
-    let answers_leader = raw.raft.state == StateRole::Leader && message.term == raw.raft.term;
+    let is_leader_in_term = raw.raft.state == StateRole::Leader && message.term == raw.raft.term;
     match message.get_msg_type() {
-        MessageType::MsgHeartbeatResponse if answers_leader => match empty_append_if_paused(raw, from) {
+        MessageType::MsgHeartbeatResponse if is_leader_in_term => match empty_append_if_paused(raw, from) {
             Some(append) => {
                 step_without_sending(raw, message);
                 raw.raft.msgs.push(append);
             }
             None => drop(raw.step(message)),
         },
-        MessageType::MsgAppendResponse if answers_leader && !message.reject => {
+        MessageType::MsgAppendResponse if is_leader_in_term && !message.reject => {
             end_probing_at(raw, from, message.index);
             drop(raw.step(message));
         }
@@ -63,12 +63,12 @@ fn empty_append_if_paused(raw: &RawNode<LogStorage>, to: u64) -> Option<Message>
 
 /// The answer still confirms reads. Only a follower that installs a snapshot is sent nothing for it, so this one
 /// passes for such a follower meanwhile.
-fn step_without_sending(raw: &mut RawNode<LogStorage>, answer: Message) {
-    let from = answer.from;
+fn step_without_sending(raw: &mut RawNode<LogStorage>, response: Message) {
+    let from = response.from;
     let Some(progress) = raw.raft.mut_prs().get_mut(from) else { return };
     let before = (progress.state, progress.paused);
     progress.state = ProgressState::Snapshot;
-    drop(raw.step(answer));
+    drop(raw.step(response));
     if let Some(progress) = raw.raft.mut_prs().get_mut(from) {
         (progress.state, progress.paused) = before;
     }

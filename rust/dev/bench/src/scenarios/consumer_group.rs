@@ -140,10 +140,10 @@ impl Member {
     fn collect(&mut self) -> Result<(), BenchError> {
         let version = self.client.version::<ConsumerGroupHeartbeatRequest>(VERSION_MAX)?;
         let deadline = Instant::now() + COORDINATOR_TIMEOUT;
-        let answer = loop {
-            let answer = self.client.collect::<ConsumerGroupHeartbeatRequest>(version)?;
-            match answer.error_code {
-                ErrorCode::NONE => break answer,
+        let response = loop {
+            let response = self.client.collect::<ConsumerGroupHeartbeatRequest>(version)?;
+            match response.error_code {
+                ErrorCode::NONE => break response,
                 code if coordinators::opens_soon(code) && Instant::now() < deadline => {
                     std::thread::sleep(Duration::from_millis(1));
                     self.owes_word |= self.epoch == JOINING;
@@ -152,8 +152,8 @@ impl Member {
                 code => return Err(refused("ConsumerGroupHeartbeat", code)),
             }
         };
-        self.epoch = answer.member_epoch;
-        if let Some(assignment) = answer.assignment {
+        self.epoch = response.member_epoch;
+        if let Some(assignment) = response.assignment {
             self.owned = assignment.topic_partitions;
             self.owes_word = true;
         }

@@ -36,8 +36,8 @@ impl Tail {
         let mut producer = Client::connect(placement.leader(0)?)?;
         let frame = ProduceFrame::new(&producer, &topic, 0, -1, &batch(1, 100)?)?;
         producer.send(&frame.bytes)?;
-        let answer = producer.receive()?;
-        let end = frame.base_offset(answer).filter(|_| frame.succeeded(answer)).map(|offset| offset + 1);
+        let response = producer.receive()?;
+        let end = frame.base_offset(response).filter(|_| frame.succeeded(response)).map(|offset| offset + 1);
         let end = end.ok_or_else(|| BenchError::Unexpected("a produce was answered with an error".into()))?;
         let client = Client::connect(placement.follower(0)?)?;
         let mut fetch = FetchFrame::new(&client, &topic, 0, end)?;
@@ -52,8 +52,8 @@ impl Tail {
     fn wait_for_end(&mut self, end: i64) -> Result<(), BenchError> {
         for _ in 0..1_000 {
             self.client.send(&self.request)?;
-            let answer = self.client.receive()?;
-            let high_watermark = answer.get(self.error_at + 2..).and_then(|rest| rest.first_chunk::<8>());
+            let response = self.client.receive()?;
+            let high_watermark = response.get(self.error_at + 2..).and_then(|rest| rest.first_chunk::<8>());
             if high_watermark.map(|bytes| i64::from_be_bytes(*bytes)) == Some(end) {
                 return Ok(());
             }

@@ -268,8 +268,8 @@ fn form(client: &mut Client, members: &mut [Member]) -> Result<(), BenchError> {
     let version = client.version::<OffsetCommitRequest>(COMMIT_VERSION_MAX)?;
     members.iter().try_for_each(|member| client.post(version, &commit(member)))?;
     for _ in members.iter() {
-        let answer = client.collect::<OffsetCommitRequest>(version)?;
-        let codes = answer.topics.iter().flat_map(|topic| &topic.partitions);
+        let response = client.collect::<OffsetCommitRequest>(version)?;
+        let codes = response.topics.iter().flat_map(|topic| &topic.partitions);
         if let Some(refusal) =
             codes.map(|partition| partition.error_code).find(|code| *code != ErrorCode::NONE)
         {
@@ -300,11 +300,11 @@ fn listed(server: &Server) -> Result<usize, BenchError> {
     for address in server.bootstrap()?.split(',') {
         let mut client = Client::connect(address)?;
         let version = client.version::<ListGroupsRequest>(LIST_VERSION_MAX)?;
-        let answer = client.call(version, &ListGroupsRequest::default())?;
-        if answer.error_code != ErrorCode::NONE {
-            return Err(refused("ListGroups", answer.error_code));
+        let response = client.call(version, &ListGroupsRequest::default())?;
+        if response.error_code != ErrorCode::NONE {
+            return Err(refused("ListGroups", response.error_code));
         }
-        count += answer.groups.iter().filter(|group| group.group_id.starts_with("group-")).count();
+        count += response.groups.iter().filter(|group| group.group_id.starts_with("group-")).count();
     }
     Ok(count)
 }

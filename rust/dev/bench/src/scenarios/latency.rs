@@ -37,8 +37,8 @@ const CONSUMER_WAIT_MS: i32 = 10_000;
 /// Sends a produce and checks that it was acknowledged.
 pub(super) fn produce(client: &mut Client, frame: &ProduceFrame) -> Result<(), BenchError> {
     client.send(&frame.bytes)?;
-    let answer = client.receive()?;
-    if frame.succeeded(answer) {
+    let response = client.receive()?;
+    if frame.succeeded(response) {
         return Ok(());
     }
     Err(BenchError::Unexpected("a produce was answered with an error".into()))
@@ -235,9 +235,9 @@ fn consume(
 ) -> Result<Option<Instant>, BenchError> {
     frame.set_offset(*next);
     client.send(&frame.encode()?)?;
-    let answer = client.receive()?;
+    let frame_bytes = client.receive()?;
     let at = Instant::now();
-    let (_, response) = decode_response::<FetchRequest>(Bytes::copy_from_slice(answer), frame.version)?;
+    let (_, response) = decode_response::<FetchRequest>(Bytes::copy_from_slice(frame_bytes), frame.version)?;
     let partition = response.responses.iter().flat_map(|topic| &topic.partitions).next();
     let Some(partition) = partition else { return Ok(None) };
     if partition.error_code != ErrorCode::NONE {

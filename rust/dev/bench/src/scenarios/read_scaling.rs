@@ -122,8 +122,8 @@ fn limit_nodes(admin: &mut Client) -> Result<(), BenchError> {
     let entity = vec![EntityData { entity_type: "client-id".into(), entity_name: Some(CLIENT_ID.into()) }];
     let ops = vec![OpData { key: "consumer_byte_rate".into(), value: LIMIT, remove: false }];
     let request = AlterClientQuotasRequest { entries: vec![EntryData { entity, ops }], validate_only: false };
-    let answer = admin.call(admin.version::<AlterClientQuotasRequest>(0)?, &request)?;
-    match answer.entries.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |entry| entry.error_code) {
+    let response = admin.call(admin.version::<AlterClientQuotasRequest>(0)?, &request)?;
+    match response.entries.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |entry| entry.error_code) {
         ErrorCode::NONE => Ok(()),
         code => Err(BenchError::Refused { what: "AlterClientQuotas".into(), code }),
     }
@@ -166,18 +166,18 @@ fn drained(
 
 fn window(server: &mut Server, readers: &Readers) -> Result<Rates, BenchError> {
     let begin = Instant::now();
-    let (received, served) = (readers.received.load(Ordering::Relaxed), answers(server, readers)?);
+    let (received, served) = (readers.received.load(Ordering::Relaxed), served_fetches(server, readers)?);
     thread::sleep(WINDOW);
     let received = readers.received.load(Ordering::Relaxed) - received;
-    let served = answers(server, readers)?.into_iter().zip(served).map(|(now, then)| now - then);
+    let served = served_fetches(server, readers)?.into_iter().zip(served).map(|(now, then)| now - then);
     let elapsed_s = begin.elapsed().as_secs_f64();
     let mb_per_s = |bytes: u64| bytes as f64 / 1e6 / elapsed_s;
-    let sent = served.map(|answers| mb_per_s(answers * readers.batch_bytes as u64)).collect();
+    let sent = served.map(|fetches| mb_per_s(fetches * readers.batch_bytes as u64)).collect();
     Ok(Rates { received: mb_per_s(received), sent })
 }
 
 /// Answers with records so far, by each node's own count.
-fn answers(server: &mut Server, readers: &Readers) -> Result<Vec<u64>, BenchError> {
+fn served_fetches(server: &mut Server, readers: &Readers) -> Result<Vec<u64>, BenchError> {
     let count = |broker: &Broker| {
         let stats = server.ask(&format!("stats {}", broker.id))?;
         let count = |name| stats.get(name).and_then(|count: &String| count.parse::<u64>().ok()).unwrap_or(0);
@@ -211,8 +211,8 @@ impl Readers {
         let (mut offset, mut limited) = (0, false);
         while !self.stop.load(Ordering::Relaxed) {
             fetch.set_offset(offset);
-            let answer = client.call(fetch.version, &fetch.request)?;
-            let part = answer.responses.first().and_then(|topic| topic.partitions.first());
+            let response = client.call(fetch.version, &fetch.request)?;
+            let part = response.responses.first().and_then(|topic| topic.partitions.first());
             let part = part.ok_or_else(|| BenchError::Unexpected("an answer without a partition".into()))?;
             if part.error_code != ErrorCode::NONE {
                 return Err(BenchError::Refused { what: "Fetch".into(), code: part.error_code });
@@ -227,13 +227,13 @@ impl Readers {
             }
             self.received.fetch_add(self.batch_bytes as u64, Ordering::Relaxed);
             offset = (offset + RECORDS_PER_BATCH) % (BATCHES * RECORDS_PER_BATCH);
-            match (limited, answer.throttle_time_ms > 0) {
+            match (limited, response.throttle_time_ms > 0) {
                 (false, true) => self.limited.fetch_add(1, Ordering::Relaxed),
                 (true, false) => self.limited.fetch_sub(1, Ordering::Relaxed),
                 _ => 0,
             };
-            limited = answer.throttle_time_ms > 0;
-            thread::sleep(Duration::from_millis(answer.throttle_time_ms.unsigned_abs().into()));
+            limited = response.throttle_time_ms > 0;
+            thread::sleep(Duration::from_millis(response.throttle_time_ms.unsigned_abs().into()));
         }
         Ok(())
     }

@@ -74,8 +74,8 @@ fn look_up(client: &mut Client, timestamp: i64, expected: i64) -> Result<(), Ben
     let partition = ListOffsetsPartition { timestamp, ..ListOffsetsPartition::default() };
     let topic = ListOffsetsTopic { name: TOPIC.into(), partitions: vec![partition] };
     let request = ListOffsetsRequest { topics: vec![topic], ..ListOffsetsRequest::default() };
-    let answer = client.call(client.version::<ListOffsetsRequest>(VERSION_MAX)?, &request)?;
-    let found = answer.topics.iter().flat_map(|topic| &topic.partitions).next();
+    let response = client.call(client.version::<ListOffsetsRequest>(VERSION_MAX)?, &request)?;
+    let found = response.topics.iter().flat_map(|topic| &topic.partitions).next();
     let found = found.ok_or_else(|| BenchError::Unexpected("an answer without a partition".into()))?;
     match found.error_code {
         ErrorCode::NONE if found.offset == expected => Ok(()),

@@ -121,10 +121,10 @@ impl Producer {
         };
         let deadline = Instant::now() + COORDINATOR_TIMEOUT;
         loop {
-            let answer = self.coordinator.call(INIT_VERSION, &request)?;
-            match answer.error_code {
+            let response = self.coordinator.call(INIT_VERSION, &request)?;
+            match response.error_code {
                 ErrorCode::NONE => {
-                    (self.producer_id, self.epoch) = (answer.producer_id, answer.producer_epoch);
+                    (self.producer_id, self.epoch) = (response.producer_id, response.producer_epoch);
                     return Ok(());
                 }
                 code if coordinators::opens_soon(code) && Instant::now() < deadline => {
@@ -158,9 +158,9 @@ impl Producer {
             v3_and_below_topics: vec![topic],
             ..AddPartitionsToTxnRequest::default()
         };
-        let answer = self.coordinator.call(ADD_VERSION, &request)?;
+        let response = self.coordinator.call(ADD_VERSION, &request)?;
         let results =
-            answer.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
+            response.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
         one("AddPartitionsToTxn", results.map(|partition| partition.partition_error_code))
     }
 
@@ -182,8 +182,8 @@ impl Producer {
                 ..TopicProduceData::default()
             }],
         };
-        let answer = self.leader.call(self.way.produce, &request)?;
-        let results = answer.responses.iter().flat_map(|topic| &topic.partition_responses);
+        let response = self.leader.call(self.way.produce, &request)?;
+        let results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         one("Produce", results.map(|partition| partition.error_code))
     }
 
@@ -194,11 +194,12 @@ impl Producer {
             producer_epoch: self.epoch,
             committed: true,
         };
-        let answer = self.coordinator.call(self.way.end, &request)?;
-        one("EndTxn", std::iter::once(answer.error_code))?;
-        if answer.producer_id >= 0 && answer.producer_epoch != self.epoch {
+        let response = self.coordinator.call(self.way.end, &request)?;
+        one("EndTxn", std::iter::once(response.error_code))?;
+        if response.producer_id >= 0 && response.producer_epoch != self.epoch {
             // The next transaction has its own epoch, and its sequence begins anew.
-            (self.producer_id, self.epoch, self.sequence) = (answer.producer_id, answer.producer_epoch, 0);
+            (self.producer_id, self.epoch, self.sequence) =
+                (response.producer_id, response.producer_epoch, 0);
         }
         Ok(())
     }

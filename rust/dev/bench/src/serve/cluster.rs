@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use chronik_node::NodeId;
 
-use super::{answer_lines, ready};
+use super::{ready, serve_commands};
 use crate::cluster::{ClusterArgs, failed};
 use crate::error::BenchError;
 
@@ -18,7 +18,7 @@ pub(super) fn run(args: &ClusterArgs) -> Result<(), BenchError> {
     let bootstrap = cluster.bootstrap_servers();
     let first = bootstrap.split(',').next().unwrap_or_default().to_owned();
     ready(&format!("address={first} bootstrap={bootstrap}"));
-    answer_lines(|line| match line {
+    serve_commands(|line| match line {
         "stats" => pairs(&cluster.stats()),
         "http" => format!("url={}", cluster.http_url().unwrap_or_default()),
         // Time enough for everything that the brokers do from time to time to be done at once.

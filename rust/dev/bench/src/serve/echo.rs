@@ -8,12 +8,12 @@ const SINK_BUFFER_BYTES: usize = 1 << 20;
 /// Largest request of the echo: requests there are small.
 const ECHO_BUFFER_BYTES: usize = 64 << 10;
 
-/// Answers each length-prefixed frame with one of `answer_bytes`.
-pub(super) fn serve(mut stream: TcpStream, answer_bytes: usize) -> io::Result<()> {
+/// Answers each length-prefixed frame with one of `response_bytes`.
+pub(super) fn serve(mut stream: TcpStream, response_bytes: usize) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let mut answer = vec![0; 4 + answer_bytes];
-    let length = u32::try_from(answer_bytes).unwrap_or(0);
-    if let Some(prefix) = answer.first_chunk_mut::<4>() {
+    let mut response = vec![0; 4 + response_bytes];
+    let length = u32::try_from(response_bytes).unwrap_or(0);
+    if let Some(prefix) = response.first_chunk_mut::<4>() {
         *prefix = length.to_be_bytes();
     }
     let mut buffer = vec![0; ECHO_BUFFER_BYTES];
@@ -27,7 +27,7 @@ pub(super) fn serve(mut stream: TcpStream, answer_bytes: usize) -> io::Result<()
         let mut taken = 0;
         while let Some(frame) = frame_end(buffer.get(taken..have).unwrap_or_default()) {
             taken += frame;
-            stream.write_all(&answer)?;
+            stream.write_all(&response)?;
         }
         buffer.copy_within(taken..have, 0);
         have -= taken;

@@ -57,7 +57,7 @@ pub fn run(args: ServeArgs) -> Result<(), BenchError> {
         Kind::Null => null_broker::run(),
         Kind::Idle => {
             ready("");
-            answer_lines(|_| String::new());
+            serve_commands(|_| String::new());
             Ok(())
         }
         Kind::Cluster(args) => cluster::run(&args),
@@ -72,9 +72,9 @@ fn ready(values: &str) {
 }
 
 /// Answers every line of standard input until it ends, which is the parent's sign to stop.
-fn answer_lines(mut answer: impl FnMut(&str) -> String) {
+fn serve_commands(mut respond: impl FnMut(&str) -> String) {
     for line in std::io::stdin().lock().lines().map_while(Result::ok) {
-        println!("{}", answer(&line));
+        println!("{}", respond(&line));
         let _ = std::io::stdout().flush();
     }
 }
@@ -92,6 +92,6 @@ fn serve_connections(
         }
     });
     ready(&format!("address={address}"));
-    answer_lines(|_| String::new());
+    serve_commands(|_| String::new());
     Ok(())
 }

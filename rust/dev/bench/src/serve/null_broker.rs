@@ -22,7 +22,7 @@ use chronik_wire::types::{LeaderEpoch, Offset};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{answer_lines, ready};
+use super::{ready, serve_commands};
 use crate::error::BenchError;
 use crate::requests;
 
@@ -63,7 +63,7 @@ pub(super) fn run() -> Result<(), BenchError> {
     let address =
         told.recv().map_err(|_| BenchError::Unexpected("the null broker could not bind a port".into()))?;
     ready(&format!("address={address}"));
-    answer_lines(|_| String::new());
+    serve_commands(|_| String::new());
     Ok(())
 }
 
@@ -76,10 +76,10 @@ async fn connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Result<()
         input.advance(gone);
         discard -= gone;
         if discard == 0
-            && let Some((answer, rest)) = next(&mut input, port, &batch)?
+            && let Some((response, rest)) = next(&mut input, port, &batch)?
         {
             discard = rest;
-            for piece in answer {
+            for piece in response {
                 stream.write_all(&piece).await.map_err(BenchError::io("answering"))?;
             }
             continue;
@@ -104,11 +104,11 @@ fn next(input: &mut BytesMut, port: u16, batch: &Bytes) -> Result<Option<(Vec<By
     let header = RequestHeader::read(&mut reader)
         .map_err(|error| BenchError::Unexpected(format!("null broker: {error}")))?;
     if header.api == ApiKey::Produce {
-        let answer = produce(&header, &mut reader)?;
+        let response = produce(&header, &mut reader)?;
         input.advance(4);
         let there = length.min(input.len());
         input.advance(there);
-        return Ok(Some((answer, length - there)));
+        return Ok(Some((response, length - there)));
     }
     if input.len() < 4 + length {
         return Ok(None);
@@ -118,7 +118,7 @@ fn next(input: &mut BytesMut, port: u16, batch: &Bytes) -> Result<Option<(Vec<By
     let mut reader = Reader::new(frame);
     let header = RequestHeader::read(&mut reader)
         .map_err(|error| BenchError::Unexpected(format!("null broker: {error}")))?;
-    Ok(Some((answer(&header, reader, port, batch)?, 0)))
+    Ok(Some((handle_request(&header, reader, port, batch)?, 0)))
 }
 
 /// Reads topic and partition by hand: the frame's records are not here yet, so it cannot be decoded.
@@ -146,7 +146,7 @@ fn respond<M: Message>(header: &RequestHeader, body: &M) -> Result<Vec<Bytes>, B
     Ok(response_frame(header.api, header.version, header.correlation_id, body)?)
 }
 
-fn answer(
+fn handle_request(
     header: &RequestHeader,
     reader: Reader,
     port: u16,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chronik_node::{HostPort, NodeId, NodeOptions, NodeServer};
 
-use super::{answer_lines, ready};
+use super::{ready, serve_commands};
 use crate::cluster::failed;
 use crate::error::BenchError;
 
@@ -31,7 +31,7 @@ pub(super) fn run() -> Result<(), BenchError> {
         }
     }
     ready(&format!("address={}", servers[0].kafka_address()));
-    answer_lines(|_| String::new());
+    serve_commands(|_| String::new());
     Ok(())
 }
 

@@ -48,11 +48,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
         format!("n,a={USER},n={USER},r=client,tokenauth=true"),
         format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}"),
     ];
-    let with_answer = |(choice, message): (u8, String)| {
-        let answer = b"c=biws,r=clientnonce,p=AAAA";
-        [&[choice][..], message.as_bytes(), &[PART], answer].concat()
+    let with_final_message = |(choice, message): (u8, String)| {
+        let final_message = b"c=biws,r=clientnonce,p=AAAA";
+        [&[choice][..], message.as_bytes(), &[PART], final_message].concat()
     };
-    (0..).zip(messages).map(with_answer).collect()
+    (0..).zip(messages).map(with_final_message).collect()
 }
 
 /// One user, known by each mechanism.

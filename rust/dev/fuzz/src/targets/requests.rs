@@ -71,9 +71,9 @@ fn refusal(error: HeaderError) {
             assert!(!ApiKey::ApiVersions.layouts().contains(&version));
             let pieces =
                 unsupported_version_pieces(correlation_id, Vec::new()).expect("an empty table encodes");
-            let answer = decode_response::<ApiVersionsRequest>(Bytes::from(pieces.concat()), 0);
-            let (echoed, answer) = answer.expect("version 0 reads it");
-            assert_eq!((echoed, answer.error_code.0), (correlation_id, 35));
+            let response = decode_response::<ApiVersionsRequest>(Bytes::from(pieces.concat()), 0);
+            let (echoed, response) = response.expect("version 0 reads it");
+            assert_eq!((echoed, response.error_code.0), (correlation_id, 35));
         }
         HeaderError::UnsupportedVersion { api, version, .. } => {
             assert!(!api.layouts().contains(&version), "{api} version {version}");

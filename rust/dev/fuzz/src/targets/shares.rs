@@ -8,8 +8,8 @@ use chronik_coordinator::coordinator::{
     Coordinator, CoordinatorRecord, CoordinatorState, Inputs, Output, RequestId,
 };
 use chronik_coordinator::share::{
-    AcknowledgeType, Acknowledgement, AcquireMode, DeliveryRules, DeliveryState, ReadRange, ShareAnswer,
-    ShareCall, ShareConfig, ShareCoordinator, ShareKey, SharePartition, ShareReply, ShareRequest,
+    AcknowledgeType, Acknowledgement, AcquireMode, DeliveryRules, DeliveryState, ReadRange, ShareCall,
+    ShareConfig, ShareCoordinator, ShareKey, SharePartition, ShareReply, ShareRequest, ShareResponse,
     ShareStates, StateBatch, Wanted,
 };
 use chronik_metadata::MetaImage;
@@ -99,7 +99,7 @@ fn ask(state: ShareStates, data: &[u8]) {
         }
         assert_eq!(&log, machine.state());
         for (_, reply) in output.replies {
-            if let Ok(ShareAnswer::State(persisted)) = reply {
+            if let Ok(ShareResponse::State(persisted)) = reply {
                 go_on(SharePartition::load(persisted.start, &persisted.batches));
             }
         }

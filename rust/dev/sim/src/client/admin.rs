@@ -218,8 +218,9 @@ impl Admin {
             timeout_ms: TIMEOUT_MS,
             validate_only: false,
         };
-        let answer = self.client.ask(node, false, CREATE_VERSION, &request).await;
-        let Some(topic) = answer.ok().flatten().and_then(|answer| answer.topics.into_iter().next()) else {
+        let response = self.client.ask(node, false, CREATE_VERSION, &request).await;
+        let Some(topic) = response.ok().flatten().and_then(|response| response.topics.into_iter().next())
+        else {
             self.client.returned(&pending, 0, Status::Info, |_| ());
             return Err(ErrorCode::NETWORK_EXCEPTION);
         };
@@ -247,8 +248,8 @@ impl Admin {
             timeout_ms: TIMEOUT_MS,
             ..DeleteTopicsRequest::default()
         };
-        let answer = self.client.ask(node, false, DELETE_VERSION, &request).await;
-        let result = answer.ok().flatten().and_then(|answer| answer.responses.into_iter().next());
+        let response = self.client.ask(node, false, DELETE_VERSION, &request).await;
+        let result = response.ok().flatten().and_then(|response| response.responses.into_iter().next());
         let Some(result) = result else {
             self.client.returned(&pending, 0, Status::Info, |_| ());
             return false;
@@ -273,9 +274,9 @@ impl Admin {
         let partition = DeleteRecordsPartition { partition_index: place.partition, offset };
         let topic = DeleteRecordsTopic { name: place.topic.to_string(), partitions: vec![partition] };
         let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS };
-        let answer = self.client.ask(node, false, DELETE_RECORDS_VERSION, &request).await.ok().flatten();
+        let response = self.client.ask(node, false, DELETE_RECORDS_VERSION, &request).await.ok().flatten();
         let result =
-            answer.and_then(|answer| answer.topics.into_iter().next()?.partitions.into_iter().next());
+            response.and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
         let start = result.filter(|result| result.error_code.is_none()).map(|result| result.low_watermark);
         // Without an answer, or with a refusal, nobody knows where the log begins.
         let status = if start.is_some() { Status::Ok } else { Status::Info };
@@ -298,8 +299,8 @@ impl Admin {
             allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         };
-        let answer = self.client.ask(node, false, METADATA_VERSION, &request).await.ok().flatten()?;
-        let topic = answer.topics.into_iter().next()?;
+        let response = self.client.ask(node, false, METADATA_VERSION, &request).await.ok().flatten()?;
+        let topic = response.topics.into_iter().next()?;
         (topic.topic_id != TopicId::ZERO).then_some(topic.topic_id)
     }
 
@@ -318,8 +319,8 @@ impl Admin {
             allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         };
-        let answer = self.client.ask(node, false, METADATA_VERSION, &request).await.ok().flatten();
-        let Some(topic) = answer.and_then(|answer| answer.topics.into_iter().next()) else {
+        let response = self.client.ask(node, false, METADATA_VERSION, &request).await.ok().flatten();
+        let Some(topic) = response.and_then(|response| response.topics.into_iter().next()) else {
             self.client.returned(&pending, 0, Status::Info, |_| ());
             return;
         };

@@ -72,11 +72,11 @@ impl Batch {
         // Some give up before the broker does, and send the batch again while the first attempt is still under way.
         let patience_us =
             if client.random.chance(200) { 1_000 + client.random.below(200_000) } else { PATIENCE_US };
-        let answer = client.connection.ask(patience_us, node, pinned, version, &request).await;
+        let response = client.connection.ask(patience_us, node, pinned, version, &request).await;
         let bound_ms = client.crowd.seen.bound_ms(&pending, timeout_ms + 1_500);
-        let result = match answer {
-            Ok(answer) => answer.and_then(|answer| {
-                answer.responses.into_iter().next()?.partition_responses.into_iter().next()
+        let result = match response {
+            Ok(response) => response.and_then(|response| {
+                response.responses.into_iter().next()?.partition_responses.into_iter().next()
             }),
             Err(error) => {
                 let status = if error == CallError::Refused { Status::Fail } else { Status::Info };

@@ -44,8 +44,8 @@ impl Connection {
         let pieces =
             request_frame(version, 7, Some(&self.client_id), request).expect("a request of our own encodes");
         let frame = Bytes::from(pieces.concat()).slice(4..);
-        let answer = self.board.call(self.number.get(), node, pinned, frame, patience_us).await;
-        match answer {
+        let result = self.board.call(self.number.get(), node, pinned, frame, patience_us).await;
+        match result {
             Ok(None) => Ok(None),
             Ok(Some(frame)) => {
                 let (_, response) =

@@ -18,10 +18,10 @@ impl KnownLeader {
             return *leader;
         }
         let asked = client.some_node();
-        let answer = client.ask(asked, false, METADATA_VERSION, &metadata_of(place)).await;
-        let leader = answer.ok().flatten().and_then(|answer| {
-            client.crowd.meet(answer.brokers.iter().map(|broker| NodeId(broker.node_id)));
-            let partitions = answer.topics.into_iter().next()?.partitions;
+        let response = client.ask(asked, false, METADATA_VERSION, &metadata_of(place)).await;
+        let leader = response.ok().flatten().and_then(|response| {
+            client.crowd.meet(response.brokers.iter().map(|broker| NodeId(broker.node_id)));
+            let partitions = response.topics.into_iter().next()?.partitions;
             partitions.into_iter().find(|partition| partition.partition_index == place.partition)
         });
         match leader.map(|partition| NodeId(partition.leader_id)).filter(|leader| leader.0 > 0) {

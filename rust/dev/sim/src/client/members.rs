@@ -118,9 +118,9 @@ impl Member {
             ..FindCoordinatorRequest::default()
         };
         let asked = self.client.some_node();
-        let answer = self.client.ask(asked, false, FIND_VERSION, &request).await.ok().flatten();
-        let found = answer
-            .and_then(|answer| answer.coordinators.into_iter().next())
+        let response = self.client.ask(asked, false, FIND_VERSION, &request).await.ok().flatten();
+        let found = response
+            .and_then(|response| response.coordinators.into_iter().next())
             .filter(|found| found.error_code.is_none());
         self.coordinator = found.map(|found| NodeId(found.node_id));
         self.coordinator.unwrap_or(asked)
@@ -159,8 +159,8 @@ impl Member {
             ..HeartbeatRequest::default()
         };
         let node = self.coordinator().await;
-        let answer = self.client.ask(node, false, HEARTBEAT_VERSION, &request).await.ok().flatten();
-        let code = answer.map_or(ErrorCode::NETWORK_EXCEPTION, |answer| answer.error_code);
+        let response = self.client.ask(node, false, HEARTBEAT_VERSION, &request).await.ok().flatten();
+        let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.heed(code);
         // A member that has no answer reads on until its session is over.
         self.is_in && code != ErrorCode::REBALANCE_IN_PROGRESS
@@ -170,28 +170,28 @@ impl Member {
     async fn join(&mut self) -> bool {
         let node = self.coordinator().await;
         let request = join(&self.who, &self.places);
-        let answer = self.client.ask(node, false, JOIN_VERSION, &request).await.ok().flatten();
-        let Some(answer) = answer else {
+        let response = self.client.ask(node, false, JOIN_VERSION, &request).await.ok().flatten();
+        let Some(response) = response else {
             self.heed(ErrorCode::NETWORK_EXCEPTION);
             return false;
         };
-        if answer.error_code == ErrorCode::MEMBER_ID_REQUIRED {
-            self.who.member_id = answer.member_id;
+        if response.error_code == ErrorCode::MEMBER_ID_REQUIRED {
+            self.who.member_id = response.member_id;
             return false;
         }
-        if answer.error_code.is_error() {
-            self.heed(answer.error_code);
+        if response.error_code.is_error() {
+            self.heed(response.error_code);
             return false;
         }
-        self.who.member_id = answer.member_id;
-        self.who.generation = answer.generation_id;
-        let request = sync(&self.who, &answer.members, self.places.len());
-        let answer = self.client.ask(node, false, SYNC_VERSION, &request).await.ok().flatten();
-        let code = answer.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |answer| answer.error_code);
+        self.who.member_id = response.member_id;
+        self.who.generation = response.generation_id;
+        let request = sync(&self.who, &response.members, self.places.len());
+        let response = self.client.ask(node, false, SYNC_VERSION, &request).await.ok().flatten();
+        let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.heed(code);
-        let Some(answer) = answer.filter(|_| code.is_none()) else { return false };
+        let Some(response) = response.filter(|_| code.is_none()) else { return false };
         self.is_in = true;
-        self.owned = assigned(&answer.assignment, &self.places);
+        self.owned = assigned(&response.assignment, &self.places);
         self.note_owned(node);
         true
     }
@@ -200,16 +200,16 @@ impl Member {
     async fn heartbeat_newer(&mut self) -> Tended {
         let node = self.coordinator().await;
         let request = newer_heartbeat(&self.who, &self.places, &self.owned);
-        let answer = self.client.ask(node, false, NEWER_HEARTBEAT_VERSION, &request).await.ok().flatten();
-        let code = answer.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |answer| answer.error_code);
+        let response = self.client.ask(node, false, NEWER_HEARTBEAT_VERSION, &request).await.ok().flatten();
+        let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.heed(code);
-        let Some(answer) = answer.filter(|_| code.is_none()) else {
+        let Some(response) = response.filter(|_| code.is_none()) else {
             return if self.is_in { Tended::Stays } else { Tended::Lost };
         };
         self.is_in = true;
-        let moved = self.who.generation != answer.member_epoch;
-        self.who.generation = answer.member_epoch;
-        let Some(assignment) = answer.assignment else {
+        let moved = self.who.generation != response.member_epoch;
+        self.who.generation = response.member_epoch;
+        let Some(assignment) = response.assignment else {
             if moved {
                 self.note_owned(node);
             }
@@ -271,9 +271,9 @@ impl Member {
         let pending = self.client.invoked(node, &place.key, Operation::Commit(Call::new(args)));
         let request = commit(&self.who, place, offset);
         let version = *self.client.random.pick(COMMIT_VERSIONS).unwrap_or(&9);
-        let answer = self.client.ask(node, false, version, &request).await.ok().flatten();
-        let code = answer
-            .and_then(|answer| answer.topics.into_iter().next()?.partitions.into_iter().next())
+        let response = self.client.ask(node, false, version, &request).await.ok().flatten();
+        let code = response
+            .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next())
             .map_or(ErrorCode::NETWORK_EXCEPTION, |partition| partition.error_code);
         self.client.returned(&pending, recorded(code), fate(code), |_| ());
         if is_fenced(code) {
@@ -315,8 +315,8 @@ pub(super) async fn committed_offset(
     let pending = client.invoked(node, &place.key, Operation::OffsetFetch(Call::new(args)));
     let request = offset_fetch(group, place, require_stable);
     let version = *client.random.pick(FETCH_OFFSETS_VERSIONS).unwrap_or(&8);
-    let answer = client.ask(node, pinned, version, &request).await.ok().flatten();
-    let group = answer.and_then(|answer| answer.groups.into_iter().next());
+    let response = client.ask(node, pinned, version, &request).await.ok().flatten();
+    let group = response.and_then(|response| response.groups.into_iter().next());
     let (code, offset) = match group {
         None => (ErrorCode::NETWORK_EXCEPTION, -1),
         Some(group) if group.error_code.is_error() => (group.error_code, -1),

@@ -153,7 +153,7 @@ impl Observations {
         let mut kept = whole.events.get(..to.events).unwrap_or_default().to_vec();
         // An answer that came later has not been given: how these operations end is open.
         let is_open = |event: &&mut Event| event.returned_ns.is_none_or(|returned_ns| returned_ns > to.at_ns);
-        kept.iter_mut().filter(is_open).for_each(Event::forget_answer);
+        kept.iter_mut().filter(is_open).for_each(Event::discard_response);
         // Nobody promises to read what comes back of a topic that is recreated all the time.
         kept.retain(|event| !admin::is_about_churned(event));
         self.history.replace(History { events: kept });

@@ -58,8 +58,8 @@ pub(super) async fn scan(client: Client, places: Rc<[Place]>) {
         client.assign(place, position);
         while !client.is_closing() {
             match client.fetch(place, home, position, 0, "").await {
-                Ok(answer) if answer.records.is_empty() => break,
-                Ok(answer) => position = answer.next,
+                Ok(fetched) if fetched.records.is_empty() => break,
+                Ok(fetched) => position = fetched.next,
                 // Retention has deleted what was to be read next: the scan begins again.
                 Err(ErrorCode::OFFSET_OUT_OF_RANGE) => break,
                 Err(_) => client.back_off().await,

@@ -61,13 +61,13 @@ impl Client {
         let version = *self.random.pick(FETCH_VERSIONS).unwrap_or(&16);
         // This topic is recreated under its name, and only versions with ids say which of them is meant.
         let version = if &*place.topic == CHURNED { 16 } else { version };
-        let answer = self.ask(node, false, version, &request).await;
+        let response = self.ask(node, false, version, &request).await;
         let bound_ms = self.crowd.seen.bound_ms(&pending, wait_ms.max(GATED_MS) + 500);
-        let data = answer.ok().flatten().and_then(|answer| {
-            if answer.error_code.is_error() {
+        let data = response.ok().flatten().and_then(|response| {
+            if response.error_code.is_error() {
                 return None;
             }
-            answer.responses.into_iter().next()?.partitions.into_iter().next()
+            response.responses.into_iter().next()?.partitions.into_iter().next()
         });
         let Some(data) = data else {
             self.returned(&pending, 0, Status::Info, |_| ());
@@ -98,13 +98,13 @@ impl Client {
     pub(super) async fn list(&self, place: &Place, node: NodeId, timestamp: i64) -> Option<i64> {
         let args = ListArgs { timestamp, ..ListArgs::default() };
         let pending = self.invoked(node, &place.key, Operation::List(Call::new(args)));
-        let answer = self.ask(node, false, LIST_OFFSETS_VERSION, &list(place, timestamp)).await;
-        let partition = answer
+        let response = self.ask(node, false, LIST_OFFSETS_VERSION, &list(place, timestamp)).await;
+        let partition = response
             .ok()
             .flatten()
-            .and_then(|answer| answer.topics.into_iter().next()?.partitions.into_iter().next());
-        let answer = partition.map(|found| (found.error_code, ListResult { offset: found.offset }));
-        let result = self.gated(&pending, answer, |operation, bound_ms, result| {
+            .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
+        let response = partition.map(|found| (found.error_code, ListResult { offset: found.offset }));
+        let result = self.gated(&pending, response, |operation, bound_ms, result| {
             let Operation::List(call) = operation else { return };
             call.args.bound_ms = bound_ms;
             call.result = result;
@@ -119,16 +119,16 @@ impl Client {
     pub(super) async fn epoch_end(&self, place: &Place, node: NodeId, epoch: i32) -> bool {
         let args = EpochEndArgs { epoch, ..EpochEndArgs::default() };
         let pending = self.invoked(node, &place.key, Operation::EpochEnd(Call::new(args)));
-        let answer = self.ask(node, false, EPOCH_VERSION, &epoch_end(place, epoch)).await;
-        let partition = answer
+        let response = self.ask(node, false, EPOCH_VERSION, &epoch_end(place, epoch)).await;
+        let partition = response
             .ok()
             .flatten()
-            .and_then(|answer| answer.topics.into_iter().next()?.partitions.into_iter().next());
-        let answer = partition.map(|found| {
+            .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
+        let response = partition.map(|found| {
             let result = EpochEndResult { epoch: found.leader_epoch, offset: found.end_offset };
             (found.error_code, result)
         });
-        let result = self.gated(&pending, answer, |operation, bound_ms, result| {
+        let result = self.gated(&pending, response, |operation, bound_ms, result| {
             let Operation::EpochEnd(call) = operation else { return };
             call.args.bound_ms = bound_ms;
             call.result = result;
@@ -140,11 +140,11 @@ impl Client {
     fn gated<T: Clone>(
         &self,
         pending: &Pending,
-        answer: Option<(ErrorCode, T)>,
+        response: Option<(ErrorCode, T)>,
         write: impl FnOnce(&mut Operation, Option<u64>, Option<T>),
     ) -> Option<T> {
         let bound_ms = self.crowd.seen.bound_ms(pending, GATED_MS);
-        let Some((error, result)) = answer else {
+        let Some((error, result)) = response else {
             self.returned(pending, 0, Status::Info, |_| ());
             return None;
         };

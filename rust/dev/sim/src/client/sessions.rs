@@ -100,16 +100,16 @@ pub(super) async fn watch_all(client: Client, places: Rc<[Place]>) {
             ..FetchRequest::default()
         };
         let pending: Vec<Pending> = known.iter().map(|one| one.begin(&client, wait_ms)).collect();
-        let answer = client.ask(home, false, VERSION, &request).await.ok().flatten();
-        let Some(answer) = answer.filter(|answer| answer.error_code.is_none()) else {
+        let response = client.ask(home, false, VERSION, &request).await.ok().flatten();
+        let Some(response) = response.filter(|response| response.error_code.is_none()) else {
             pending.iter().for_each(|pending| client.returned(pending, 0, Status::Info, |_| ()));
             (session, epoch, known) = (0, 0, fresh(&places));
             client.back_off().await;
             continue;
         };
-        session = answer.session_id;
+        session = response.session_id;
         epoch = if session == 0 { 0 } else { epoch + 1 };
-        let mut answered: BTreeMap<(u128, i32), PartitionData> = answer
+        let mut returned: BTreeMap<(u128, i32), PartitionData> = response
             .responses
             .into_iter()
             .flat_map(|topic| {
@@ -119,7 +119,7 @@ pub(super) async fn watch_all(client: Client, places: Rc<[Place]>) {
             .collect();
         for (one, pending) in known.iter_mut().zip(&pending) {
             one.sent = Some(one.position);
-            match answered.remove(&(one.place.id.0, one.place.partition)) {
+            match returned.remove(&(one.place.id.0, one.place.partition)) {
                 Some(data) => one.take(&client, pending, &data),
                 None => one.take_unchanged(&client, pending),
             }

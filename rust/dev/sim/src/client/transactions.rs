@@ -98,9 +98,9 @@ impl Worker {
             ..FindCoordinatorRequest::default()
         };
         let asked = self.client.some_node();
-        let answer = self.client.ask(asked, false, FIND_VERSION, &request).await.ok().flatten();
-        let found = answer
-            .and_then(|answer| answer.coordinators.into_iter().next())
+        let response = self.client.ask(asked, false, FIND_VERSION, &request).await.ok().flatten();
+        let found = response
+            .and_then(|response| response.coordinators.into_iter().next())
             .filter(|found| found.error_code.is_none());
         self.coordinator = found.map(|found| NodeId(found.node_id));
         self.coordinator.unwrap_or(asked)
@@ -130,8 +130,8 @@ impl Worker {
         let args =
             InitArgs { transactional_id: Some(Text::from(&*self.transactional_id)), ..InitArgs::default() };
         let pending = self.client.invoked(node, &Text::default(), Operation::Init(Call::new(args)));
-        let answer = self.client.ask(node, false, INIT_VERSION, &request).await.ok().flatten();
-        let Some(InitProducerIdResponse { error_code, producer_id, producer_epoch, .. }) = answer else {
+        let response = self.client.ask(node, false, INIT_VERSION, &request).await.ok().flatten();
+        let Some(InitProducerIdResponse { error_code, producer_id, producer_epoch, .. }) = response else {
             self.client.returned(&pending, 0, Status::Info, |_| ());
             self.heed(ErrorCode::NETWORK_EXCEPTION);
             return None;
@@ -250,9 +250,9 @@ impl Worker {
         };
         for _ in 0..ATTEMPTS {
             let node = self.coordinator().await;
-            let answer = self.client.ask(node, false, ADD_VERSION, &request).await.ok().flatten();
-            let result = answer
-                .and_then(|answer| answer.results_by_topic_v3_and_below.into_iter().next())
+            let response = self.client.ask(node, false, ADD_VERSION, &request).await.ok().flatten();
+            let result = response
+                .and_then(|response| response.results_by_topic_v3_and_below.into_iter().next())
                 .and_then(|topic| topic.results_by_partition.into_iter().next());
             let code = result.map_or(ErrorCode::NETWORK_EXCEPTION, |result| result.partition_error_code);
             if code.is_none() {
@@ -281,8 +281,8 @@ impl Worker {
             let node = self.coordinator().await;
             let args = EndArgs { transaction: name.clone(), commit, bound_ms: None };
             let pending = self.client.invoked(node, &Text::default(), Operation::End(Call::new(args)));
-            let answer = self.client.ask(node, false, version, &request).await.ok().flatten();
-            let Some(EndTxnResponse { error_code, producer_id, producer_epoch, .. }) = answer else {
+            let response = self.client.ask(node, false, version, &request).await.ok().flatten();
+            let Some(EndTxnResponse { error_code, producer_id, producer_epoch, .. }) = response else {
                 self.client.returned(&pending, 0, Status::Info, |_| ());
                 self.heed(ErrorCode::NETWORK_EXCEPTION);
                 self.client.back_off().await;

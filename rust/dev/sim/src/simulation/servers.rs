@@ -169,7 +169,7 @@ impl Servers {
         self.board.hang_up(id, incarnation, closes);
         for event in backlog {
             if let Event::Request(number) = event {
-                self.board.answer(number, Err(CallError::Closed));
+                self.board.respond(number, Err(CallError::Closed));
             }
         }
         true

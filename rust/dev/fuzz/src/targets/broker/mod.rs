@@ -94,13 +94,13 @@ fn ask(node: &mut Node, frame: Bytes) -> bool {
     let header = RequestHeader::read(&mut Reader::new(frame.clone()));
     match node.ask(frame) {
         Ok(Some(pieces)) => {
-            let answer = Bytes::from(pieces.concat());
+            let response = Bytes::from(pieces.concat());
             match header {
-                Ok(header) => is_readable(&header, answer),
+                Ok(header) => is_readable(&header, response),
                 // ApiVersions of an unknown version.
                 Err(_) => {
-                    let answer = decode_response::<ApiVersionsRequest>(answer, 0);
-                    assert_eq!(answer.map(|(_, body)| body.error_code), Ok(ErrorCode::UNSUPPORTED_VERSION));
+                    let response = decode_response::<ApiVersionsRequest>(response, 0);
+                    assert_eq!(response.map(|(_, body)| body.error_code), Ok(ErrorCode::UNSUPPORTED_VERSION));
                 }
             }
             true
@@ -109,7 +109,7 @@ fn ask(node: &mut Node, frame: Bytes) -> bool {
             assert_eq!(header.map(|header| header.api), Ok(ApiKey::Produce), "only acks=0 has no answer");
             true
         }
-        Err(CloseReason::Unanswerable(reason)) => {
+        Err(CloseReason::CannotRespond(reason)) => {
             assert!(!reason.contains("encoded"), "an answer that cannot be encoded");
             false
         }
@@ -118,12 +118,12 @@ fn ask(node: &mut Node, frame: Bytes) -> bool {
 }
 
 /// The answer decodes as the client that asked decodes it.
-fn is_readable(header: &RequestHeader, answer: Bytes) {
+fn is_readable(header: &RequestHeader, response: Bytes) {
     macro_rules! of_api {
         ($request:ident, $response:ident) => {
             if header.api == $request::KEY {
-                let answer = decode_response::<$request>(answer, header.version);
-                let (correlation_id, _) = answer.unwrap_or_else(|error| panic!("{}: {error}", header.api));
+                let response = decode_response::<$request>(response, header.version);
+                let (correlation_id, _) = response.unwrap_or_else(|error| panic!("{}: {error}", header.api));
                 assert_eq!(correlation_id, header.correlation_id);
                 return;
             }

@@ -89,9 +89,9 @@ impl Node {
     /// Sends a request and reads the answer.
     pub(super) fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         let frame = request_frame(version, 7, None, request).expect("a small request encodes");
-        let answer = self.ask(Bytes::from(frame.concat()).slice(4..));
-        let answer = answer.expect("the connection stays open").expect("there is an answer");
-        decode_response::<R>(Bytes::from(answer.concat()), version).expect("the answer decodes").1
+        let response = self.ask(Bytes::from(frame.concat()).slice(4..));
+        let response = response.expect("the connection stays open").expect("there is an answer");
+        decode_response::<R>(Bytes::from(response.concat()), version).expect("the answer decodes").1
     }
 
     /// # Panics

@@ -49,12 +49,12 @@ pub fn run(data: &[u8]) -> Verdict {
     let allowed = CONNECTION_BYTES + BYTES_PER_BYTE * bytes.len();
     within("a connection", allowed, || {
         let served = Served::default();
-        let script = Script::new(&bytes, expected.answer_bytes(), reading, writing);
+        let script = Script::new(&bytes, expected.disconnect_after_bytes(), reading, writing);
         let written = script.written();
         let end = runtime.block_on(serve_client(script, class, |frame| served.execute(frame)));
         expected.check(&end, &served.started.borrow(), &written.borrow());
     });
-    Verdict::accepted(expected.refused.is_none() && !expected.answers.is_empty())
+    Verdict::accepted(expected.refused.is_none() && !expected.responses.is_empty())
 }
 
 /// The bytes of a client: small and large frames, raw bytes, and lengths that promise more than comes.
@@ -88,7 +88,7 @@ fn made_up(input: &mut Input<'_>) -> Vec<u8> {
 struct Expected {
     frames: Vec<Bytes>,
     /// The answers, framed, up to the first frame that closes.
-    answers: Vec<u8>,
+    responses: Vec<u8>,
     closes: bool,
     refused: Option<FrameError>,
     /// Half a frame is left at the end.
@@ -100,7 +100,7 @@ impl Expected {
         let mut rest = BytesMut::from(bytes);
         let mut expected = Expected {
             frames: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             closes: false,
             refused: None,
             partial: false,
@@ -122,27 +122,27 @@ impl Expected {
     fn take(&mut self, frame: Bytes) {
         self.closes |= frame.first() == Some(&CLOSES);
         if !self.closes && frame.first() != Some(&SILENT) {
-            self.answers.extend((frame.len() as u32).to_be_bytes());
-            self.answers.extend(&frame);
+            self.responses.extend((frame.len() as u32).to_be_bytes());
+            self.responses.extend(&frame);
         }
         self.frames.push(frame);
     }
 
     /// Bytes of answers after which the client hangs up; `None` if it waits for the other side to do so.
-    fn answer_bytes(&self) -> Option<usize> {
+    fn disconnect_after_bytes(&self) -> Option<usize> {
         let hangs_up = !self.closes && !self.partial && self.refused.is_none();
-        hangs_up.then_some(self.answers.len())
+        hangs_up.then_some(self.responses.len())
     }
 
     fn check(&self, end: &str, started: &[Bytes], written: &[u8]) {
         assert!(self.frames.starts_with(started), "requests started that nobody sent, or in another order");
-        assert!(self.answers.starts_with(written), "answers that nobody asked for, or in another order");
+        assert!(self.responses.starts_with(written), "answers that nobody asked for, or in another order");
         if let Some(error) = self.refused {
             // Whether a request that closes was answered before the bad length was seen depends on the pace.
             assert!(end == error.to_string() || self.closes, "{end}, not {error}");
             return;
         }
-        assert_eq!(written.len(), self.answers.len(), "answers are missing; ended: {end}");
+        assert_eq!(written.len(), self.responses.len(), "answers are missing; ended: {end}");
         let expected = if self.closes {
             "told to"
         } else if self.partial {
@@ -188,7 +188,7 @@ impl Served {
             let position = running.borrow().iter().position(|other| *other == class);
             running.borrow_mut().remove(position.expect("it runs"));
             match frame.first() {
-                Some(&CLOSES) => Err(CloseReason::Unanswerable("told to")),
+                Some(&CLOSES) => Err(CloseReason::CannotRespond("told to")),
                 Some(&SILENT) => Ok(None),
                 _ => Ok(Some(vec![frame])),
             }

@@ -168,12 +168,12 @@ impl Cluster {
     /// Sends a batch to a node; one that is down loses it.
     pub(super) fn produce(&mut self, node: usize, batch: Batch) {
         let deadline_ms = self.now_ms + TIMEOUT_MS;
-        let answer = match &mut self.nodes[node].host {
+        let receiver = match &mut self.nodes[node].host {
             Some(host) => host.append(KEY, bytes_of(batch), Acks::All, deadline_ms),
             // An answer that never comes.
             None => oneshot::channel().1,
         };
-        self.produces.push((batch.number, answer));
+        self.produces.push((batch.number, receiver));
     }
 
     /// Has a node write the end of a transaction; one that is down loses it.
@@ -187,12 +187,12 @@ impl Cluster {
             bumps_epoch: true,
             timestamp_ms: 1_000,
         };
-        let answer = match &mut self.nodes[node].host {
+        let receiver = match &mut self.nodes[node].host {
             Some(host) => host.append_marker(KEY, marker, deadline_ms),
             // An answer that never comes.
             None => oneshot::channel().1,
         };
-        self.ends.push((end, answer));
+        self.ends.push((end, receiver));
     }
 
     /// Enters the read gate of a node.
@@ -220,29 +220,29 @@ impl Cluster {
     }
 
     /// What clients were told since the last call.
-    pub(super) fn take_answers(&mut self) -> Vec<(u32, Outcome)> {
-        let mut answers = Vec::new();
-        self.produces.retain_mut(|(number, answer)| match answer.try_recv() {
+    pub(super) fn take_produce_outcomes(&mut self) -> Vec<(u32, Outcome)> {
+        let mut outcomes = Vec::new();
+        self.produces.retain_mut(|(number, receiver)| match receiver.try_recv() {
             Err(TryRecvError::Empty) => true,
-            answered => {
-                answers.push((*number, answered.map_or(Outcome::Unknown, outcome)));
+            result => {
+                outcomes.push((*number, result.map_or(Outcome::Unknown, outcome)));
                 false
             }
         });
-        answers
+        outcomes
     }
 
     /// What the coordinators were told since the last call.
     pub(super) fn take_ends(&mut self) -> Vec<(End, Outcome)> {
-        let mut answers = Vec::new();
-        self.ends.retain_mut(|(end, answer)| match answer.try_recv() {
+        let mut outcomes = Vec::new();
+        self.ends.retain_mut(|(end, receiver)| match receiver.try_recv() {
             Err(TryRecvError::Empty) => true,
-            answered => {
-                answers.push((*end, answered.map_or(Outcome::Unknown, outcome)));
+            result => {
+                outcomes.push((*end, result.map_or(Outcome::Unknown, outcome)));
                 false
             }
         });
-        answers
+        outcomes
     }
 
     /// The reads that ended since the last call.
@@ -322,12 +322,12 @@ impl Cluster {
         }
         let stopped = host.replica(KEY).and_then(|replica| replica.stop_reason());
         assert_eq!(stopped, None, "a replica stopped, and no disk failed");
-        self.answer_reads(node);
+        self.complete_reads(node);
         moved
     }
 
     /// Reads that the gate let through see everything at once.
-    fn answer_reads(&mut self, node: usize) {
+    fn complete_reads(&mut self, node: usize) {
         let mut passed = Vec::new();
         let here = |waiting: &mut Waiting| waiting.node == node;
         for mut waiting in self.reads.extract_if(.., here).collect::<Vec<_>>() {
@@ -447,8 +447,8 @@ fn id(node: usize) -> NodeId {
     NodeId(node as i32 + 1)
 }
 
-fn outcome(answer: Result<chronik_replica::Appended, AppendError>) -> Outcome {
-    match answer {
+fn outcome(result: Result<chronik_replica::Appended, AppendError>) -> Outcome {
+    match result {
         Ok(appended) => Outcome::At(appended.base_offset.0),
         Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => Outcome::Unknown,
         Err(AppendError::InvalidBatch) => panic!("a batch of ours was called invalid"),

@@ -117,7 +117,7 @@ fn operate_transaction(operation: u8, input: &mut Input<'_>, cluster: &mut Clust
 
 /// Hands the model what clients have been told.
 fn collect(cluster: &mut Cluster, model: &mut Model) {
-    for (number, outcome) in cluster.take_answers() {
+    for (number, outcome) in cluster.take_produce_outcomes() {
         model.learn(number, outcome);
     }
     for (end, outcome) in cluster.take_ends() {

@@ -79,8 +79,8 @@ pub(super) async fn watch_writes(client: Client, writes: Rc<Writes>) {
     while !client.is_closing() {
         client.rest().await;
         let request = requests::fetch(&writes.guarded, position, 0, "");
-        let answer = client.ask(client.some_node(), true, FETCH_VERSIONS[0], &request).await;
-        let topics = answer.into_iter().flatten().flat_map(|answer| answer.responses);
+        let response = client.ask(client.some_node(), true, FETCH_VERSIONS[0], &request).await;
+        let topics = response.into_iter().flatten().flat_map(|response| response.responses);
         for data in topics.flat_map(|topic| topic.partitions) {
             let (records, next) = requests::records_of(&data, position);
             position = next.unwrap_or(position);

@@ -76,8 +76,8 @@ pub(super) fn right_of(user: User) -> CreateAclsRequest {
 }
 
 async fn grant(client: &Client, user: User) -> bool {
-    let answer = client.ask(client.some_node(), false, ACLS_VERSION, &right_of(user)).await;
-    matches!(answer, Ok(Some(answer)) if answer.results[0].error_code.is_none())
+    let response = client.ask(client.some_node(), false, ACLS_VERSION, &right_of(user)).await;
+    matches!(response, Ok(Some(response)) if response.results[0].error_code.is_none())
 }
 
 async fn withdraw(client: &Client, user: User) -> bool {
@@ -89,8 +89,8 @@ async fn withdraw(client: &Client, user: User) -> bool {
         permission_type: ANY,
         ..Default::default()
     }];
-    let answer = client.ask(client.some_node(), false, ACLS_VERSION, &DeleteAclsRequest { filters }).await;
-    matches!(answer, Ok(Some(answer)) if answer.filter_results[0].error_code.is_none())
+    let response = client.ask(client.some_node(), false, ACLS_VERSION, &DeleteAclsRequest { filters }).await;
+    matches!(response, Ok(Some(response)) if response.filter_results[0].error_code.is_none())
 }
 
 async fn set_password(client: &Client, user: User, password: Option<&str>) -> bool {
@@ -106,11 +106,11 @@ async fn set_password(client: &Client, user: User, password: Option<&str>) -> bo
             salted_password: salted_password(Mechanism::ScramSha256, password, SALT, iterations).into(),
         }),
     }
-    let answer = client.ask(client.some_node(), false, 0, &request).await;
-    matches!(answer, Ok(Some(answer)) if answer.results[0].error_code.is_none())
+    let response = client.ask(client.some_node(), false, 0, &request).await;
+    matches!(response, Ok(Some(response)) if response.results[0].error_code.is_none())
 }
 
 async fn knows_users(client: &Client, node: NodeId) -> bool {
-    let answer = client.ask(node, false, 0, &DescribeUserScramCredentialsRequest::default()).await;
-    matches!(answer, Ok(Some(answer)) if answer.results.len() == User::ALL.len())
+    let response = client.ask(node, false, 0, &DescribeUserScramCredentialsRequest::default()).await;
+    matches!(response, Ok(Some(response)) if response.results.len() == User::ALL.len())
 }

@@ -67,7 +67,7 @@ impl Appends {
         let mut short = SmallVec::new();
         for waiter in proposal.waiters.drain(..) {
             if waiter.acks != Acks::All || holders >= required {
-                waiter.answer(Ok(appended));
+                waiter.complete(Ok(appended));
             } else if led {
                 short.push(waiter);
             } else {
@@ -95,13 +95,13 @@ impl Appends {
                         .into_iter()
                         .partition::<SmallVec<[AppendWaiter; 1]>, _>(is_due);
                 proposal.waiters = open;
-                done.into_iter().for_each(|waiter| waiter.answer(Ok(appended)));
+                done.into_iter().for_each(|waiter| waiter.complete(Ok(appended)));
             }
         }
         while self.short.front().is_some_and(|first| member.holders(first.index) >= required) {
             let Some(proposal) = self.short.pop_front() else { return };
             let appended = Appended::at(proposal.base_offset, member);
-            proposal.waiters.into_iter().for_each(|waiter| waiter.answer(Ok(appended)));
+            proposal.waiters.into_iter().for_each(|waiter| waiter.complete(Ok(appended)));
         }
     }
 
@@ -124,7 +124,7 @@ impl Appends {
                 self.short.insert(at, proposal);
             }
             // Records below the log start were held by enough members when there was a log to hold them.
-            None => waiting.answer(Ok(Appended::at(base_offset, member))),
+            None => waiting.complete(Ok(Appended::at(base_offset, member))),
         }
     }
 
@@ -239,7 +239,7 @@ impl Proposal {
 
 impl AppendWaiter {
     /// Answers one append; a client that went away does not want it.
-    pub(super) fn answer(self, outcome: Result<Appended, AppendError>) {
+    pub(super) fn complete(self, outcome: Result<Appended, AppendError>) {
         let outcome = outcome.map(|appended| Appended { duplicate: self.duplicate, ..appended });
         let _ = self.sender.send(outcome);
     }
@@ -247,7 +247,7 @@ impl AppendWaiter {
     /// Answers a batch that was not appended when it came.
     pub(super) fn refuse(self, error: AppendError, env: &Environment) {
         env.counters.appends_failed.increment();
-        self.answer(Err(error));
+        self.complete(Err(error));
     }
 
     /// Answers one that was taken and got no offset.

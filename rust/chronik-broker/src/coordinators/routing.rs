@@ -19,9 +19,9 @@ use crate::internal_rpc::message::ForwardedClient;
 use crate::internal_rpc::peer_requests::Origin;
 use crate::limits;
 use crate::metadata::lookup::Absent;
-use crate::request::{Answer, Context};
+use crate::request::{Context, HandlerResult};
 
-const WRONG_REPLY: CloseReason = CloseReason::Unanswerable("unexpected response type from coordinator");
+const WRONG_REPLY: CloseReason = CloseReason::CannotRespond("unexpected response type from coordinator");
 
 impl Context {
     /// Who asks, as the machine of groups wants to know it.
@@ -140,7 +140,7 @@ impl Context {
     /// Refuses a request that names more groups than anybody has.
     pub(crate) fn check_group_count(&self, count: usize) -> Result<(), CloseReason> {
         if count > limits::REQUEST_GROUPS_MAX {
-            return Err(CloseReason::Unanswerable("too many groups in one request"));
+            return Err(CloseReason::CannotRespond("too many groups in one request"));
         }
         Ok(())
     }
@@ -192,21 +192,21 @@ impl Context {
                 others.entry(node).or_insert(key);
             }
         }
-        let mut answers = Vec::with_capacity(others.len());
+        let mut responses = Vec::with_capacity(others.len());
         for other in others {
-            answers.push(self.broker.coordinators.carry(other, self.version, self.origin(), request).await);
+            responses.push(self.broker.coordinators.carry(other, self.version, self.origin(), request).await);
         }
-        answers
+        responses
     }
 
     /// Answers a request about one group: at its coordinator, or, on the pinned address, wherever that is.
-    pub(crate) async fn answer_for_group<Q: Request>(
+    pub(crate) async fn handle_group_request<Q: Request>(
         self,
         group: String,
         request: Q,
         call: impl FnOnce(Q) -> GroupCall,
         pick: impl FnOnce(GroupReply) -> Option<Q::Response>,
-    ) -> Answer<Q::Response> {
+    ) -> HandlerResult<Q::Response> {
         if let Some(response) = self.carry::<Groups, Q>(&group, &request).await {
             return Ok(Some(response));
         }

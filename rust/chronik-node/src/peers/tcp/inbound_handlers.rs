@@ -12,7 +12,7 @@ use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::addresses::Source;
-use super::questions::{Answer, Question};
+use super::questions::{AdminResponse, Question};
 use super::stream::PeerStream;
 use super::{ANYBODY, Hello, HelloError, Peers};
 use crate::limits;
@@ -69,7 +69,7 @@ impl Peers {
     }
 
     /// Hears a question and answers it.
-    pub(super) async fn answer(
+    pub(super) async fn handle_admin_request(
         &self,
         stream: &mut PeerStream,
         asker: &Hello,
@@ -84,49 +84,51 @@ impl Peers {
                 _ => error.to_string(),
             };
             tracing::warn!(error = reason, "peer connection rejected");
-            return Ok(Answer::No(reason).send(stream).await?);
+            return Ok(AdminResponse::No(reason).send(stream).await?);
         }
-        let answer = match question {
+        let response = match question {
             Question::RaiseLevel(level) => self.raise_level(level, shard).await,
             Question::Join => match self.check_id(asker, shard) {
                 Ok(()) => self.accept_join(),
-                Err(error) => Answer::No(error.to_string()),
+                Err(error) => AdminResponse::No(error.to_string()),
             },
             question => self
                 .handle_removal(question, shard)
                 .await
-                .unwrap_or_else(|| Answer::No("this node is stopping".to_owned())),
+                .unwrap_or_else(|| AdminResponse::No("this node is stopping".to_owned())),
         };
-        Ok(answer.send(stream).await?)
+        Ok(response.send(stream).await?)
     }
 
-    async fn raise_level(&self, level: Level, shard: &Weak<Shard>) -> Answer {
+    async fn raise_level(&self, level: Level, shard: &Weak<Shard>) -> AdminResponse {
         let running = shard.upgrade().and_then(|shard| {
             Some((Rc::clone(&shard.hosted(self.plan.node)?.broker), shard.clock().now_ms()))
         });
-        let Some((broker, now_ms)) = running else { return Answer::No("this node is stopping".to_owned()) };
+        let Some((broker, now_ms)) = running else {
+            return AdminResponse::No("this node is stopping".to_owned());
+        };
         match broker.raise_level(level, false, now_ms + limits::RAISE_LEVEL_TIMEOUT.as_millis() as u64).await
         {
-            Ok(()) => Answer::LevelRaised,
-            Err(error) => Answer::No(error.to_string()),
+            Ok(()) => AdminResponse::LevelRaised,
+            Err(error) => AdminResponse::No(error.to_string()),
         }
     }
 
-    fn accept_join(&self) -> Answer {
+    fn accept_join(&self) -> AdminResponse {
         let initial_members = self.initial_members.borrow().clone();
         if initial_members.is_empty() {
-            return Answer::No(format!("node {} has not joined a cluster yet", self.plan.node));
+            return AdminResponse::No(format!("node {} has not joined a cluster yet", self.plan.node));
         }
         let known = self.known.borrow();
         let newcomers = self.newcomers.borrow();
         let settled = known.iter().filter(|(node, _)| !newcomers.contains(node));
         let nodes: BTreeMap<NodeId, String> =
             settled.map(|(node, known)| (*node, known.outbound.address())).collect();
-        Answer::Members { initial_members, nodes }
+        AdminResponse::Members { initial_members, nodes }
     }
 
     /// Handles a request about a removal. `None` if this node is stopping.
-    async fn handle_removal(&self, question: Question, shard: &Weak<Shard>) -> Option<Answer> {
+    async fn handle_removal(&self, question: Question, shard: &Weak<Shard>) -> Option<AdminResponse> {
         let (broker, now_ms) = {
             let shard = shard.upgrade()?;
             (Rc::clone(&shard.hosted(self.plan.node)?.broker), shard.clock().now_ms())
@@ -135,29 +137,34 @@ impl Peers {
         let outcome = match question {
             Question::Join | Question::RaiseLevel(_) => return None,
             Question::Remove(node) => match broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await {
-                Ok(_) => {
-                    broker.finish_removal(node, after(limits::DRAIN_TIMEOUT)).await.map(|()| Answer::Removed)
-                }
+                Ok(_) => broker
+                    .finish_removal(node, after(limits::DRAIN_TIMEOUT))
+                    .await
+                    .map(|()| AdminResponse::Removed),
                 Err(error) => Err(error),
             },
             Question::StartRemoval(node) => {
-                broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await.map(Answer::Accepted)
+                broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await.map(AdminResponse::Accepted)
             }
             Question::FinishRemoval(node) => {
                 match broker.finish_removal(node, after(limits::REMOVAL_PROGRESS_INTERVAL)).await {
-                    Ok(()) => Ok(Answer::Removed),
-                    Err(RemovalError::Unfinished(progress)) => Ok(Answer::Pending(progress.to_string())),
-                    Err(RemovalError::Controller(ControllerError::TimedOut { .. })) => Ok(Answer::Pending(
-                        "waiting for the controller; a majority of the nodes may be down".to_owned(),
-                    )),
+                    Ok(()) => Ok(AdminResponse::Removed),
+                    Err(RemovalError::Unfinished(progress)) => {
+                        Ok(AdminResponse::Pending(progress.to_string()))
+                    }
+                    Err(RemovalError::Controller(ControllerError::TimedOut { .. })) => {
+                        Ok(AdminResponse::Pending(
+                            "waiting for the controller; a majority of the nodes may be down".to_owned(),
+                        ))
+                    }
                     Err(error) => Err(error),
                 }
             }
             Question::CancelRemoval(node) => broker
                 .cancel_removal(node, after(limits::ADMIN_TIMEOUT))
                 .await
-                .map(|()| Answer::Accepted(Vec::new())),
+                .map(|()| AdminResponse::Accepted(Vec::new())),
         };
-        Some(outcome.unwrap_or_else(|error| Answer::No(error.to_string())))
+        Some(outcome.unwrap_or_else(|error| AdminResponse::No(error.to_string())))
     }
 }
