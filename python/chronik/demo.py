@@ -119,9 +119,9 @@ def _read_own_writes(cluster: Cluster, leader: Node) -> bool:
         for number in range(LOOPS):
             written = writer.produce(TOPIC, [b"loop-%d" % number])
             for reader in readers:
-                asked = time.perf_counter()
+                requested_at = time.perf_counter()
                 read = reader.fetch(TOPIC, written.base_offset)
-                waits.append(time.perf_counter() - asked)
+                waits.append(time.perf_counter() - requested_at)
                 is_fresh = read.error_code == 0 and read.values == [b"loop-%d" % number]
                 stale += 0 if is_fresh and read.high_watermark > written.base_offset else 1
         took = time.perf_counter() - begun

@@ -52,7 +52,7 @@ def test_they_have_no_quota(chronik_cluster):
     brokers = runtime_of(chronik_cluster).connect(30)
     leader = brokers.partitions("orders")[0]["leader_id"]
     topics = [{"topic": "orders", "partitions": [{"partition_max_bytes": 1 << 20}]}]
-    assert brokers.ask(leader, "Fetch", topics=topics)["throttle_time_ms"] == 0
+    assert brokers.request(leader, "Fetch", topics=topics)["throttle_time_ms"] == 0
 
 
 def test_only_their_successful_writes_are_on_the_timeline(chronik_cluster):

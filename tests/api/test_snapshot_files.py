@@ -121,7 +121,7 @@ def age(path, seconds):
 
 
 def test_nothing_ages_in_the_file_and_everything_ages_from_its_opening(tmp_path):
-    def ask(cluster, api, version, **fields):
+    def request(cluster, api, version, **fields):
         with Connection(cluster.bootstrap_servers) as connection:
             return connection.ask(api, version, **fields)
 
@@ -129,8 +129,8 @@ def test_nothing_ages_in_the_file_and_everything_ages_from_its_opening(tmp_path)
         epochs = []
 
         def attempt():
-            ask(cluster, "FindCoordinator", 2, key="pay", key_type=1)
-            response = ask(cluster, "InitProducerId", 1, transactional_id="pay", transaction_timeout_ms=1000)
+            request(cluster, "FindCoordinator", 2, key="pay", key_type=1)
+            response = request(cluster, "InitProducerId", 1, transactional_id="pay", transaction_timeout_ms=1000)
             epochs.append(response["producer_epoch"])
             return response["error_code"] == 0
 
@@ -138,13 +138,13 @@ def test_nothing_ages_in_the_file_and_everything_ages_from_its_opening(tmp_path)
         return epochs[-1]
 
     def commit(cluster):
-        ask(cluster, "FindCoordinator", 2, key="readers")
+        request(cluster, "FindCoordinator", 2, key="readers")
         topics = [{"name": "events", "partitions": [{"partition_index": 0, "committed_offset": 1}]}]
-        response = ask(cluster, "OffsetCommit", 7, group_id="readers", topics=topics)
+        response = request(cluster, "OffsetCommit", 7, group_id="readers", topics=topics)
         return response["topics"][0]["partitions"][0]["error_code"] == 0
 
     def producers(cluster):
-        response = ask(cluster, "DescribeProducers", 0, topics=[{"name": "events", "partition_indexes": [0]}])
+        response = request(cluster, "DescribeProducers", 0, topics=[{"name": "events", "partition_indexes": [0]}])
         return len(response["topics"][0]["partitions"][0]["active_producers"])
 
     config = {"offsets.retention.minutes": 1440, "offsets.topic.num.partitions": 1}

@@ -9,16 +9,16 @@ import pytest
 from tests.support.paths import ROOT
 from tests.tools.parity import identities, recording
 from tests.tools.parity.compare import Known, differences, table
-from tests.tools.parity.questions import AREAS, ask, questions, settings
+from tests.tools.parity.scenarios import AREAS, run_area, scenarios, settings
 from tests.tools.parity.subject import chronik_broker
 
 
 @pytest.mark.parametrize("area", AREAS)
 def test_answers_are_those_of_kafka(area):
     kafka = recording.read(area)
-    assert list(kafka) == list(questions(area)), "the recording is of other questions; make parity PARITY_ARGS=--record"
+    assert list(kafka) == list(scenarios(area)), "the recording is of other questions; make parity PARITY_ARGS=--record"
     with chronik_broker(settings(area)) as address:
-        responses = recording.as_json(ask(area, address))
+        responses = recording.as_json(run_area(area, address))
     problems = Known.read().problems(area, differences(area, kafka, responses))
     assert not problems, "\n".join(problems)
 

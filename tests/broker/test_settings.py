@@ -18,7 +18,7 @@ from chronik.testing import Connection, fetch_at, wait_for
 from tests.support.ports import free_ports
 
 # A request for ApiVersions, version 0.
-QUESTION = b"\0\0\0\x0a" + b"\0\x12" + b"\0\0" + b"\0\0\0\x07" + b"\xff\xff"
+API_VERSIONS_REQUEST = b"\0\0\0\x0a" + b"\0\x12" + b"\0\0" + b"\0\0\0\x07" + b"\xff\xff"
 
 
 def connect(cluster: chronik.Cluster) -> socket.socket:
@@ -29,7 +29,7 @@ def connect(cluster: chronik.Cluster) -> socket.socket:
 def is_served(client: socket.socket) -> bool:
     """Whether a client is answered, and not sent away."""
     try:
-        client.sendall(QUESTION)
+        client.sendall(API_VERSIONS_REQUEST)
         return client.recv(8) != b""
     except ConnectionError:
         return False

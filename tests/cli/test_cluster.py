@@ -51,7 +51,7 @@ def test_a_replica_on_the_move_shows_how_far_it_is(chronik_cluster, monkeypatch)
     wait_for(lambda: work() == [(target.id, "moving", "orders", "entries")], 30)
     assert any(line.startswith(f"{target.id} moving orders/0 [") for line in run(controller, "cluster").lines)
     # As at a broker that knows only Kafka's fields.
-    monkeypatch.setattr(command, "read_storage", lambda *asked: read_storage(*asked)._replace(work=[]))
+    monkeypatch.setattr(command, "read_storage", lambda *arguments: read_storage(*arguments)._replace(work=[]))
     wait_for(lambda: work() == [(target.id, "moving", "orders", "bytes")], 30)
 
 

@@ -54,10 +54,10 @@ def test_keys_go_where_javas_partitioner_puts_them(chronik_cluster):
 
 
 def test_a_batch_whose_answer_was_lost_with_its_leader_is_written_once(chronik_cluster, topic, monkeypatch):
-    ask, leaders = Brokers.ask_while, []
+    original_request, leaders = Brokers.request_while, []
 
     def losing(self, work, node, api, **fields):
-        response = ask(self, work, node, api, **fields)
+        response = original_request(self, work, node, api, **fields)
         if api == "Produce":
             leaders.append(node)
             if len(leaders) == 2:

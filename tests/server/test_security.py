@@ -194,7 +194,7 @@ def test_each_mistake_is_one_line(authority, tmp_path):
 class Provider(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         key_set = self.server.key_set
-        self.server.asked += 1
+        self.server.request_count += 1
         self.send_response(200 if key_set else 503)
         self.send_header("Content-Length", str(len(key_set)))
         self.end_headers()
@@ -205,7 +205,7 @@ class Provider(http.server.BaseHTTPRequestHandler):
 @contextlib.contextmanager
 def identity_provider(key_set, store=None):
     with http.server.HTTPServer(("127.0.0.1", 0), Provider) as server:
-        server.key_set, server.asked = key_set, 0
+        server.key_set, server.request_count = key_set, 0
         server.url = f"{'https' if store else 'http'}://127.0.0.1:{server.server_port}/keys"
         if store:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -238,10 +238,10 @@ def test_keys_follow_their_issuer_and_outlast_its_failure(tmp_path, monkeypatch)
             address = f"localhost:{cluster.nodes[0].port}"
             with Connection(address) as lasting:
                 assert logs_in(lasting, old)
-                assert provider.asked == 1
+                assert provider.request_count == 1
                 provider.key_set = ""
                 assert not counts(new)
-                wait_for(lambda: provider.asked > 2, TIMEOUT)
+                wait_for(lambda: provider.request_count > 2, TIMEOUT)
                 assert counts(old)
                 provider.key_set = new.key_set
                 wait_for(lambda: counts(new), TIMEOUT)

@@ -21,7 +21,7 @@ class Web:
     def of_user(self, user, password):
         return Web(self.url, self.context, f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}")
 
-    def ask(self, path, method="GET", headers=None, body=None):
+    def request(self, path, method="GET", headers=None, body=None):
         """Status, headers and text of the answer."""
         address = urlsplit(self.url).netloc
         if self.context is None:
@@ -37,15 +37,15 @@ class Web:
             connection.close()
 
     def status(self, path, **headers):
-        return self.ask(path, headers={name.replace("_", "-"): value for name, value in headers.items()})[0]
+        return self.request(path, headers={name.replace("_", "-"): value for name, value in headers.items()})[0]
 
     def api(self, what, /, **query):
-        status, _, text = self.ask(f"/api/{what}?{urlencode(query)}")
+        status, _, text = self.request(f"/api/{what}?{urlencode(query)}")
         assert status == 200, text
         return json.loads(text)
 
     def scrape(self):
-        status, _, text = self.ask("/metrics")
+        status, _, text = self.request("/metrics")
         assert status == 200, text
         return Scrape(list(text_string_to_metric_families(text)))
 

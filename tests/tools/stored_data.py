@@ -219,12 +219,12 @@ def _consumer(address: str, settings: dict[str, Any] | None = None) -> Consumer:
     return Consumer({"bootstrap.servers": address, "group.id": GROUP, "enable.auto.commit": False} | (settings or {}))
 
 
-def retry_until_ok(ask: Callable[[], ResponseT]) -> ResponseT:
+def retry_until_ok(send: Callable[[], ResponseT]) -> ResponseT:
     """The first answer without an error: soon after a start a leader may just be elected."""
     responses: list[ResponseT] = []
 
     def has_succeeded() -> bool:
-        responses.append(ask())
+        responses.append(send())
         return responses[-1].error_code == 0
 
     wait_for(has_succeeded, SECONDS, "an answer without an error")

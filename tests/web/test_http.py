@@ -36,7 +36,7 @@ def write(cluster, values, topic="orders"):
 
 def test_every_file_of_the_page_is_served(web):
     for file in (ROOT / "rust" / "chronik-http" / "page").iterdir():
-        assert web.ask(f"/{file.name}")[::2] == (200, file.read_text())
+        assert web.request(f"/{file.name}")[::2] == (200, file.read_text())
 
 
 def test_a_replica_that_is_down_shows_and_the_page_outlives_the_quorum(cluster, web):
@@ -49,7 +49,7 @@ def test_a_replica_that_is_down_shows_and_the_page_outlives_the_quorum(cluster, 
     assert {replica["node"] for replica in partition["replicas"] if replica["lag"] is None} == {first.id}
     second.kill()
     wait_for(lambda: web.api("cluster")["offline_partitions"] == 1 and web.status("/readyz") == 503, 30)
-    assert "majority" in web.ask("/readyz")[2]
+    assert "majority" in web.request("/readyz")[2]
     assert (web.status("/healthz"), web.status("/metrics"), web.status("/api/records?topic=orders")) == (200, 200, 503)
 
 
@@ -153,7 +153,7 @@ def test_other_sites_get_nothing_and_nothing_can_be_changed(web):
         assert web.status(path, Sec_Fetch_Site="cross-site") == web.status(path, Sec_Fetch_Site="same-site") == 403
         assert web.status(path, Origin="http://other.test") == web.status(path, Host="rebound.test:80") == 403
     assert web.status("/", Sec_Fetch_Site="cross-site") == 200
-    assert web.ask("/api/topic?name=orders", "DELETE", body=bytes(100_000))[0] == 405
+    assert web.request("/api/topic?name=orders", "DELETE", body=bytes(100_000))[0] == 405
     assert web.status("/api/records?topic=new") == web.status("/api/configs?kind=topic&name=new") == 404
     assert [topic["name"] for topic in web.api("topics", internal="true")["topics"]] == ["orders"]
 
@@ -222,7 +222,7 @@ def test_users_and_rights_are_those_of_the_kafka_listener():
         ]
         assert {alice.status(f"/api/{path}") for path in refused} == {alice.status("/metrics")} == {403}
         assert watcher.scrape().sum("chronik_ready") == 3
-        assert "plans" not in watcher.ask("/metrics")[2]
+        assert "plans" not in watcher.request("/metrics")[2]
 
         cluster.remove_acls([reads])
         assert alice.status("/api/records?topic=orders") == alice.status("/api/scan?topic=orders") == 403

@@ -147,7 +147,7 @@ def test_invalid_parameters_are_named(cluster, web):
         ("topic=ordrs", 404, "topic ordrs not found"),
         ("search=x", 400, "missing query parameter topic"),
     ]:
-        code, _, body = web.ask(f"/api/scan?{query}")
+        code, _, body = web.request(f"/api/scan?{query}")
         assert code == status
         assert text in json.loads(body)["error"]
     assert values(scan(web, cursor=f"0.{2**63 - 1}_1.-5_9.1")) == ["v"]

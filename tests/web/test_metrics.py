@@ -174,7 +174,7 @@ def test_groups_are_not_listed_before_all_their_logs_are_open(tmp_path):
     with server(tmp_path, *arguments) as log:
         wait_for(lambda: "is ready" in log() and listed() == 0 and any(tmp_path.glob("data/*-1/state")), 30)
     with held_up(tmp_path, partition=1) as held, server(tmp_path, *arguments):
-        wait_for(lambda: listens(http) and "1 of 2 replicas are open" in web.ask("/readyz")[2], 30)
+        wait_for(lambda: listens(http) and "1 of 2 replicas are open" in web.request("/readyz")[2], 30)
         assert listed() == COORDINATOR_LOAD_IN_PROGRESS
         held.close()
         wait_for(lambda: listed() == 0, 30)
@@ -197,7 +197,7 @@ def test_a_server_serves_the_logs_that_are_open_and_tells_how_many_they_are(tmp_
             connection.create_topic("later", 1, 1)
             assert connection.produce("later", [b"x"]).error_code == 0
         assert "is ready" not in log()
-        assert web.ask("/readyz")[::2] == (503, "node 1 is starting: 4 of 5 replicas are open\n")
+        assert web.request("/readyz")[::2] == (503, "node 1 is starting: 4 of 5 replicas are open\n")
         assert web.status("/healthz") == 200
         assert [(one["done"], one["total"]) for one in web.api("progress")["work"]] == [(4, 5)]
         assert web.scrape().values("chronik_work_done_ratio", kind="opening") == [0.8]

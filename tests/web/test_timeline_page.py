@@ -237,7 +237,7 @@ def test_dark_light_and_a_phone(show):
 def test_names_stay_text_and_nothing_is_loaded(show, page):
     name = "</script><!--<em>x</em>"
     loaded = []
-    page.on("request", lambda asked: loaded.append(asked.url))
+    page.on("request", lambda page_request: loaded.append(page_request.url))
     show([request(1, name, "Produce", name, group=name, error=name), event("failure", 2, text=name)], title=name)
     page.locator("#list button").first.click()
     for selector in ("#title", "#findings", "#lanes", "#story", "#list", "#topic", "#group", "#client"):

@@ -108,8 +108,8 @@ def _state(brokers: Brokers) -> FieldDict:
 def _quorum(brokers: Brokers) -> tuple[int, list[int]]:
     """Returns the controller and the voters. Kafka's Metadata reports an arbitrary broker as the controller."""
     with contextlib.suppress(ChronikError):
-        asked = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
-        for topic in brokers.ask(brokers.controller, "DescribeQuorum", topics=asked)["topics"]:
+        topics = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
+        for topic in brokers.request(brokers.controller, "DescribeQuorum", topics=topics)["topics"]:
             for quorum in topic["partitions"]:
                 if quorum["error_code"] == 0:
                     return quorum["leader_id"], sorted(voter["replica_id"] for voter in quorum["current_voters"])

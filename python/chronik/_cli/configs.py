@@ -49,13 +49,13 @@ class _Resource:
         if kind == "topic":
             brokers.partitions(name)
 
-    def ask(self, doing: str, api: str, results: str, **fields: object) -> FieldDict:
+    def request(self, doing: str, api: str, results: str, **fields: object) -> FieldDict:
         def attempt() -> FieldDict:
             resources = [self._fields | fields]
             if self._node is None:
-                response = self._brokers.ask_any(api, resources=resources)
+                response = self._brokers.request_any(api, resources=resources)
             else:
-                response = self._brokers.ask(self._node, api, resources=resources)
+                response = self._brokers.request(self._node, api, resources=resources)
             result: FieldDict = response[results][0]
             check(result["error_code"], f"{doing} the settings of {self.title}", result["error_message"])
             return result
@@ -66,7 +66,7 @@ class _Resource:
 def list_all(brokers: Brokers, options: Namespace) -> None:
     """Lists the settings that are not at their defaults, or all of them with ``--all`` or a search text."""
     resource = _Resource(brokers, options, is_required=False)
-    configs = resource.ask("reading", "DescribeConfigs", "results")["configs"]
+    configs = resource.request("reading", "DescribeConfigs", "results")["configs"]
     rows = [
         {
             "name": config["name"],
@@ -102,7 +102,7 @@ def unset(brokers: Brokers, options: Namespace) -> None:
 
 def _alter(brokers: Brokers, options: Namespace, done: str, changes: list[FieldDict]) -> None:
     resource = _Resource(brokers, options, is_required=True)
-    resource.ask("changing", "IncrementalAlterConfigs", "responses", configs=changes)
+    resource.request("changing", "IncrementalAlterConfigs", "responses", configs=changes)
     # A value may be a password.
     names = [change["name"] for change in changes]
     report(options.json, {done: names}, [f"{done} {', '.join(names)} for {resource.title}"])

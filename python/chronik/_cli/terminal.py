@@ -52,11 +52,11 @@ def report(as_json: bool, value: object, lines: Iterable[str]) -> None:
         say(*lines)
 
 
-def confirm(question: str) -> bool:
+def confirm(prompt: str) -> bool:
     """Asks for confirmation in a terminal. Without a terminal, returns True."""
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         return True
-    sys.stderr.write(f"{printable(question)} [y/N] ")
+    sys.stderr.write(f"{printable(prompt)} [y/N] ")
     sys.stderr.flush()
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 

@@ -109,7 +109,7 @@ def delete(brokers: Brokers, options: Namespace) -> None:
 
 def _change(brokers: Brokers, doing: str, api: str, results: str, **fields: object) -> None:
     def attempt() -> None:
-        (result,) = brokers.ask_controller(api, **fields)[results]
+        (result,) = brokers.request_controller(api, **fields)[results]
         check(result["error_code"], doing, result.get("error_message"))
 
     brokers.retry(attempt)

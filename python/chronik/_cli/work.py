@@ -71,7 +71,7 @@ def all_work(brokers: Brokers, storages: dict[int, Storage], troubled: list[Fiel
 def _adding_replicas(brokers: Brokers) -> dict[TopicPartition, list[int]]:
     try:
         timeout_ms = int(OPTIONAL_SECONDS * 1000)
-        topics = brokers.ask(brokers.controller, "ListPartitionReassignments", timeout_ms=timeout_ms)["topics"]
+        topics = brokers.request(brokers.controller, "ListPartitionReassignments", timeout_ms=timeout_ms)["topics"]
     except ChronikError:
         # Without a controller such a replica is shown as catching up, which is also true.
         return {}

@@ -70,8 +70,8 @@ class RecordedConnection:
         max_bytes: int = 1 << 20,
     ) -> FetchResult:
         """Fetches one partition. A read without an answer says nothing, so it is not noted."""
-        asked = {"offset": offset, "isolation": ISOLATIONS[isolation], "max_wait_ms": milliseconds(max_wait_ms)}
-        operation = self._begin("fetch", topic, partition, asked)
+        args = {"offset": offset, "isolation": ISOLATIONS[isolation], "max_wait_ms": milliseconds(max_wait_ms)}
+        operation = self._begin("fetch", topic, partition, args)
         response = self._connection.fetch(
             topic, offset, partition=partition, max_wait_ms=max_wait_ms, isolation=isolation, max_bytes=max_bytes
         )
@@ -87,8 +87,8 @@ class RecordedConnection:
         self, topic: str, timestamp: int = LATEST, *, partition: int = 0, isolation: int = 0
     ) -> ListOffsetsResult:
         """Asks for an offset by time; -1 is the end, -2 the start."""
-        asked = {"timestamp": timestamp, "isolation": ISOLATIONS[isolation]}
-        operation = self._begin("list", topic, partition, asked)
+        args = {"timestamp": timestamp, "isolation": ISOLATIONS[isolation]}
+        operation = self._begin("list", topic, partition, args)
         response = self._connection.list_offsets(topic, timestamp, partition=partition, isolation=isolation)
         if response.error_code == 0:
             operation.ok({"offset": response.offset})

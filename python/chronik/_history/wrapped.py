@@ -95,9 +95,9 @@ class RecordedConsumer:
 
     def poll(self, *args: Any, **named: Any) -> Any:
         """Polls and notes what came."""
-        asked = self._history.now()
+        started_ns = self._history.now()
         polled = self._consumer.poll(*args, **named)
-        self._note(asked, polled)
+        self._note(started_ns, polled)
         return polled
 
     def __iter__(self) -> Iterator[Any]:
@@ -106,12 +106,12 @@ class RecordedConsumer:
     def __next__(self) -> Any:
         from kafka import TopicPartition
 
-        asked = self._history.now()
+        started_ns = self._history.now()
         record = next(self._consumer)
-        self._note(asked, {TopicPartition(record.topic, record.partition): [record]})
+        self._note(started_ns, {TopicPartition(record.topic, record.partition): [record]})
         return record
 
-    def _note(self, asked: int, polled: Mapping[Any, list[Any]]) -> None:
+    def _note(self, started_ns: int, polled: Mapping[Any, list[Any]]) -> None:
         for partition, records in polled.items():
             if partition not in self._positions:
                 self._assign(partition, records[0].offset)
@@ -120,7 +120,7 @@ class RecordedConsumer:
                 client=self._client,
                 key=f"{partition.topic}/{partition.partition}",
                 args={"offset": self._positions[partition], "isolation": self._isolation},
-                at_ns=asked,
+                at_ns=started_ns,
             )
             operation.ok({"records": [(record.offset, as_text(record.value)) for record in records]})
             self._positions[partition] = records[-1].offset + 1

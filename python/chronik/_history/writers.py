@@ -42,7 +42,7 @@ class Writer(Client):
         """The leader as some node knows it; any node where none is known."""
         known = self._leaders.get(partition)
         if known is None:
-            known = self._ask_for_leader(partition)
+            known = self._discover_leader(partition)
             self._leaders[partition] = known
         return known
 
@@ -52,15 +52,15 @@ class Writer(Client):
         if target is not None:
             self.forget(target)
 
-    def _ask_for_leader(self, partition: int) -> Target:
-        asked = self.random.choice(self.shared.targets)
+    def _discover_leader(self, partition: int) -> Target:
+        queried = self.random.choice(self.shared.targets)
         try:
-            topics = self.connection(asked).metadata([self.shared.topic]).topics
+            topics = self.connection(queried).metadata([self.shared.topic]).topics
         except (AddressError, ClusterTimeoutError):
-            self.forget(asked)
+            self.forget(queried)
             raise
         leaders = [part.leader for topic in topics for part in topic.partitions if part.index == partition]
-        return next((target for target in self.shared.targets if target.node in leaders), asked)
+        return next((target for target in self.shared.targets if target.node in leaders), queried)
 
     def acknowledged(self, partition: int, end: int) -> None:
         """A send succeeded, and everything below this end is known to be there."""

@@ -81,7 +81,7 @@ impl Broker {
             cluster.send_heartbeats();
             cluster.announce_disk_history_to_all();
             cluster.maintain_disk_history();
-            cluster.ask_for_voter_status();
+            cluster.request_voter_status();
             let (node, hosts, runtime) = (Arc::clone(node), hosts.clone(), Rc::clone(runtime));
             let context = ShardContext { node, hosts, runtime: Rc::clone(&runtime) };
             let registration = Registration::new(context, Rc::clone(cluster), Rc::clone(controller));
@@ -99,7 +99,7 @@ impl Broker {
 
     /// Has a node, which may be this one, serve a request frame with the rights of a client, or with all. It counts as
     /// no client's request. `None` if there is no answer within `wait_ms`.
-    pub async fn ask(
+    pub async fn send_request(
         &self,
         node: NodeId,
         client: Option<ForwardedClient>,

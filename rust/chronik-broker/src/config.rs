@@ -39,7 +39,7 @@ pub struct BrokerConfig {
     /// Nodes that this one begins with, beside those the cluster was bootstrapped with, until it is registered.
     pub contacts: Vec<NodeId>,
     /// Whether the cluster is asked to count on this node's disk, should it know another one under its id.
-    pub asks_admission: bool,
+    pub requests_admission: bool,
     /// The highest cluster level that this node supports: [`Level::LATEST`], except in tests. With [`Level::V1`] the
     /// node stands in for release 0.1, which neither announces nor follows a level.
     pub max_level: Level,

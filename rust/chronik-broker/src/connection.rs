@@ -65,7 +65,7 @@ impl Connection {
 
     /// A connection whose client has to log in before anything else.
     pub fn with_login(self, settings: Arc<SaslSettings>) -> Connection {
-        Connection { login: Arc::new(Login::asked(settings)), ..self }
+        Connection { login: Arc::new(Login::requiring_sasl(settings)), ..self }
     }
 
     /// A connection whose client has shown by a certificate that it is `principal`.

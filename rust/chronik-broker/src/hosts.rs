@@ -88,10 +88,10 @@ impl Hosts {
         R: Send + 'static,
         F: FnOnce(&mut Host) -> R + Send + 'static,
     {
-        self.ask(Self::shard_of(key, self.senders.len()), task)
+        self.run_on_shard(Self::shard_of(key, self.senders.len()), task)
     }
 
-    fn ask<R, F>(&self, shard: usize, task: F) -> HostReply<R>
+    fn run_on_shard<R, F>(&self, shard: usize, task: F) -> HostReply<R>
     where
         R: Send + 'static,
         F: FnOnce(&mut Host) -> R + Send + 'static,
@@ -126,12 +126,12 @@ impl Hosts {
     }
 
     /// Asks the host of every shard of this node, in order of the shards. The tasks are under way when this returns.
-    pub fn ask_each<R, F>(&self, task: F) -> Vec<HostReply<R>>
+    pub fn query_each<R, F>(&self, task: F) -> Vec<HostReply<R>>
     where
         R: Send + 'static,
         F: FnOnce(&mut Host) -> R + Clone + Send + 'static,
     {
-        (0..self.senders.len().max(1)).map(|shard| self.ask(shard, task.clone())).collect()
+        (0..self.senders.len().max(1)).map(|shard| self.run_on_shard(shard, task.clone())).collect()
     }
 
     /// This shard's own host, for the I/O layer and for start-up.

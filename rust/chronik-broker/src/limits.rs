@@ -61,7 +61,7 @@ pub const CALL_RESEND_MS: u64 = 500;
 /// How often a request to raise the cluster level checks the reports of the other nodes.
 pub const LEVEL_POLL_MS: u64 = 10;
 /// Pause before the leader of the metadata group is asked again whether its members are who they should be.
-pub const QUORUM_QUESTION_PAUSE_MS: u64 = 50;
+pub const QUORUM_POLL_MS: u64 = 50;
 /// Node messages queued towards the transport between two turns.
 pub const NODE_OUTBOX_MAX: usize = 100_000;
 /// Leadership entries in one message; a longer list is split.
@@ -94,7 +94,7 @@ pub const COORDINATOR_RETRY_MS: u64 = 50;
 /// Time for share coordinators to do what a group's coordinator asks of them within one request.
 pub const SHARE_STATE_MS: u64 = 5_000;
 /// Questions of one request to share coordinators that are under way at a time.
-pub const SHARE_QUESTIONS_AT_ONCE: usize = 64;
+pub const SHARE_CALLS_IN_FLIGHT_MAX: usize = 64;
 /// Time for one node to write the markers of one order.
 pub const MARKER_CALL_MS: u64 = 5_000;
 /// Pause before markers are written again that could not be.
@@ -108,7 +108,7 @@ pub const SHARE_SESSIONS_PER_CONNECTION_MAX: usize = 16;
 /// Partitions of one share session.
 pub const SHARE_SESSION_PARTITIONS_MAX: usize = 10_000;
 /// Requests that wait for the leader of one share-partition.
-pub const SHARE_ASKS_QUEUED_MAX: usize = 1_000;
+pub const SHARE_REQUESTS_QUEUED_MAX: usize = 1_000;
 /// How often one fetch goes on behind records that are nobody's.
 pub const SHARE_READS_PER_FETCH_MAX: usize = 32;
 /// Time for a leader of a share-partition to find out where to go on.

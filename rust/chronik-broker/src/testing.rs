@@ -120,7 +120,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         pinned: Some(endpoint(2 * FIRST_PORT + node.0 as u16)),
         peer: None,
         contacts: Vec::new(),
-        asks_admission: false,
+        requests_admission: false,
         max_level: Level::LATEST,
         rack: Some(format!("rack-{node}")),
         cluster_id_proposal: "AAAAAAAAAAAAAAAAAAAAAA".to_owned(),

@@ -22,7 +22,7 @@ fn cluster() -> TestCluster {
 /// Sends a request in every advertised version that has a layout; the answer has to decode in the same version.
 fn walk<R: Request>(cluster: &mut TestCluster, walked: &mut Vec<i16>, request: impl Fn(i16) -> R) {
     for version in R::KEY.layouts() {
-        let outcome = cluster.ask(NODE, false, version, &request(version));
+        let outcome = cluster.start_request(NODE, false, version, &request(version));
         let outcome = cluster.run(outcome);
         assert!(matches!(outcome, Ok(Some(_))), "{} version {version}: {outcome:?}", R::KEY);
     }

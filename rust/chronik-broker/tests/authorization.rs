@@ -74,8 +74,13 @@ fn remove_all(cluster: &mut TestCluster) {
     cluster.call(NODE, 3, &DeleteAclsRequest { filters: vec![everything] });
 }
 
-fn ask<R: Request>(cluster: &mut TestCluster, client: &Connection, version: i16, request: &R) -> R::Response {
-    let pending = cluster.ask_on(client, NODE, version, request);
+fn call_as<R: Request>(
+    cluster: &mut TestCluster,
+    client: &Connection,
+    version: i16,
+    request: &R,
+) -> R::Response {
+    let pending = cluster.start_request_on(client, NODE, version, request);
     cluster.run(pending).expect("the connection stays open").expect("there is an answer")
 }
 
@@ -85,7 +90,7 @@ fn is_refusal(response: impl std::fmt::Debug) -> bool {
 
 /// Whether mallory is refused.
 fn is_refused<R: Request>(cluster: &mut TestCluster, request: &R) -> bool {
-    is_refusal(ask(cluster, &mallory(), *R::KEY.layouts().end(), request))
+    is_refusal(call_as(cluster, &mallory(), *R::KEY.layouts().end(), request))
 }
 
 /// Asks without each right that the broker's table has for an API, and with all; the rights that were missed.
@@ -151,7 +156,7 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     let mut offsets = OffsetFetchRequest::default();
     first(&mut first(offsets.topics.get_or_insert_default()).partition_indexes);
     missed.extend(missed_rights(&mut cluster, ApiKey::OffsetFetch, &|cluster| {
-        is_refusal(ask(cluster, &mallory(), 7, &offsets))
+        is_refusal(call_as(cluster, &mallory(), 7, &offsets))
     }));
     let mut deleted = OffsetDeleteRequest::default();
     first(&mut first(&mut deleted.topics).partitions);
@@ -178,14 +183,14 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     acknowledge.topics[0].topic_id = topic_id;
     missed.extend(missed_rights(&mut cluster, ApiKey::ShareAcknowledge, &|cluster| {
         let member = mallory();
-        ask(cluster, &member, 1, &fetch);
-        is_refusal(ask(cluster, &member, 1, &acknowledge))
+        call_as(cluster, &member, 1, &fetch);
+        is_refusal(call_as(cluster, &member, 1, &acknowledge))
     }));
     // Later versions are for brokers.
     let mut added = AddPartitionsToTxnRequest::default();
     first(&mut first(&mut added.v3_and_below_topics).partitions);
     missed.extend(missed_rights(&mut cluster, ApiKey::AddPartitionsToTxn, &|cluster| {
-        is_refusal(ask(cluster, &mallory(), 3, &added))
+        is_refusal(call_as(cluster, &mallory(), 3, &added))
     }));
     each_request!(act, topic_id);
     let table = ApiKey::ALL.iter().flat_map(|api| needed_rights(*api).iter().map(|right| (*api, *right)));
@@ -207,7 +212,7 @@ fn a_request_about_several_topics_loses_those_that_are_refused() {
     request.topic_data.extend(produce_request("plans", 0, one("not mine"), -1, 1_000).topic_data);
     let leaders = ["orders", "plans"].map(|topic| cluster.leader(cluster.key(topic, 0)).expect("a leader"));
     for leader in leaders {
-        let response = cluster.ask_on(&mallory(), leader, 12, &request);
+        let response = cluster.start_request_on(&mallory(), leader, 12, &request);
         let response = cluster.run(response).expect("open").expect("an answer");
         let of = |name: &str| {
             let topic =
@@ -228,7 +233,7 @@ fn a_transactional_id_is_not_authorized_without_a_transactional_batch() {
     enter(&mut cluster, (Write, Topic), "orders", ALLOW);
     let mut request = produce_request("orders", 0, one("v"), -1, 1_000);
     request.transactional_id = Some("not mine".to_owned());
-    assert!(!is_refusal(ask(&mut cluster, &mallory(), 12, &request)));
+    assert!(!is_refusal(call_as(&mut cluster, &mallory(), 12, &request)));
 }
 
 #[test]
@@ -262,7 +267,7 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
     let find = FindCoordinatorRequest { coordinator_keys: vec!["app".to_owned()], ..Default::default() };
     cluster.call(NODE, 4, &find);
     enter(&mut cluster, (Describe, Topic), "changelog", ALLOW);
-    let joined = ask(&mut cluster, &client, 0, &join);
+    let joined = call_as(&mut cluster, &client, 0, &join);
     assert_eq!(joined.error_code, ErrorCode::NONE);
     assert!(
         format!("{:?}", joined.status).contains("Unauthorized to CREATE on topics changelog."),
@@ -279,11 +284,11 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
         member_epoch: joined.member_epoch,
         ..Default::default()
     };
-    assert_eq!(ask(&mut cluster, &client, 0, &heartbeat).error_code, ErrorCode::NONE);
+    assert_eq!(call_as(&mut cluster, &client, 0, &heartbeat).error_code, ErrorCode::NONE);
     let describe = StreamsGroupDescribeRequest { group_ids: vec!["app".to_owned()], ..Default::default() };
-    assert!(!is_refusal(ask(&mut cluster, &client, 0, &describe)));
+    assert!(!is_refusal(call_as(&mut cluster, &client, 0, &describe)));
     enter(&mut cluster, (Describe, Topic), "changelog", DENY);
-    assert!(exists(&cluster) && is_refusal(ask(&mut cluster, &client, 0, &describe)));
+    assert!(exists(&cluster) && is_refusal(call_as(&mut cluster, &client, 0, &describe)));
 }
 
 #[test]
@@ -295,8 +300,12 @@ fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
     let denials = |cluster: &mut TestCluster, principal: &str, group: &str| {
         let request = HeartbeatRequest { group_id: group.to_owned(), ..Default::default() };
         [1, 2, 3].map(|node| {
-            let pending =
-                cluster.ask_on(&connection(true).of_principal(principal), NodeId(node), 4, &request);
+            let pending = cluster.start_request_on(
+                &connection(true).of_principal(principal),
+                NodeId(node),
+                4,
+                &request,
+            );
             is_refusal(cluster.run(pending).expect("open").expect("an answer"))
         })
     };
@@ -323,7 +332,7 @@ fn a_fetch_session_ends_with_the_right_to_read() {
     let mut request = fetch_request("orders", 0, 0);
     (request.session_epoch, request.max_wait_ms) = (0, 0);
     let fetch = |cluster: &mut TestCluster, request: &FetchRequest| {
-        let pending = cluster.ask_on(&client, leader, 12, request);
+        let pending = cluster.start_request_on(&client, leader, 12, request);
         cluster.run(pending).expect("open").expect("an answer")
     };
     let first = fetch(&mut cluster, &request);
@@ -339,14 +348,14 @@ fn a_fetch_session_ends_with_the_right_to_read() {
 fn metadata_shows_what_may_be_described_and_creates_what_may_be_created() {
     let mut cluster = cluster(&[("auto.create.topics.enable", "true")]);
     enter(&mut cluster, (Read, Topic), "orders", ALLOW);
-    let ask = |cluster: &mut TestCluster, names: Option<&[&str]>| {
+    let request_metadata = |cluster: &mut TestCluster, names: Option<&[&str]>| {
         let topic = |name: &&str| metadata::MetadataRequestTopic {
             name: Some((*name).to_owned()),
             ..Default::default()
         };
         let topics = names.map(|names| names.iter().map(topic).collect());
         let response =
-            cluster.ask_on(&mallory(), NODE, 12, &MetadataRequest { topics, ..Default::default() });
+            cluster.start_request_on(&mallory(), NODE, 12, &MetadataRequest { topics, ..Default::default() });
         let response = cluster.run(response).expect("open").expect("an answer");
         assert_eq!(response.brokers.len(), 3);
         response
@@ -356,16 +365,16 @@ fn metadata_shows_what_may_be_described_and_creates_what_may_be_created() {
             .collect::<Vec<_>>()
     };
     let (fine, refused) = (ErrorCode::NONE, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    assert_eq!(ask(&mut cluster, None), [("orders".to_owned(), fine)]);
-    let named = ask(&mut cluster, Some(&["orders", "plans", "new"]));
+    assert_eq!(request_metadata(&mut cluster, None), [("orders".to_owned(), fine)]);
+    let named = request_metadata(&mut cluster, Some(&["orders", "plans", "new"]));
     let expected = [("orders", fine), ("plans", refused), ("new", refused)];
     assert_eq!(named, expected.map(|(name, code)| (name.to_owned(), code)));
     assert!(cluster.node(NODE).broker.node().image().topic("new").is_none());
     enter(&mut cluster, (Create, Topic), "new", ALLOW);
-    assert_eq!(ask(&mut cluster, Some(&["new"])), [("new".to_owned(), refused)]);
+    assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), refused)]);
     assert!(cluster.node(NODE).broker.node().image().topic("new").is_none(), "created and refused");
     enter(&mut cluster, (Describe, Topic), "new", ALLOW);
-    assert_eq!(ask(&mut cluster, Some(&["new"])), [("new".to_owned(), fine)]);
+    assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), fine)]);
 }
 
 #[test]
@@ -373,7 +382,7 @@ fn a_page_of_topics_ends_where_those_do_that_may_be_described() {
     let mut cluster = cluster(&[]);
     enter(&mut cluster, (Describe, Topic), "orders", ALLOW);
     let request = DescribeTopicPartitionsRequest { response_partition_limit: 1, ..Default::default() };
-    let page = cluster.ask_on(&mallory(), NODE, 0, &request);
+    let page = cluster.start_request_on(&mallory(), NODE, 0, &request);
     let page = cluster.run(page).expect("open").expect("an answer");
     assert_eq!(page.topics.len(), 1);
     assert_eq!(page.next_cursor, None, "the cursor names a topic that the client may not know of");
@@ -391,7 +400,7 @@ fn a_topic_that_a_node_does_not_know_yet_is_deleted_by_nobody_without_the_right(
     let request =
         DeleteTopicsRequest { topics: vec![named], timeout_ms: 10_000, ..DeleteTopicsRequest::default() };
     assert!(cluster.node(behind).broker.node().image().topic("new").is_none(), "it knows the topic already");
-    let response = cluster.ask_on(&mallory(), behind, 6, &request);
+    let response = cluster.start_request_on(&mallory(), behind, 6, &request);
     cluster.recover();
     let response = cluster.run(response).expect("open").expect("an answer");
     assert_eq!(response.responses[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
@@ -443,8 +452,12 @@ fn a_pattern_matches_what_its_member_may_describe_at_whichever_node_it_asks() {
                 topic_partitions: Some(Vec::new()),
                 ..Default::default()
             };
-            let response =
-                cluster.ask_on(&connection(true).of_principal("User:mallory"), NodeId(node), 1, &request);
+            let response = cluster.start_request_on(
+                &connection(true).of_principal("User:mallory"),
+                NodeId(node),
+                1,
+                &request,
+            );
             let response = cluster.run(response).expect("open").expect("an answer");
             assert_eq!(response.error_code, ErrorCode::NONE);
             response.assignment.expect("who joins is told").topic_partitions.len()
@@ -465,11 +478,11 @@ fn a_node_that_starts_decides_nothing_by_the_entries_that_it_had_before() {
     remove_all(&mut cluster);
     cluster.restart(late);
     let all = MetadataRequest { topics: None, ..Default::default() };
-    let pending = cluster.ask_on(&mallory(), late, 12, &all);
+    let pending = cluster.start_request_on(&mallory(), late, 12, &all);
     assert_eq!(cluster.run(pending).err(), Some(CloseReason::NotCaughtUp));
     cluster.recover();
     cluster
         .wait_for("the registration", |cluster| cluster.node(late).broker.node().membership.is_registered());
-    let pending = cluster.ask_on(&mallory(), late, 12, &all);
+    let pending = cluster.start_request_on(&mallory(), late, 12, &all);
     assert_eq!(cluster.run(pending).expect("open").expect("an answer").topics, []);
 }

@@ -16,7 +16,7 @@ mod log_life;
 mod logins;
 mod metadata;
 mod missing_files;
-mod offset_questions;
+mod offset_queries;
 mod produce;
 mod producer_ids;
 mod read_your_writes;

@@ -30,8 +30,8 @@ fn user(name: &str) -> Connection {
 }
 
 /// Asks another node than the one at which clients log in.
-fn ask<R: Request>(cluster: &mut TestCluster, client: &Connection, request: &R) -> R::Response {
-    let pending = cluster.ask_on(client, NodeId(3), *R::KEY.layouts().end(), request);
+fn call_as<R: Request>(cluster: &mut TestCluster, client: &Connection, request: &R) -> R::Response {
+    let pending = cluster.start_request_on(client, NodeId(3), *R::KEY.layouts().end(), request);
     cluster.run(pending).expect("open").expect("an answer")
 }
 
@@ -43,7 +43,7 @@ fn create(cluster: &mut TestCluster) -> CreateDelegationTokenResponse {
     };
     let request =
         CreateDelegationTokenRequest { renewers: vec![bob], max_lifetime_ms: 3_000, ..Default::default() };
-    let token = ask(cluster, &user("alice"), &request);
+    let token = call_as(cluster, &user("alice"), &request);
     assert_eq!(token.error_code, ErrorCode::NONE);
     token
 }
@@ -73,7 +73,7 @@ fn a_bearer_is_the_owner_until_the_token_expires_and_gets_no_other() {
     let token = create(&mut cluster);
     let bearer = log_in(&mut cluster, &token).expect("the token counts");
     assert!(is_served(&mut cluster, &bearer));
-    let other = ask(&mut cluster, &bearer, &CreateDelegationTokenRequest::default());
+    let other = call_as(&mut cluster, &bearer, &CreateDelegationTokenRequest::default());
     assert_eq!(
         (other.error_code, &*other.principal_name),
         (ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, "alice")
@@ -91,15 +91,18 @@ fn a_token_is_renewed_by_its_renewers_up_to_its_longest_life() {
     let renew = RenewDelegationTokenRequest { hmac: token.hmac.clone(), renew_period_ms: -1 };
     cluster.pass_ms(1_500);
     assert_eq!(
-        ask(&mut cluster, &user("eve"), &renew).error_code,
+        call_as(&mut cluster, &user("eve"), &renew).error_code,
         ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH
     );
-    assert_eq!(ask(&mut cluster, &user("bob"), &renew).expiry_timestamp_ms, token.issue_timestamp_ms + 3_000);
+    assert_eq!(
+        call_as(&mut cluster, &user("bob"), &renew).expiry_timestamp_ms,
+        token.issue_timestamp_ms + 3_000
+    );
     cluster.pass_ms(1_000);
     assert!(log_in(&mut cluster, &token).is_some());
     for code in [ErrorCode::DELEGATION_TOKEN_EXPIRED, ErrorCode::DELEGATION_TOKEN_NOT_FOUND] {
         cluster.pass_ms(1_000);
-        assert_eq!(ask(&mut cluster, &user("bob"), &renew).error_code, code);
+        assert_eq!(call_as(&mut cluster, &user("bob"), &renew).error_code, code);
     }
 }
 
@@ -109,11 +112,11 @@ fn a_token_is_shown_to_those_it_concerns_until_it_is_ended() {
     let token = create(&mut cluster);
     let seen_by = |cluster: &mut TestCluster| {
         let all = DescribeDelegationTokenRequest { owners: None };
-        ["alice", "bob", "eve"].map(|name| ask(cluster, &user(name), &all).tokens.len())
+        ["alice", "bob", "eve"].map(|name| call_as(cluster, &user(name), &all).tokens.len())
     };
     assert_eq!(seen_by(&mut cluster), [1, 1, 0]);
     let end = ExpireDelegationTokenRequest { hmac: token.hmac.clone(), expiry_time_period_ms: -1 };
-    assert_eq!(ask(&mut cluster, &user("alice"), &end).error_code, ErrorCode::NONE);
+    assert_eq!(call_as(&mut cluster, &user("alice"), &end).error_code, ErrorCode::NONE);
     assert_eq!(seen_by(&mut cluster), [0, 0, 0]);
     assert!(log_in(&mut cluster, &token).is_none());
 }
@@ -121,7 +124,8 @@ fn a_token_is_shown_to_those_it_concerns_until_it_is_ended() {
 #[test]
 fn tokens_need_a_login_and_a_key() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    let mut create = |client| ask(&mut cluster, &client, &CreateDelegationTokenRequest::default()).error_code;
+    let mut create =
+        |client| call_as(&mut cluster, &client, &CreateDelegationTokenRequest::default()).error_code;
     assert_eq!(create(connection(false)), ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     assert_eq!(create(user("alice")), ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED);
 }
@@ -130,14 +134,14 @@ fn tokens_need_a_login_and_a_key() {
 fn concurrent_requests_do_not_exceed_the_limit_of_one_user() {
     let mut cluster = cluster();
     let request = CreateDelegationTokenRequest::default();
-    let [a, b, c, d, e] = [(); 5].map(|()| cluster.ask_on(&user("alice"), NodeId(3), 3, &request));
+    let [a, b, c, d, e] = [(); 5].map(|()| cluster.start_request_on(&user("alice"), NodeId(3), 3, &request));
     let responses: [_; 5] = cluster.run(async { tokio::join!(a, b, c, d, e) }).into();
     let all = responses.into_iter().map(|response| response.expect("open").expect("a response"));
     let (created, rejected): (Vec<_>, Vec<_>) = all.partition(|token| token.error_code == ErrorCode::NONE);
     assert_eq!(created.len(), 3);
     assert!(rejected.iter().all(|token| token.error_code == ErrorCode::POLICY_VIOLATION));
-    assert_eq!(ask(&mut cluster, &user("bob"), &request).error_code, ErrorCode::NONE);
+    assert_eq!(call_as(&mut cluster, &user("bob"), &request).error_code, ErrorCode::NONE);
     let expire = ExpireDelegationTokenRequest { hmac: created[0].hmac.clone(), expiry_time_period_ms: -1 };
-    assert_eq!(ask(&mut cluster, &user("alice"), &expire).error_code, ErrorCode::NONE);
-    assert_eq!(ask(&mut cluster, &user("alice"), &request).error_code, ErrorCode::NONE);
+    assert_eq!(call_as(&mut cluster, &user("alice"), &expire).error_code, ErrorCode::NONE);
+    assert_eq!(call_as(&mut cluster, &user("alice"), &request).error_code, ErrorCode::NONE);
 }

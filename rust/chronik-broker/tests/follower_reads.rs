@@ -92,7 +92,7 @@ fn without_the_gate_the_same_follower_lies() {
     assert!(data.records.is_empty());
 }
 
-fn ask_deposed_leader(options: &Options) -> (PartitionData, (ErrorCode, i64)) {
+fn read_at_deposed_leader(options: &Options) -> (PartitionData, (ErrorCode, i64)) {
     let (mut cluster, old, followers) = cluster(options);
     cluster.send("t", "old");
     cluster.isolate(old);
@@ -112,7 +112,7 @@ fn ask_deposed_leader(options: &Options) -> (PartitionData, (ErrorCode, i64)) {
 
 #[test]
 fn a_deposed_leader_that_is_cut_off_answers_with_a_retriable_error() {
-    let (data, listed) = ask_deposed_leader(&Options::default());
+    let (data, listed) = read_at_deposed_leader(&Options::default());
     assert!(
         [ErrorCode::OFFSET_NOT_AVAILABLE, ErrorCode::NOT_LEADER_OR_FOLLOWER].contains(&data.error_code),
         "{data:?}"
@@ -123,7 +123,7 @@ fn a_deposed_leader_that_is_cut_off_answers_with_a_retriable_error() {
 
 #[test]
 fn without_the_gate_a_deposed_leader_lies() {
-    let (data, listed) = ask_deposed_leader(&Options { gate_off: true, ..Options::default() });
+    let (data, listed) = read_at_deposed_leader(&Options { gate_off: true, ..Options::default() });
     assert_eq!(data.error_code, ErrorCode::NONE);
     assert!(data.records.is_empty());
     assert_eq!(listed.0, ErrorCode::NONE);
@@ -148,7 +148,9 @@ fn a_thousand_parked_fetches_cost_two_rounds_at_most() {
     cluster.fetch(follower, "t", offset, 0);
     let before = cluster.node(follower).gate_rounds();
     let fetches: Vec<_> = (0..1_000)
-        .map(|_| cluster.ask(follower, false, FETCH_VERSION, &fetch_request("t", offset + 1, 5_000)))
+        .map(|_| {
+            cluster.start_request(follower, false, FETCH_VERSION, &fetch_request("t", offset + 1, 5_000))
+        })
         .map(Box::pin)
         .collect();
     let mut fetches = fetches;
@@ -200,7 +202,7 @@ fn a_leader_names_the_follower_in_the_clients_rack_and_claims_nothing_with_it() 
     assert_eq!((values(&served), served.preferred_read_replica), (vec!["v".to_owned()], -1));
     assert_eq!(cluster.node(leader).served_as_leader(), 0, "a hint is not a served fetch");
     // The pinned address means: read here.
-    let pinned = cluster.ask(leader, true, FETCH_VERSION, &request);
+    let pinned = cluster.start_request(leader, true, FETCH_VERSION, &request);
     let pinned = cluster.run(pinned).expect("open").expect("answered");
     assert_eq!(values(&pinned.responses[0].partitions[0]), vec!["v".to_owned()]);
 }
@@ -221,9 +223,9 @@ fn nobody_is_sent_to_a_dead_follower() {
 fn fetch_from_rack(cluster: &mut TestCluster, node: NodeId, rack: &str) -> (PartitionData, u64) {
     let mut request = fetch_request("t", 1, 500);
     request.rack_id = rack.to_owned();
-    let asked_ms = cluster.now_ms();
+    let started_ms = cluster.now_ms();
     let data = cluster.fetch_version(node, FETCH_VERSION, request);
-    (data, cluster.now_ms() - asked_ms)
+    (data, cluster.now_ms() - started_ms)
 }
 
 #[test]
@@ -338,8 +340,12 @@ fn an_epoch_of_the_past_is_fenced_and_one_of_the_future_unknown() {
 fn a_parked_fetch_at_a_follower_is_woken_by_data() {
     let (mut cluster, _, followers) = cluster(&Options::default());
     let offset = cluster.send("t", "first");
-    let mut parked =
-        Box::pin(cluster.ask(followers[1], false, FETCH_VERSION, &fetch_request("t", offset + 1, 10_000)));
+    let mut parked = Box::pin(cluster.start_request(
+        followers[1],
+        false,
+        FETCH_VERSION,
+        &fetch_request("t", offset + 1, 10_000),
+    ));
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     for _ in 0..20 {
         assert!(std::future::Future::poll(parked.as_mut(), &mut context).is_pending());

@@ -39,11 +39,11 @@ fn cluster() -> TestCluster {
 
 impl TestCluster {
     /// Asks a node for the group's coordinator until there is one.
-    fn group_coordinator(&mut self, asked: NodeId, pinned: bool) -> Coordinator {
+    fn group_coordinator(&mut self, via: NodeId, pinned: bool) -> Coordinator {
         let request =
             FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
         for _ in 0..1_000 {
-            let response = self.ask(asked, pinned, 4, &request);
+            let response = self.start_request(via, pinned, 4, &request);
             let response = self.run(response).expect("open").expect("answered");
             let found = response.coordinators.into_iter().next().expect("one key, one answer");
             if found.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE {
@@ -56,9 +56,9 @@ impl TestCluster {
     }
 
     /// The node with the group's active coordinator.
-    fn coordinating_group(&mut self, asked: NodeId) -> NodeId {
+    fn coordinating_group(&mut self, via: NodeId) -> NodeId {
         for _ in 0..1_000 {
-            let node = NodeId(self.group_coordinator(asked, false).node_id);
+            let node = NodeId(self.group_coordinator(via, false).node_id);
             let not_yet = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
             // A node that has just died may still be named.
             if self.nodes.contains_key(&node) && !not_yet.contains(&self.fetch_offset(node, "t", 0).0) {
@@ -82,7 +82,7 @@ impl TestCluster {
             }],
             ..JoinGroupRequest::default()
         };
-        let pending = self.ask(node, pinned, JOIN_VERSION, &request);
+        let pending = self.start_request(node, pinned, JOIN_VERSION, &request);
         self.run(pending).expect("open").expect("answered")
     }
 
@@ -103,7 +103,7 @@ impl TestCluster {
             }],
             ..SyncGroupRequest::default()
         };
-        let pending = self.ask(node, pinned, 3, &request);
+        let pending = self.start_request(node, pinned, 3, &request);
         let synced = self.run(pending).expect("open").expect("answered");
         assert_eq!((synced.error_code, &synced.assignment[..]), (ErrorCode::NONE, &b"has t"[..]));
         (joined.member_id, joined.generation_id)
@@ -172,8 +172,8 @@ impl TestCluster {
 fn every_node_names_the_coordinator_and_no_other_answers_for_it() {
     let mut cluster = cluster();
     let node = cluster.coordinating_group(NodeId(1));
-    for asked in [1, 2, 3].map(NodeId) {
-        assert_eq!(cluster.group_coordinator(asked, false).node_id, node.0);
+    for via in [1, 2, 3].map(NodeId) {
+        assert_eq!(cluster.group_coordinator(via, false).node_id, node.0);
     }
     let member = cluster.join_alone(node, false);
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE);
@@ -200,8 +200,8 @@ fn a_group_and_its_offsets_survive_their_coordinator() {
         assert_eq!(cluster.commit(node, Some(&member), "t", offset), ErrorCode::NONE);
     }
     cluster.kill(node);
-    let asked = *cluster.nodes.keys().next().expect("a node lives");
-    let next = cluster.coordinating_group(asked);
+    let via = *cluster.nodes.keys().next().expect("a node lives");
+    let next = cluster.coordinating_group(via);
     assert_ne!(next, node);
     assert_eq!(cluster.fetch_offset(next, "t", 0), (ErrorCode::NONE, 5));
     assert_eq!(cluster.heartbeat(next, &member), ErrorCode::NONE, "the generation goes on");
@@ -217,11 +217,11 @@ fn a_deposed_coordinator_tells_nobody_the_past() {
     let node = cluster.coordinating_group(NodeId(1));
     assert_eq!(cluster.commit(node, None, "t", 1), ErrorCode::NONE);
     cluster.isolate(node);
-    let asked = [1, 2, 3].map(NodeId).into_iter().find(|asked| *asked != node).expect("another");
+    let via = [1, 2, 3].map(NodeId).into_iter().find(|via| *via != node).expect("another");
     let mut next = node;
     while next == node {
         cluster.pass_ms(50);
-        next = cluster.coordinating_group(asked);
+        next = cluster.coordinating_group(via);
     }
     assert_eq!(cluster.commit(next, None, "t", 2), ErrorCode::NONE);
     let (code, offset) = cluster.fetch_offset(node, "t", 0);
@@ -252,7 +252,7 @@ fn on_the_pinned_address_requests_are_carried_to_the_coordinator() {
     assert_eq!(forwards(&cluster), 3, "two joins and a sync");
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE, "a member there like any other");
     let request = ListGroupsRequest::default();
-    let pending = cluster.ask(other, true, 4, &request);
+    let pending = cluster.start_request(other, true, 4, &request);
     let listed = cluster.run(pending).expect("open").expect("answered");
     assert_eq!(listed.groups.len(), 1, "{listed:?}");
 }
@@ -311,7 +311,7 @@ fn the_first_requests_wait_for_the_coordinator() {
     cluster.slow_down_disks(20);
     let request = FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
     let mut responses: Vec<_> =
-        (1..=3).map(|node| Box::pin(cluster.ask(NodeId(node), false, 4, &request))).collect();
+        (1..=3).map(|node| Box::pin(cluster.start_request(NodeId(node), false, 4, &request))).collect();
     let first = cluster.run(std::future::poll_fn(|context| {
         let mut polled = responses.iter_mut().map(|response| response.as_mut().poll(context));
         polled.find(std::task::Poll::is_ready).unwrap_or(std::task::Poll::Pending)
@@ -334,8 +334,8 @@ fn a_node_that_restarts_isolated_does_not_wait_for_a_coordinator() {
     cluster.restart(node);
     cluster.isolate(node);
     cluster.pass_ms(3_000);
-    let asked_ms = cluster.now_ms();
+    let started_ms = cluster.now_ms();
     let request = FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
     let found = cluster.call(node, 4, &request).coordinators.remove(0);
-    assert_eq!((found.error_code, cluster.now_ms() - asked_ms), (ErrorCode::COORDINATOR_NOT_AVAILABLE, 0));
+    assert_eq!((found.error_code, cluster.now_ms() - started_ms), (ErrorCode::COORDINATOR_NOT_AVAILABLE, 0));
 }

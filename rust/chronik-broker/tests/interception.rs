@@ -115,7 +115,7 @@ fn produces_behind_a_delayed_one_do_not_overtake_it() {
     let began_ms = cluster.now_ms();
     let connection = connection(false);
     let pending = ["first", "second"].map(|value| {
-        cluster.ask_on(&connection, leader, 9, &produce_request("orders", 0, one(value), -1, 1_000))
+        cluster.start_request_on(&connection, leader, 9, &produce_request("orders", 0, one(value), -1, 1_000))
     });
     for response in cluster.run_all(pending.into_iter().collect()) {
         let response = response.expect("open").expect("answered");
@@ -134,7 +134,7 @@ fn a_request_that_is_carried_to_another_node_is_struck_once() {
     for node in [NodeId(1), NodeId(2), NodeId(3)] {
         let request = OffsetFetchRequest { group_id: "g".to_owned(), ..OffsetFetchRequest::default() };
         // The coordinators' topic is made on first use, so that the answer may be "not yet".
-        let response = cluster.ask(node, true, 5, &request);
+        let response = cluster.start_request(node, true, 5, &request);
         cluster.run(response).expect("open").expect("answered");
     }
     assert_eq!(counted.count(), 3);
@@ -149,7 +149,8 @@ fn a_produce_is_appended_although_its_response_fails_or_is_dropped() {
     let response = cluster.produce(leader, "orders", one("failed"));
     assert_eq!((response.error_code, response.base_offset), (ErrorCode::REQUEST_TIMED_OUT, -1));
     intercept(&options, once(DropResponse));
-    let response = cluster.ask(leader, false, 9, &produce_request("orders", 0, one("dropped"), -1, 1_000));
+    let response =
+        cluster.start_request(leader, false, 9, &produce_request("orders", 0, one("dropped"), -1, 1_000));
     assert_eq!(cluster.run(response).err(), Some(CloseReason::ResponseDropped));
     assert_eq!(stored(&mut cluster, "orders"), ["failed", "dropped"]);
 }

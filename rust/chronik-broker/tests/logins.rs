@@ -37,7 +37,7 @@ pub(crate) fn choose(
     mechanism: &str,
 ) -> Result<ErrorCode, CloseReason> {
     let request = SaslHandshakeRequest { mechanism: mechanism.to_owned() };
-    let response = cluster.ask_on(client, NODE, 1, &request);
+    let response = cluster.start_request_on(client, NODE, 1, &request);
     cluster.run(response).map(|response| response.expect("an answer").error_code)
 }
 
@@ -47,12 +47,12 @@ pub(crate) fn say(
     token: &[u8],
 ) -> Result<SaslAuthenticateResponse, CloseReason> {
     let request = SaslAuthenticateRequest { auth_bytes: Bytes::copy_from_slice(token) };
-    let response = cluster.ask_on(client, NODE, 2, &request);
+    let response = cluster.start_request_on(client, NODE, 2, &request);
     cluster.run(response).map(|response| response.expect("an answer"))
 }
 
 pub(crate) fn is_served(cluster: &mut TestCluster, client: &Connection) -> bool {
-    let pending = cluster.ask_on(client, NODE, 12, &MetadataRequest::default());
+    let pending = cluster.start_request_on(client, NODE, 12, &MetadataRequest::default());
     match cluster.run(pending) {
         Ok(_) => true,
         Err(CloseReason::NotLoggedIn(ApiKey::Metadata)) => false,
@@ -65,7 +65,7 @@ fn nothing_but_the_login_is_served_before_it() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let client = client(settings());
     assert!(!is_served(&mut cluster, &client));
-    let versions = cluster.ask_on(&client, NODE, 4, &ApiVersionsRequest::default());
+    let versions = cluster.start_request_on(&client, NODE, 4, &ApiVersionsRequest::default());
     assert!(cluster.run(versions).is_ok());
     assert_eq!(choose(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::NONE));
     assert!(!is_served(&mut cluster, &client));
@@ -104,7 +104,7 @@ fn tokens_may_come_without_headers() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let old = client(settings());
     let handshake = SaslHandshakeRequest { mechanism: "PLAIN".to_owned() };
-    let response = cluster.ask_on(&old, NODE, 0, &handshake);
+    let response = cluster.start_request_on(&old, NODE, 0, &handshake);
     assert_eq!(cluster.run(response).unwrap().unwrap().error_code, ErrorCode::NONE);
     let broker = cluster.node(NODE).broker.clone();
     let (token, connection) = (Bytes::from_static(b"\0alice\0tiger"), old.clone());
@@ -173,7 +173,7 @@ fn a_login_by_a_token_counts_for_as_long_as_the_token() {
         let token = issuer.token("alice", now_ms, now_ms + seconds * 1_000).expect("a token");
         assert_eq!(choose(cluster, &client, "OAUTHBEARER"), Ok(ErrorCode::NONE));
         let auth_bytes = format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}").into();
-        let pending = cluster.ask_on(&client, NODE, 2, &SaslAuthenticateRequest { auth_bytes });
+        let pending = cluster.start_request_on(&client, NODE, 2, &SaslAuthenticateRequest { auth_bytes });
         cluster.run(pending).expect("open").expect("an answer").session_lifetime_ms
     };
     let lifetime_ms = log_in(&mut cluster, 10);

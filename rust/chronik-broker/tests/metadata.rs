@@ -36,7 +36,7 @@ fn all() -> MetadataRequest {
 }
 
 fn pinned(cluster: &mut TestCluster, node: NodeId, request: &MetadataRequest) -> MetadataResponse {
-    let pending = cluster.ask(node, true, VERSION, request);
+    let pending = cluster.start_request(node, true, VERSION, request);
     cluster.run(pending).expect("the connection stays open").expect("there is an answer")
 }
 
@@ -140,8 +140,8 @@ fn a_request_passes_the_gate_and_a_hundred_at_once_share_it() {
     assert_eq!(one, 1, "the gate is passed");
 
     let before = cluster.node(follower).gate_rounds();
-    let asked = (0..100).map(|_| cluster.ask(follower, false, VERSION, &all())).collect();
-    assert!(cluster.run_all(asked).iter().all(Result::is_ok));
+    let pending = (0..100).map(|_| cluster.start_request(follower, false, VERSION, &all())).collect();
+    assert!(cluster.run_all(pending).iter().all(Result::is_ok));
     let shared = cluster.node(follower).gate_rounds() - before;
     assert!((1..=2).contains(&shared), "{shared} rounds for 100 requests");
 }
@@ -194,8 +194,8 @@ fn a_topic_created_on_first_use_is_usable_at_every_node_in_the_same_answer() {
     }
     let flag_is_ignored_before_4 = only(cluster.call(NodeId(2), 3, &named(&["three"], true)));
     assert_eq!(flag_is_ignored_before_4.error_code, ErrorCode::NONE);
-    let asked = named(&["bad name", "__meta", "__consumer_offsets", "__x"], true);
-    let refused = cluster.call(NodeId(2), VERSION, &asked);
+    let request = named(&["bad name", "__meta", "__consumer_offsets", "__x"], true);
+    let refused = cluster.call(NodeId(2), VERSION, &request);
     let codes: Vec<_> = refused.topics.iter().map(|topic| topic.error_code).collect();
     // Internal topics are the brokers' to create; a name that only looks like theirs is anybody's.
     let invalid = ErrorCode::INVALID_TOPIC_EXCEPTION;
@@ -205,8 +205,9 @@ fn a_topic_created_on_first_use_is_usable_at_every_node_in_the_same_answer() {
 #[test]
 fn first_use_by_two_clients_at_two_nodes_makes_one_topic() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    let asked = [1, 3].map(|node| cluster.ask(NodeId(node), false, VERSION, &named(&["t"], true)));
-    let responses = cluster.run_all(asked.into());
+    let pending =
+        [1, 3].map(|node| cluster.start_request(NodeId(node), false, VERSION, &named(&["t"], true)));
+    let responses = cluster.run_all(pending.into());
     let topics: Vec<_> =
         responses.into_iter().map(|response| only(response.expect("open").expect("answered"))).collect();
     assert_eq!(topics[0], topics[1]);
@@ -267,7 +268,7 @@ fn a_node_that_is_cut_off_names_the_others_and_claims_nothing() {
         assert_eq!(topic.error_code, ErrorCode::LEADER_NOT_AVAILABLE, "neither present nor absent is known");
         assert!(topic.partitions.is_empty());
     }
-    let everything = cluster.ask(NodeId(2), false, VERSION, &all());
+    let everything = cluster.start_request(NodeId(2), false, VERSION, &all());
     assert!(matches!(cluster.run(everything), Err(CloseReason::CannotRespond(_))));
     let described = cluster.call(NodeId(2), 1, &DescribeClusterRequest::default());
     assert_eq!(described.error_code, ErrorCode::LEADER_NOT_AVAILABLE);
@@ -309,12 +310,12 @@ fn operations_are_listed_only_when_asked_for() {
     let silent = cluster.call(NodeId(1), 8, &named(&["t"], false));
     assert_eq!(silent.cluster_authorized_operations, i32::MIN);
     assert_eq!(only(silent).topic_authorized_operations, i32::MIN);
-    let asking = MetadataRequest {
+    let request = MetadataRequest {
         include_cluster_authorized_operations: true,
         include_topic_authorized_operations: true,
         ..named(&["t"], false)
     };
-    let told = cluster.call(NodeId(1), 8, &asking);
+    let told = cluster.call(NodeId(1), 8, &request);
     assert!(told.cluster_authorized_operations > 0);
     assert!(only(told).topic_authorized_operations > 0);
 }

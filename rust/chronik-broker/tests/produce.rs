@@ -33,8 +33,9 @@ fn a_follower_refuses_and_names_the_leader() {
 #[test]
 fn on_the_pinned_address_a_produce_is_carried_to_the_leader() {
     let (mut cluster, leader, follower) = cluster(&[]);
-    let asked = cluster.ask(follower, true, PRODUCE_VERSION, &produce_request("t", 0, one("v"), -1, 1_000));
-    let response = cluster.run(asked).expect("open").expect("answered");
+    let pending =
+        cluster.start_request(follower, true, PRODUCE_VERSION, &produce_request("t", 0, one("v"), -1, 1_000));
+    let response = cluster.run(pending).expect("open").expect("answered");
     let result = &response.responses[0].partition_responses[0];
     assert_eq!((result.error_code, result.base_offset), (ErrorCode::NONE, 0), "{result:?}");
     assert_eq!(values(&cluster.fetch(follower, "t", 0, 0)), vec!["v".to_owned()]);
@@ -109,11 +110,13 @@ fn too_few_members_in_sync_refuse_before_the_append() {
 #[test]
 fn acks_0_gets_no_answer_and_its_failure_closes() {
     let (mut cluster, leader, follower) = cluster(&[]);
-    let asked = cluster.ask(leader, false, PRODUCE_VERSION, &produce_request("t", 0, one("v"), 0, 1_000));
-    assert_eq!(cluster.run(asked), Ok(None));
-    let asked = cluster.ask(follower, false, PRODUCE_VERSION, &produce_request("t", 0, one("v"), 0, 1_000));
+    let pending =
+        cluster.start_request(leader, false, PRODUCE_VERSION, &produce_request("t", 0, one("v"), 0, 1_000));
+    assert_eq!(cluster.run(pending), Ok(None));
+    let pending =
+        cluster.start_request(follower, false, PRODUCE_VERSION, &produce_request("t", 0, one("v"), 0, 1_000));
     let refused = ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
-    assert_eq!(cluster.run(asked), Err(CloseReason::UnacknowledgedProduceFailed(refused)));
+    assert_eq!(cluster.run(pending), Err(CloseReason::UnacknowledgedProduceFailed(refused)));
 }
 
 #[test]
@@ -136,13 +139,13 @@ fn every_codec_comes_back_byte_for_byte() {
 #[test]
 fn a_produce_appends_before_its_first_suspension() {
     let (mut cluster, leader, _) = cluster(&[]);
-    let mut first = Box::pin(cluster.ask(
+    let mut first = Box::pin(cluster.start_request(
         leader,
         false,
         PRODUCE_VERSION,
         &produce_request("t", 0, numbered(0, "a"), -1, 1_000),
     ));
-    let mut second = Box::pin(cluster.ask(
+    let mut second = Box::pin(cluster.start_request(
         leader,
         false,
         PRODUCE_VERSION,
@@ -172,7 +175,7 @@ fn a_produce_that_waits_for_its_topic_to_be_known_is_not_overtaken() {
     let connection = connection(false);
     let [mut first, mut second] = [1, 2].map(|sequence| {
         let request = produce_request("t", 0, numbered(sequence, "b"), -1, 1_000);
-        Box::pin(cluster.ask_on(&connection, node, PRODUCE_VERSION, &request))
+        Box::pin(cluster.start_request_on(&connection, node, PRODUCE_VERSION, &request))
     });
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     assert!(std::future::Future::poll(first.as_mut(), &mut context).is_pending());

@@ -31,8 +31,10 @@ fn ids_of_all_nodes_are_different_and_most_cost_no_call() {
 fn a_used_up_block_is_followed_by_the_next_and_fetched_once_for_all() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let node = NodeId(2);
-    let asked = (0..1_500).map(|_| cluster.ask(node, false, 4, &InitProducerIdRequest::default())).collect();
-    let responses = cluster.run_all(asked).into_iter();
+    let pending = (0..1_500)
+        .map(|_| cluster.start_request(node, false, 4, &InitProducerIdRequest::default()))
+        .collect();
+    let responses = cluster.run_all(pending).into_iter();
     let ids: BTreeSet<i64> =
         responses.map(|response| response.expect("open").expect("answered").producer_id).collect();
     assert_eq!(ids.len(), 1_500);
@@ -65,10 +67,10 @@ fn a_transactional_id_is_sent_to_look_for_its_coordinator_first() {
 fn without_a_majority_a_producer_is_told_to_try_again() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.isolate(NodeId(1));
-    let asked_ms = cluster.now_ms();
+    let started_ms = cluster.now_ms();
     let response = cluster.call(NodeId(1), 4, &InitProducerIdRequest::default());
     assert_eq!((response.error_code, response.producer_id), (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, -1));
-    assert!(cluster.now_ms() - asked_ms < 2_500, "before any client gives up waiting");
+    assert!(cluster.now_ms() - started_ms < 2_500, "before any client gives up waiting");
 }
 
 const SHARE_PARTITIONS: [&str; 2] = ["g:AAAAAAAAAAAAAAAAAAAAAQ:0", "h:AAAAAAAAAAAAAAAAAAAAAQ:7"];

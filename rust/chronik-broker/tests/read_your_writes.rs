@@ -76,9 +76,13 @@ fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, 
             cluster.pass_ms(50);
             continue;
         };
-        let asked =
-            cluster.ask(leader, false, PRODUCE_VERSION, &produce_request("t", 0, one(value), -1, 300));
-        if let Some(Ok(Some(response))) = cluster.run_while_thawed(leader, asked) {
+        let pending = cluster.start_request(
+            leader,
+            false,
+            PRODUCE_VERSION,
+            &produce_request("t", 0, one(value), -1, 300),
+        );
+        if let Some(Ok(Some(response))) = cluster.run_while_thawed(leader, pending) {
             let result = &response.responses[0].partition_responses[0];
             if result.error_code == ErrorCode::NONE {
                 seen.leaders |= 1 << leader.0;

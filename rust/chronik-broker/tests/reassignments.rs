@@ -128,15 +128,15 @@ fn wrong_wishes_get_kafkas_codes_and_only_what_is_asked_for_is_listed() {
     assert_eq!(alter(&mut cluster, "t", Some(&[1, 2, 4])), ErrorCode::NONE);
     cluster.pass_ms(1_000);
     assert_eq!(moving(&mut cluster, 1), [(vec![1, 2, 4, 3], vec![4], vec![3])]);
-    let asked = |index| ListPartitionReassignmentsRequest {
+    let list_request = |index| ListPartitionReassignmentsRequest {
         topics: Some(vec![ListPartitionReassignmentsTopics {
             name: "t".to_owned(),
             partition_indexes: vec![index],
         }]),
         ..ListPartitionReassignmentsRequest::default()
     };
-    assert_eq!(cluster.call(NodeId(1), 0, &asked(0)).topics.len(), 1);
-    assert!(cluster.call(NodeId(1), 0, &asked(1)).topics.is_empty());
+    assert_eq!(cluster.call(NodeId(1), 0, &list_request(0)).topics.len(), 1);
+    assert!(cluster.call(NodeId(1), 0, &list_request(1)).topics.is_empty());
     assert_eq!(alter(&mut cluster, "t", None), ErrorCode::NONE);
     // Node 4 may have joined, for all that the controller knows; it goes when the group says that it is without it.
     arrives(&mut cluster);
@@ -212,10 +212,10 @@ fn a_lost_disk_is_admitted_again_everywhere_and_then_another_node_may_die() {
     let leader = cluster.leader(key).expect("a leader");
     let dead = if leader == NodeId(1) { NodeId(2) } else { leader };
     cluster.kill(dead);
-    let asked = if dead == NodeId(1) { NodeId(2) } else { NodeId(1) };
+    let survivor = if dead == NodeId(1) { NodeId(2) } else { NodeId(1) };
     cluster.wait_for("a leader without the dead node", |cluster| {
         cluster
-            .node(asked)
+            .node(survivor)
             .broker
             .node()
             .view(|view| view.leader(key))
@@ -223,7 +223,7 @@ fn a_lost_disk_is_admitted_again_everywhere_and_then_another_node_may_die() {
     });
     cluster.wait_for("a controller without the dead node", |cluster| {
         cluster
-            .node(asked)
+            .node(survivor)
             .broker
             .node()
             .view(|view| view.leader(PartitionKey::META))
@@ -238,7 +238,7 @@ fn a_lost_disk_is_admitted_again_everywhere_and_then_another_node_may_die() {
     cluster.restart(three);
     cluster.wait_for("it is back", |cluster| hosts(cluster, 3, key));
     cluster.wait_for("a leader again", |cluster| {
-        cluster.node(asked).broker.node().view(|view| view.leader(key)).is_some()
+        cluster.node(survivor).broker.node().view(|view| view.leader(key)).is_some()
     });
     assert_eq!(cluster.send("t", "6"), 6);
 }

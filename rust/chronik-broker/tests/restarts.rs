@@ -32,7 +32,7 @@ fn an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate() {
         cluster.held(leader, follower, |message| matches!(message, PeerMessage::Replica(of, _) if *of == key))
             > 0
     });
-    let lost = cluster.ask(follower, false, FETCH_VERSION, &fetch_request("t", 1, 0));
+    let lost = cluster.start_request(follower, false, FETCH_VERSION, &fetch_request("t", 1, 0));
     let mut lost = [Box::pin(lost)];
     let mut poll = move || {
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
@@ -52,7 +52,7 @@ fn an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate() {
     let offset = cluster.send("t", "new");
     // The heartbeat names the leader; the barrier of the second incarnation leaves; then the old answer arrives.
     cluster.release_before(leader, follower, is_read_index_response);
-    let fetch = cluster.ask(follower, false, FETCH_VERSION, &fetch_request("t", offset, 0));
+    let fetch = cluster.start_request(follower, false, FETCH_VERSION, &fetch_request("t", offset, 0));
     let mut fetch = Box::pin(fetch);
     let rounds = cluster.node(follower).gate_rounds();
     cluster.wait_for("the barrier of the second incarnation", |cluster| {

@@ -94,7 +94,7 @@ fn a_failed_gate_in_tail_mode_does_not_lift_the_size_limit() {
     cluster.cut(ONE, TWO);
     let mut request = fetch_request("b", 1, 300);
     request.max_bytes = 1_000;
-    let mut fetch = Box::pin(cluster.ask(ONE, false, FETCH_VERSION, &request));
+    let mut fetch = Box::pin(cluster.start_request(ONE, false, FETCH_VERSION, &request));
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     assert!(std::future::Future::poll(fetch.as_mut(), &mut context).is_pending());
     for _ in 0..5 {
@@ -170,7 +170,8 @@ fn a_produce_that_names_an_unknown_topic_keeps_its_place_in_the_pipeline() {
     let mut first = produce_request("b", 0, one("first").producer(9_000, 0, 0), -1, 2_000);
     first.topic_data.push(produce_request("unknown", 0, one("x"), -1, 2_000).topic_data.remove(0));
     let second = produce_request("b", 0, one("second").producer(9_000, 0, 1), -1, 2_000);
-    let requests = [first, second].map(|request| cluster.ask(TWO, false, PRODUCE_VERSION, &request));
+    let requests =
+        [first, second].map(|request| cluster.start_request(TWO, false, PRODUCE_VERSION, &request));
     let responses = cluster.run_all(requests.into());
     let results = responses.into_iter().map(|response| {
         let response = response.expect("open").expect("answered");
@@ -190,9 +191,9 @@ fn questions_about_many_partitions_share_one_deadline() {
     cluster.pass_ms(400);
     let cap_ms = cluster.node(TWO).broker.node().config.gate_cap_ms;
     let partitions = || 0..MANY;
-    let ask = |partition| OffsetForLeaderPartition { partition, ..OffsetForLeaderPartition::default() };
+    let query = |partition| OffsetForLeaderPartition { partition, ..OffsetForLeaderPartition::default() };
     let topics =
-        vec![OffsetForLeaderTopic { topic: "t".to_owned(), partitions: partitions().map(ask).collect() }];
+        vec![OffsetForLeaderTopic { topic: "t".to_owned(), partitions: partitions().map(query).collect() }];
     let epochs = OffsetForLeaderEpochRequest { topics, ..OffsetForLeaderEpochRequest::default() };
     let started_ms = cluster.now_ms();
     let response = cluster.call(TWO, 3, &epochs);
@@ -201,9 +202,9 @@ fn questions_about_many_partitions_share_one_deadline() {
     let took_ms = cluster.now_ms() - started_ms;
     assert!(took_ms <= cap_ms + 100, "epochs answered after {took_ms} ms");
 
-    let ask = |partition_index| ListOffsetsPartition { partition_index, ..ListOffsetsPartition::default() };
+    let query = |partition_index| ListOffsetsPartition { partition_index, ..ListOffsetsPartition::default() };
     let topics =
-        vec![ListOffsetsTopic { name: "unknown".to_owned(), partitions: partitions().map(ask).collect() }];
+        vec![ListOffsetsTopic { name: "unknown".to_owned(), partitions: partitions().map(query).collect() }];
     let request = ListOffsetsRequest { topics, ..ListOffsetsRequest::default() };
     let started_ms = cluster.now_ms();
     let response = cluster.call(TWO, 7, &request);
@@ -220,8 +221,8 @@ fn on_the_pinned_address_nobody_is_sent_elsewhere() {
     for (pinned, hinted) in [(false, 1), (true, 0)] {
         let mut request = fetch_request("t", 0, 0);
         request.topics[0].topic_id = cluster.key("t", 0).topic;
-        let asked = cluster.ask(follower, pinned, 16, &request);
-        let response = cluster.run(asked).expect("open").expect("answered");
+        let pending = cluster.start_request(follower, pinned, 16, &request);
+        let response = cluster.run(pending).expect("open").expect("answered");
         let data = &response.responses[0].partitions[0];
         assert_eq!(data.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
         assert_eq!(usize::from(data.current_leader.leader_id >= 0), hinted, "pinned: {pinned}");

@@ -177,14 +177,14 @@ impl TestCluster {
         }
     }
 
-    fn share_ask(
+    fn start_share_fetch(
         &self,
         node: NodeId,
         member: &Member,
         request: &ShareFetchRequest,
     ) -> impl Future<Output = ShareFetchResponse> + use<> {
-        let asked = self.ask_on(&member.connection, node, VERSION, request);
-        async move { asked.await.expect("the connection stays open").expect("there is an answer") }
+        let pending = self.start_request_on(&member.connection, node, VERSION, request);
+        async move { pending.await.expect("the connection stays open").expect("there is an answer") }
     }
 
     /// One fetch of the only partition at a node; says `said` on the way.
@@ -196,8 +196,8 @@ impl TestCluster {
         wait_ms: i32,
     ) -> PartitionData {
         let request = self.share_request(member, said, wait_ms);
-        let asked = self.share_ask(node, member, &request);
-        let response = self.run(asked);
+        let pending = self.start_share_fetch(node, member, &request);
+        let response = self.run(pending);
         assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
         let mut topics = response.responses;
         topics.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default()
@@ -216,8 +216,8 @@ impl TestCluster {
         said: &[Said],
     ) -> ShareAcknowledgeResponse {
         let request = self.acknowledge_request(member, epoch, said);
-        let asked = self.ask_on(&member.connection, node, VERSION, &request);
-        self.run(asked).expect("open").expect("answered")
+        let pending = self.start_request_on(&member.connection, node, VERSION, &request);
+        self.run(pending).expect("open").expect("answered")
     }
 
     /// Says something of records at the leader; the partition's code.
@@ -307,11 +307,11 @@ fn a_released_record_goes_to_another_member_with_a_higher_count_and_wakes_it() {
     assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1]);
     let request = cluster.share_request(&mut two, &[], 30_000);
     let leader = cluster.share_leader();
-    let waiting = cluster.share_ask(leader, &two, &request);
+    let waiting = cluster.start_share_fetch(leader, &two, &request);
     let epoch = one.next_epoch();
     let saying = cluster.acknowledge_request(&one, epoch, &[(0, 1, vec![RELEASE, ACCEPT])]);
-    let saying = cluster.ask_on(&one.connection, leader, VERSION, &saying);
-    let asked_ms = cluster.now_ms();
+    let saying = cluster.start_request_on(&one.connection, leader, VERSION, &saying);
+    let started_ms = cluster.now_ms();
     let (response, said) = cluster.run(async {
         tokio::join!(waiting, async {
             // The other one waits by then.
@@ -322,7 +322,7 @@ fn a_released_record_goes_to_another_member_with_a_higher_count_and_wakes_it() {
         })
     });
     assert_eq!(said.responses[0].partitions[0].error_code, ErrorCode::NONE);
-    assert!(cluster.now_ms() - asked_ms < LOCK_MS, "woken, not by the clock");
+    assert!(cluster.now_ms() - started_ms < LOCK_MS, "woken, not by the clock");
     assert_eq!(values(&response.responses[0].partitions[0]), [(0, "a".to_owned(), 2)]);
     assert!(cluster.counter("share_fetches_parked") >= 1);
 }
@@ -334,8 +334,8 @@ fn a_lock_runs_out_by_the_clock_unless_it_is_renewed() {
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
     let leader = cluster.share_leader();
     let request = cluster.share_request(&mut one, &[], 1_000);
-    let asked = cluster.share_ask(leader, &one, &request);
-    let response = cluster.run(asked);
+    let pending = cluster.start_share_fetch(leader, &one, &request);
+    let response = cluster.run(pending);
     assert_eq!(response.acquisition_lock_timeout_ms, LOCK_MS as i32);
     assert_eq!(offsets(&response.responses[0].partitions[0]), [0, 1]);
     cluster.pass_ms(LOCK_MS / 2);
@@ -419,8 +419,8 @@ fn requests_of_the_wrong_epoch_do_nothing() {
     }
     let mut stranger = Member { name: "other".to_owned(), connection: connection(false), epoch: 3 };
     let request = cluster.share_request(&mut stranger, &[], 0);
-    let asked = cluster.share_ask(leader, &stranger, &request);
-    assert_eq!(cluster.run(asked).error_code, ErrorCode::SHARE_SESSION_NOT_FOUND);
+    let pending = cluster.start_share_fetch(leader, &stranger, &request);
+    assert_eq!(cluster.run(pending).error_code, ErrorCode::SHARE_SESSION_NOT_FOUND);
     for (group, member) in
         [(None, Some("m")), (Some(""), Some("m")), (Some("g"), None), (Some("g"), Some(""))]
     {
@@ -443,10 +443,10 @@ fn there_are_no_more_sessions_than_configured() {
     let leader = cluster.share_leader();
     cluster.share_fetch(&mut one, &[], 0);
     let request = cluster.share_request(&mut two, &[], 200);
-    let asked_ms = cluster.now_ms();
-    let asked = cluster.share_ask(leader, &two, &request);
-    assert_eq!(cluster.run(asked).error_code, ErrorCode::SHARE_SESSION_LIMIT_REACHED);
-    assert!(cluster.now_ms() >= asked_ms + 200, "not at once, or it would be asked for at once again");
+    let started_ms = cluster.now_ms();
+    let pending = cluster.start_share_fetch(leader, &two, &request);
+    assert_eq!(cluster.run(pending).error_code, ErrorCode::SHARE_SESSION_LIMIT_REACHED);
+    assert!(cluster.now_ms() >= started_ms + 200, "not at once, or it would be asked for at once again");
 }
 
 #[test]
@@ -466,8 +466,8 @@ fn a_new_group_begins_where_it_is_told() {
     for _ in 0..100 {
         let at = cluster.share_leader();
         let request = cluster.share_request(&mut one, &[], 500);
-        let asked = cluster.share_ask(at, &one, &request);
-        let response = cluster.run(asked);
+        let pending = cluster.start_share_fetch(at, &one, &request);
+        let response = cluster.run(pending);
         if response.error_code != ErrorCode::NONE {
             one.reconnect();
             continue;
@@ -487,8 +487,8 @@ fn a_leader_that_is_not_one_says_who_is() {
     let other = *cluster.nodes.keys().find(|node| **node != leader).expect("another node");
     let mut one = Member::new("one");
     let request = cluster.share_request(&mut one, &[], 0);
-    let asked = cluster.share_ask(other, &one, &request);
-    let response = cluster.run(asked);
+    let pending = cluster.start_share_fetch(other, &one, &request);
+    let response = cluster.run(pending);
     let data = &response.responses[0].partitions[0];
     assert_eq!(
         (data.error_code, data.current_leader.leader_id),
@@ -687,8 +687,8 @@ fn a_strict_member_gets_no_more_than_it_wants() {
         max_records: 2,
         ..cluster.share_request(&mut one, &[], 1_000)
     };
-    let asked = cluster.share_ask(leader, &one, &strict);
-    let response = cluster.run(asked);
+    let pending = cluster.start_share_fetch(leader, &one, &strict);
+    let response = cluster.run(pending);
     assert_eq!(offsets(&response.responses[0].partitions[0]), [0, 1]);
     assert_eq!(offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [2]);
 }

@@ -25,7 +25,7 @@ use chronik_wire::messages::share_group_heartbeat::{
 use chronik_wire::types::NodeId;
 
 const GROUP: &str = "sharers";
-const ASKED: NodeId = NodeId(1);
+const BOOTSTRAP_NODE: NodeId = NodeId(1);
 
 fn cluster() -> TestCluster {
     let config = [
@@ -57,13 +57,13 @@ fn given(response: &ShareGroupHeartbeatResponse) -> Vec<i32> {
 
 impl TestCluster {
     /// The node with the group's active coordinator.
-    fn coordinating(&mut self, asked: NodeId) -> NodeId {
+    fn coordinating(&mut self, via: NodeId) -> NodeId {
         let request = FindCoordinatorRequest {
             coordinator_keys: vec![GROUP.to_owned()],
             ..FindCoordinatorRequest::default()
         };
         for _ in 0..1_000 {
-            let found = self.call(asked, 4, &request).coordinators.remove(0);
+            let found = self.call(via, 4, &request).coordinators.remove(0);
             let node = NodeId(found.node_id);
             // A node that has just died may still be named.
             if found.error_code.is_none() && self.nodes.contains_key(&node) {
@@ -157,7 +157,7 @@ impl TestCluster {
 #[test]
 fn a_member_has_its_partitions_with_its_first_heartbeat() {
     let mut cluster = cluster();
-    let node = cluster.coordinating(ASKED);
+    let node = cluster.coordinating(BOOTSTRAP_NODE);
     let joined = cluster.join(node, "a");
     assert_eq!(given(&joined), [0, 1, 2]);
     let quiet = cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch));
@@ -185,12 +185,12 @@ fn a_member_has_its_partitions_with_its_first_heartbeat() {
 #[test]
 fn a_group_survives_its_coordinator() {
     let mut cluster = cluster();
-    let node = cluster.coordinating(ASKED);
+    let node = cluster.coordinating(BOOTSTRAP_NODE);
     let joined = cluster.join(node, "a");
     assert_eq!(cluster.alter(node, "t", &[(0, 1)]).0, ErrorCode::NON_EMPTY_GROUP);
     cluster.kill(node);
-    let asked = cluster.nodes.keys().copied().next().expect("two are left");
-    let next = cluster.coordinating(asked);
+    let via = cluster.nodes.keys().copied().next().expect("two are left");
+    let next = cluster.coordinating(via);
     assert_ne!(next, node);
     let described = cluster.describe(next);
     assert_eq!((described.members.len(), described.group_epoch), (1, joined.member_epoch));
@@ -208,7 +208,7 @@ fn a_group_without_members_is_moved_forgotten_and_deleted() {
     for value in ["1", "2", "3", "4"] {
         cluster.send("t", value);
     }
-    let node = cluster.coordinating(ASKED);
+    let node = cluster.coordinating(BOOTSTRAP_NODE);
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
     assert_eq!(
         cluster.alter(node, "t", &[(0, 1), (9, 0)]),
@@ -246,7 +246,7 @@ fn a_group_without_members_is_moved_forgotten_and_deleted() {
 #[test]
 fn a_groups_own_session_counts_at_once() {
     let mut cluster = cluster();
-    let node = cluster.coordinating(ASKED);
+    let node = cluster.coordinating(BOOTSTRAP_NODE);
     let joined = cluster.join(node, "a");
     let config = |name: &str, value: &str| AlterableConfig {
         name: name.to_owned(),
@@ -257,7 +257,7 @@ fn a_groups_own_session_counts_at_once() {
         vec![config("share.heartbeat.interval.ms", "100"), config("share.session.timeout.ms", "700")];
     let group = AlterConfigsResource { resource_type: 32, resource_name: GROUP.to_owned(), configs };
     let request = IncrementalAlterConfigsRequest { resources: vec![group], validate_only: false };
-    assert_eq!(cluster.call(ASKED, 1, &request).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(cluster.call(BOOTSTRAP_NODE, 1, &request).responses[0].error_code, ErrorCode::NONE);
     assert_eq!(
         cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch)).heartbeat_interval_ms,
         100
@@ -275,7 +275,7 @@ fn a_groups_own_session_counts_at_once() {
 #[test]
 fn nameless_and_unknown_groups_get_kafkas_codes() {
     let mut cluster = cluster();
-    let node = cluster.coordinating(ASKED);
+    let node = cluster.coordinating(BOOTSTRAP_NODE);
     assert_eq!(cluster.share_heartbeat(node, &heartbeat("a", 1)).error_code, ErrorCode::GROUP_ID_NOT_FOUND);
     assert_eq!(cluster.share_heartbeat(node, &heartbeat("", 0)).error_code, ErrorCode::INVALID_REQUEST);
     assert_eq!(cluster.forget(node, &["t"]).0, ErrorCode::GROUP_ID_NOT_FOUND);

@@ -41,8 +41,8 @@ impl TestCluster {
             coordinator_keys: vec![key.to_owned()],
             ..FindCoordinatorRequest::default()
         };
-        let asked = *self.nodes.keys().next().expect("a node lives");
-        let found = self.call(asked, 6, &request).coordinators.remove(0);
+        let via = *self.nodes.keys().next().expect("a node lives");
+        let found = self.call(via, 6, &request).coordinators.remove(0);
         (found.error_code, NodeId(found.node_id))
     }
 

@@ -77,8 +77,8 @@ impl TestCluster {
         let coordinator_keys = vec![APPLICATION.to_owned()];
         let request = FindCoordinatorRequest { coordinator_keys, ..Default::default() };
         for _ in 0..1_000 {
-            let asked = self.nodes.keys().copied().next().expect("a node");
-            let found = self.call(asked, 4, &request).coordinators.remove(0);
+            let via = self.nodes.keys().copied().next().expect("a node");
+            let found = self.call(via, 4, &request).coordinators.remove(0);
             let node = NodeId(found.node_id);
             let not_yet = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
             // A node that has just died may still be named.

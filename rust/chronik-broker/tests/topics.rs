@@ -138,9 +138,10 @@ fn a_request_that_only_validates_changes_nothing() {
     let mut cluster = TestCluster::start(3, &Options::default());
     create(&mut cluster, 1, topic("taken"));
     let before = cluster.node(NodeId(1)).broker.node().image().offset;
-    let ask = CreateTopicsRequest { validate_only: true, ..request(vec![topic("new"), topic("taken")]) };
+    let create_request =
+        CreateTopicsRequest { validate_only: true, ..request(vec![topic("new"), topic("taken")]) };
     for node in 1..=3 {
-        let results = cluster.call(NodeId(node), CREATE, &ask).topics;
+        let results = cluster.call(NodeId(node), CREATE, &create_request).topics;
         assert_eq!((results[0].error_code, results[0].num_partitions), (ErrorCode::NONE, 1));
         assert_eq!(results[1].error_code, ErrorCode::TOPIC_ALREADY_EXISTS);
     }
@@ -182,8 +183,8 @@ fn without_a_majority_the_answer_is_timed_out_in_bounded_time() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.isolate(NodeId(1));
     let started_ms = cluster.now_ms();
-    let ask = CreateTopicsRequest { timeout_ms: 700, ..request(vec![topic("t")]) };
-    let results = cluster.call(NodeId(1), CREATE, &ask).topics;
+    let create_request = CreateTopicsRequest { timeout_ms: 700, ..request(vec![topic("t")]) };
+    let results = cluster.call(NodeId(1), CREATE, &create_request).topics;
     assert_eq!(results[0].error_code, ErrorCode::REQUEST_TIMED_OUT);
     assert!(cluster.now_ms() - started_ms < 1_500);
     assert_eq!(create(&mut cluster, 2, topic("u")).error_code, ErrorCode::NONE, "the majority goes on");

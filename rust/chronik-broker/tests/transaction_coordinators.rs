@@ -61,8 +61,8 @@ impl TestCluster {
         let request =
             FindCoordinatorRequest { key_type, coordinator_keys: vec![key.to_owned()], ..Default::default() };
         for _ in 0..1_000 {
-            let asked = self.any();
-            let found = self.call(asked, 4, &request).coordinators.remove(0);
+            let via = self.any();
+            let found = self.call(via, 4, &request).coordinators.remove(0);
             if found.error_code == ErrorCode::NONE && self.nodes.contains_key(&NodeId(found.node_id)) {
                 return NodeId(found.node_id);
             }
@@ -75,11 +75,11 @@ impl TestCluster {
     fn finally<T>(
         &mut self,
         (key_type, key): (i8, &str),
-        mut ask: impl FnMut(&mut TestCluster, NodeId) -> (ErrorCode, T),
+        mut send_request: impl FnMut(&mut TestCluster, NodeId) -> (ErrorCode, T),
     ) -> (ErrorCode, T) {
         for _ in 0..1_000 {
             let node = self.coordinator(key_type, key);
-            let (code, response) = ask(self, node);
+            let (code, response) = send_request(self, node);
             if !NOT_NOW.contains(&code) {
                 return (code, response);
             }
@@ -119,11 +119,11 @@ impl TestCluster {
             }],
             ..AddPartitionsToTxnRequest::default()
         };
-        let asked = self.finally((TRANSACTION, ID), |cluster, node| {
+        let result = self.finally((TRANSACTION, ID), |cluster, node| {
             let response = cluster.call(node, 3, &request);
             (response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code, ())
         });
-        asked.0
+        result.0
     }
 
     fn write(&mut self, producer: &mut Producer, partition: i32, value: &str) -> ErrorCode {
@@ -159,9 +159,9 @@ impl TestCluster {
             producer_epoch: producer.epoch,
             committed,
         };
-        let asked =
+        let result =
             self.finally((TRANSACTION, ID), |cluster, node| (cluster.call(node, 3, &request).error_code, ()));
-        asked.0
+        result.0
     }
 
     /// The last stable offset of a partition and the number of aborted transactions below, as one node tells.
@@ -231,7 +231,7 @@ fn no_marker_is_written_before_the_decision_is_committed() {
         producer_epoch: producer.epoch,
         committed: true,
     };
-    let mut response = pin!(cluster.ask(node, false, 3, &request));
+    let mut response = pin!(cluster.start_request(node, false, 3, &request));
     assert!(response.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     cluster.pass_ms(100);
     let view = cluster.node(node).host.borrow().view(key).expect("it is there");
@@ -373,7 +373,7 @@ fn offsets_that_were_verified_before_the_transaction_ended_are_not_written_after
     let is_word =
         |message: &PeerMessage| matches!(message, PeerMessage::Node(NodeMessage::ForwardReply { .. }));
     cluster.hold(transactions, groups);
-    let mut commit = Box::pin(cluster.ask(groups, false, 3, &offset_commit(&producer, &group)));
+    let mut commit = Box::pin(cluster.start_request(groups, false, 3, &offset_commit(&producer, &group)));
     while cluster.held(transactions, groups, is_word) == 0 {
         cluster.release_before(transactions, groups, is_word);
         let polled = commit.as_mut().poll(&mut Context::from_waker(Waker::noop()));
@@ -417,15 +417,15 @@ fn a_coordinator_lists_its_transactions_and_nobody_elses() {
     let producer = cluster.init();
     assert_eq!(cluster.add(&producer, &[0]), ErrorCode::NONE);
     let node = cluster.coordinator(TRANSACTION, ID);
-    for asked in [1, 2, 3].map(NodeId) {
-        let listed = cluster.call(asked, 1, &ListTransactionsRequest::default());
+    for via in [1, 2, 3].map(NodeId) {
+        let listed = cluster.call(via, 1, &ListTransactionsRequest::default());
         let states: Vec<_> = listed
             .transaction_states
             .iter()
             .map(|listed| (&listed.transactional_id[..], &listed.transaction_state[..]))
             .collect();
-        let expected = if asked == node { vec![(ID, "Ongoing")] } else { Vec::new() };
-        assert_eq!((listed.error_code, states), (ErrorCode::NONE, expected), "at node {asked}");
+        let expected = if via == node { vec![(ID, "Ongoing")] } else { Vec::new() };
+        assert_eq!((listed.error_code, states), (ErrorCode::NONE, expected), "at node {via}");
     }
 }
 
@@ -444,7 +444,7 @@ fn thousands_of_transactions_that_time_out_together_are_aborted_in_portions() {
         producer_id: -1,
         producer_epoch: -1,
     };
-    let inits = (0..COUNT).map(|number| cluster.ask(node, false, 4, &init(number))).collect();
+    let inits = (0..COUNT).map(|number| cluster.start_request(node, false, 4, &init(number))).collect();
     let producers = cluster.run_all(inits).into_iter().map(|response| response.unwrap().unwrap());
     let adds = producers.enumerate().map(|(number, producer)| {
         let request = AddPartitionsToTxnRequest {
@@ -454,7 +454,7 @@ fn thousands_of_transactions_that_time_out_together_are_aborted_in_portions() {
             v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: "t".to_owned(), partitions: vec![0] }],
             ..AddPartitionsToTxnRequest::default()
         };
-        cluster.ask(node, false, 3, &request)
+        cluster.start_request(node, false, 3, &request)
     });
     let adds = adds.collect();
     cluster.run_all(adds);
@@ -475,7 +475,7 @@ fn thousands_of_transactions_that_time_out_together_are_aborted_in_portions() {
     assert!((1..2_000).contains(&appended), "{appended} batches");
 
     // A request waits for all deadlines that passed before it.
-    let ongoing = cluster.ask(node, false, 1, &in_state("Ongoing"));
+    let ongoing = cluster.start_request(node, false, 1, &in_state("Ongoing"));
     followers.iter().for_each(|follower| cluster.release(node, *follower));
     assert_eq!(cluster.run(ongoing).unwrap().unwrap().transaction_states.len(), 0);
     cluster.wait_for("all aborts to complete", |cluster| batches(cluster) - before == 2 * COUNT as u64);

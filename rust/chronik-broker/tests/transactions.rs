@@ -161,7 +161,7 @@ fn the_oldest_open_transaction_is_the_end_for_readers_of_committed_records() {
     assert_eq!((waiting.error_code, waiting.records.len()), (ErrorCode::NONE, 0));
     let mut request = fetch_request("t", 1, 5_000);
     request.isolation_level = 1;
-    let parked = cluster.ask(follower, false, FETCH_VERSION, &request);
+    let parked = cluster.start_request(follower, false, FETCH_VERSION, &request);
     let response = {
         let mut parked = Box::pin(parked);
         let early = cluster
@@ -256,8 +256,8 @@ fn on_the_pinned_address_a_transaction_is_carried_to_the_leader_with_its_name() 
     let (leader, follower) = (leader(&cluster), follower(&cluster));
     let mut request = produce_request("t", 0, within(1, 0, 0, "v"), -1, 1_000);
     request.transactional_id = Some("mine".to_owned());
-    let asked = cluster.ask(follower, true, PRODUCE_VERSION, &request);
-    let response = cluster.run(asked).expect("open").expect("answered");
+    let pending = cluster.start_request(follower, true, PRODUCE_VERSION, &request);
+    let response = cluster.run(pending).expect("open").expect("answered");
     let result = &response.responses[0].partition_responses[0];
     assert_eq!((result.error_code, result.base_offset), (ErrorCode::NONE, 0), "{result:?}");
     assert_eq!(cluster.node(follower).counters.produces_forwarded.load(Ordering::Relaxed), 1);
@@ -304,7 +304,7 @@ fn a_session_tells_of_a_moved_last_stable_offset() {
     let mut cluster = cluster();
     let leader = leader(&cluster);
     write(&mut cluster, leader, within(1, 0, 0, "v"));
-    let ask = |cluster: &mut TestCluster, session_id, session_epoch, offset| {
+    let session_fetch = |cluster: &mut TestCluster, session_id, session_epoch, offset| {
         let mut request = fetch_request("t", offset, 0);
         (request.isolation_level, request.session_id, request.session_epoch) = (1, session_id, session_epoch);
         if session_epoch > 0 {
@@ -312,10 +312,10 @@ fn a_session_tells_of_a_moved_last_stable_offset() {
         }
         cluster.call(leader, FETCH_VERSION, &request)
     };
-    let session = ask(&mut cluster, 0, 0, 1).session_id;
-    assert!(ask(&mut cluster, session, 1, 1).responses.is_empty(), "nothing has changed");
+    let session = session_fetch(&mut cluster, 0, 0, 1).session_id;
+    assert!(session_fetch(&mut cluster, session, 1, 1).responses.is_empty(), "nothing has changed");
     end(&mut cluster, leader, marker(1, false));
-    let news = ask(&mut cluster, session, 2, 1);
+    let news = session_fetch(&mut cluster, session, 2, 1);
     let data = &news.responses[0].partitions[0];
     assert_eq!((data.last_stable_offset, committed(data).len()), (2, 0));
     let header = BatchHeader::parse(&data.records.to_bytes()).expect("the marker");

@@ -15,17 +15,17 @@ fn successful_event(at_ns: u64, operation: Operation) -> Event {
 }
 
 /// One acknowledged record, and questions for the end that are answered by 0.
-fn stale(questions: usize) -> History {
+fn stale(read_count: usize) -> History {
     let mut history = History::default();
     let args = SendArgs { values: vec!["a".into()], ..SendArgs::default() };
     history.push(successful_event(
         1,
         Operation::Send(Call { args, result: Some(SendResult { offset: Some(0) }) }),
     ));
-    for question in 0..questions {
+    for read in 0..read_count {
         let args = ListArgs { timestamp: -1, ..ListArgs::default() };
         let list = Operation::List(Call { args, result: Some(ListResult { offset: 0 }) });
-        history.push(successful_event(10 + 10 * question as u64, list));
+        history.push(successful_event(10 + 10 * read as u64, list));
     }
     history
 }

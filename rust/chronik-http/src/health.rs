@@ -42,7 +42,7 @@ pub(crate) async fn alive(node: &dyn LocalNode) -> Response {
     let state = node.state();
     let is_starting = !state.membership.is_registered() || state.long_work.opening().is_some();
     let shards_respond = on_shard(node, async |broker| {
-        for reply in broker.hosts().ask_each(|_| ()) {
+        for reply in broker.hosts().query_each(|_| ()) {
             reply.await.ok()?;
         }
         Some(())

@@ -89,7 +89,7 @@ impl<'a> Visit<'a> {
     }
 
     /// Has a node serve a request with the rights of the client.
-    pub(crate) async fn ask<Q: Request>(
+    pub(crate) async fn send_request<Q: Request>(
         &self,
         to: NodeId,
         version: i16,
@@ -126,7 +126,7 @@ impl<'a> Visit<'a> {
             return Err(silent(to));
         }
         let response_frame = on_shard(self.node, async move |broker| {
-            broker.ask(to, client, frame, limits::KAFKA_WAIT_MS).await
+            broker.send_request(to, client, frame, limits::KAFKA_WAIT_MS).await
         });
         response_frame.await.ok_or_else(|| health::unavailable(self.state()))?.ok_or_else(|| silent(to))
     }

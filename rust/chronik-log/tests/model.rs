@@ -536,8 +536,12 @@ fn run(backing: Backing, segment_bytes: u64, ops: &[Op]) -> World {
 
 /// How many schedules to run; `PROPTEST_CASES` asks for more.
 fn cases(short: u32) -> ProptestConfig {
-    let asked = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok());
-    ProptestConfig { cases: asked.unwrap_or(short), failure_persistence: None, ..ProptestConfig::default() }
+    let requested = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok());
+    ProptestConfig {
+        cases: requested.unwrap_or(short),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    }
 }
 
 proptest! {

@@ -185,8 +185,8 @@ fn deletion_by_name_and_by_id_frees_the_name() {
     else {
         panic!("not a deletion")
     };
-    for ((asked, outcome), (expected_ref, expected)) in outcomes.into_iter().zip(refs) {
-        assert_eq!(asked, expected_ref);
+    for ((requested, outcome), (expected_ref, expected)) in outcomes.into_iter().zip(refs) {
+        assert_eq!(requested, expected_ref);
         assert_eq!(code(outcome.err()), expected);
     }
     assert_eq!(rig.controller.image().topic_count(), 0);

@@ -45,7 +45,7 @@ pub(crate) struct NodeSetup {
     /// Nodes that it has heard of when it starts.
     pub(crate) contacts: Vec<NodeId>,
     /// Whether it asks for its disk to be counted on.
-    pub(crate) asks_admission: bool,
+    pub(crate) requests_admission: bool,
     pub(crate) rack: Option<String>,
     /// Kafka configuration, checked by the catalogue.
     pub(crate) config: BTreeMap<String, String>,
@@ -112,7 +112,7 @@ impl NodeSetup {
             pinned: self.pinned.clone(),
             peer: self.peer.clone(),
             contacts: self.contacts.clone(),
-            asks_admission: self.asks_admission,
+            requests_admission: self.requests_admission,
             max_level: Level::LATEST,
             rack: self.rack.clone(),
             cluster_id_proposal: new_cluster_id(),
@@ -297,7 +297,7 @@ mod tests {
             security: Arc::default(),
             peer: None,
             contacts: Vec::new(),
-            asks_admission: false,
+            requests_admission: false,
             rack: None,
             config: BTreeMap::new(),
             fetch_from_followers: true,

@@ -130,13 +130,13 @@ pub const PEERS_REMOVED_MAX: usize = 1_024;
 /// Bytes of one question to a node of a running cluster, and of its answer.
 pub const PEER_ADMIN_FRAME_BYTES_MAX: usize = 1 << 20;
 /// Time for the answer of one node of a running cluster about who belongs to it.
-pub const PEER_QUESTION_TIMEOUT: Duration = Duration::from_secs(3);
+pub const PEER_ADMIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time for all nodes to store a new cluster level, when `chronik-server level` raises it.
 pub const RAISE_LEVEL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause before the same nodes are asked again.
-pub const PEER_QUESTION_PAUSE: Duration = Duration::from_millis(250);
+pub const JOIN_RETRY_BACKOFF: Duration = Duration::from_millis(250);
 /// Pause between two looks around by a node that is not registered yet.
-pub const PEER_QUESTION_INTERVAL: Duration = Duration::from_secs(1);
+pub const PEER_DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// Addresses at which a node looks for the cluster it joins.
 pub const JOIN_ADDRESSES_MAX: usize = 64;
 /// How long a node that joins a cluster looks for one of its nodes.

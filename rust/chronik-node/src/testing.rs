@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::limits;
 use crate::network::connection::{Patience, RequestBudget, Service, serve};
-use crate::peers::tcp::questions::Question;
+use crate::peers::tcp::admin::AdminRequest;
 use crate::peers::tcp::{ANYBODY, Hello, HelloError};
 use crate::telemetry::stats::{IoCounters, NodeCounters};
 
@@ -59,7 +59,7 @@ where
     let heard = async {
         let hello = Hello::receive(&mut stream).await?;
         if hello.to == ANYBODY {
-            Question::receive(&mut stream).await?;
+            AdminRequest::receive(&mut stream).await?;
         }
         Ok(())
     };

@@ -60,7 +60,7 @@ fn a_started_cluster_is_known_at_every_node(transport: Transport) {
     assert_quiet(&cluster);
     cluster.stop().unwrap();
     cluster.stop().unwrap();
-    assert!(matches!(cluster.leader("t", 0), Err(ClusterError::NobodyToAsk | ClusterError::Stopped)));
+    assert!(matches!(cluster.leader("t", 0), Err(ClusterError::NoLiveNode | ClusterError::Stopped)));
 }
 
 fn a_dropped_cluster_stops(threads: usize) {

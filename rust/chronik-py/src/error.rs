@@ -92,7 +92,7 @@ fn cluster_class(error: &ClusterError) -> &'static str {
         | ClusterError::NotRunning { .. }
         | ClusterError::AlreadyRunning { .. }
         | ClusterError::Frozen { .. }
-        | ClusterError::NobodyToAsk
+        | ClusterError::NoLiveNode
         | ClusterError::Stopped => "ClusterStateError",
     }
 }

@@ -132,7 +132,7 @@ mod tests {
     }
 
     /// As raft asks: entries are read if they may be.
-    fn ask(catch_up: &mut CatchUp, partition: i32, now_ms: u64) -> bool {
+    fn try_read(catch_up: &mut CatchUp, partition: i32, now_ms: u64) -> bool {
         let may = catch_up.may_read(key(partition), FOLLOWER, now_ms);
         if may {
             catch_up.on_read(key(partition), FOLLOWER, now_ms);
@@ -144,7 +144,7 @@ mod tests {
 
     fn full() -> CatchUp {
         let mut catch_up = CatchUp::default();
-        assert!((1..=MAX).all(|partition| ask(&mut catch_up, partition, 0)));
+        assert!((1..=MAX).all(|partition| try_read(&mut catch_up, partition, 0)));
         catch_up
     }
 
@@ -155,18 +155,18 @@ mod tests {
     #[test]
     fn whoever_holds_everything_makes_room_for_who_waits() {
         let mut catch_up = full();
-        assert!(!ask(&mut catch_up, MAX + 2, 0));
-        assert!(!ask(&mut catch_up, MAX + 1, 0));
-        assert!(ask(&mut catch_up, 1, 0), "its turn goes on");
-        assert!(ask(&mut catch_up, 0, 0), "metadata does not wait");
+        assert!(!try_read(&mut catch_up, MAX + 2, 0));
+        assert!(!try_read(&mut catch_up, MAX + 1, 0));
+        assert!(try_read(&mut catch_up, 1, 0), "its turn goes on");
+        assert!(try_read(&mut catch_up, 0, 0), "metadata does not wait");
         assert_eq!(next(&mut catch_up, 0), None);
         catch_up.end(key(0), FOLLOWER);
         catch_up.end(key(1), FOLLOWER);
-        assert!(!ask(&mut catch_up, 1, 0), "others came before");
+        assert!(!try_read(&mut catch_up, 1, 0), "others came before");
         assert_eq!(next(&mut catch_up, 0), Some(1), "any order will do, if all get their turn");
         catch_up.end(key(1), FOLLOWER);
         assert_eq!(next(&mut catch_up, 0), Some(MAX + 1));
-        assert!(ask(&mut catch_up, MAX + 1, 0));
+        assert!(try_read(&mut catch_up, MAX + 1, 0));
         assert!(!catch_up.waits(key(MAX + 1), FOLLOWER) && catch_up.waits(key(MAX + 2), FOLLOWER));
     }
 
@@ -174,25 +174,28 @@ mod tests {
     fn a_turn_ends_when_others_wait_and_nobody_comes_twice_before_all_have_come() {
         let mut catch_up = full();
         let late_ms = limits::CATCH_UP_TURN_MS;
-        assert!((1..=MAX).all(|partition| ask(&mut catch_up, partition, late_ms)), "nobody else wants it");
-        assert!(!ask(&mut catch_up, MAX + 1, late_ms));
-        assert!(!ask(&mut catch_up, MAX + 2, late_ms));
+        assert!(
+            (1..=MAX).all(|partition| try_read(&mut catch_up, partition, late_ms)),
+            "nobody else wants it"
+        );
+        assert!(!try_read(&mut catch_up, MAX + 1, late_ms));
+        assert!(!try_read(&mut catch_up, MAX + 2, late_ms));
         catch_up.prefer(key(MAX + 1), FOLLOWER);
-        assert!(!ask(&mut catch_up, 1, late_ms));
+        assert!(!try_read(&mut catch_up, 1, late_ms));
         assert_eq!(next(&mut catch_up, late_ms), Some(MAX + 1));
-        assert!(!ask(&mut catch_up, 2, late_ms));
+        assert!(!try_read(&mut catch_up, 2, late_ms));
         assert_eq!(next(&mut catch_up, late_ms), Some(MAX + 2));
-        assert!(!ask(&mut catch_up, 3, late_ms));
+        assert!(!try_read(&mut catch_up, 3, late_ms));
         assert_eq!(next(&mut catch_up, late_ms), Some(1));
     }
 
     #[test]
     fn a_follower_that_asks_no_more_or_is_down_loses_its_turn() {
         let mut catch_up = full();
-        assert!(!ask(&mut catch_up, MAX + 1, 0));
+        assert!(!try_read(&mut catch_up, MAX + 1, 0));
         assert_eq!(next(&mut catch_up, limits::CATCH_UP_SILENCE_MS - 1), None);
         assert_eq!(next(&mut catch_up, limits::CATCH_UP_SILENCE_MS), Some(MAX + 1));
-        assert!(!ask(&mut catch_up, MAX + 2, 0) || catch_up.turns.len() == 2);
+        assert!(!try_read(&mut catch_up, MAX + 2, 0) || catch_up.turns.len() == 2);
         catch_up.forget_node(FOLLOWER);
         assert!(catch_up.turns.is_empty() && catch_up.waiting.is_empty());
     }

@@ -732,9 +732,9 @@ fn a_host_that_ends_is_held_up_by_no_log_with_many_segments() {
     for _ in 0..30 {
         world.produce(1, batch(&[&big()])).unwrap();
     }
-    let asked = std::cell::Cell::new(0);
+    let calls = std::cell::Cell::new(0);
     let indexed = world.counters(2).segments_indexed.get();
-    world.host(2).index_logs(|| asked.replace(asked.get() + 1) < 2);
+    world.host(2).index_logs(|| calls.replace(calls.get() + 1) < 2);
     assert_eq!(
         world.counters(2).segments_indexed.get(),
         indexed + 1,

@@ -21,7 +21,7 @@ const DENY: u8 = 2;
 
 /// Whoever wants something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Asker<'a> {
+pub struct AclRequester<'a> {
     /// The user, as `User:name`.
     pub principal: &'a str,
     /// What release 0.1 called it, if that differs.
@@ -139,7 +139,7 @@ impl Acls {
     /// What the entries say of one wish.
     pub fn judge<'a>(
         &'a self,
-        asker: Asker<'_>,
+        requester: AclRequester<'_>,
         operation: Operation,
         kind: ResourceType,
         name: &'a str,
@@ -148,7 +148,7 @@ impl Acls {
         let (mut allowed, mut has_entries) = (None, false);
         for by_principal in of_type.covering(name) {
             has_entries = true;
-            for rule in rules_for(by_principal, asker) {
+            for rule in rules_for(by_principal, requester) {
                 if concerns(rule, operation) {
                     if rule.acl.permission == DENY {
                         return Verdict::Denied(rule);
@@ -167,13 +167,13 @@ impl Acls {
     /// Whether there is a name for which the operation is allowed; `None` if no entry is about that type of resource.
     pub fn allows_somewhere(
         &self,
-        asker: Asker<'_>,
+        requester: AclRequester<'_>,
         operation: Operation,
         kind: ResourceType,
     ) -> Option<bool> {
         let of_type = self.types.get(&(kind as u8))?;
         let wanted = |by_principal: &ByPrincipal, deny: bool| {
-            rules_for(by_principal, asker)
+            rules_for(by_principal, requester)
                 .any(|rule| concerns(rule, operation) && (rule.acl.permission == DENY) == deny)
         };
         // What is denied for a pattern is denied for every narrower one.
@@ -190,16 +190,19 @@ impl Acls {
 }
 
 /// The entries for an asker, and those for everybody, that count where it calls from.
-fn rules_for<'a>(by_principal: &'a ByPrincipal, asker: Asker<'_>) -> impl Iterator<Item = &'a Rule> {
+fn rules_for<'a>(
+    by_principal: &'a ByPrincipal,
+    requester: AclRequester<'_>,
+) -> impl Iterator<Item = &'a Rule> {
     const EVERYBODY: &str = "User:*";
     debug_assert!(EVERYBODY.starts_with(USER));
-    let named = by_principal.get(asker.principal);
-    let everybody = by_principal.get(EVERYBODY).filter(|_| asker.principal != EVERYBODY);
-    let legacy = asker.legacy.into_iter().flat_map(|legacy| {
+    let named = by_principal.get(requester.principal);
+    let everybody = by_principal.get(EVERYBODY).filter(|_| requester.principal != EVERYBODY);
+    let legacy = requester.legacy.into_iter().flat_map(|legacy| {
         let rules = by_principal.get(&legacy.name).into_iter().flatten();
         rules.filter(|rule| legacy.grants || rule.acl.permission == DENY)
     });
-    let address = asker.host.to_canonical();
+    let address = requester.host.to_canonical();
     let here = move |rule: &&Rule| rule.acl.host == WILDCARD || rule.address == Some(address);
     named.into_iter().chain(everybody).flatten().chain(legacy).filter(here)
 }
@@ -220,8 +223,8 @@ mod tests {
     use std::net::Ipv4Addr;
 
     const ALLOW: u8 = 3;
-    const ALICE: Asker<'static> =
-        Asker { principal: "User:alice", legacy: None, host: IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)) };
+    const ALICE: AclRequester<'static> =
+        AclRequester { principal: "User:alice", legacy: None, host: IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)) };
 
     fn entry(pattern: u8, name: &str, principal: &str, operation: u8, permission: u8) -> Acl {
         Acl {
@@ -268,14 +271,14 @@ mod tests {
         let here = Acl { host: "10.0.0.1".to_owned(), ..entry(LITERAL, "*", "User:alice", 2, ALLOW) };
         let acls = Acls::new(&[here]);
         assert_eq!(may(&acls, Operation::Delete, "t"), Some(true));
-        let elsewhere = Asker { host: [10, 0, 0, 2].into(), ..ALICE };
+        let elsewhere = AclRequester { host: [10, 0, 0, 2].into(), ..ALICE };
         let verdict = acls.judge(elsewhere, Operation::Delete, ResourceType::Topic, "t");
         assert_eq!(verdict, Verdict::NotAllowed);
     }
 
     #[test]
     fn a_host_matches_in_every_spelling_of_its_address() {
-        let asker = Asker { host: "fe80::a".parse().unwrap(), ..ALICE };
+        let requester = AclRequester { host: "fe80::a".parse().unwrap(), ..ALICE };
         for (host, matches) in [
             ("fe80::a", true),
             ("FE80:0:0:0:0:0:0:A%2", true),
@@ -284,7 +287,7 @@ mod tests {
             ("a", false),
         ] {
             let acls = Acls::new(&[Acl { host: host.to_owned(), ..entry(LITERAL, "*", "User:*", 2, DENY) }]);
-            let verdict = acls.judge(asker, Operation::Read, ResourceType::Topic, "t");
+            let verdict = acls.judge(requester, Operation::Read, ResourceType::Topic, "t");
             assert_eq!(matches!(verdict, Verdict::Denied(_)), matches, "{host}");
         }
     }
@@ -300,8 +303,11 @@ mod tests {
         for grants in [true, false] {
             let legacy = LegacyPrincipal { name: "User:old".to_owned(), grants };
             let allowed = ["a", "a-secret", "b", "b-secret"].map(|topic| {
-                let asker = Asker { legacy: Some(&legacy), ..ALICE };
-                matches!(acls.judge(asker, Operation::Read, ResourceType::Topic, topic), Verdict::Allowed(_))
+                let requester = AclRequester { legacy: Some(&legacy), ..ALICE };
+                matches!(
+                    acls.judge(requester, Operation::Read, ResourceType::Topic, topic),
+                    Verdict::Allowed(_)
+                )
             });
             assert_eq!(allowed, [true, false, grants, false]);
         }

@@ -21,7 +21,7 @@ mod secret;
 mod shared;
 mod token;
 
-pub use acls::{Acls, Asker, Rule, Verdict};
+pub use acls::{AclRequester, Acls, Rule, Verdict};
 pub use delegation::{DelegationKey, hmac_digest, token_id};
 pub use jaas::plain_users;
 pub use operation::{CLUSTER_NAME, Operation, ResourceType};

@@ -21,14 +21,14 @@ impl SharedSecret {
         hmac::Key::new(hmac::HMAC_SHA256, self.0.reveal().as_bytes())
     }
 
-    /// What only somebody who knows the secret can say of `question`, in that role.
-    pub fn proof(&self, role: &str, question: &[u8]) -> Vec<u8> {
-        hmac::sign(&self.key(), &[role.as_bytes(), question].concat()).as_ref().to_vec()
+    /// What only somebody who knows the secret can say of `challenge`, in that role.
+    pub fn proof(&self, role: &str, challenge: &[u8]) -> Vec<u8> {
+        hmac::sign(&self.key(), &[role.as_bytes(), challenge].concat()).as_ref().to_vec()
     }
 
     /// Whether a proof is right.
-    pub fn accepts(&self, role: &str, question: &[u8], proof: &[u8]) -> bool {
-        hmac::verify(&self.key(), &[role.as_bytes(), question].concat(), proof).is_ok()
+    pub fn accepts(&self, role: &str, challenge: &[u8], proof: &[u8]) -> bool {
+        hmac::verify(&self.key(), &[role.as_bytes(), challenge].concat(), proof).is_ok()
     }
 }
 

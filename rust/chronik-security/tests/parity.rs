@@ -106,8 +106,8 @@ fn an_acl_with_javas_text_of_an_address_matches_only_that_address() {
             permission: 3,
         }]);
         for client in &cases {
-            let asker = Asker { principal: "User:alice", legacy: None, host: address(client) };
-            let verdict = acls.judge(asker, Operation::Read, ResourceType::Topic, "t");
+            let requester = AclRequester { principal: "User:alice", legacy: None, host: address(client) };
+            let verdict = acls.judge(requester, Operation::Read, ResourceType::Topic, "t");
             assert_eq!(
                 matches!(verdict, Verdict::Allowed(_)),
                 client["kafka"] == case["kafka"],

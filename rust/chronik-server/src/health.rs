@@ -85,7 +85,7 @@ pub(crate) fn call<R: Request<Response: Send> + Send + 'static>(
     request: R,
 ) -> Result<(HostPort, R::Response), HealthError> {
     let node = settings.node_id.value;
-    let address = address_to_ask(&open_listener(settings)?);
+    let address = connect_address(&open_listener(settings)?);
     if address.port == 0 {
         return Err(HealthError::UnknownPort);
     }
@@ -120,7 +120,7 @@ fn open_listener(settings: &Settings) -> Result<HostPort, HealthError> {
 }
 
 /// A listener on every interface is on loopback, too.
-fn address_to_ask(listener: &HostPort) -> HostPort {
+fn connect_address(listener: &HostPort) -> HostPort {
     let host = match listener.host.parse() {
         Ok(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.to_string(),
         _ if listener.is_unspecified() => Ipv6Addr::LOCALHOST.to_string(),
@@ -151,7 +151,7 @@ mod tests {
     use chronik_wire::messages::metadata::MetadataResponseBroker;
 
     fn listener(text: &str) -> String {
-        address_to_ask(&HostPort::parse(text).unwrap()).to_string()
+        connect_address(&HostPort::parse(text).unwrap()).to_string()
     }
 
     #[test]

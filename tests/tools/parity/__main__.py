@@ -16,8 +16,8 @@ from typing import Any
 
 from . import identities, recording
 from .compare import Known, differences
-from .questions import AREAS, SETTINGS, ask, settings
 from .reference import apache_kafka, missing_tool
+from .scenarios import AREAS, SETTINGS, run_area, settings
 from .subject import chronik_broker
 
 
@@ -59,10 +59,10 @@ def run_areas(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any]
                 reference = brokers.enter_context(apache_kafka(chosen))
             subject = brokers.enter_context(chronik_broker(chosen))
             for area in areas:
-                kafka = recording.read(area) if options.recorded else recording.as_json(ask(area, reference))
+                kafka = recording.read(area) if options.recorded else recording.as_json(run_area(area, reference))
                 if options.record:
                     recording.write(area, kafka)
-                yield area, kafka, recording.as_json(ask(area, subject))
+                yield area, kafka, recording.as_json(run_area(area, subject))
 
 
 def _settings(area: str) -> list[tuple[str, str]]:

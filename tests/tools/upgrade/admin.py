@@ -141,7 +141,7 @@ class Admin:
                 for topic in metadata["topics"]
             }
             resources = [(BROKER, ""), (GROUP, "configured"), *((TOPIC, name) for name in topics)]
-            asked = [
+            requested = [
                 {"resource_type": kind, "resource_name": name, "configuration_keys": None} for kind, name in resources
             ]
             settings = {
@@ -150,7 +150,7 @@ class Admin:
                     for entry in result["configs"]
                     if entry["config_source"] in DYNAMIC_SOURCES
                 }
-                for result in connection.ask("DescribeConfigs", 4, resources=asked)["results"]
+                for result in connection.ask("DescribeConfigs", 4, resources=requested)["results"]
             }
             return {
                 "cluster": (metadata["cluster_id"], metadata["brokers"]),

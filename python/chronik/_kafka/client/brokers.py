@@ -78,13 +78,13 @@ class Brokers:
                 self._idle.pop(address).close()
             raise
 
-    def ask(self, node: int, api: str, /, **fields: object) -> FieldDict:
+    def request(self, node: int, api: str, /, **fields: object) -> FieldDict:
         """One request to one node."""
         with self.at(self.address(node)) as connection:
             return connection.request(api, **fields)
 
-    def ask_while(self, work: Callable[[], None], node: int, api: str, /, **fields: object) -> FieldDict:
-        """Like ``ask``, but calls ``work`` while the broker serves the request."""
+    def request_while(self, work: Callable[[], None], node: int, api: str, /, **fields: object) -> FieldDict:
+        """Like ``request``, but calls ``work`` while the broker serves the request."""
         with self.at(self.address(node)) as connection:
             version = connection.version(api)
             # Its type depends on the kind of connection.
@@ -92,7 +92,7 @@ class Brokers:
             work()
             return connection.finish(api, version, pending)
 
-    def ask_any(self, api: str, /, **fields: object) -> FieldDict:
+    def request_any(self, api: str, /, **fields: object) -> FieldDict:
         """One request to the first broker that answers."""
         failures = []
         known = dict.fromkeys([*self._idle, *self.settings.servers, *map(self.address, self.nodes)])
@@ -110,7 +110,7 @@ class Brokers:
             f"and security.protocol (now {self.settings.protocol}) with its credentials"
         )
 
-    def ask_controller(self, api: str, /, **fields: object) -> FieldDict:
+    def request_controller(self, api: str, /, **fields: object) -> FieldDict:
         """One request to the controller, which may take the whole time-out over it."""
         self.metadata([])
         if self.controller not in self.nodes:
@@ -137,7 +137,7 @@ class Brokers:
     def metadata(self, topics: Iterable[str] | None = None, *, create: bool = False) -> FieldDict:
         """The cluster with these topics, or with all."""
         named = None if topics is None else [{"name": topic} for topic in topics]
-        response = self.ask_any("Metadata", topics=named, allow_auto_topic_creation=create)
+        response = self.request_any("Metadata", topics=named, allow_auto_topic_creation=create)
         self.nodes = {broker["node_id"]: broker for broker in response["brokers"]} or self.nodes
         self.controller = response["controller_id"]
         return response

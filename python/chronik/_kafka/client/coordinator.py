@@ -31,7 +31,7 @@ class GroupState(NamedTuple):
 
 def group_names(brokers: Brokers, node: int) -> list[str]:
     """The groups that a node coordinates."""
-    response = brokers.ask(node, "ListGroups")
+    response = brokers.request(node, "ListGroups")
     check(response["error_code"], f"listing the groups of node {node}")
     return [group["group_id"] for group in response["groups"]]
 
@@ -64,7 +64,7 @@ def commit(brokers: Brokers, group: Group, offsets: Offsets) -> None:
     """Sets offsets of a group without members."""
     doing = f"committing offsets of group {group.name!r}"
 
-    def ask(connection: BrokerConnection) -> None:
+    def send(connection: BrokerConnection) -> None:
         if group.type == "share":
             topics = by_topic(((key, {"start_offset": offset}) for key, offset in offsets.items()), "topic_name")
             response = connection.request("AlterShareGroupOffsets", group_id=group.name, topics=topics)
@@ -77,29 +77,29 @@ def commit(brokers: Brokers, group: Group, offsets: Offsets) -> None:
             for partition in topic["partitions"]:
                 check(partition["error_code"], doing)
 
-    _at_coordinator(brokers, group.name, ask)
+    _at_coordinator(brokers, group.name, send)
 
 
 def delete_group(brokers: Brokers, name: str) -> None:
     """Deletes a group without members."""
 
-    def ask(connection: BrokerConnection) -> None:
+    def send(connection: BrokerConnection) -> None:
         (result,) = connection.request("DeleteGroups", groups_names=[name])["results"]
         check(result["error_code"], f"deleting group {name!r}")
 
-    _at_coordinator(brokers, name, ask)
+    _at_coordinator(brokers, name, send)
 
 
 def coordinator_of(brokers: Brokers, name: str) -> AbstractContextManager[BrokerConnection]:
     """Finds the coordinator of a group in a single attempt, and lends the connection to it."""
-    found = brokers.ask_any("FindCoordinator", key=name)
+    found = brokers.request_any("FindCoordinator", key=name)
     check(found["error_code"], f"looking for the coordinator of group {name!r}")
     return brokers.at(brokers.address_of(found))
 
 
-def _at_coordinator(brokers: Brokers, name: str, ask: Callable[[BrokerConnection], T]) -> T:
+def _at_coordinator(brokers: Brokers, name: str, send: Callable[[BrokerConnection], T]) -> T:
     def attempt() -> T:
         with coordinator_of(brokers, name) as connection:
-            return ask(connection)
+            return send(connection)
 
     return brokers.retry(attempt)

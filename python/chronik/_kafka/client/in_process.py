@@ -30,7 +30,7 @@ class InProcessBrokers(Brokers):
         """Returns the node id as text."""
         return str(broker["node_id"])
 
-    def ask_any(self, api: str, /, **fields: object) -> FieldDict:
+    def request_any(self, api: str, /, **fields: object) -> FieldDict:
         """Sends a request to the controller, which has a majority behind it, or else to any node that is awake."""
         return self._connect(str(self._engine.preferred_node())).request(api, **fields)
 

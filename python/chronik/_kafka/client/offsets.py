@@ -38,7 +38,7 @@ def by_topic(entries: Iterable[tuple[TopicPartition, FieldDict]], name: str = "n
 def list_offsets(brokers: Brokers, wanted: Collection[TopicPartition], timestamp: int, isolation: int = 0) -> Offsets:
     """The offset of each partition at a time, ``EARLIEST`` or ``LATEST``; -1 where no record is as late."""
     found: Offsets = {}
-    brokers.retry(lambda: _ask_leaders(brokers, wanted, timestamp, isolation, found))
+    brokers.retry(lambda: _query_leaders(brokers, wanted, timestamp, isolation, found))
     return found
 
 
@@ -47,7 +47,7 @@ def try_list_offsets(
 ) -> Offsets:
     """Like ``list_offsets``, but makes a single attempt."""
     found: Offsets = {}
-    _ask_leaders(brokers, wanted, timestamp, isolation, found)
+    _query_leaders(brokers, wanted, timestamp, isolation, found)
     return found
 
 
@@ -55,7 +55,7 @@ def known_offsets(brokers: Brokers, wanted: Collection[TopicPartition], timestam
     """Like ``list_offsets``, but leaves out the partitions whose offsets are not available within a short timeout."""
     found: Offsets = {}
     with contextlib.suppress(GaveUpError, KafkaError):
-        brokers.retry(lambda: _ask_leaders(brokers, wanted, timestamp, 0, found), limits.OPTIONAL_SECONDS)
+        brokers.retry(lambda: _query_leaders(brokers, wanted, timestamp, 0, found), limits.OPTIONAL_SECONDS)
     return found
 
 
@@ -72,7 +72,7 @@ def resolve(brokers: Brokers, wanted: Collection[TopicPartition], position: Posi
     return {key: max(starts[key], min(offsets[key], ends[key])) for key in wanted}
 
 
-def _ask_leaders(
+def _query_leaders(
     brokers: Brokers, wanted: Collection[TopicPartition], timestamp: int, isolation: int, found: Offsets
 ) -> None:
     """Adds to ``found`` what the leaders tell, and raises if anything is missing after that."""
@@ -92,7 +92,7 @@ def _ask_leaders(
             continue
         topics = by_topic((key, {"timestamp": timestamp}) for key in led)
         try:
-            response = brokers.ask(leader, "ListOffsets", isolation_level=isolation, topics=topics)
+            response = brokers.request(leader, "ListOffsets", isolation_level=isolation, topics=topics)
         except ChronikError as error:
             failure = error
             continue

@@ -158,7 +158,7 @@ class Producer:
         self.uncertain |= {number: len(self._queues[number].batches[0]) for number in partitions}
         try:
             topics = [{"name": self._topic, "partition_data": data}]
-            response = self._brokers.ask_while(
+            response = self._brokers.request_while(
                 self._while_waiting, leader, "Produce", acks=-1, timeout_ms=timeout_ms, topic_data=topics
             )
         except ChronikError as error:
@@ -209,6 +209,6 @@ class Producer:
     def _new_identity(self) -> tuple[int, int]:
         if not self._brokers.settings.is_idempotent:
             return -1, -1
-        response = self._brokers.ask_any("InitProducerId", transaction_timeout_ms=60_000)
+        response = self._brokers.request_any("InitProducerId", transaction_timeout_ms=60_000)
         check(response["error_code"], f"asking for a producer id to write to topic {self._topic!r}")
         return response["producer_id"], response["producer_epoch"]

@@ -46,7 +46,7 @@ def _has_only_markers(brokers: Brokers, leader: int, key: TopicPartition, positi
     """Some clients commit the offset after their last record, and never see the marker that ends its transaction."""
     topic, number = key
     wanted = {"partition": number, "fetch_offset": position, "partition_max_bytes": limits.MARKER_FETCH_BYTES}
-    response = brokers.ask(
+    response = brokers.request(
         leader, "Fetch", max_bytes=limits.FETCH_BYTES, topics=[{"topic": topic, "partitions": [wanted]}]
     )
     check(response.get("error_code", 0), f"reading {topic}/{number}")

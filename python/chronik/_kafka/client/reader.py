@@ -87,7 +87,7 @@ class TopicReader:
 
     def _read_from(self, leader: int, unread: list[int], ends: dict[int, int]) -> None:
         while unread:
-            response = self._brokers.ask(leader, "Fetch", **self._fetch(unread, limits.FETCH_PARTITION_BYTES))
+            response = self._brokers.request(leader, "Fetch", **self._fetch(unread, limits.FETCH_PARTITION_BYTES))
             check(response.get("error_code", 0), f"reading topic {self._topic!r} at node {leader}")
             results = [result for topic in response["responses"] for result in topic["partitions"]]
             if len(results) < len(unread):

@@ -382,9 +382,9 @@ class Connection:
         Returns:
             The response. An error code is returned, not raised.
         """
-        asked = {"name": topic, "partitions": [{"partition_index": partition, "timestamp": timestamp}]}
+        requested = {"name": topic, "partitions": [{"partition_index": partition, "timestamp": timestamp}]}
         version = self._version_up_to("ListOffsets", 5)
-        (topic_result,) = self.ask("ListOffsets", version, isolation_level=isolation, topics=[asked])["topics"]
+        (topic_result,) = self.ask("ListOffsets", version, isolation_level=isolation, topics=[requested])["topics"]
         (found,) = topic_result["partitions"]
         return ListOffsetsResult(found["error_code"], found["timestamp"], found["offset"], found["leader_epoch"])
 

@@ -97,9 +97,9 @@ def _describe(
     api: str,
     version: int,
     members: Callable[[FieldDict], Iterable[Member]],
-    **asked: object,
+    **fields: object,
 ) -> Group:
-    (described,) = connection.ask(api, version, **asked)["groups"]
+    (described,) = connection.ask(api, version, **fields)["groups"]
     if described["error_code"] in (GROUP_ID_NOT_FOUND, _UNSUPPORTED_VERSION):
         return Group(group, _DEAD)
     check(described["error_code"], f"describing group {group!r}")

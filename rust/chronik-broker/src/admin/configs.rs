@@ -106,12 +106,12 @@ impl Configs {
     ) -> Vec<Result<(), ItemError>> {
         let changes: Vec<ConfigChange> =
             wishes.iter().filter_map(|wish| wish.as_ref().ok().cloned()).collect();
-        let asked = changes.len();
-        let outcomes = if asked == 0 {
+        let valid_count = changes.len();
+        let outcomes = if valid_count == 0 {
             Vec::new()
         } else {
             let carried_out = self.carry_out_alteration(changes, validate_only, deadline_ms).await;
-            carried_out.unwrap_or_else(|error| vec![Err(error); asked])
+            carried_out.unwrap_or_else(|error| vec![Err(error); valid_count])
         };
         let mut outcomes = outcomes.into_iter();
         let outcome = |wish: Wish| {

@@ -29,12 +29,12 @@ impl Topics {
             .filter(|(_, refused)| refused.is_none())
             .map(|(wish, _)| wish)
             .collect();
-        let asked = valid.len();
-        let outcomes = if asked == 0 {
+        let valid_count = valid.len();
+        let outcomes = if valid_count == 0 {
             Vec::new()
         } else {
             let grown = self.carry_out_growth(valid, validate_only, deadline_ms).await;
-            grown.unwrap_or_else(|error| vec![Err(error); asked])
+            grown.unwrap_or_else(|error| vec![Err(error); valid_count])
         };
         let mut outcomes = outcomes.into_iter();
         let outcome = |refused: Option<ItemError>| match refused {

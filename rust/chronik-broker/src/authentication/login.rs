@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use chronik_security::{
-    ANONYMOUS, Asker, Credentials, Exchange, LegacyPrincipal, LoginError, Mechanism, SaslSettings, Step, USER,
+    ANONYMOUS, AclRequester, Credentials, Exchange, LegacyPrincipal, LoginError, Mechanism, SaslSettings,
+    Step, USER,
 };
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
@@ -61,7 +62,7 @@ impl Login {
     }
 
     /// The login of a client that has to say who it is.
-    pub(crate) fn asked(settings: Arc<SaslSettings>) -> Login {
+    pub(crate) fn requiring_sasl(settings: Arc<SaslSettings>) -> Login {
         Login { settings: Some(settings), ..Login::default() }
     }
 
@@ -90,8 +91,8 @@ impl Login {
     }
 
     /// The client as ACLs see it.
-    pub(crate) fn asker(&self, host: IpAddr) -> Asker<'_> {
-        Asker { principal: self.principal(), legacy: self.legacy(), host }
+    pub(crate) fn acl_requester(&self, host: IpAddr) -> AclRequester<'_> {
+        AclRequester { principal: self.principal(), legacy: self.legacy(), host }
     }
 
     /// Whether the client has proved who it is, and not by a delegation token: no token begets another.
@@ -121,9 +122,9 @@ impl Login {
             return api == ApiKey::SaslAuthenticate;
         }
         if !self.is_done() {
-            let asks_versions =
+            let is_first_api_versions =
                 api == ApiKey::ApiVersions && !self.knows_versions.swap(true, Ordering::Relaxed);
-            return asks_versions || api == ApiKey::SaslAuthenticate;
+            return is_first_api_versions || api == ApiKey::SaslAuthenticate;
         }
         let expires_at_ms = self.expires_at_ms.load(Ordering::Relaxed);
         !self.is_refused() && (expires_at_ms == 0 || now_ms < expires_at_ms)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use chronik_security::{Asker, Operation, Printable, ResourceType, Verdict};
+use chronik_security::{AclRequester, Operation, Printable, ResourceType, Verdict};
 use parking_lot::Mutex;
 
 use crate::limits;
@@ -46,7 +46,7 @@ impl AuditLog {
     /// were not logged.
     pub(super) fn denied(
         &self,
-        Asker { principal, host, .. }: Asker<'_>,
+        AclRequester { principal, host, .. }: AclRequester<'_>,
         (operation, resource, name): (Operation, ResourceType, &str),
         rule: Verdict<'_>,
     ) {

@@ -7,23 +7,27 @@ use chronik_wire::messages::common::OPERATIONS_UNKNOWN;
 use super::rights::Rights;
 
 /// The operations on the cluster that are allowed, if asked for.
-pub(crate) fn cluster_operations(rights: &Rights, asked: bool) -> i32 {
-    let may_ask = rights.include_cluster(Operation::Describe);
-    if asked && !may_ask { 0 } else { operations(rights, asked, ResourceType::Cluster, CLUSTER_NAME) }
+pub(crate) fn cluster_operations(rights: &Rights, is_requested: bool) -> i32 {
+    let can_describe = rights.include_cluster(Operation::Describe);
+    if is_requested && !can_describe {
+        0
+    } else {
+        operations(rights, is_requested, ResourceType::Cluster, CLUSTER_NAME)
+    }
 }
 
 /// The operations on a topic that are allowed, if asked for.
-pub(crate) fn topic_operations(rights: &Rights, asked: bool, name: &str) -> i32 {
-    operations(rights, asked, ResourceType::Topic, name)
+pub(crate) fn topic_operations(rights: &Rights, is_requested: bool, name: &str) -> i32 {
+    operations(rights, is_requested, ResourceType::Topic, name)
 }
 
 /// The operations on a group that are allowed, if asked for and if the group could be described.
-pub(crate) fn group_operations(rights: &Rights, asked: bool, name: &str, error: ErrorCode) -> i32 {
-    operations(rights, asked && error == ErrorCode::NONE, ResourceType::Group, name)
+pub(crate) fn group_operations(rights: &Rights, is_requested: bool, name: &str, error: ErrorCode) -> i32 {
+    operations(rights, is_requested && error == ErrorCode::NONE, ResourceType::Group, name)
 }
 
-fn operations(rights: &Rights, asked: bool, kind: ResourceType, name: &str) -> i32 {
-    if !asked {
+fn operations(rights: &Rights, is_requested: bool, kind: ResourceType, name: &str) -> i32 {
+    if !is_requested {
         return OPERATIONS_UNKNOWN;
     }
     let allowed = kind.operations().iter().filter(|operation| rights.include(**operation, kind, name));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chronik_coordinator::groups::TopicFilter;
 use chronik_metadata::MetaImage;
-use chronik_security::{Acls, Asker, CLUSTER_NAME, Operation, ResourceType, Verdict};
+use chronik_security::{AclRequester, Acls, CLUSTER_NAME, Operation, ResourceType, Verdict};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
@@ -74,7 +74,7 @@ impl Rights {
     pub(crate) fn demand(&self, operation: Operation, kind: ResourceType, name: &str) -> Allowed {
         let Some(limited) = &self.0 else { return Ok(()) };
         limited.judge(operation, kind, name).map_err(|rule| {
-            limited.access.audit.denied(limited.asker(), (operation, kind, name), rule);
+            limited.access.audit.denied(limited.acl_requester(), (operation, kind, name), rule);
             refusal(kind)
         })
     }
@@ -131,8 +131,9 @@ impl Rights {
         let Some(limited) = &self.0 else { return TopicFilter::default() };
         let (access, login, host) = (Arc::clone(&limited.access), Arc::clone(&limited.login), limited.host);
         TopicFilter::new(move |name| {
-            let (acls, asker) = (access.authorizer.acls(&access.metadata.image().acls), login.asker(host));
-            access.authorizer.allows(acls.judge(asker, Operation::Describe, ResourceType::Topic, name))
+            let (acls, requester) =
+                (access.authorizer.acls(&access.metadata.image().acls), login.acl_requester(host));
+            access.authorizer.allows(acls.judge(requester, Operation::Describe, ResourceType::Topic, name))
         })
     }
 
@@ -176,7 +177,8 @@ impl Rights {
     /// The use of a producer id without a transaction: allowed for the cluster, or to whoever may write somewhere.
     pub(crate) fn idempotent_write(&self) -> Allowed {
         let Some(limited) = &self.0 else { return Ok(()) };
-        let somewhere = limited.acls.allows_somewhere(limited.asker(), Operation::Write, ResourceType::Topic);
+        let somewhere =
+            limited.acls.allows_somewhere(limited.acl_requester(), Operation::Write, ResourceType::Topic);
         // Where topics without entries are free, so is one that nobody has heard of.
         if somewhere == Some(true) || limited.judge(Operation::Write, ResourceType::Topic, NO_TOPIC).is_ok() {
             return Ok(());
@@ -199,8 +201,8 @@ fn refusal(kind: ResourceType) -> ErrorCode {
 }
 
 impl Limited {
-    fn asker(&self) -> Asker<'_> {
-        self.login.asker(self.host)
+    fn acl_requester(&self) -> AclRequester<'_> {
+        self.login.acl_requester(self.host)
     }
 
     /// Allowed, or why not.
@@ -210,7 +212,7 @@ impl Limited {
         kind: ResourceType,
         name: &'a str,
     ) -> Result<(), Verdict<'a>> {
-        let verdict = self.acls.judge(self.asker(), operation, kind, name);
+        let verdict = self.acls.judge(self.acl_requester(), operation, kind, name);
         if self.access.authorizer.allows(verdict) { Ok(()) } else { Err(verdict) }
     }
 }

@@ -158,14 +158,14 @@ impl Bootstrap {
     }
 
     /// Whom to ask now. While nothing is known these are also `others`, the nodes that have come since.
-    pub(crate) fn to_ask(&self, others: BTreeSet<NodeId>) -> Vec<NodeId> {
-        let mut asked = match self.stage {
+    pub(crate) fn nodes_to_query(&self, others: BTreeSet<NodeId>) -> Vec<NodeId> {
+        let mut nodes = match self.stage {
             Stage::New => &self.voters | &others,
             Stage::Initiator => &self.voters - &self.confirmed,
             Stage::Member | Stage::NotMember => BTreeSet::new(),
         };
-        asked.remove(&self.node);
-        asked.into_iter().collect()
+        nodes.remove(&self.node);
+        nodes.into_iter().collect()
     }
 
     /// The nodes that a first start still waits for, as far as this node knows.
@@ -288,7 +288,7 @@ mod tests {
     #[test]
     fn all_nodes_bootstrap_a_cluster_and_remember_it() {
         let (disks, [mut one, mut two, mut three]) = three();
-        assert_eq!(one.to_ask(BTreeSet::new()), [node(2), node(3)]);
+        assert_eq!(one.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
         assert_eq!(tell(&mut one, &two, 10), Progress::Wait);
         assert_eq!(one.missing(), [node(3)]);
         assert_eq!(tell(&mut one, &three, 10), Progress::Tell);
@@ -308,7 +308,7 @@ mod tests {
         let (_, [mut one, two, _]) = three();
         assert_eq!(tell(&mut one, &two, 10), Progress::Wait);
         assert_eq!(tell(&mut one, &two, 10), Progress::Wait);
-        assert!(!one.is_member() && one.to_ask(BTreeSet::new()).len() == 2);
+        assert!(!one.is_member() && one.nodes_to_query(BTreeSet::new()).len() == 2);
     }
 
     #[test]
@@ -338,7 +338,7 @@ mod tests {
                 if wiped.node == node(2) { start(3, 20, &disks[2], 0) } else { start(2, 20, &disks[1], 0) };
             let known = DirectoryId(100 + wiped.node.0 as u128);
             assert_eq!(tell(&mut wiped, &member, 20), Progress::Excluded(Some(known)));
-            assert!(!wiped.is_member() && wiped.to_ask([node(4)].into()).is_empty());
+            assert!(!wiped.is_member() && wiped.nodes_to_query([node(4)].into()).is_empty());
             // It remembers that, and its word is as good as a member's.
             let id = wiped.node;
             let again = start(id.0, 21, &empty, 999);
@@ -359,7 +359,7 @@ mod tests {
         let four = start(4, 21, &disk, 999);
         assert!(four.is_settled() && !four.is_member());
         let mut five = start(5, 20, &MemDisk::new(), 500);
-        assert_eq!(five.to_ask([node(4), node(5)].into()), [1, 2, 3, 4].map(NodeId));
+        assert_eq!(five.nodes_to_query([node(4), node(5)].into()), [1, 2, 3, 4].map(NodeId));
         assert_eq!(tell(&mut five, &four, 20), Progress::Excluded(None));
     }
 
@@ -384,7 +384,7 @@ mod tests {
         disks[0].set_quota(None);
         assert_eq!(tell(&mut one, &three, 10), Progress::Tell);
         // The initial member keeps asking until it knows that a majority has the list.
-        assert_eq!(one.to_ask(BTreeSet::new()), [node(2), node(3)]);
+        assert_eq!(one.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
         assert_eq!(tell(&mut one, &two, 10), Progress::TellAgain);
         tell(&mut two, &one, 0);
         assert_eq!(tell(&mut one, &two, 10), Progress::Vote);

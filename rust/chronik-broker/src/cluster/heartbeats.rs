@@ -19,7 +19,7 @@ impl Cluster {
         self.audit.on_interval(now_ms);
         self.advance_level();
         self.send_heartbeats();
-        self.ask_for_voter_status();
+        self.request_voter_status();
     }
 
     /// Another node has said something, whatever it was.
@@ -50,7 +50,7 @@ impl Cluster {
         }
         if outcome.came_up {
             self.membership.disk_history(|keeper| keeper.on_peer_up(from));
-            self.ask_for_voter_status();
+            self.request_voter_status();
             self.hosts.each(move |host| host.on_peer_up(from));
             self.view.notify();
         }

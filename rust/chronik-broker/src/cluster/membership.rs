@@ -55,9 +55,9 @@ pub(crate) fn await_voter_status(membership: &NodeMembership, host: &mut Host) {
 
 impl Cluster {
     /// Asks whoever may know what this node is; does nothing once it is known.
-    pub(crate) fn ask_for_voter_status(&self) {
+    pub(crate) fn request_voter_status(&self) {
         let others = self.membership.other_nodes(&self.metadata.image());
-        for peer in self.membership.bootstrap(|bootstrap| bootstrap.to_ask(others)) {
+        for peer in self.membership.bootstrap(|bootstrap| bootstrap.nodes_to_query(others)) {
             self.rpc.send(peer, NodeMessage::VoterStatusRequest { incarnation: self.config.incarnation });
         }
     }
@@ -134,7 +134,7 @@ impl Cluster {
     /// Says at every later start, too, that the cluster counts on another disk, unless this start asks it not to.
     pub(crate) async fn warn_without_vote(self: Rc<Self>) {
         // A disk without metadata is new, and what it is gets told when it is found out.
-        if self.config.asks_admission || !self.membership.start.had_metadata() {
+        if self.config.requests_admission || !self.membership.start.had_metadata() {
             return;
         }
         let Some(registered_at) = self.membership.start.registered_at().await else { return };

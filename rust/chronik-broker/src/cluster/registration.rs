@@ -175,7 +175,7 @@ impl Registration {
                     let Ok(reply) = self.controller.call(name, deadline_ms).await else { return false };
                     reply.body.rejection().into_iter().for_each(refused);
                 }
-                if config.asks_admission {
+                if config.requests_admission {
                     let admitted =
                         self.metadata.image().quorum_member(config.node).map(|member| member.directory);
                     let is_new_disk =

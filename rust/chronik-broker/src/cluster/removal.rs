@@ -217,7 +217,7 @@ impl Removal {
     }
 
     async fn pause(&self, deadline_ms: u64) {
-        let pause_ms = self.runtime.now_ms() + limits::QUORUM_QUESTION_PAUSE_MS;
+        let pause_ms = self.runtime.now_ms() + limits::QUORUM_POLL_MS;
         self.runtime.sleep_until(pause_ms.min(deadline_ms)).await;
     }
 
@@ -243,8 +243,8 @@ impl Removal {
                 Some(leader) if leader == self.config.node => self.is_quorum_settled(applied),
                 Some(leader) => {
                     let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-                    let question = |call| NodeMessage::QuorumQuestion { call, applied };
-                    self.controller.ask(leader, resend_ms, question).await? == Some(CallResponse::Done)
+                    let request = |call| NodeMessage::QuorumStatusRequest { call, applied };
+                    self.controller.call_node(leader, resend_ms, request).await? == Some(CallResponse::Done)
                 }
                 None => false,
             };

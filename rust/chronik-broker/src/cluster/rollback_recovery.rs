@@ -97,7 +97,7 @@ impl Cluster {
             is_done &= is_reinstated;
         }
         if is_done {
-            for ended in self.hosts.ask_each(Host::end_suspension) {
+            for ended in self.hosts.query_each(Host::end_suspension) {
                 is_done &= ended.await == Ok(true);
             }
         }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 /// A request on its way to a coordinator.
-pub(crate) struct Asked<K: Coordinator> {
+pub(crate) struct QueuedRequest<K: Coordinator> {
     pub(crate) request: K::Request,
     /// Present in a request that adds to a transaction: what was said of it.
     pub(crate) verified: Option<Verified>,
@@ -30,7 +30,9 @@ pub(crate) struct Verified {
 }
 
 /// The active coordinators of one kind on one node, over all shards.
-pub(crate) struct ActiveCoordinators<K: Coordinator>(Mutex<BTreeMap<PartitionKey, mpsc::Sender<Asked<K>>>>);
+pub(crate) struct ActiveCoordinators<K: Coordinator>(
+    Mutex<BTreeMap<PartitionKey, mpsc::Sender<QueuedRequest<K>>>>,
+);
 
 impl<K: Coordinator> Default for ActiveCoordinators<K> {
     fn default() -> Self {
@@ -39,7 +41,7 @@ impl<K: Coordinator> Default for ActiveCoordinators<K> {
 }
 
 impl<K: Coordinator> ActiveCoordinators<K> {
-    pub(super) fn open(&self, key: PartitionKey, handle: mpsc::Sender<Asked<K>>) {
+    pub(super) fn open(&self, key: PartitionKey, handle: mpsc::Sender<QueuedRequest<K>>) {
         self.0.lock().insert(key, handle);
     }
 
@@ -48,13 +50,13 @@ impl<K: Coordinator> ActiveCoordinators<K> {
         self.0.lock().remove(&key);
     }
 
-    pub(super) fn find(&self, key: PartitionKey) -> Option<mpsc::Sender<Asked<K>>> {
+    pub(super) fn find(&self, key: PartitionKey) -> Option<mpsc::Sender<QueuedRequest<K>>> {
         self.0.lock().get(&key).cloned()
     }
 
     /// Sends a request to the coordinator of a partition. `None` if it is not active, is overloaded, or ends before it
     /// responds.
-    pub(super) async fn ask(
+    pub(super) async fn call(
         &self,
         key: PartitionKey,
         request: K::Request,
@@ -62,7 +64,7 @@ impl<K: Coordinator> ActiveCoordinators<K> {
     ) -> Option<K::Reply> {
         let handle = self.find(key)?;
         let (reply, reply_receiver) = oneshot::channel();
-        handle.try_send(Asked { request, verified, reply }).ok()?;
+        handle.try_send(QueuedRequest { request, verified, reply }).ok()?;
         // The coordinator ends when its last handle is dropped, so none is held while waiting.
         drop(handle);
         reply_receiver.await.ok()

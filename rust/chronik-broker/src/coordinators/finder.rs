@@ -155,18 +155,18 @@ impl CoordinatorFinder {
 
     /// Asks the coordinator of a partition, which is active here. `None` if it closed before it answered, could not
     /// prove that it still leads, or is overrun.
-    pub(crate) async fn ask<K: Kind>(&self, key: PartitionKey, request: K::Request) -> Option<K::Reply> {
-        self.ask_verified::<K>(key, request, None).await
+    pub(crate) async fn call<K: Kind>(&self, key: PartitionKey, request: K::Request) -> Option<K::Reply> {
+        self.call_verified::<K>(key, request, None).await
     }
 
     /// The same with a request that adds to a transaction. `None` also if a marker has come since that was verified.
-    pub(crate) async fn ask_verified<K: Kind>(
+    pub(crate) async fn call_verified<K: Kind>(
         &self,
         key: PartitionKey,
         request: K::Request,
         verified: Option<Verified>,
     ) -> Option<K::Reply> {
-        K::active(&self.active).ask(key, request, verified).await
+        K::active(&self.active).call(key, request, verified).await
     }
 
     /// The node that coordinates a transactional id. The producer may have learned of a new `__transaction_state`

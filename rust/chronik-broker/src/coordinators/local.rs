@@ -66,13 +66,14 @@ impl LocalCoordinator {
     /// The ids of the groups of a group coordinator.
     pub async fn groups(self) -> Option<Vec<String>> {
         let list = GroupCall::List { states_filter: Vec::new(), types_filter: Vec::new() };
-        let GroupReply::List(groups) = self.ask_groups(list).await? else { return None };
+        let GroupReply::List(groups) = self.call_group_coordinator(list).await? else { return None };
         Some(groups.into_iter().map(|group| group.group_id).collect())
     }
 
     /// Has a group coordinator carry out a command.
     pub async fn control(self, command: GroupControl) -> Option<Result<(), GroupControlError>> {
-        let GroupReply::Control(result) = self.ask_groups(GroupCall::Control(command)).await? else {
+        let GroupReply::Control(result) = self.call_group_coordinator(GroupCall::Control(command)).await?
+        else {
             return None;
         };
         Some(result)
@@ -82,14 +83,16 @@ impl LocalCoordinator {
     pub async fn aborting_transactions(self) -> Option<Vec<AbortingTransaction>> {
         let state = TransactionStatus::PrepareAbort.name();
         let list = ListTransactionsRequest { state_filters: vec![state.to_owned()], ..Default::default() };
-        let TransactionReply::List(listed) = self.ask_transactions(TransactionRequest::List(list)).await?
+        let TransactionReply::List(listed) =
+            self.call_transaction_coordinator(TransactionRequest::List(list)).await?
         else {
             return None;
         };
         let mut aborting = Vec::new();
         for transaction in listed.transaction_states {
             let describe = TransactionRequest::Describe { transactional_id: transaction.transactional_id };
-            let TransactionReply::Describe(described) = self.ask_transactions(describe).await? else {
+            let TransactionReply::Describe(described) = self.call_transaction_coordinator(describe).await?
+            else {
                 return None;
             };
             if described.transaction_state != state {
@@ -107,12 +110,12 @@ impl LocalCoordinator {
         Some(aborting)
     }
 
-    async fn ask_groups(&self, call: GroupCall) -> Option<GroupReply> {
+    async fn call_group_coordinator(&self, call: GroupCall) -> Option<GroupReply> {
         let request = GroupRequest { call, caller: Caller::default() };
-        self.node.coordinators.groups.ask(self.key, request, None).await
+        self.node.coordinators.groups.call(self.key, request, None).await
     }
 
-    async fn ask_transactions(&self, request: TransactionRequest) -> Option<TransactionReply> {
-        self.node.coordinators.transactions.ask(self.key, request, None).await
+    async fn call_transaction_coordinator(&self, request: TransactionRequest) -> Option<TransactionReply> {
+        self.node.coordinators.transactions.call(self.key, request, None).await
     }
 }

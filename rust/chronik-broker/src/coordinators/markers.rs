@@ -15,7 +15,7 @@ use chronik_wire::types::{LeaderEpoch, NodeId, PartitionIndex, PartitionKey};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Coordinators;
-use super::active::Asked;
+use super::active::QueuedRequest;
 use super::kinds::Kind;
 use crate::counters::count;
 use crate::limits;
@@ -44,7 +44,7 @@ async fn write_markers<K: Kind>(
     shard: Rc<Coordinators>,
     epoch: LeaderEpoch,
     order: MarkerOrder,
-    handle: mpsc::WeakSender<Asked<K>>,
+    handle: mpsc::WeakSender<QueuedRequest<K>>,
 ) {
     let mut missing: Vec<Place> =
         order.partitions.iter().map(|(topic, partition)| (topic.to_string(), *partition)).collect();
@@ -59,7 +59,7 @@ async fn write_markers<K: Kind>(
         {
             // The coordinator waits for nobody's answer, and nobody for its answer.
             let (reply, _) = oneshot::channel();
-            if handle.send(Asked { request, verified: None, reply }).await.is_err() {
+            if handle.send(QueuedRequest { request, verified: None, reply }).await.is_err() {
                 return;
             }
         }

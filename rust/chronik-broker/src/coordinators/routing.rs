@@ -56,27 +56,27 @@ impl Context {
     }
 
     /// Has a group's coordinator answer, if this node is it.
-    pub(crate) async fn ask_group(&self, group: &str, call: GroupCall) -> GroupReply {
-        self.ask_coordinator::<Groups>(group, GroupRequest { call, caller: self.caller() }).await
+    pub(crate) async fn call_group_coordinator(&self, group: &str, call: GroupCall) -> GroupReply {
+        self.call_coordinator::<Groups>(group, GroupRequest { call, caller: self.caller() }).await
     }
 
     /// Has a group's coordinator take what is part of a transaction.
-    pub(crate) async fn ask_group_verified(
+    pub(crate) async fn call_group_coordinator_verified(
         &self,
         group: &str,
         call: GroupCall,
         verified: Option<Verified>,
     ) -> GroupReply {
         let request = GroupRequest { call, caller: self.caller() };
-        self.ask_coordinator_verified::<Groups>(group, request, verified).await
+        self.call_coordinator_verified::<Groups>(group, request, verified).await
     }
 
     /// Has the coordinator of a name answer, if this node is it.
-    pub(crate) async fn ask_coordinator<K: Kind>(&self, name: &str, request: K::Request) -> K::Reply {
-        self.ask_coordinator_verified::<K>(name, request, None).await
+    pub(crate) async fn call_coordinator<K: Kind>(&self, name: &str, request: K::Request) -> K::Reply {
+        self.call_coordinator_verified::<K>(name, request, None).await
     }
 
-    async fn ask_coordinator_verified<K: Kind>(
+    async fn call_coordinator_verified<K: Kind>(
         &self,
         name: &str,
         request: K::Request,
@@ -85,7 +85,7 @@ impl Context {
         match self.coordinator_here::<K>(name).await {
             Ok(key) => {
                 let refusal = K::refusal(&request, ErrorCode::NOT_COORDINATOR);
-                let reply = self.broker.coordinators.ask_verified::<K>(key, request, verified);
+                let reply = self.broker.coordinators.call_verified::<K>(key, request, verified);
                 reply.await.unwrap_or(refusal)
             }
             Err(nobody) => {
@@ -99,7 +99,7 @@ impl Context {
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS: one of them is not active yet.
-    pub(crate) async fn ask_all_here<K: Kind>(
+    pub(crate) async fn call_all_local_coordinators<K: Kind>(
         &self,
         request: impl Fn() -> K::Request,
     ) -> Result<Vec<K::Reply>, ErrorCode> {
@@ -113,7 +113,7 @@ impl Context {
             }
             if coordinator == Some(own) {
                 self.broker.coordinators.await_started::<K>(key, self.coordinator_start_deadline_ms()).await;
-                let reply = self.broker.coordinators.ask::<K>(key, request()).await;
+                let reply = self.broker.coordinators.call::<K>(key, request()).await;
                 replies.push(reply.ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?);
             }
         }
@@ -121,11 +121,12 @@ impl Context {
     }
 
     /// The same of groups.
-    pub(crate) async fn ask_all_groups_here(
+    pub(crate) async fn call_all_local_group_coordinators(
         &self,
         call: impl Fn() -> GroupCall,
     ) -> Result<Vec<GroupReply>, ErrorCode> {
-        self.ask_all_here::<Groups>(|| GroupRequest { call: call(), caller: self.caller() }).await
+        self.call_all_local_coordinators::<Groups>(|| GroupRequest { call: call(), caller: self.caller() })
+            .await
     }
 
     /// The address of a node for this client.
@@ -160,7 +161,7 @@ impl Context {
         for group in group_ids {
             match self.carry::<Groups, Q>(&group, &alone(group.clone())).await {
                 Some(response) => groups.extend(results(response).into_iter().next()),
-                None => groups.extend(pick(self.ask_group(&group, call(group.clone())).await)),
+                None => groups.extend(pick(self.call_group_coordinator(&group, call(group.clone())).await)),
             }
         }
         Ok(groups)
@@ -210,7 +211,7 @@ impl Context {
         if let Some(response) = self.carry::<Groups, Q>(&group, &request).await {
             return Ok(Some(response));
         }
-        pick(self.ask_group(&group, call(request)).await).map(Some).ok_or(WRONG_REPLY)
+        pick(self.call_group_coordinator(&group, call(request)).await).map(Some).ok_or(WRONG_REPLY)
     }
 
     /// On the pinned address: the answer of a name's coordinator at another node, if there is one that answers.

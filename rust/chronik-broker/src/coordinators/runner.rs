@@ -24,7 +24,7 @@ use chronik_wire::types::{LeaderEpoch, PartitionKey};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Coordinators;
-use super::active::{Asked, Verified};
+use super::active::{QueuedRequest, Verified};
 use super::kinds::Kind;
 use super::partition::{CoordinatorPartition, MarkerApplied};
 use crate::counters::count;
@@ -143,7 +143,7 @@ struct CoordinatorRunner<K: Kind> {
     /// The epoch in which it leads.
     epoch: LeaderEpoch,
     machine: K,
-    inbox: mpsc::Receiver<Asked<K>>,
+    inbox: mpsc::Receiver<QueuedRequest<K>>,
     markers: mpsc::UnboundedReceiver<MarkerApplied>,
     images: watch::Receiver<Arc<MetaImage>>,
     waiting: BTreeMap<RequestId, oneshot::Sender<K::Reply>>,
@@ -152,7 +152,7 @@ struct CoordinatorRunner<K: Kind> {
     next_limit_notice_ms: u64,
     pending: VecDeque<Pending<K::Reply>>,
     /// A request that waits until the deadlines that passed before it are handled.
-    deferred: Option<Asked<K>>,
+    deferred: Option<QueuedRequest<K>>,
 }
 
 impl<K: Kind> CoordinatorRunner<K> {
@@ -244,8 +244,8 @@ impl<K: Kind> CoordinatorRunner<K> {
                 }
                 Err(_) => Next::Close,
             },
-            asked = next_request(&mut self.deferred, &mut self.inbox), if !is_due => match asked {
-                Some(asked) => self.take(asked),
+            queued = next_request(&mut self.deferred, &mut self.inbox), if !is_due => match queued {
+                Some(queued) => self.take(queued),
                 None => Next::Close,
             },
             () = clock_reaches(&*shard.runtime, deadline_ms), if may_expire => {
@@ -255,16 +255,16 @@ impl<K: Kind> CoordinatorRunner<K> {
         }
     }
 
-    fn take(&mut self, asked: Asked<K>) -> Next {
+    fn take(&mut self, queued: QueuedRequest<K>) -> Next {
         // The clock is read once, because a test may advance it at any moment.
         let inputs = self.shard.inputs();
         // A deadline may have passed while this coordinator waited for the request. Without this check, a heartbeat
         // could renew a session that has already expired, and EndTxn could commit a transaction that has timed out.
         if self.machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= inputs.now_ms) {
-            self.deferred = Some(asked);
+            self.deferred = Some(queued);
             return Next::Serve;
         }
-        let Asked { request, verified, reply } = asked;
+        let QueuedRequest { request, verified, reply } = queued;
         if let Some(Verified { producer, epoch, guard }) = verified
             && !self.host().is_transaction_verified(self.key, producer, epoch, guard)
         {

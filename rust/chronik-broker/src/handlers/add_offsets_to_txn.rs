@@ -30,8 +30,8 @@ pub(crate) async fn handle(
         }
     };
     let version = context.version;
-    let ask = TransactionRequest::AddOffsets { request, version, offsets_partition };
-    match context.ask_coordinator::<Transactions>(&id, ask).await {
+    let call = TransactionRequest::AddOffsets { request, version, offsets_partition };
+    match context.call_coordinator::<Transactions>(&id, call).await {
         TransactionReply::AddOffsets(response) => Ok(Some(response)),
         _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }

@@ -69,8 +69,8 @@ async fn add(
         return Ok(not_attempted(transaction, found));
     }
     let id = transaction.transactional_id.clone();
-    let ask = TransactionRequest::AddPartitions { transaction, version: context.version };
-    match context.ask_coordinator::<Transactions>(&id, ask).await {
+    let call = TransactionRequest::AddPartitions { transaction, version: context.version };
+    match context.call_coordinator::<Transactions>(&id, call).await {
         TransactionReply::AddPartitions(result) => Ok(result),
         _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }

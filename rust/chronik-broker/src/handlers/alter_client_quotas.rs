@@ -27,8 +27,8 @@ pub(crate) async fn handle(
     request: AlterClientQuotasRequest,
 ) -> HandlerResult<AlterClientQuotasResponse> {
     let entities: Vec<Vec<EntityData>> = request.entries.iter().map(|entry| entry.entity.clone()).collect();
-    let asked = entities.len();
-    let outcomes = alter(&context, request).await.unwrap_or_else(|error| vec![Err(error); asked]);
+    let entry_count = entities.len();
+    let outcomes = alter(&context, request).await.unwrap_or_else(|error| vec![Err(error); entry_count]);
     let entries = entities.into_iter().zip(outcomes).map(|(entity, outcome)| {
         let error = outcome.err();
         EntryResult {

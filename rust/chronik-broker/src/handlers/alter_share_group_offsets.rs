@@ -22,7 +22,7 @@ use chronik_wire::types::{Offset, TopicId};
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
-use crate::share_groups::initialize::{ask_share_coordinators, report_shares};
+use crate::share_groups::initialize::{call_share_coordinators, report_shares};
 
 pub(crate) async fn handle(
     context: Context,
@@ -118,11 +118,11 @@ async fn move_to(
     }
     let topics: Vec<ShareTopicPartitions> = topics.into_values().collect();
     let call = GroupCall::ShareMove { group_id: group.to_owned(), topics: topics.clone() };
-    let state_epoch = match context.ask_group(group, call).await {
+    let state_epoch = match context.call_group_coordinator(group, call).await {
         GroupReply::ShareMove(epoch) => epoch?,
         _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
-    let said = ask_share_coordinators(context, group, &topics, |topic, partition| {
+    let said = call_share_coordinators(context, group, &topics, |topic, partition| {
         let start = wanted.get(&(topic, partition)).map_or(0, |(_, offset)| *offset);
         ShareCall::Initialize { state_epoch, start: Offset(start) }
     })

@@ -22,8 +22,8 @@ pub(crate) async fn handle(
     context: Context,
     request: CreateAclsRequest,
 ) -> HandlerResult<CreateAclsResponse> {
-    let asked = request.creations.len();
-    let outcomes = create(&context, request).await.unwrap_or_else(|error| vec![Err(error); asked]);
+    let creation_count = request.creations.len();
+    let outcomes = create(&context, request).await.unwrap_or_else(|error| vec![Err(error); creation_count]);
     let result = |outcome: Result<(), ItemError>| {
         let error = outcome.err();
         AclCreationResult {

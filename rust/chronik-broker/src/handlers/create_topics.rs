@@ -132,11 +132,11 @@ fn succeeded(
 fn configs(context: &Context, image: &MetaImage, topic: &NewTopic) -> Vec<CreatableTopicConfigs> {
     let given: BTreeMap<String, String> =
         topic.configs.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
-    let asked =
+    let requested_topic =
         Topic { name: topic.name.as_str().into(), id: topic.id, partitions: Vec::new(), configs: given };
     let config = &context.broker.node.config;
     let resolved = config_catalogue::topic_keys().iter().filter_map(|key| {
-        Some((key, image.topic_config(&asked, key.name, config.node, &config.broker_config)?))
+        Some((key, image.topic_config(&requested_topic, key.name, config.node, &config.broker_config)?))
     });
     resolved
         .filter(|(key, resolved)| !key.is_internal() || resolved.is_set())

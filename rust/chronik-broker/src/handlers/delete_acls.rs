@@ -24,11 +24,11 @@ pub(crate) async fn handle(
 ) -> HandlerResult<DeleteAclsResponse> {
     let filters: Vec<Result<AclFilter, ItemError>> = request.filters.into_iter().map(read).collect();
     let valid: Vec<AclFilter> = filters.iter().flatten().cloned().collect();
-    let asked = valid.len();
+    let valid_count = valid.len();
     let removed = delete(&context, valid).await;
     let mut removed: Vec<Result<Vec<Acl>, ItemError>> = match removed {
         Ok(removed) => removed.into_iter().map(Ok).collect(),
-        Err(error) => vec![Err(error); asked],
+        Err(error) => vec![Err(error); valid_count],
     };
     removed.reverse();
     let outcome = |filter: Result<AclFilter, ItemError>| {

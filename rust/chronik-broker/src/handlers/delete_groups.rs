@@ -50,7 +50,7 @@ async fn delete(context: &Context, group: &str) -> Option<DeletableGroupResult> 
         Err(ErrorCode::GROUP_ID_NOT_FOUND) => {}
         Err(error_code) => return Some(DeletableGroupResult { group_id, error_code }),
     }
-    match context.ask_group(group, GroupCall::DeleteGroup { group_id: group_id.clone() }).await {
+    match context.call_group_coordinator(group, GroupCall::DeleteGroup { group_id: group_id.clone() }).await {
         GroupReply::DeleteGroup(error_code) => Some(DeletableGroupResult { group_id, error_code }),
         _ => None,
     }

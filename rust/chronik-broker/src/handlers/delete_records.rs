@@ -126,8 +126,8 @@ fn begin(context: &Context, image: &Arc<MetaImage>, target: &Target, offset: i64
         broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader).filter(elsewhere)
     {
         let left_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
-        let asked = broker.peers.send(leader, VERSION, &single(target, offset, left_ms));
-        return asked.map_or(Begun::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER), Begun::There);
+        let sent = broker.peers.send(leader, VERSION, &single(target, offset, left_ms));
+        return sent.map_or(Begun::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER), Begun::There);
     }
     let gate_ms = deadline_ms.min(context.gate_deadline_ms());
     Begun::Here(key, offset, broker.hosts.with(key, move |host| host.enter_gate(key, gate_ms)))
@@ -146,7 +146,7 @@ async fn propose(context: &Context, begun: Begun) -> Result<Moving, ErrorCode> {
     let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     match begun {
         Begun::Refused(code) => Err(code),
-        Begun::There(asked) => Ok(Moving::There(asked)),
+        Begun::There(sent) => Ok(Moving::There(sent)),
         Begun::Here(key, offset, gate) => {
             // Whoever lost the leadership, or cannot confirm it, must not judge the offset.
             gate.await.map_err(|_| gone)?.await.map_err(|_| gone)?.map_err(|_| gone)?;
@@ -174,8 +174,8 @@ async fn finish(context: &Context, moving: Moving, deadline_ms: u64) -> Result<O
     let broker = &context.broker;
     let (key, to) = match moving {
         Moving::Here(key, to) => (key, to),
-        Moving::There(asked) => {
-            let response = broker.peers.response(asked, deadline_ms).await;
+        Moving::There(sent) => {
+            let response = broker.peers.response(sent, deadline_ms).await;
             return result(response);
         }
     };

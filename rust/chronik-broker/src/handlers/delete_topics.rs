@@ -27,7 +27,7 @@ pub(crate) async fn handle(
     request: DeleteTopicsRequest,
 ) -> HandlerResult<DeleteTopicsResponse> {
     let deadline_ms = context.deadline_ms(request.timeout_ms);
-    let asked = asked(request, context.version);
+    let requested = requested_topics(request, context.version);
     let mut mutations = Mutations::of(&context, QUOTA_ERRORS_FROM);
     let image = context.broker.node.image();
     let mut admit = |topic: TopicRef| {
@@ -38,12 +38,12 @@ pub(crate) async fn handle(
         known.map_or(Ok(()), |known| mutations.admit(known.partitions.len())).map(|()| topic)
     };
     let refs: Vec<Result<TopicRef, ItemError>> =
-        asked.iter().map(reference).map(|topic| topic.and_then(&mut admit)).collect();
+        requested.iter().map(reference).map(|topic| topic.and_then(&mut admit)).collect();
     let throttle_time_ms = mutations.throttle_time_ms();
     let valid = refs.iter().filter_map(|topic| topic.as_ref().ok().cloned()).collect();
     let mut outcomes = context.broker.topics.delete(valid, deadline_ms).await.into_iter();
-    let responses = asked.into_iter().zip(refs).map(|(asked, topic)| match topic {
-        Err(error) => failed(asked, error),
+    let responses = requested.into_iter().zip(refs).map(|(requested, topic)| match topic {
+        Err(error) => failed(requested, error),
         Ok(_) => match outcomes.next() {
             Some((_, Ok(deleted))) => DeletableTopicResult {
                 name: Some(deleted.name),
@@ -51,9 +51,9 @@ pub(crate) async fn handle(
                 error_code: ErrorCode::NONE,
                 error_message: None,
             },
-            Some((_, Err(error))) => failed(asked, error),
+            Some((_, Err(error))) => failed(requested, error),
             None => failed(
-                asked,
+                requested,
                 refusal(ErrorCode::UNKNOWN_SERVER_ERROR, "The controller returned no result for this topic."),
             ),
         },
@@ -64,7 +64,7 @@ pub(crate) async fn handle(
     Ok(Some(DeleteTopicsResponse { throttle_time_ms, responses: responses.collect() }))
 }
 
-fn asked(request: DeleteTopicsRequest, version: i16) -> Vec<DeleteTopicState> {
+fn requested_topics(request: DeleteTopicsRequest, version: i16) -> Vec<DeleteTopicState> {
     if version >= BY_NAME_OR_ID_FROM {
         return request.topics;
     }
@@ -86,10 +86,10 @@ fn refusal(code: ErrorCode, message: &str) -> ItemError {
     ItemError { code, message: message.to_owned() }
 }
 
-fn failed(asked: DeleteTopicState, error: ItemError) -> DeletableTopicResult {
+fn failed(requested: DeleteTopicState, error: ItemError) -> DeletableTopicResult {
     DeletableTopicResult {
-        name: asked.name,
-        topic_id: asked.topic_id,
+        name: requested.name,
+        topic_id: requested.topic_id,
         error_code: error.code,
         error_message: Some(error.message),
     }

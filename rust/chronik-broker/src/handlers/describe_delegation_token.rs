@@ -30,7 +30,7 @@ pub(crate) async fn handle(
     let owners: Option<BTreeSet<String>> = request.owners.map(|owners| {
         owners.iter().map(|one| format!("{}:{}", one.principal_type, one.principal_name)).collect()
     });
-    let is_asked_for = |token: &DelegationToken| {
+    let is_requested = |token: &DelegationToken| {
         owners.as_ref().is_none_or(|owners| token.principals().any(|principal| owners.contains(principal)))
     };
     let is_shown = |id: &str, token: &DelegationToken| {
@@ -38,7 +38,7 @@ pub(crate) async fn handle(
             || context.rights.include(Operation::Describe, ResourceType::DelegationToken, id)
             || context.rights.include(Operation::DescribeTokens, ResourceType::User, &token.owner)
     };
-    let shown = all.matching(|id, token| is_asked_for(token) && is_shown(id, token));
+    let shown = all.matching(|id, token| is_requested(token) && is_shown(id, token));
     let tokens = shown.map(|(id, token)| describe(id, token, all.hmac(id))).collect();
     Ok(Some(DescribeDelegationTokenResponse { tokens, ..Default::default() }))
 }

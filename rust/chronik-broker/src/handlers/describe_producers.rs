@@ -38,16 +38,16 @@ pub(crate) async fn handle(
     };
     let wanted: Vec<_> = request.topics.iter().flat_map(of_topic).collect();
     // Every gate is entered before any is waited for.
-    let questions = context.broker.lookup.find(deadline_ms, &wanted, |_, _, target| {
+    let gates = context.broker.lookup.find(deadline_ms, &wanted, |_, _, target| {
         let key = target.key;
         (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
     });
-    let mut questions = questions.await.into_iter();
+    let mut gates = gates.await.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
         for partition in topic.partition_indexes {
-            let found = match questions.next() {
+            let found = match gates.next() {
                 Some(Ok(gate)) => settle(&context, gate).await,
                 Some(Err(Absent::Unknown(_))) => Err(unknown_name(&topic.name)),
                 Some(Err(Absent::Unconfirmed)) | None => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),

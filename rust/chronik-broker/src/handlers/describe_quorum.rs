@@ -31,10 +31,10 @@ pub(crate) async fn handle(
     context: Context,
     request: DescribeQuorumRequest,
 ) -> HandlerResult<DescribeQuorumResponse> {
-    let asked_for = |topic: &str, partition: i32| topic == METADATA_LOG && partition == 0;
+    let is_metadata_log = |topic: &str, partition: i32| topic == METADATA_LOG && partition == 0;
     let mut named =
         request.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |part| (topic, part)));
-    if !named.all(|(topic, partition)| asked_for(&topic.topic_name, partition.partition_index)) {
+    if !named.all(|(topic, partition)| is_metadata_log(&topic.topic_name, partition.partition_index)) {
         return Ok(Some(unknown(&request)));
     }
     let deadline_ms = context.metadata_deadline_ms();
@@ -69,7 +69,7 @@ fn unknown(request: &DescribeQuorumRequest) -> DescribeQuorumResponse {
     };
     let topics = request.topics.iter().map(|topic| TopicData {
         topic_name: topic.topic_name.clone(),
-        partitions: topic.partitions.iter().map(|asked| partition(asked.partition_index)).collect(),
+        partitions: topic.partitions.iter().map(|requested| partition(requested.partition_index)).collect(),
     });
     DescribeQuorumResponse { topics: topics.collect(), ..DescribeQuorumResponse::default() }
 }
@@ -86,8 +86,8 @@ async fn describe(
         if context.connection.between_nodes {
             return None;
         }
-        let asked = broker.peers.send(leader, VERSION, request)?;
-        let response = broker.peers.response(asked, deadline_ms).await?;
+        let sent = broker.peers.send(leader, VERSION, request)?;
+        let response = broker.peers.response(sent, deadline_ms).await?;
         return Some(response).filter(|response| !response.error_code.is_error());
     }
     let quorum = broker.hosts.with(PartitionKey::META, Quorum::of).await.ok()??;

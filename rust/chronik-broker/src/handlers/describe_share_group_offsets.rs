@@ -29,7 +29,7 @@ use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 use crate::share_groups::initialize::UNDECIDED;
-use crate::share_groups::initialize::ask_share_coordinators;
+use crate::share_groups::initialize::call_share_coordinators;
 
 const LAG_FROM: i16 = 1;
 /// The newest ListOffsets that asks for the end by name.
@@ -62,7 +62,7 @@ async fn describe(
 ) -> DescribeShareGroupOffsetsResponseGroup {
     let group_id = group.group_id;
     let call = GroupCall::ShareInitialized { group_id: group_id.clone() };
-    let known = match context.ask_group(&group_id, call).await {
+    let known = match context.call_group_coordinator(&group_id, call).await {
         GroupReply::ShareInitialized(known) => known,
         _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
@@ -83,8 +83,8 @@ async fn describe(
         Some(topics) => named(context, topics).await,
     };
     let exist = |topic: &&ShareTopicPartitions| topic.topic_id != TopicId::ZERO;
-    let asked: Vec<ShareTopicPartitions> = wanted.iter().filter(exist).cloned().collect();
-    let said = ask_share_coordinators(context, &group_id, &asked, |_, _| ShareCall::Summarize).await;
+    let existing: Vec<ShareTopicPartitions> = wanted.iter().filter(exist).cloned().collect();
+    let said = call_share_coordinators(context, &group_id, &existing, |_, _| ShareCall::Summarize).await;
     let summaries: BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>> = said
         .into_iter()
         .map(|(place, reply)| match reply {
@@ -94,7 +94,7 @@ async fn describe(
         })
         .collect();
     let lags =
-        if context.version >= LAG_FROM { lags(context, &asked, &summaries).await } else { Lags::new() };
+        if context.version >= LAG_FROM { lags(context, &existing, &summaries).await } else { Lags::new() };
     let topics = wanted.into_iter().map(|topic| described(topic, &summaries, &lags)).collect();
     DescribeShareGroupOffsetsResponseGroup { group_id, topics, ..Default::default() }
 }
@@ -125,7 +125,7 @@ async fn lags(
     topics: &[ShareTopicPartitions],
     summaries: &BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>>,
 ) -> Lags {
-    let questions = topics.iter().flat_map(|topic| {
+    let lookups = topics.iter().flat_map(|topic| {
         topic.partitions.iter().filter_map(move |partition| {
             let place = (topic.topic_id, *partition);
             let summary = summaries.get(&place)?.as_ref().ok()?;
@@ -138,7 +138,7 @@ async fn lags(
             decided.then_some(lag)
         })
     });
-    stream::iter(questions).buffered(limits::SHARE_QUESTIONS_AT_ONCE).collect().await
+    stream::iter(lookups).buffered(limits::SHARE_CALLS_IN_FLIGHT_MAX).collect().await
 }
 
 /// The end of a partition, as its leader says.

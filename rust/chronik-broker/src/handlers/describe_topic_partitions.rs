@@ -34,24 +34,28 @@ pub(crate) async fn handle(
         return Ok(Some(refuse(request)));
     }
     let metadata = MetadataView::take(&context).await;
-    let asks_for_all = request.topics.is_empty();
-    if asks_for_all && !metadata.confirmed {
+    let is_all_topics = request.topics.is_empty();
+    if is_all_topics && !metadata.confirmed {
         return Err(CloseReason::CannotRespond(
             "cannot confirm that the topic list is current; use another node",
         ));
     }
     let config = &context.broker.node.config;
     let most = metadata.image.broker_settings(config.node, &config.broker_config).request_partitions_max;
-    let asked_for = usize::try_from(request.response_partition_limit).unwrap_or(0);
-    let mut page =
-        Page { context: &context, metadata: &metadata, left: asked_for.min(most).max(1), topics: Vec::new() };
+    let client_limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
+    let mut page = Page {
+        context: &context,
+        metadata: &metadata,
+        left: client_limit.min(most).max(1),
+        topics: Vec::new(),
+    };
 
     let (first_topic, first_partition) = match &request.cursor {
         Some(cursor) => (cursor.topic_name.as_str(), cursor.partition_index as usize),
         None => ("", 0),
     };
     let from_of = |name: &str| if name == first_topic { first_partition } else { 0 };
-    let next_cursor = if asks_for_all {
+    let next_cursor = if is_all_topics {
         let topics = metadata.image.topics_from(first_topic);
         // Before the pages are made: the cursor names a topic, too.
         let mut topics = topics.filter(|topic| context.rights.see_topic(&topic.name));
@@ -73,7 +77,7 @@ fn refuse(request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsRes
         name: Some(name),
         ..DescribeTopicPartitionsResponseTopic::default()
     };
-    let topics = request.topics.into_iter().map(|asked| topic(asked.name)).collect();
+    let topics = request.topics.into_iter().map(|requested| topic(requested.name)).collect();
     DescribeTopicPartitionsResponse { topics, ..DescribeTopicPartitionsResponse::default() }
 }
 

@@ -24,8 +24,8 @@ pub(crate) async fn handle(
             continue;
         }
         let id = transactional_id.clone();
-        let ask = TransactionRequest::Describe { transactional_id };
-        if let TransactionReply::Describe(state) = context.ask_coordinator::<Transactions>(&id, ask).await {
+        let call = TransactionRequest::Describe { transactional_id };
+        if let TransactionReply::Describe(state) = context.call_coordinator::<Transactions>(&id, call).await {
             response.transaction_states.push(state);
         }
     }

@@ -29,9 +29,9 @@ pub(crate) async fn handle(
             ..Default::default()
         }));
     }
-    let asked = request.users.filter(|users| !users.is_empty());
+    let requested = request.users.filter(|users| !users.is_empty());
     let mut named: BTreeMap<String, usize> = BTreeMap::new();
-    match asked {
+    match requested {
         Some(users) => users.into_iter().for_each(|user| *named.entry(user.name).or_default() += 1),
         None => named.extend(metadata.image.scram_credentials.keys().map(|(user, _)| (user.clone(), 1))),
     }

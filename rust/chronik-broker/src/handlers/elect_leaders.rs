@@ -177,10 +177,10 @@ fn judge(
 async fn hold(context: &Context, elections: &mut [Election], deadline_ms: u64) {
     let broker = &context.broker;
     let own = broker.node.config.node;
-    let asked = if context.connection.between_nodes {
+    let forwarded = if context.connection.between_nodes {
         Vec::new()
     } else {
-        ask_leaders(context, elections, deadline_ms)
+        forward_to_leaders(context, elections, deadline_ms)
     };
     for election in elections.iter_mut().filter(|election| election.outcome.is_none()) {
         let Some(Transfer { key, from, to }) = election.transfer else { continue };
@@ -197,8 +197,8 @@ async fn hold(context: &Context, elections: &mut [Election], deadline_ms: u64) {
     }
     let place = |(place, election): (usize, &Election)| ((election.topic.clone(), election.partition), place);
     let places: BTreeMap<(String, i32), usize> = elections.iter().enumerate().map(place).collect();
-    for asked in asked {
-        let response = broker.peers.response(asked, deadline_ms).await;
+    for forwarded in forwarded {
+        let response = broker.peers.response(forwarded, deadline_ms).await;
         take_over(elections, &places, response);
     }
     for election in elections.iter_mut().filter(|election| election.outcome.is_none()) {
@@ -208,7 +208,7 @@ async fn hold(context: &Context, elections: &mut [Election], deadline_ms: u64) {
 }
 
 /// One request to each other node that leads some of the partitions.
-fn ask_leaders(
+fn forward_to_leaders(
     context: &Context,
     elections: &[Election],
     deadline_ms: u64,
@@ -223,7 +223,7 @@ fn ask_leaders(
         }
     }
     let left_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
-    let ask = |(leader, topics): (NodeId, BTreeMap<String, Vec<i32>>)| {
+    let forward = |(leader, topics): (NodeId, BTreeMap<String, Vec<i32>>)| {
         let topics = topics.into_iter().map(|(topic, partitions)| TopicPartitions { topic, partitions });
         let request = ElectLeadersRequest {
             election_type: PREFERRED,
@@ -232,7 +232,7 @@ fn ask_leaders(
         };
         broker.peers.send(leader, VERSION, &request)
     };
-    by_leader.into_iter().filter_map(ask).collect()
+    by_leader.into_iter().filter_map(forward).collect()
 }
 
 /// The refusals of another node are the outcome; its successes are waited for here, too.

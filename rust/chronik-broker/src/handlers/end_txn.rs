@@ -10,7 +10,7 @@ use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, Tr
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
-use super::init_producer_id::ask_with_producer_id;
+use super::init_producer_id::call_with_producer_id;
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 
@@ -20,12 +20,12 @@ pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> HandlerR
         return Ok(Some(response));
     }
     let version = context.version;
-    let ask = |fresh_producer_id| TransactionRequest::EndTxn {
+    let build_call = |fresh_producer_id| TransactionRequest::EndTxn {
         request: request.clone(),
         version,
         fresh_producer_id,
     };
-    match ask_with_producer_id(&context, &id, ask).await {
+    match call_with_producer_id(&context, &id, build_call).await {
         Some(TransactionReply::EndTxn(response)) => Ok(Some(response)),
         Some(_) => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
         None => {

@@ -42,12 +42,12 @@ async fn transactional(
         return Ok(Some(response));
     }
     let version = context.version;
-    let ask = |fresh_producer_id| TransactionRequest::InitProducerId {
+    let build_call = |fresh_producer_id| TransactionRequest::InitProducerId {
         request: request.clone(),
         version,
         fresh_producer_id,
     };
-    match ask_with_producer_id(context, id, ask).await {
+    match call_with_producer_id(context, id, build_call).await {
         Some(TransactionReply::InitProducerId(response)) => Ok(Some(response)),
         Some(_) => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
         None => Ok(Some(failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))),
@@ -66,15 +66,15 @@ async fn fresh_producer_id(context: &Context) -> Option<i64> {
 
 /// Asks the coordinator of a transactional id, and again with a fresh producer id if it needs one. `None` if there
 /// is none.
-pub(super) async fn ask_with_producer_id(
+pub(super) async fn call_with_producer_id(
     context: &Context,
     id: &str,
     request: impl Fn(Option<i64>) -> TransactionRequest,
 ) -> Option<TransactionReply> {
-    match context.ask_coordinator::<Transactions>(id, request(None)).await {
+    match context.call_coordinator::<Transactions>(id, request(None)).await {
         TransactionReply::ProducerIdNeeded => {
             let fresh = fresh_producer_id(context).await?;
-            Some(context.ask_coordinator::<Transactions>(id, request(Some(fresh))).await)
+            Some(context.call_coordinator::<Transactions>(id, request(Some(fresh))).await)
         }
         reply => Some(reply),
     }

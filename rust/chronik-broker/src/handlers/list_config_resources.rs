@@ -24,7 +24,7 @@ pub(crate) async fn handle(
     let kinds = match (context.version, request.resource_types.as_slice()) {
         (0, _) => &[CLIENT_METRICS],
         (_, []) => &ALL[..],
-        (_, asked) => asked,
+        (_, requested) => requested,
     };
     if kinds.iter().any(|kind| !ALL.contains(kind)) {
         return refused(ErrorCode::UNSUPPORTED_VERSION);

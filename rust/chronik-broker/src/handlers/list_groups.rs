@@ -37,7 +37,7 @@ pub(crate) async fn handle(
 }
 
 async fn list(context: &Context, request: &ListGroupsRequest) -> Result<Vec<ListedGroup>, ErrorCode> {
-    let replies = context.ask_all_groups_here(|| GroupCall::List {
+    let replies = context.call_all_local_group_coordinators(|| GroupCall::List {
         states_filter: request.states_filter.clone(),
         types_filter: request.types_filter.clone(),
     });

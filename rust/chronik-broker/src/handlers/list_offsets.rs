@@ -59,19 +59,19 @@ pub(crate) async fn handle(
     let twice: HashSet<(TopicName, i32)> =
         times.into_iter().filter(|(_, times)| *times > 1).map(|(one, _)| one.clone()).collect();
     // Every gate is entered before any is waited for.
-    let questions = context.broker.lookup.find(deadline_ms, &wanted, |_, _, target| {
+    let gates = context.broker.lookup.find(deadline_ms, &wanted, |_, _, target| {
         let key = target.key;
         (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
     });
-    let questions = questions.await;
-    let mut questions = questions.into_iter();
+    let gates = gates.await;
+    let mut gates = gates.into_iter();
     // Whoever asks about a partition twice is refused, once.
     let mut told = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for wanted in topic.partitions {
-            let question = questions.next();
+            let pending_gate = gates.next();
             let named = (TopicName::Name(topic.name.clone()), wanted.partition_index);
             if !twice.is_empty() && twice.contains(&named) {
                 if told.insert(named) {
@@ -83,7 +83,7 @@ pub(crate) async fn handle(
                 }
                 continue;
             }
-            let found = match question {
+            let found = match pending_gate {
                 Some(Ok(gate)) => settle(&context, gate, &wanted, committed_only).await,
                 Some(Err(Absent::Unknown(code))) => Err(code),
                 Some(Err(Absent::Unconfirmed)) => Err(ErrorCode::LEADER_NOT_AVAILABLE),

@@ -31,17 +31,19 @@ pub(crate) async fn handle(
     }
     let topics = match &request.topics {
         None => metadata.image.topics().filter_map(|topic| ongoing(topic, None)).collect(),
-        Some(asked) => asked
+        Some(requested) => requested
             .iter()
-            .filter_map(|asked| ongoing(metadata.image.topic(&asked.name)?, Some(&asked.partition_indexes)))
+            .filter_map(|requested| {
+                ongoing(metadata.image.topic(&requested.name)?, Some(&requested.partition_indexes))
+            })
             .collect(),
     };
     Ok(Some(ListPartitionReassignmentsResponse { topics, ..ListPartitionReassignmentsResponse::default() }))
 }
 
-fn ongoing(topic: &Topic, asked: Option<&[i32]>) -> Option<OngoingTopicReassignment> {
+fn ongoing(topic: &Topic, requested: Option<&[i32]>) -> Option<OngoingTopicReassignment> {
     let moving = |(index, assignment): &(i32, &Assignment)| {
-        assignment.is_moving() && asked.is_none_or(|asked| asked.contains(index))
+        assignment.is_moving() && requested.is_none_or(|requested| requested.contains(index))
     };
     let partitions: Vec<_> = (0..)
         .zip(&topic.partitions)

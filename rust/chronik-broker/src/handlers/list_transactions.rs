@@ -16,7 +16,10 @@ pub(crate) async fn handle(
     request: ListTransactionsRequest,
 ) -> HandlerResult<ListTransactionsResponse> {
     let mut parts = Vec::new();
-    match context.ask_all_here::<Transactions>(|| TransactionRequest::List(request.clone())).await {
+    match context
+        .call_all_local_coordinators::<Transactions>(|| TransactionRequest::List(request.clone()))
+        .await
+    {
         Ok(replies) => parts.extend(replies.into_iter().filter_map(|reply| match reply {
             TransactionReply::List(listed) => Some(listed),
             _ => None,

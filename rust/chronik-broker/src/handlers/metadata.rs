@@ -39,17 +39,17 @@ const TOPICS_BY_ID_FROM: i16 = 12;
 
 /// One topic as it was asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-enum Asked {
+enum RequestedTopic {
     Name(String),
     Id(TopicId),
     /// Neither a name nor an id that this version may use.
     Nothing,
 }
 
-impl Asked {
+impl RequestedTopic {
     fn id(&self) -> Option<TopicId> {
         match self {
-            Asked::Id(id) => Some(*id),
+            RequestedTopic::Id(id) => Some(*id),
             _ => None,
         }
     }
@@ -65,15 +65,15 @@ pub(crate) async fn handle(
     if request.topics.as_ref().is_some_and(|topics| topics.len() > limits::METADATA_TOPICS_MAX) {
         return Err(CloseReason::CannotRespond("too many topics in Metadata request"));
     }
-    let asked = asked(&request, context.version);
+    let requested = requested_topics(&request, context.version);
     let faults = intercept(&mut context, ApiKey::Metadata, &|image| {
-        Subject::of(image, &request, &named(asked.as_deref()))
+        Subject::of(image, &request, &named(requested.as_deref()))
     })
     .await;
     let mut metadata = MetadataView::take(&context).await;
     let by_id: Option<Vec<TopicId>> =
-        asked.as_ref().map(|asked| asked.iter().filter_map(Asked::id).collect());
-    let mut topics: Vec<_> = match asked {
+        requested.as_ref().map(|requested| requested.iter().filter_map(RequestedTopic::id).collect());
+    let mut topics: Vec<_> = match requested {
         None if !metadata.confirmed => {
             return Err(CloseReason::CannotRespond(
                 "cannot confirm that the topic list is current; use another node",
@@ -83,11 +83,11 @@ pub(crate) async fn handle(
             let known = metadata.image.topics();
             known.map(|topic| describe(&context, &request, &metadata, topic)).collect()
         }
-        Some(asked) => {
-            let refusals = create_missing(&context, &request, &mut metadata, &asked, &faults).await;
-            let each = asked
-                .iter()
-                .map(|asked| describe_requested_topic(&context, &request, &metadata, asked, &refusals));
+        Some(requested) => {
+            let refusals = create_missing(&context, &request, &mut metadata, &requested, &faults).await;
+            let each = requested.iter().map(|requested| {
+                describe_requested_topic(&context, &request, &metadata, requested, &refusals)
+            });
             each.collect()
         }
     };
@@ -121,31 +121,33 @@ pub(crate) async fn handle(
 }
 
 /// The topics named in the request, each once; `None` asks for all.
-fn asked(request: &MetadataRequest, version: i16) -> Option<Vec<Asked>> {
+fn requested_topics(request: &MetadataRequest, version: i16) -> Option<Vec<RequestedTopic>> {
     let topics = request.topics.as_ref()?;
     if topics.is_empty() && version < NULL_ASKS_FOR_ALL_FROM {
         return None;
     }
     let mut seen = HashSet::new();
     let one = |topic: &MetadataRequestTopic| match &topic.name {
-        _ if topic.topic_id != TopicId::ZERO && version >= TOPICS_BY_ID_FROM => Asked::Id(topic.topic_id),
-        Some(name) if topic.topic_id == TopicId::ZERO => Asked::Name(name.clone()),
-        _ => Asked::Nothing,
+        _ if topic.topic_id != TopicId::ZERO && version >= TOPICS_BY_ID_FROM => {
+            RequestedTopic::Id(topic.topic_id)
+        }
+        Some(name) if topic.topic_id == TopicId::ZERO => RequestedTopic::Name(name.clone()),
+        _ => RequestedTopic::Nothing,
     };
-    Some(topics.iter().map(one).filter(|asked| seen.insert(asked.clone())).collect())
+    Some(topics.iter().map(one).filter(|requested| seen.insert(requested.clone())).collect())
 }
 
 /// Takes out of the answer what the client may not know of. Of topics that it named itself it learns that, and not
 /// whether they are there.
-fn withhold(rights: &Rights, topics: &mut Vec<MetadataResponseTopic>, asked_by_id: Option<&[TopicId]>) {
-    let Some(asked_by_id) = asked_by_id else {
+fn withhold(rights: &Rights, topics: &mut Vec<MetadataResponseTopic>, requested_ids: Option<&[TopicId]>) {
+    let Some(requested_ids) = requested_ids else {
         return topics.retain(|topic| topic.name.as_deref().is_none_or(|name| rights.see_topic(name)));
     };
     let is_denied = |topic: &MetadataResponseTopic| {
         topic.name.as_deref().is_some_and(|name| rights.describe_topic(name).is_err())
     };
     for topic in topics.iter_mut().filter(|topic| is_denied(topic)) {
-        let by_id = asked_by_id.contains(&topic.topic_id);
+        let by_id = requested_ids.contains(&topic.topic_id);
         *topic = MetadataResponseTopic {
             error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
             name: topic.name.take().filter(|_| !by_id),
@@ -156,14 +158,14 @@ fn withhold(rights: &Rights, topics: &mut Vec<MetadataResponseTopic>, asked_by_i
 }
 
 /// The topics a test's rules may be about.
-fn named(asked: Option<&[Asked]>) -> Named {
-    let Some(asked) = asked else { return Named::AllTopics };
-    let name = |asked: &Asked| match asked {
-        Asked::Name(name) => Some(TopicName::Name(name.clone())),
-        Asked::Id(id) => Some(TopicName::Id(*id)),
-        Asked::Nothing => None,
+fn named(requested: Option<&[RequestedTopic]>) -> Named {
+    let Some(requested) = requested else { return Named::AllTopics };
+    let name = |requested: &RequestedTopic| match requested {
+        RequestedTopic::Name(name) => Some(TopicName::Name(name.clone())),
+        RequestedTopic::Id(id) => Some(TopicName::Id(*id)),
+        RequestedTopic::Nothing => None,
     };
-    Named::Topics(asked.iter().filter_map(name).collect())
+    Named::Topics(requested.iter().filter_map(name).collect())
 }
 
 /// Creates what is asked for by name and does not exist, if the client and the configuration allow it.
@@ -171,7 +173,7 @@ async fn create_missing(
     context: &Context,
     request: &MetadataRequest,
     metadata: &mut MetadataView,
-    asked: &[Asked],
+    requested: &[RequestedTopic],
     faults: &Faults,
 ) -> Refusals {
     let config = &context.broker.node.config;
@@ -181,8 +183,8 @@ async fn create_missing(
         return Refusals::new();
     }
     let (mut refusals, mut missing) = (Refusals::new(), Vec::new());
-    for asked in asked {
-        let Asked::Name(name) = asked else { continue };
+    for requested in requested {
+        let RequestedTopic::Name(name) = requested else { continue };
         if metadata.image.topic(name).is_some() || is_internal(name) || faults.rejects(name, None) {
             continue;
         }
@@ -233,22 +235,22 @@ fn describe_requested_topic(
     context: &Context,
     request: &MetadataRequest,
     metadata: &MetadataView,
-    asked: &Asked,
+    requested: &RequestedTopic,
     refusals: &Refusals,
 ) -> MetadataResponseTopic {
-    let (found, absent) = match asked {
-        Asked::Name(name) => {
+    let (found, absent) = match requested {
+        RequestedTopic::Name(name) => {
             let absent = refusals.get(name).copied().unwrap_or_else(|| unknown_name(name));
             (metadata.image.topic(name), absent)
         }
-        Asked::Id(id) => (metadata.image.topic_by_id(*id), ErrorCode::UNKNOWN_TOPIC_ID),
-        Asked::Nothing => (None, ErrorCode::INVALID_REQUEST),
+        RequestedTopic::Id(id) => (metadata.image.topic_by_id(*id), ErrorCode::UNKNOWN_TOPIC_ID),
+        RequestedTopic::Nothing => (None, ErrorCode::INVALID_REQUEST),
     };
     match found {
         Some(topic) if metadata.confirmed => describe(context, request, metadata, topic),
         _ => {
             let code = if metadata.confirmed { absent } else { ErrorCode::LEADER_NOT_AVAILABLE };
-            failed(context, request, asked, code)
+            failed(context, request, requested, code)
         }
     }
 }
@@ -277,18 +279,18 @@ fn describe(
 fn failed(
     context: &Context,
     request: &MetadataRequest,
-    asked: &Asked,
+    requested: &RequestedTopic,
     error_code: ErrorCode,
 ) -> MetadataResponseTopic {
-    let (name, topic_id) = match asked {
-        Asked::Name(name) => (Some(name.clone()), TopicId::ZERO),
-        Asked::Id(id) => (None, *id),
-        Asked::Nothing => (None, TopicId::ZERO),
+    let (name, topic_id) = match requested {
+        RequestedTopic::Name(name) => (Some(name.clone()), TopicId::ZERO),
+        RequestedTopic::Id(id) => (None, *id),
+        RequestedTopic::Nothing => (None, TopicId::ZERO),
     };
     // Before version 12 a response has no null names.
     let name = if context.version < TOPICS_BY_ID_FROM { Some(name.unwrap_or_default()) } else { name };
-    let topic_authorized_operations = match asked {
-        Asked::Name(name) => {
+    let topic_authorized_operations = match requested {
+        RequestedTopic::Name(name) => {
             topic_operations(&context.rights, request.include_topic_authorized_operations, name)
         }
         _ => OPERATIONS_UNKNOWN,

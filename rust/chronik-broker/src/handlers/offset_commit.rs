@@ -39,7 +39,7 @@ pub(crate) async fn handle(
     let taken = if request.topics.is_empty() {
         OffsetCommitResponse::default()
     } else {
-        match context.ask_group(&group, GroupCall::OffsetCommit(request)).await {
+        match context.call_group_coordinator(&group, GroupCall::OffsetCommit(request)).await {
             GroupReply::OffsetCommit(taken) => taken,
             _ => return Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
         }

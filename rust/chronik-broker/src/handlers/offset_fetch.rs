@@ -62,11 +62,11 @@ async fn fetch(
     let unknown = if by_id { name_topics(context, &mut group).await } else { Vec::new() };
     let name = group.group_id.clone();
     let call = |knows_topics| GroupCall::OffsetFetch { group: group.clone(), require_stable, knows_topics };
-    let mut reply = context.ask_group(&name, call(false)).await;
+    let mut reply = context.call_group_coordinator(&name, call(false)).await;
     if matches!(reply, GroupReply::OffsetFetch { in_doubt: true, .. }) {
         let fresh = context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await;
         reply = match fresh {
-            Ok(_) => context.ask_group(&name, call(true)).await,
+            Ok(_) => context.call_group_coordinator(&name, call(true)).await,
             // Retriable: the offsets may be those of a topic that is gone.
             Err(_) => call(true).refusal(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         };
@@ -152,7 +152,7 @@ fn one_group(request: &OffsetFetchRequest) -> OffsetFetchRequestGroup {
 /// An answer for one group in its old form. Version 1 has no place for an error of the group: each partition bears it.
 fn old_form(
     version: i16,
-    asked: &OffsetFetchRequestGroup,
+    requested: &OffsetFetchRequestGroup,
     fetched: OffsetFetchResponseGroup,
 ) -> OffsetFetchResponse {
     let error_code = fetched.error_code;
@@ -166,7 +166,7 @@ fn old_form(
             metadata: Some(String::new()),
             error_code,
         };
-        topics = asked
+        topics = requested
             .topics
             .iter()
             .flatten()

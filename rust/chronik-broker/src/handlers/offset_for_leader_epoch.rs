@@ -40,16 +40,16 @@ pub(crate) async fn handle(
         .flat_map(|topic| topic.partitions.iter().map(move |wanted| (name(topic), wanted.partition)))
         .collect();
     // Every gate is entered before any is waited for.
-    let questions = context.broker.lookup.find(deadline_ms, &wanted, |_, _, target| {
+    let gates = context.broker.lookup.find(deadline_ms, &wanted, |_, _, target| {
         let key = target.key;
         (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
     });
-    let mut questions = questions.await.into_iter();
+    let mut gates = gates.await.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for wanted in topic.partitions {
-            let result = match questions.next() {
+            let result = match gates.next() {
                 Some(Ok(gate)) => settle(&context, gate, &wanted).await,
                 Some(Err(Absent::Unknown(code))) => Err(code),
                 Some(Err(Absent::Unconfirmed)) => Err(ErrorCode::OFFSET_NOT_AVAILABLE),

@@ -36,7 +36,7 @@ use crate::limits;
 use crate::runtime::until;
 use crate::share_groups::partitions::{led_here, share_hints};
 use crate::share_groups::{
-    Acquired, Said, SessionPlan, ShareAsk, ShareHandle, ShareMember, ShareRules, sessions_max,
+    Acquired, Said, SessionPlan, ShareHandle, ShareLeaderRequest, ShareMember, ShareRules, sessions_max,
 };
 
 const RENEWALS_FROM: i16 = 2;
@@ -192,13 +192,13 @@ impl Fetching {
                 mode: self.mode,
             };
             let (reply, receiver) = oneshot::channel();
-            let ask = ShareAsk::Fetch { wanted, bytes_max: self.bytes_max - bytes, reply };
-            let asked = async {
-                handle.inbox.send(ask).await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+            let message = ShareLeaderRequest::Fetch { wanted, bytes_max: self.bytes_max - bytes, reply };
+            let result = async {
+                handle.inbox.send(message).await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
                 receiver.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?
             };
             let deadline_ms = self.gate_deadline_ms.max(self.park_deadline_ms);
-            match until(&*self.context.broker.runtime, deadline_ms, asked).await {
+            match until(&*self.context.broker.runtime, deadline_ms, result).await {
                 Some(Ok(acquired)) => {
                     records += acquired.ranges.iter().map(range_records).sum::<i64>();
                     bytes += acquired.batches.iter().map(|batch| batch.len()).sum::<usize>();

@@ -21,7 +21,7 @@ pub(crate) async fn handle(
         return Ok(Some(response));
     }
     let member = request.member_id.clone();
-    match context.ask_group(&group, GroupCall::ShareHeartbeat(request)).await {
+    match context.call_group_coordinator(&group, GroupCall::ShareHeartbeat(request)).await {
         GroupReply::ShareHeartbeat { begin: Some(begin), .. } => {
             Ok(Some(begin_shares(&context, &group, member, begin).await))
         }

@@ -26,40 +26,40 @@ use crate::metadata::lookup::Absent;
 use crate::share_groups::StateRequest;
 
 pub(crate) async fn handle<Q: StateRequest>(context: Context, request: Q) -> HandlerResult<Q::Response> {
-    let (group, asked) = request.into_asked();
-    if asked.len() > limits::REQUEST_PARTITIONS_MAX {
+    let (group, requested) = request.into_partitions();
+    if requested.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many share partitions in one request"));
     }
-    let asked: Vec<(TopicId, i32, ShareCall)> = asked
+    let requested: Vec<(TopicId, i32, ShareCall)> = requested
         .into_iter()
-        .map(|(topic, asked)| {
-            let (partition, call) = Q::call(asked);
+        .map(|(topic, requested)| {
+            let (partition, call) = Q::call(requested);
             (topic, partition, call)
         })
         .collect();
-    let replies = ask(&context, &group, asked).await;
+    let replies = call_share_coordinators(&context, &group, requested).await;
     let result = |(topic, partition, reply)| (topic, Q::result(partition, reply));
     Ok(Some(Q::respond(replies.into_iter().map(result).collect())))
 }
 
 /// Has the coordinators that this node is answer, one question per partition, in order.
-async fn ask(
+async fn call_share_coordinators(
     context: &Context,
     group: &str,
-    asked: Vec<(TopicId, i32, ShareCall)>,
+    requested: Vec<(TopicId, i32, ShareCall)>,
 ) -> Vec<(TopicId, i32, ShareReply)> {
     let group: Arc<str> = Arc::from(group);
     let wanted: Vec<(TopicName, i32)> =
-        asked.iter().map(|(topic, partition, _)| (TopicName::Id(*topic), *partition)).collect();
+        requested.iter().map(|(topic, partition, _)| (TopicName::Id(*topic), *partition)).collect();
     let found = context.broker.lookup.find(context.gate_deadline_ms(), &wanted, |_, _, _| ()).await;
-    let mut replies = Vec::with_capacity(asked.len());
-    for ((topic, partition, call), found) in asked.into_iter().zip(found) {
+    let mut replies = Vec::with_capacity(requested.len());
+    for ((topic, partition, call), found) in requested.into_iter().zip(found) {
         let reply = match found {
             _ if partition < 0 => Err(ErrorCode::INVALID_REQUEST),
             Ok(()) => {
                 let key = ShareKey { group: group.clone(), topic, partition: PartitionIndex(partition) };
                 let name = key.name();
-                context.ask_coordinator::<ShareCoordinator>(&name, ShareRequest { key, call }).await
+                context.call_coordinator::<ShareCoordinator>(&name, ShareRequest { key, call }).await
             }
             Err(Absent::Unknown(_)) => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
             Err(Absent::Unconfirmed) => Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),

@@ -27,7 +27,7 @@ pub(crate) async fn handle(
     if let Some(response) = context.carry::<Groups, _>(&request.group_id, &request).await {
         return Ok(Some(response));
     }
-    let (response, create) = ask(&context, request.clone(), None).await?;
+    let (response, create) = submit_heartbeat(&context, request.clone(), None).await?;
     let Some(create) = create else { return Ok(Some(response)) };
     let creation = match context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await {
         Ok(()) => create_internal(&context, create).await,
@@ -37,17 +37,17 @@ pub(crate) async fn handle(
             return Ok(Some(StreamsGroupHeartbeatResponse { error_code, ..Default::default() }));
         }
     };
-    let (response, _) = ask(&context, request, Some(creation)).await?;
+    let (response, _) = submit_heartbeat(&context, request, Some(creation)).await?;
     Ok(Some(response))
 }
 
-async fn ask(
+async fn submit_heartbeat(
     context: &Context,
     request: StreamsGroupHeartbeatRequest,
     creation: Option<String>,
 ) -> Result<(StreamsGroupHeartbeatResponse, Option<Vec<TopicInfo>>), CloseReason> {
     let group = request.group_id.clone();
-    match context.ask_group(&group, GroupCall::StreamsHeartbeat { request, creation }).await {
+    match context.call_group_coordinator(&group, GroupCall::StreamsHeartbeat { request, creation }).await {
         GroupReply::StreamsHeartbeat { response, create } => Ok((response, create)),
         _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }

@@ -68,7 +68,7 @@ async fn commit(
     let mut taken = Vec::new();
     if let Ok(verified) = verified {
         let call = GroupCall::TxnOffsetCommit(request);
-        match context.ask_group_verified(&group, call, verified).await {
+        match context.call_group_coordinator_verified(&group, call, verified).await {
             GroupReply::TxnOffsetCommit(coordinator_response) => {
                 taken.extend(coordinator_response.topics.into_iter().flat_map(|topic| topic.partitions));
             }

@@ -15,7 +15,7 @@ use crate::node_state::NodeState;
 pub(crate) async fn all_progress(node: &NodeState, hosts: &Hosts) -> Vec<WorkProgress> {
     let (image, live) = (node.image(), Arc::new(node.view(|view| view.live())));
     let mut all = node.long_work.progress(node.config.node, &image);
-    for of_shard in hosts.ask_each(move |host| of_followers(host, &image, &live)) {
+    for of_shard in hosts.query_each(move |host| of_followers(host, &image, &live)) {
         all.extend(of_shard.await.unwrap_or_default());
     }
     all

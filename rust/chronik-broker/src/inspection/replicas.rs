@@ -40,7 +40,7 @@ pub struct Inventory {
 /// Asks every shard. One that is gone holds nothing any more: the node is stopping.
 pub(crate) async fn inventory(hosts: &Hosts) -> Inventory {
     let mut replicas = Vec::new();
-    for of_shard in hosts.ask_each(facts) {
+    for of_shard in hosts.query_each(facts) {
         replicas.extend(of_shard.await.unwrap_or_default());
     }
     let disk = hosts.with(PartitionKey::META, |host| (host.volume_bytes(), host.is_disk_full())).await;

@@ -114,8 +114,8 @@ impl ControllerClient {
                 break;
             }
             view_changes.borrow_and_update();
-            let asked = self.leader().await.or_else(|| self.relay_node(attempt));
-            match asked {
+            let target = self.leader().await.or_else(|| self.relay_node(attempt));
+            match target {
                 Some(node) if node == self.config.node => {
                     if let Some(reply) = self.apply_here(id, bytes.clone(), deadline_ms).await {
                         return Ok(reply);
@@ -214,7 +214,7 @@ impl ControllerClient {
     ) -> Result<Option<CommandReply>, ControllerError> {
         let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
         let response =
-            self.ask(node, resend_ms, |call| NodeMessage::ControllerCall { call, command }).await?;
+            self.call_node(node, resend_ms, |call| NodeMessage::ControllerCall { call, command }).await?;
         Ok(match response {
             Some(CallResponse::Bytes(reply)) => CommandReply::decode(&reply).ok(),
             _ => None,
@@ -222,7 +222,7 @@ impl ControllerClient {
     }
 
     /// Sends one message to a node and waits for its answer until `until_ms`.
-    pub(crate) async fn ask(
+    pub(crate) async fn call_node(
         &self,
         node: NodeId,
         until_ms: u64,

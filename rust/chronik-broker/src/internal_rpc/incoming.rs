@@ -43,7 +43,7 @@ pub(crate) fn receive(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessa
                 }
             }));
         }
-        NodeMessage::QuorumQuestion { call, applied } => {
+        NodeMessage::QuorumStatusRequest { call, applied } => {
             let settled = removal.is_quorum_settled(applied);
             node.rpc.send(from, NodeMessage::QuorumStatusReply { call, settled });
         }

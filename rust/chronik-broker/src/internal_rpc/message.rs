@@ -78,13 +78,13 @@ pub enum NodeMessage {
         call: u64,
     },
     /// "Does the metadata group consist of the members that the metadata wants?", to its leader.
-    QuorumQuestion {
+    QuorumStatusRequest {
         /// The caller's number for the call.
         call: u64,
         /// The metadata offset that the receiver must have acted on.
         applied: Offset,
     },
-    /// The answer to `QuorumQuestion`; no, too, when the sender does not lead the group.
+    /// The answer to `QuorumStatusRequest`; no, too, when the sender does not lead the group.
     QuorumStatusReply {
         /// The call answered.
         call: u64,
@@ -188,7 +188,7 @@ const KIND_FORWARD_REQUEST: u8 = 8;
 const KIND_FORWARD_REPLY: u8 = 9;
 const KIND_VOTER_STATUS_REQUEST: u8 = 10;
 const KIND_VOTER_STATUS_REPLY: u8 = 11;
-const KIND_QUORUM_QUESTION: u8 = 12;
+const KIND_QUORUM_STATUS_REQUEST: u8 = 12;
 const KIND_QUORUM_STATUS_REPLY: u8 = 13;
 const KIND_FORWARD_REQUEST_OF_CLIENT: u8 = 14;
 const KIND_DISK_HISTORY: u8 = 17;
@@ -274,7 +274,7 @@ impl NodeMessage {
             | NodeMessage::ControllerReply { .. }
             | NodeMessage::AwaitTopics { .. }
             | NodeMessage::AwaitTopicsReply { .. }
-            | NodeMessage::QuorumQuestion { .. }
+            | NodeMessage::QuorumStatusRequest { .. }
             | NodeMessage::QuorumStatusReply { .. }
             | NodeMessage::ForwardRequest { .. }
             | NodeMessage::VoterStatusRequest { .. }
@@ -328,8 +328,8 @@ impl NodeMessage {
                 out.put_u8(KIND_AWAIT_TOPICS_REPLY);
                 out.put_u64(*call);
             }
-            NodeMessage::QuorumQuestion { call, applied } => {
-                out.put_u8(KIND_QUORUM_QUESTION);
+            NodeMessage::QuorumStatusRequest { call, applied } => {
+                out.put_u8(KIND_QUORUM_STATUS_REQUEST);
                 out.put_u64(*call);
                 out.put_i64(applied.0);
             }
@@ -413,9 +413,10 @@ impl NodeMessage {
                 topics: read_list(reader, "topics", 16, |reader| reader.read_u128().map(TopicId))?,
             },
             KIND_AWAIT_TOPICS_REPLY => NodeMessage::AwaitTopicsReply { call: reader.read_u64()? },
-            KIND_QUORUM_QUESTION => {
-                NodeMessage::QuorumQuestion { call: reader.read_u64()?, applied: Offset(reader.read_i64()?) }
-            }
+            KIND_QUORUM_STATUS_REQUEST => NodeMessage::QuorumStatusRequest {
+                call: reader.read_u64()?,
+                applied: Offset(reader.read_i64()?),
+            },
             KIND_QUORUM_STATUS_REPLY => {
                 NodeMessage::QuorumStatusReply { call: reader.read_u64()?, settled: reader.read_u8()? != 0 }
             }
@@ -621,7 +622,7 @@ mod tests {
                 }
             ),
             (any::<u64>(), any::<i64>().prop_map(Offset))
-                .prop_map(|(call, applied)| NodeMessage::QuorumQuestion { call, applied }),
+                .prop_map(|(call, applied)| NodeMessage::QuorumStatusRequest { call, applied }),
             (any::<u64>(), any::<bool>())
                 .prop_map(|(call, settled)| NodeMessage::QuorumStatusReply { call, settled }),
             (any::<u64>(), any::<Option<(String, IpAddr)>>(), any_payload()).prop_map(

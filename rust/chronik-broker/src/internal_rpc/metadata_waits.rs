@@ -31,15 +31,15 @@ impl ControllerClient {
     /// leader for every partition of `topics`. False when a node did not get there in time.
     pub(crate) async fn await_topics(&self, applied: Offset, topics: &[TopicId], deadline_ms: u64) -> bool {
         let mut view_changes = self.view.subscribe();
-        let mut asked = Vec::new();
+        let mut pending = Vec::new();
         for node in self.view.with(|view| view.live_peers()) {
             let Some((call, response)) = self.rpc.calls.open() else { return false };
-            self.ask_for_topics(node, call, applied, topics);
-            asked.push((node, call, response));
+            self.send_await_topics(node, call, applied, topics);
+            pending.push((node, call, response));
         }
         let mut resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
         let mut all = self.await_topics_here(applied, topics, deadline_ms).await;
-        for (node, call, mut response) in asked {
+        for (node, call, mut response) in pending {
             let arrived = loop {
                 let received = async {
                     tokio::select! {
@@ -57,7 +57,7 @@ impl ControllerClient {
                     // The question or the answer was lost, or the node has given up waiting.
                     None => {
                         resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
-                        self.ask_for_topics(node, call, applied, topics);
+                        self.send_await_topics(node, call, applied, topics);
                     }
                 }
             };
@@ -67,7 +67,7 @@ impl ControllerClient {
         all
     }
 
-    fn ask_for_topics(&self, node: NodeId, call: u64, applied: Offset, topics: &[TopicId]) {
+    fn send_await_topics(&self, node: NodeId, call: u64, applied: Offset, topics: &[TopicId]) {
         self.rpc.send(node, NodeMessage::AwaitTopics { call, applied, topics: topics.to_vec() });
     }
 

@@ -41,7 +41,7 @@ pub(crate) async fn verify(
     let of_one = |waiting: &Waiting| {
         (waiting.unverified.producer, waiting.unverified.epoch) == (first.producer, first.epoch)
     };
-    let (asked, strangers): (Vec<_>, Vec<_>) = waiting.into_iter().partition(of_one);
+    let (to_verify, strangers): (Vec<_>, Vec<_>) = waiting.into_iter().partition(of_one);
     for stranger in strangers {
         // A transaction has one producer.
         refuse(pending, stranger.place, ErrorCode::INVALID_PRODUCER_ID_MAPPING, None);
@@ -50,12 +50,12 @@ pub(crate) async fn verify(
         transactional_id: transaction.id.clone(),
         producer_id: first.producer,
         producer_epoch: first.epoch,
-        partitions: asked.iter().map(|waiting| (waiting.key, Arc::clone(&waiting.topic))).collect(),
+        partitions: to_verify.iter().map(|waiting| (waiting.key, Arc::clone(&waiting.topic))).collect(),
         adds: transaction.adds,
     };
     count(&context.broker.node.counters.transactions_verified);
     let mut codes = context.broker.transactions.verify(&check, deadline_ms).await.into_iter();
-    for Waiting { place, key, batch, unverified, .. } in asked {
+    for Waiting { place, key, batch, unverified, .. } in to_verify {
         match codes.next().unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
             ErrorCode::NONE => {
                 // Only transactions of version 2 add their partitions by writing to them.

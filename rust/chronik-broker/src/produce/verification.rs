@@ -85,7 +85,7 @@ impl TransactionVerifier {
             return refused(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         };
         let request = AddPartitionsToTxnRequest {
-            transactions: vec![question(check)],
+            transactions: vec![to_wire_transaction(check)],
             ..AddPartitionsToTxnRequest::default()
         };
         let response = self.peers.served_by(node, VERSION, &request, until_ms).await;
@@ -113,7 +113,7 @@ impl TransactionVerifier {
 }
 
 /// The question as AddPartitionsToTxn asks it: each topic once, in the order of the check.
-fn question(check: &TransactionCheck) -> AddPartitionsToTxnTransaction {
+fn to_wire_transaction(check: &TransactionCheck) -> AddPartitionsToTxnTransaction {
     let mut topics: Vec<AddPartitionsToTxnTopic> = Vec::new();
     for (key, name) in &check.partitions {
         match topics.iter_mut().find(|topic| *topic.name == **name) {

@@ -8,8 +8,8 @@ use chronik_wire::messages::share_fetch::AcknowledgementBatch;
 use chronik_wire::types::{Offset, PartitionIndex, PartitionKey};
 use tokio::sync::oneshot;
 
-use super::asks::ShareAsk;
 use super::leader::ShareLeaders;
+use super::leader_requests::ShareLeaderRequest;
 use super::sessions::{ShareMember, SharedPartition};
 use crate::counters::count;
 
@@ -60,8 +60,8 @@ impl ShareLeaders {
         let handle = self.share.handle(&who.group, key).ok_or_else(absent)?;
         let (reply, pending_reply) = oneshot::channel();
         let member = Arc::clone(&who.member);
-        let ask = ShareAsk::Acknowledge { member, said, reply };
-        handle.inbox.send(ask).await.map_err(|_| absent())?;
+        let request = ShareLeaderRequest::Acknowledge { member, said, reply };
+        handle.inbox.send(request).await.map_err(|_| absent())?;
         Ok(pending_reply)
     }
 

@@ -54,12 +54,12 @@ impl ShareCoordinatorClient {
     ///
     /// # Errors
     /// What it says, or 15 if nobody has said anything by `deadline_ms`.
-    pub(crate) async fn ask(&self, key: &ShareKey, call: &ShareCall, deadline_ms: u64) -> ShareReply {
+    pub(crate) async fn call(&self, key: &ShareKey, call: &ShareCall, deadline_ms: u64) -> ShareReply {
         let name = key.name();
         let mut view_changes = self.view.subscribe();
         loop {
             view_changes.borrow_and_update();
-            if let Some(reply) = self.ask_once(&name, key, call, deadline_ms).await {
+            if let Some(reply) = self.try_call(&name, key, call, deadline_ms).await {
                 return reply;
             }
             let now_ms = self.runtime.now_ms();
@@ -72,7 +72,7 @@ impl ShareCoordinatorClient {
     }
 
     /// `None` if there is no coordinator now, or it did not get to an answer.
-    async fn ask_once(
+    async fn try_call(
         &self,
         name: &str,
         key: &ShareKey,
@@ -83,9 +83,9 @@ impl ShareCoordinatorClient {
         let reply = match self.coordinators.active_here::<ShareCoordinator>(name) {
             Ok(partition) => {
                 let request = ShareRequest { key: key.clone(), call: call.clone() };
-                self.coordinators.ask::<ShareCoordinator>(partition, request).await?
+                self.coordinators.call::<ShareCoordinator>(partition, request).await?
             }
-            Err(NoCoordinator::Elsewhere(node, _)) => self.ask_node(node, key, call, deadline_ms).await?,
+            Err(NoCoordinator::Elsewhere(node, _)) => self.call_remote(node, key, call, deadline_ms).await?,
             Err(NoCoordinator::Unavailable | NoCoordinator::Loading) => return None,
         };
         let not_now = [
@@ -99,7 +99,7 @@ impl ShareCoordinatorClient {
         }
     }
 
-    async fn ask_node(
+    async fn call_remote(
         &self,
         node: NodeId,
         key: &ShareKey,
@@ -111,12 +111,18 @@ impl ShareCoordinatorClient {
         match call {
             ShareCall::Initialize { state_epoch, start } => {
                 let (state_epoch, start_offset) = (*state_epoch, start.0);
-                let asked = initialize::PartitionData { partition, state_epoch, start_offset };
-                self.send::<InitializeShareGroupStateRequest>(node, ONLY_VERSION, key, asked, deadline_ms)
-                    .await
+                let partition_data = initialize::PartitionData { partition, state_epoch, start_offset };
+                self.send::<InitializeShareGroupStateRequest>(
+                    node,
+                    ONLY_VERSION,
+                    key,
+                    partition_data,
+                    deadline_ms,
+                )
+                .await
             }
             ShareCall::Write { state_epoch, leader_epoch, start, batches } => {
-                let asked = write::PartitionData {
+                let partition_data = write::PartitionData {
                     partition,
                     state_epoch: *state_epoch,
                     leader_epoch: leader_epoch.0,
@@ -124,20 +130,41 @@ impl ShareCoordinatorClient {
                     state_batches: wire_batches(batches),
                     ..write::PartitionData::default()
                 };
-                self.send::<WriteShareGroupStateRequest>(node, WRITE_VERSION, key, asked, deadline_ms).await
+                self.send::<WriteShareGroupStateRequest>(
+                    node,
+                    WRITE_VERSION,
+                    key,
+                    partition_data,
+                    deadline_ms,
+                )
+                .await
             }
             ShareCall::Delete => {
-                let asked = delete::PartitionData { partition };
-                self.send::<DeleteShareGroupStateRequest>(node, ONLY_VERSION, key, asked, deadline_ms).await
+                let partition_data = delete::PartitionData { partition };
+                self.send::<DeleteShareGroupStateRequest>(
+                    node,
+                    ONLY_VERSION,
+                    key,
+                    partition_data,
+                    deadline_ms,
+                )
+                .await
             }
             ShareCall::Read { leader_epoch } => {
-                let asked = read::PartitionData { partition, leader_epoch: leader_epoch.0 };
-                self.send::<ReadShareGroupStateRequest>(node, ONLY_VERSION, key, asked, deadline_ms).await
+                let partition_data = read::PartitionData { partition, leader_epoch: leader_epoch.0 };
+                self.send::<ReadShareGroupStateRequest>(node, ONLY_VERSION, key, partition_data, deadline_ms)
+                    .await
             }
             ShareCall::Summarize => {
-                let asked = summary::PartitionData { partition, leader_epoch: LeaderEpoch::NONE.0 };
-                self.send::<ReadShareGroupStateSummaryRequest>(node, SUMMARY_VERSION, key, asked, deadline_ms)
-                    .await
+                let partition_data = summary::PartitionData { partition, leader_epoch: LeaderEpoch::NONE.0 };
+                self.send::<ReadShareGroupStateSummaryRequest>(
+                    node,
+                    SUMMARY_VERSION,
+                    key,
+                    partition_data,
+                    deadline_ms,
+                )
+                .await
             }
         }
     }
@@ -147,10 +174,10 @@ impl ShareCoordinatorClient {
         node: NodeId,
         version: i16,
         key: &ShareKey,
-        asked: Q::Asked,
+        partition_data: Q::PartitionRequest,
         deadline_ms: u64,
     ) -> Option<ShareReply> {
-        let request = Q::of(key.group.to_string(), key.topic, asked);
+        let request = Q::of(key.group.to_string(), key.topic, partition_data);
         let response = self.peers.served_by(node, version, &request, deadline_ms).await?;
         Q::results(response).into_iter().next().map(Q::reply)
     }

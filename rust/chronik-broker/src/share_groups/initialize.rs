@@ -22,7 +22,7 @@ pub(crate) const UNDECIDED: i64 = -1;
 pub(crate) type Said = BTreeMap<(TopicId, i32), ShareReply>;
 
 /// Asks the share coordinators about partitions of a group.
-pub(crate) async fn ask_share_coordinators(
+pub(crate) async fn call_share_coordinators(
     context: &Context,
     group: &str,
     topics: &[ShareTopicPartitions],
@@ -31,15 +31,15 @@ pub(crate) async fn ask_share_coordinators(
     let deadline_ms = context.broker.runtime.now_ms() + limits::SHARE_STATE_MS;
     let group: Arc<str> = Arc::from(group);
     let places = topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (topic.topic_id, *one)));
-    let questions = places.map(|(topic, partition)| {
+    let calls = places.map(|(topic, partition)| {
         let key = ShareKey { group: Arc::clone(&group), topic, partition: PartitionIndex(partition) };
         let call = call(topic, partition);
         async move {
-            let reply = context.broker.share_states.ask(&key, &call, deadline_ms).await;
+            let reply = context.broker.share_states.call(&key, &call, deadline_ms).await;
             ((topic, partition), reply)
         }
     });
-    stream::iter(questions).buffered(limits::SHARE_QUESTIONS_AT_ONCE).collect().await
+    stream::iter(calls).buffered(limits::SHARE_CALLS_IN_FLIGHT_MAX).collect().await
 }
 
 /// Has states initialized that a heartbeat ordered, and gives the member what it then has. Where a state could not
@@ -52,7 +52,7 @@ pub(crate) async fn begin_shares(
 ) -> ShareGroupHeartbeatResponse {
     let ShareBeginning { state_epoch, topics } = beginning;
     let initialize = |_, _| ShareCall::Initialize { state_epoch, start: Offset(UNDECIDED) };
-    let said = ask_share_coordinators(context, group, &topics, initialize).await;
+    let said = call_share_coordinators(context, group, &topics, initialize).await;
     let refused = said.values().find_map(|reply| reply.as_ref().err().copied());
     let reply = report_shares(context, group, Some(member), &topics, &said).await;
     match (refused, reply) {
@@ -80,7 +80,7 @@ pub(crate) async fn report_shares(
     let has_begun = |topic: TopicId, partition: i32| said.get(&(topic, partition)).is_some_and(Result::is_ok);
     let (begun, failed) = (those(topics, has_begun), those(topics, |topic, one| !has_begun(topic, one)));
     let report = ShareReport { group_id: group.to_owned(), member_id, begun, failed };
-    context.ask_group(group, GroupCall::ShareBegun(report)).await
+    context.call_group_coordinator(group, GroupCall::ShareBegun(report)).await
 }
 
 /// Has states of a group deleted: of some topics, or all. Says of each topic what became of it.
@@ -93,11 +93,11 @@ pub(crate) async fn forget_shares(
     topics: Option<Vec<TopicId>>,
 ) -> Result<BTreeMap<TopicId, ErrorCode>, ErrorCode> {
     let order = GroupCall::ShareForget { group_id: group.to_owned(), topics };
-    let going = match context.ask_group(group, order).await {
+    let going = match context.call_group_coordinator(group, order).await {
         GroupReply::ShareForget(going) => going?,
         _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
-    let said = ask_share_coordinators(context, group, &going, |_, _| ShareCall::Delete).await;
+    let said = call_share_coordinators(context, group, &going, |_, _| ShareCall::Delete).await;
     let mut codes: BTreeMap<TopicId, ErrorCode> =
         going.iter().map(|topic| (topic.topic_id, ErrorCode::NONE)).collect();
     for ((topic, _), reply) in &said {
@@ -109,7 +109,7 @@ pub(crate) async fn forget_shares(
         codes.iter().filter(|(_, code)| **code == ErrorCode::NONE).map(|(topic, _)| *topic).collect();
     if !gone.is_empty() {
         let report = GroupCall::ShareForgotten { group_id: group.to_owned(), topics: gone };
-        match context.ask_group(group, report).await {
+        match context.call_group_coordinator(group, report).await {
             GroupReply::ShareForget(done) => done?,
             _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
         };

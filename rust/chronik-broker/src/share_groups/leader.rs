@@ -18,8 +18,8 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::asks::{Acquired, ShareAsk};
 use super::coordinator_client::ShareCoordinatorClient;
+use super::leader_requests::{Acquired, ShareLeaderRequest};
 use super::log_read::{LogRead, batches_with, read_log};
 use super::rules::ShareRules;
 use super::table::{ShareHandle, ShareTable};
@@ -77,14 +77,14 @@ impl ShareLeaders {
         key: PartitionKey,
         epoch: LeaderEpoch,
     ) -> ShareHandle {
-        let (inbox, asks) = mpsc::channel(limits::SHARE_ASKS_QUEUED_MAX);
+        let (inbox, requests) = mpsc::channel(limits::SHARE_REQUESTS_QUEUED_MAX);
         let (changes, changed) = watch::channel(0);
         let number = self.share.next_number();
         let new = || ShareHandle { epoch, number, inbox, changes: changed };
         let (handle, is_new) = self.share.handle_or(group, key, new, epoch);
         if is_new {
             let share = ShareKey { group: group.clone(), topic: key.topic, partition: key.partition };
-            let (leaders, inside) = (Rc::clone(self), (asks, changes));
+            let (leaders, inside) = (Rc::clone(self), (requests, changes));
             self.runtime.spawn(Box::pin(async move {
                 lead(&leaders, &share, key, epoch, inside).await;
                 leaders.share.close(&share.group, key, number);
@@ -100,7 +100,7 @@ async fn lead(
     id: &ShareKey,
     key: PartitionKey,
     epoch: LeaderEpoch,
-    (inbox, changes): (mpsc::Receiver<ShareAsk>, watch::Sender<u64>),
+    (inbox, changes): (mpsc::Receiver<ShareLeaderRequest>, watch::Sender<u64>),
 ) {
     let deadline_ms = leaders.runtime.now_ms() + limits::SHARE_LOAD_MS;
     let persisted = match load(leaders, id, key, epoch, deadline_ms).await {
@@ -137,11 +137,11 @@ async fn load(
     deadline_ms: u64,
 ) -> Result<SharePartitionState, ErrorCode> {
     let read = ShareCall::Read { leader_epoch: epoch };
-    let mut reply = leaders.states.ask(id, &read, deadline_ms).await;
+    let mut reply = leaders.states.call(id, &read, deadline_ms).await;
     if reply == Err(ErrorCode::INVALID_REQUEST) {
         let begin = ShareCall::Initialize { state_epoch: ANY_STATE_EPOCH, start: Offset::UNKNOWN };
-        leaders.states.ask(id, &begin, deadline_ms).await?;
-        reply = leaders.states.ask(id, &read, deadline_ms).await;
+        leaders.states.call(id, &begin, deadline_ms).await?;
+        reply = leaders.states.call(id, &read, deadline_ms).await;
     }
     let ShareResponse::State(mut persisted) = reply? else { return Err(ErrorCode::UNKNOWN_SERVER_ERROR) };
     if persisted.start.0 < 0 {
@@ -153,7 +153,7 @@ async fn load(
             start: persisted.start,
             batches: Vec::new(),
         };
-        leaders.states.ask(id, &write, deadline_ms).await?;
+        leaders.states.call(id, &write, deadline_ms).await?;
     }
     Ok(persisted)
 }
@@ -209,7 +209,7 @@ struct ShareLeader {
     epoch: LeaderEpoch,
     state_epoch: i32,
     share: SharePartition,
-    inbox: mpsc::Receiver<ShareAsk>,
+    inbox: mpsc::Receiver<ShareLeaderRequest>,
     changes: watch::Sender<u64>,
     write: Option<Writing>,
     /// Who waits for which write.
@@ -230,8 +230,8 @@ impl ShareLeader {
                         return;
                     }
                 }
-                asked = self.inbox.recv(), if !self.is_closing => match asked {
-                    Some(asked) => self.take(asked).await,
+                leader_request = self.inbox.recv(), if !self.is_closing => match leader_request {
+                    Some(leader_request) => self.take(leader_request).await,
                     None => self.is_closing = true,
                 },
                 () = clock_reaches(&*leaders.runtime, deadline_ms) => {}
@@ -245,11 +245,11 @@ impl ShareLeader {
         ShareRules::of(&self.leaders.config, &self.leaders.metadata.image(), &self.id.group)
     }
 
-    async fn take(&mut self, asked: ShareAsk) {
+    async fn take(&mut self, leader_request: ShareLeaderRequest) {
         // What is late by now is late for whoever asks.
         self.take_back_late();
-        match asked {
-            ShareAsk::Fetch { wanted, bytes_max, reply } => {
+        match leader_request {
+            ShareLeaderRequest::Fetch { wanted, bytes_max, reply } => {
                 if reply.is_closed() {
                     return;
                 }
@@ -260,8 +260,10 @@ impl ShareLeader {
                     self.note_change();
                 }
             }
-            ShareAsk::Acknowledge { member, said, reply } => self.acknowledge(&member, &said, reply),
-            ShareAsk::Release { member } => {
+            ShareLeaderRequest::Acknowledge { member, said, reply } => {
+                self.acknowledge(&member, &said, reply)
+            }
+            ShareLeaderRequest::Release { member } => {
                 if self.share.release(&member, &self.rules().delivery) {
                     self.note_change();
                 }
@@ -341,7 +343,7 @@ impl ShareLeader {
         };
         let (leaders, id) = (Rc::clone(&self.leaders), self.id.clone());
         let deadline_ms = leaders.runtime.now_ms() + limits::SHARE_WRITE_MS;
-        self.write = Some(Box::pin(async move { leaders.states.ask(&id, &call, deadline_ms).await }));
+        self.write = Some(Box::pin(async move { leaders.states.call(&id, &call, deadline_ms).await }));
     }
 
     /// Says whether to go on.

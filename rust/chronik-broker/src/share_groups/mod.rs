@@ -11,10 +11,10 @@
 //! out is then nobody's, and the next one begins with what is written down.
 
 mod acknowledging;
-mod asks;
 mod coordinator_client;
 pub(crate) mod initialize;
 mod leader;
+mod leader_requests;
 mod log_read;
 pub(crate) mod partitions;
 mod rules;
@@ -24,9 +24,9 @@ mod table;
 mod ties;
 
 pub(crate) use acknowledging::Said;
-pub(crate) use asks::{Acquired, ShareAsk};
 pub(crate) use coordinator_client::ShareCoordinatorClient;
 pub(crate) use leader::ShareLeaders;
+pub(crate) use leader_requests::{Acquired, ShareLeaderRequest};
 pub(crate) use rules::{ShareRules, sessions_max};
 pub(crate) use sessions::{SessionPlan, ShareMember};
 pub(crate) use state_requests::StateRequest;

@@ -22,7 +22,7 @@ const UNREADABLE: Offset = Offset(i64::MIN);
 /// A request about states, and what it means to the coordinator.
 pub(crate) trait StateRequest: ShareStateRequest {
     /// The partition, and what is asked of it.
-    fn call(asked: Self::Asked) -> (i32, ShareCall);
+    fn call(partition_data: Self::PartitionRequest) -> (i32, ShareCall);
 
     /// What the other broker is told of a partition.
     fn result(partition: i32, reply: ShareReply) -> Self::Result;
@@ -50,9 +50,9 @@ macro_rules! told_no_more_than_an_error {
 }
 
 impl StateRequest for InitializeShareGroupStateRequest {
-    fn call(asked: initialize::PartitionData) -> (i32, ShareCall) {
-        let (state_epoch, start) = (asked.state_epoch, Offset(asked.start_offset));
-        (asked.partition, ShareCall::Initialize { state_epoch, start })
+    fn call(partition_data: initialize::PartitionData) -> (i32, ShareCall) {
+        let (state_epoch, start) = (partition_data.state_epoch, Offset(partition_data.start_offset));
+        (partition_data.partition, ShareCall::Initialize { state_epoch, start })
     }
 
     told_no_more_than_an_error!(initialize);
@@ -60,27 +60,29 @@ impl StateRequest for InitializeShareGroupStateRequest {
 
 impl StateRequest for WriteShareGroupStateRequest {
     /// What cannot be read is told as nothing that can be taken.
-    fn call(asked: write::PartitionData) -> (i32, ShareCall) {
-        let start = read_batches(&asked.state_batches).map(|batches| (Offset(asked.start_offset), batches));
+    fn call(partition_data: write::PartitionData) -> (i32, ShareCall) {
+        let start = read_batches(&partition_data.state_batches)
+            .map(|batches| (Offset(partition_data.start_offset), batches));
         let (start, batches) = start.unwrap_or((UNREADABLE, Vec::new()));
-        let (state_epoch, leader_epoch) = (asked.state_epoch, LeaderEpoch(asked.leader_epoch));
-        (asked.partition, ShareCall::Write { state_epoch, leader_epoch, start, batches })
+        let (state_epoch, leader_epoch) =
+            (partition_data.state_epoch, LeaderEpoch(partition_data.leader_epoch));
+        (partition_data.partition, ShareCall::Write { state_epoch, leader_epoch, start, batches })
     }
 
     told_no_more_than_an_error!(write);
 }
 
 impl StateRequest for DeleteShareGroupStateRequest {
-    fn call(asked: delete::PartitionData) -> (i32, ShareCall) {
-        (asked.partition, ShareCall::Delete)
+    fn call(partition_data: delete::PartitionData) -> (i32, ShareCall) {
+        (partition_data.partition, ShareCall::Delete)
     }
 
     told_no_more_than_an_error!(delete);
 }
 
 impl StateRequest for ReadShareGroupStateRequest {
-    fn call(asked: read::PartitionData) -> (i32, ShareCall) {
-        (asked.partition, ShareCall::Read { leader_epoch: LeaderEpoch(asked.leader_epoch) })
+    fn call(partition_data: read::PartitionData) -> (i32, ShareCall) {
+        (partition_data.partition, ShareCall::Read { leader_epoch: LeaderEpoch(partition_data.leader_epoch) })
     }
 
     fn result(partition: i32, reply: ShareReply) -> read::PartitionResult {
@@ -108,8 +110,8 @@ impl StateRequest for ReadShareGroupStateRequest {
 }
 
 impl StateRequest for ReadShareGroupStateSummaryRequest {
-    fn call(asked: summary::PartitionData) -> (i32, ShareCall) {
-        (asked.partition, ShareCall::Summarize)
+    fn call(partition_data: summary::PartitionData) -> (i32, ShareCall) {
+        (partition_data.partition, ShareCall::Summarize)
     }
 
     fn result(partition: i32, reply: ShareReply) -> summary::PartitionResult {

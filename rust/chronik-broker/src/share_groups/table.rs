@@ -11,7 +11,7 @@ use chronik_wire::types::{LeaderEpoch, PartitionIndex, PartitionKey, TopicId};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
-use super::asks::ShareAsk;
+use super::leader_requests::ShareLeaderRequest;
 use super::sessions::{SessionPlan, ShareMember, ShareSessions, SharedPartition};
 
 /// The way to the leader of one share-partition.
@@ -21,7 +21,7 @@ pub(crate) struct ShareHandle {
     pub(crate) epoch: LeaderEpoch,
     /// Tells it from those that were there before it.
     pub(super) number: u64,
-    pub(crate) inbox: mpsc::Sender<ShareAsk>,
+    pub(crate) inbox: mpsc::Sender<ShareLeaderRequest>,
     /// Changes when there may be more to be had than before.
     pub(crate) changes: watch::Receiver<u64>,
 }
@@ -125,7 +125,7 @@ impl ShareTable {
         for place in of_group {
             if let Some(handle) = handles.get(&place) {
                 // One that is overrun takes the records back when their time is over.
-                let _ = handle.inbox.try_send(ShareAsk::Release { member: member.clone() });
+                let _ = handle.inbox.try_send(ShareLeaderRequest::Release { member: member.clone() });
             }
             if was_last {
                 handles.remove(&place);

@@ -52,15 +52,15 @@ fn displaced(cluster: &mut TestCluster, topic: &str) -> (PartitionKey, NodeId) {
 
 #[test]
 fn the_preferred_replica_leads_again_whichever_node_is_asked() {
-    for asked in 1..=3 {
+    for node in 1..=3 {
         let mut cluster = TestCluster::start(3, &Options::default());
         cluster.create_topic("t", 1, &[]);
         let (key, should) = displaced(&mut cluster, "t");
-        let outcome = elect(&mut cluster, NodeId(asked), PREFERRED, Some(&[("t", 0)]));
-        assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::NONE)], "asked {asked}");
-        let known = cluster.node(NodeId(asked)).broker.node().view(|view| view.leader(key));
-        assert_eq!(known.map(|(leader, _)| leader), Some(should), "asked {asked}");
-        let again = elect(&mut cluster, NodeId(asked), PREFERRED, Some(&[("t", 0)]));
+        let outcome = elect(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
+        assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::NONE)], "asked {node}");
+        let known = cluster.node(NodeId(node)).broker.node().view(|view| view.leader(key));
+        assert_eq!(known.map(|(leader, _)| leader), Some(should), "asked {node}");
+        let again = elect(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
         assert_eq!(again, [("t".to_owned(), 0, ErrorCode::ELECTION_NOT_NEEDED)]);
     }
 }

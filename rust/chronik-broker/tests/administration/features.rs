@@ -89,14 +89,14 @@ fn the_cluster_level_is_a_feature_that_only_rises() {
 #[test]
 fn nobody_has_credentials() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    let mut ask = |users: Option<&[&str]>| {
+    let mut describe = |users: Option<&[&str]>| {
         let user = |name: &&str| UserName { name: (*name).to_owned() };
         let users = users.map(|users| users.iter().map(user).collect());
         let response = cluster.call(NODE, 0, &DescribeUserScramCredentialsRequest { users });
         assert_eq!(response.error_code, ErrorCode::NONE);
         response.results.into_iter().map(|result| (result.user, result.error_code)).collect::<Vec<_>>()
     };
-    assert_eq!(ask(None), []);
+    assert_eq!(describe(None), []);
     let (absent, twice) = (ErrorCode::RESOURCE_NOT_FOUND, ErrorCode::DUPLICATE_RESOURCE);
-    assert_eq!(ask(Some(&["b", "a", "b"])), [("a".to_owned(), absent), ("b".to_owned(), twice)]);
+    assert_eq!(describe(Some(&["b", "a", "b"])), [("a".to_owned(), absent), ("b".to_owned(), twice)]);
 }

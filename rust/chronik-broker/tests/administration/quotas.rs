@@ -146,13 +146,13 @@ fn who_produces_too_fast_is_told_to_wait_and_made_to() {
     // A connection of its own, to see that it is the connection that waits.
     let connection = connection(false);
     let produce = produce_request("t", 0, one(&"x".repeat(1_000)), -1, 1_000);
-    let first = cluster.ask_on(&connection, leader, 9, &produce);
+    let first = cluster.start_request_on(&connection, leader, 9, &produce);
     let told_ms = cluster.run(first).expect("open").expect("an answer").throttle_time_ms;
     assert!(told_ms > wait_ms, "the debt grows: {told_ms}");
-    let asked_at_ms = cluster.now_ms();
-    let second = cluster.ask_on(&connection, leader, 9, &produce);
+    let sent_at_ms = cluster.now_ms();
+    let second = cluster.start_request_on(&connection, leader, 9, &produce);
     cluster.run(second).expect("open").expect("an answer");
-    assert!(cluster.now_ms() - asked_at_ms >= told_ms as u64, "nothing is read before the time is over");
+    assert!(cluster.now_ms() - sent_at_ms >= told_ms as u64, "nothing is read before the time is over");
 }
 
 #[test]

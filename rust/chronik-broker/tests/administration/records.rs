@@ -91,7 +91,7 @@ fn bad_requests_get_kafkas_codes() {
 #[test]
 fn a_client_of_a_pinned_address_reaches_the_leader() {
     let (mut cluster, _, follower) = cluster(3);
-    let pending = cluster.ask(follower, true, 2, &request("t", 0, 2));
+    let pending = cluster.start_request(follower, true, 2, &request("t", 0, 2));
     let response = cluster.run(pending).expect("the connection stays open").expect("an answer");
     let result = &response.topics[0].partitions[0];
     assert_eq!((result.error_code, result.low_watermark), (ErrorCode::NONE, 2));

@@ -178,18 +178,18 @@ impl TestCluster {
     }
 
     /// A request that is under way on a connection of its own: poll it with [`TestCluster::run`].
-    pub fn ask<R: Request>(
+    pub fn start_request<R: Request>(
         &self,
         node: NodeId,
         pinned: bool,
         version: i16,
         request: &R,
     ) -> impl Future<Output = Result<Option<R::Response>, CloseReason>> + use<R> {
-        self.ask_on(&connection(pinned), node, version, request)
+        self.start_request_on(&connection(pinned), node, version, request)
     }
 
     /// A request that is under way on a connection that others use as well.
-    pub fn ask_on<R: Request>(
+    pub fn start_request_on<R: Request>(
         &self,
         connection: &Connection,
         node: NodeId,
@@ -212,7 +212,7 @@ impl TestCluster {
 
     /// Asks and waits for the answer.
     pub fn call<R: Request>(&mut self, node: NodeId, version: i16, request: &R) -> R::Response {
-        let pending = self.ask(node, false, version, request);
+        let pending = self.start_request(node, false, version, request);
         self.run(pending).expect("the connection stays open").expect("there is an answer")
     }
 

@@ -16,7 +16,7 @@ struct TestCoordinator {
     machine: ShareCoordinator,
     log: ShareStates,
     records: Vec<ShareRecord>,
-    asked: u64,
+    request_count: u64,
 }
 
 fn config(updates_per_snapshot: u32) -> ShareConfig {
@@ -43,14 +43,17 @@ fn done(first: i64, last: i64) -> StateBatch {
 impl TestCoordinator {
     fn new(updates_per_snapshot: u32) -> TestCoordinator {
         let machine = ShareCoordinator::lead(ShareStates::default(), config(updates_per_snapshot), inputs(0));
-        TestCoordinator { machine, log: ShareStates::default(), records: Vec::new(), asked: 0 }
+        TestCoordinator { machine, log: ShareStates::default(), records: Vec::new(), request_count: 0 }
     }
 
-    fn ask(&mut self, call: ShareCall) -> ShareReply {
-        self.asked += 1;
-        let request_id = RequestId(self.asked);
-        let output =
-            self.machine.handle(request_id, ShareRequest { key: key(), call }, inputs(self.asked as i64));
+    fn send(&mut self, call: ShareCall) -> ShareReply {
+        self.request_count += 1;
+        let request_id = RequestId(self.request_count);
+        let output = self.machine.handle(
+            request_id,
+            ShareRequest { key: key(), call },
+            inputs(self.request_count as i64),
+        );
         for batch in output.batches {
             for record in batch.records {
                 self.log.apply(&record, Offset(0), 0, None).expect("a record of ours");
@@ -65,11 +68,11 @@ impl TestCoordinator {
     }
 
     fn initialize(&mut self, state_epoch: i32, start: i64) -> ShareReply {
-        self.ask(ShareCall::Initialize { state_epoch, start: Offset(start) })
+        self.send(ShareCall::Initialize { state_epoch, start: Offset(start) })
     }
 
     fn read(&mut self, leader_epoch: i32) -> Result<SharePartitionState, ErrorCode> {
-        match self.ask(ShareCall::Read { leader_epoch: LeaderEpoch(leader_epoch) })? {
+        match self.send(ShareCall::Read { leader_epoch: LeaderEpoch(leader_epoch) })? {
             ShareResponse::State(persisted) => Ok(persisted),
             other => panic!("{other:?}"),
         }
@@ -83,11 +86,11 @@ impl TestCoordinator {
         batches: Vec<StateBatch>,
     ) -> ShareReply {
         let (start, leader_epoch) = (Offset(start), LeaderEpoch(leader_epoch));
-        self.ask(ShareCall::Write { state_epoch, leader_epoch, start, batches })
+        self.send(ShareCall::Write { state_epoch, leader_epoch, start, batches })
     }
 
     fn summary(&mut self) -> ShareSummary {
-        match self.ask(ShareCall::Summarize) {
+        match self.send(ShareCall::Summarize) {
             Ok(ShareResponse::Summary(summary)) => summary,
             other => panic!("{other:?}"),
         }
@@ -183,9 +186,9 @@ fn every_so_often_the_state_is_written_whole() {
 #[test]
 fn a_deleted_state_is_gone() {
     let mut broker = TestCoordinator::new(500);
-    assert_eq!(broker.ask(ShareCall::Delete), Ok(ShareResponse::Done), "nothing to delete");
+    assert_eq!(broker.send(ShareCall::Delete), Ok(ShareResponse::Done), "nothing to delete");
     broker.initialize(0, 0).expect("new");
-    assert_eq!(broker.ask(ShareCall::Delete), Ok(ShareResponse::Done));
+    assert_eq!(broker.send(ShareCall::Delete), Ok(ShareResponse::Done));
     assert!(broker.log.is_empty());
     assert_eq!(broker.write(0, 1, 0, vec![]), Err(ErrorCode::INVALID_REQUEST));
 }
@@ -228,11 +231,11 @@ fn at_the_size_limit_only_writes_that_grow_the_state_are_rejected() {
         batches,
     };
     coordinator.initialize(1, 0).expect("there is room");
-    coordinator.ask(write(vec![done(2, 2), done(4, 4)])).expect("there is room");
+    coordinator.send(write(vec![done(2, 2), done(4, 4)])).expect("there is room");
     coordinator.machine.configure(ShareConfig { state_bytes_max: 1, ..config(3) });
-    assert_eq!(coordinator.ask(write(vec![done(6, 6)])), Err(ErrorCode::INVALID_REQUEST));
+    assert_eq!(coordinator.send(write(vec![done(6, 6)])), Err(ErrorCode::INVALID_REQUEST));
     assert!(coordinator.machine.take_rejection().is_some());
-    coordinator.ask(write(vec![done(3, 3)])).expect("it joins two batches");
-    coordinator.ask(ShareCall::Delete).expect("a deletion");
+    coordinator.send(write(vec![done(3, 3)])).expect("it joins two batches");
+    coordinator.send(ShareCall::Delete).expect("a deletion");
     assert_eq!(coordinator.initialize(1, 0), Err(ErrorCode::INVALID_REQUEST));
 }

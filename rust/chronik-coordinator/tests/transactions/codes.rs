@@ -73,7 +73,7 @@ fn every_status_answers_every_request_as_kafka_does() {
     for row in TABLE {
         let producer = (7_001, 3);
         let before = (producer.0, producer.1 - 1);
-        let asked = [
+        let cases = [
             ("init", init(ID, None), row.init),
             ("init_claim", init(ID, Some(producer)), row.init_claim),
             ("init_stale", init(ID, Some(before)), row.init_stale),
@@ -90,11 +90,11 @@ fn every_status_answers_every_request_as_kafka_does() {
             ("commit_again", end(ID, before, true, RAISING), row.commit_again),
             ("abort_again", end(ID, before, false, RAISING), row.abort_again),
         ];
-        for (name, request, expected) in asked {
+        for (name, request, expected) in cases {
             let (mut broker, _) = voter_status(row.status, KEEPING);
             let refused = expected != 0 && name != "init" && name != "init_claim";
             let records = broker.records;
-            let actual = code(broker.ask(request));
+            let actual = code(broker.call(request));
             assert_eq!(actual, ErrorCode(expected), "{name} while {:?}", row.status);
             assert!(
                 !refused || broker.records == records,
@@ -122,7 +122,7 @@ fn an_end_that_raised_the_epoch_is_answered_again() {
             (present, false, abort),
         ] {
             let (mut broker, _) = voter_status(status, RAISING);
-            let reply = broker.ask(end(ID, producer, committed, RAISING));
+            let reply = broker.call(end(ID, producer, committed, RAISING));
             assert_eq!(code(reply), ErrorCode(expected), "{producer:?} {committed} while {status:?}");
         }
     }
@@ -150,7 +150,7 @@ fn a_producer_of_another_id_or_epoch_is_refused_in_every_status() {
         ] {
             let (mut broker, _) = voter_status(row.status, KEEPING);
             let text = format!("{request:?} while {:?}", row.status);
-            assert_eq!(code(broker.ask(request)), ErrorCode(expected), "{text}");
+            assert_eq!(code(broker.call(request)), ErrorCode(expected), "{text}");
         }
     }
 }
@@ -166,10 +166,10 @@ fn an_unknown_transactional_id_has_no_producer() {
         end(ID, producer, true, KEEPING),
         end(ID, producer, true, RAISING),
     ] {
-        assert_eq!(code(broker.ask(request)), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+        assert_eq!(code(broker.call(request)), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
     // Kafka gives a new producer id to whoever comes back to an id that has expired.
-    assert_eq!(initialised(broker.ask(init(ID, Some((12, 5))))), Ok((7_001, 0)));
+    assert_eq!(initialised(broker.call(init(ID, Some((12, 5))))), Ok((7_001, 0)));
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn malformed_requests_are_told_so() {
         end("", producer, true, KEEPING),
         end("", producer, true, RAISING),
     ] {
-        assert_eq!(code(broker.ask(request)), ErrorCode::INVALID_REQUEST);
+        assert_eq!(code(broker.call(request)), ErrorCode::INVALID_REQUEST);
     }
     for timeout_ms in [0, -1, broker.config.timeout_ms_max + 1, i32::MAX] {
         let request = InitProducerIdRequest {
@@ -199,7 +199,7 @@ fn malformed_requests_are_told_so() {
             version: INIT,
             fresh_producer_id: None,
         };
-        assert_eq!(code(broker.ask(request)), ErrorCode::INVALID_TRANSACTION_TIMEOUT);
+        assert_eq!(code(broker.call(request)), ErrorCode::INVALID_TRANSACTION_TIMEOUT);
     }
 }
 
@@ -209,11 +209,11 @@ fn old_requests_do_not_hear_of_fenced_producers() {
     let (mut broker, producer) = voter_status(TransactionStatus::Empty, KEEPING);
     let stale = (producer.0, producer.1 - 2);
     for (version, expected) in [(3, old), (4, new), (5, new)] {
-        assert_eq!(code(broker.ask(init_at(ID, Some(stale), version))), expected);
+        assert_eq!(code(broker.call(init_at(ID, Some(stale), version))), expected);
     }
     for (version, expected) in [(0, old), (1, old), (2, new), (3, new)] {
-        assert_eq!(code(broker.ask(add(ID, stale, &[("t", 0)], version))), expected);
-        assert_eq!(code(broker.ask(add_offsets(ID, stale, version))), expected);
-        assert_eq!(code(broker.ask(end(ID, stale, true, version))), expected);
+        assert_eq!(code(broker.call(add(ID, stale, &[("t", 0)], version))), expected);
+        assert_eq!(code(broker.call(add_offsets(ID, stale, version))), expected);
+        assert_eq!(code(broker.call(end(ID, stale, true, version))), expected);
     }
 }

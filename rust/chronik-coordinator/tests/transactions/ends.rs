@@ -9,7 +9,7 @@ use super::harness::*;
 /// A transaction over three partitions.
 fn open(broker: &mut TestBroker) -> Producer {
     let producer = broker.init();
-    assert_eq!(code(broker.ask(add(ID, producer, &[("t", 0), ("t", 1), ("u", 0)], 3))), ErrorCode::NONE);
+    assert_eq!(code(broker.call(add(ID, producer, &[("t", 0), ("t", 1), ("u", 0)], 3))), ErrorCode::NONE);
     producer
 }
 
@@ -38,7 +38,7 @@ fn the_answer_comes_when_every_marker_is_written() {
 fn offsets_of_groups_get_a_marker_too() {
     let mut broker = TestBroker::new();
     let producer = broker.init();
-    assert_eq!(code(broker.ask(add_offsets(ID, producer, 3))), ErrorCode::NONE);
+    assert_eq!(code(broker.call(add_offsets(ID, producer, 3))), ErrorCode::NONE);
     broker.send(end(ID, producer, true, KEEPING));
     let partitions: Vec<_> = broker.orders[0].partitions.iter().map(|(topic, id)| (&**topic, id.0)).collect();
     assert_eq!(partitions, [("__consumer_offsets", 3)]);
@@ -71,7 +71,7 @@ fn reports_about_other_transactions_are_ignored() {
 fn a_transaction_without_partitions_ends_at_once() {
     let mut broker = TestBroker::new();
     let producer = broker.init();
-    assert_eq!(code(broker.ask(add(ID, producer, &[("t", 0)], 3))), ErrorCode::NONE);
+    assert_eq!(code(broker.call(add(ID, producer, &[("t", 0)], 3))), ErrorCode::NONE);
     broker.end(producer, true, KEEPING);
     let request_id = broker.send(end(ID, producer, false, RAISING));
     let next = initialised(broker.replies.remove(&request_id).expect("an answer at once"));
@@ -100,8 +100,8 @@ fn a_partition_added_twice_leaves_one_record() {
     let mut broker = TestBroker::new();
     let producer = open(&mut broker);
     let records = broker.records;
-    assert_eq!(code(broker.ask(add(ID, producer, &[("u", 0), ("t", 1)], 3))), ErrorCode::NONE);
+    assert_eq!(code(broker.call(add(ID, producer, &[("u", 0), ("t", 1)], 3))), ErrorCode::NONE);
     assert_eq!(broker.records, records);
-    assert_eq!(code(broker.ask(add(ID, producer, &[("u", 1)], 3))), ErrorCode::NONE);
+    assert_eq!(code(broker.call(add(ID, producer, &[("u", 1)], 3))), ErrorCode::NONE);
     assert_eq!(broker.records, records + 1);
 }

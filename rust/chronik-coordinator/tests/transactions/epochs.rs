@@ -37,23 +37,23 @@ fn a_fresh_producer_id_is_asked_for_only_when_needed() {
     let first = broker.init();
     let TransactionRequest::InitProducerId { request, version, .. } = init(ID, None) else { unreachable!() };
     let request = TransactionRequest::InitProducerId { request, version, fresh_producer_id: Some(99) };
-    assert_eq!(initialised(broker.ask(request)), Ok((first.0, 1)), "the offered id is not taken");
+    assert_eq!(initialised(broker.call(request)), Ok((first.0, 1)), "the offered id is not taken");
 }
 
 #[test]
 fn a_producer_that_goes_on_may_ask_again_even_after_a_failover() {
     let mut broker = TestBroker::new();
     let first = broker.init();
-    let second = initialised(broker.ask(init(ID, Some(first))));
+    let second = initialised(broker.call(init(ID, Some(first))));
     assert_eq!(second, Ok((first.0, 1)));
     for _ in 0..3 {
-        assert_eq!(initialised(broker.ask(init(ID, Some(first)))), second, "the answer was lost");
+        assert_eq!(initialised(broker.call(init(ID, Some(first)))), second, "the answer was lost");
         broker.fail_over();
     }
     // Once another producer has begun, the first is fenced.
     broker.init();
-    assert_eq!(initialised(broker.ask(init(ID, Some(first)))), Err(ErrorCode::PRODUCER_FENCED));
-    assert_eq!(initialised(broker.ask(init(ID, Some((first.0, 1))))), Err(ErrorCode::PRODUCER_FENCED));
+    assert_eq!(initialised(broker.call(init(ID, Some(first)))), Err(ErrorCode::PRODUCER_FENCED));
+    assert_eq!(initialised(broker.call(init(ID, Some((first.0, 1))))), Err(ErrorCode::PRODUCER_FENCED));
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn a_stale_producer_cannot_abort_the_transaction_of_its_successor() {
     let first = broker.init();
     let second = broker.init();
     broker.add(second);
-    assert_eq!(initialised(broker.ask(init(ID, Some(first)))), Err(ErrorCode::PRODUCER_FENCED));
+    assert_eq!(initialised(broker.call(init(ID, Some(first)))), Err(ErrorCode::PRODUCER_FENCED));
     assert_eq!(broker.status(), Some(TransactionStatus::Ongoing));
 }
 
@@ -84,9 +84,9 @@ fn a_new_producer_aborts_the_open_transaction_first() {
     let mut broker = TestBroker::new();
     let first = broker.init();
     broker.add(first);
-    assert_eq!(initialised(broker.ask(init(ID, None))), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
+    assert_eq!(initialised(broker.call(init(ID, None))), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
     assert_eq!(broker.status(), Some(TransactionStatus::PrepareAbort));
-    assert_eq!(initialised(broker.ask(init(ID, None))), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
+    assert_eq!(initialised(broker.call(init(ID, None))), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
     let order = broker.orders.pop().expect("one order");
     assert!(broker.orders.is_empty(), "asking again orders nothing");
     assert_eq!((order.producer_id, order.producer_epoch, order.commit), (first.0, 1, false));
@@ -128,11 +128,11 @@ fn used_up_epochs_lead_to_a_new_producer_id_when_a_producer_begins() {
     assert_eq!(broker.init(), (7_002, 0));
     // The same for a producer that goes on, which may ask again.
     let last = at_last_epoch(&mut broker);
-    let next = initialised(broker.ask(init(ID, Some(last))));
+    let next = initialised(broker.call(init(ID, Some(last))));
     assert_eq!(next, Ok((7_003, 0)));
-    assert_eq!(initialised(broker.ask(init(ID, Some(last)))), next);
+    assert_eq!(initialised(broker.call(init(ID, Some(last)))), next);
     broker.fail_over();
-    assert_eq!(initialised(broker.ask(init(ID, Some(last)))), next);
+    assert_eq!(initialised(broker.call(init(ID, Some(last)))), next);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn a_producer_whose_time_was_up_in_its_last_epoch_goes_on_under_a_new_producer_i
     broker.add(last);
     broker.advance(i64::from(TIMEOUT_MS));
     broker.write_markers();
-    assert_eq!(initialised(broker.ask(init(ID, Some(last)))), Ok((7_002, 0)));
+    assert_eq!(initialised(broker.call(init(ID, Some(last)))), Ok((7_002, 0)));
 }
 
 #[test]

@@ -10,7 +10,7 @@ const PARTITIONS: [(&str, i32); 3] = [("t", 0), ("t", 1), ("u", 0)];
 /// Asks until the answer is a definite one, as clients do.
 fn persist(broker: &mut TestBroker, request: &TransactionRequest) -> Producer {
     for _ in 0..4 {
-        let reply = broker.ask(request.clone());
+        let reply = broker.call(request.clone());
         match initialised(reply) {
             Ok(producer) => return producer,
             Err(ErrorCode::CONCURRENT_TRANSACTIONS) => broker.write_markers(),
@@ -29,7 +29,7 @@ fn whoever_leads_carries_out_what_is_decided() {
             let producer = broker.init();
             let mut request_id = None;
             if steps >= 1 {
-                assert_eq!(code(broker.ask(add(ID, producer, &PARTITIONS, 3))), ErrorCode::NONE);
+                assert_eq!(code(broker.call(add(ID, producer, &PARTITIONS, 3))), ErrorCode::NONE);
             }
             if steps >= 2 {
                 request_id = Some(broker.send(end(ID, producer, commit, version)));
@@ -47,7 +47,7 @@ fn whoever_leads_carries_out_what_is_decided() {
             match steps {
                 0 | 1 => {
                     assert!(broker.orders.is_empty(), "nothing is decided");
-                    assert_eq!(code(broker.ask(add(ID, producer, &PARTITIONS, 3))), ErrorCode::NONE);
+                    assert_eq!(code(broker.call(add(ID, producer, &PARTITIONS, 3))), ErrorCode::NONE);
                 }
                 2..=4 => {
                     let order = &broker.orders[0];
@@ -74,9 +74,9 @@ fn an_abort_for_a_new_producer_goes_on_after_a_failover() {
     let mut broker = TestBroker::new();
     let first = broker.init();
     broker.add(first);
-    assert_eq!(code(broker.ask(init(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
+    assert_eq!(code(broker.call(init(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
     broker.fail_over();
-    assert_eq!(code(broker.ask(init(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
+    assert_eq!(code(broker.call(init(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
     broker.write_markers();
     assert_eq!(broker.init(), (first.0, 2));
 }

@@ -105,7 +105,7 @@ impl TestBroker {
     }
 
     /// Asks, writes the markers that the answer waits for, and gives a fresh producer id if one is needed.
-    pub(crate) fn ask(&mut self, request: TransactionRequest) -> TransactionReply {
+    pub(crate) fn call(&mut self, request: TransactionRequest) -> TransactionReply {
         let mut request = request;
         loop {
             let request_id = self.send(request.clone());
@@ -166,17 +166,17 @@ impl TestBroker {
 
     /// A producer begins and is told its id and epoch.
     pub(crate) fn init(&mut self) -> Producer {
-        initialised(self.ask(init(ID, None))).expect("a producer id")
+        initialised(self.call(init(ID, None))).expect("a producer id")
     }
 
     /// Partition 0 of topic `t` joins the transaction.
     pub(crate) fn add(&mut self, producer: Producer) -> ErrorCode {
-        code(self.ask(add(ID, producer, &[("t", 0)], 3)))
+        code(self.call(add(ID, producer, &[("t", 0)], 3)))
     }
 
     /// Asks for the end; the answer comes when the markers are written.
     pub(crate) fn end(&mut self, producer: Producer, commit: bool, version: i16) -> TransactionReply {
-        self.ask(end(ID, producer, commit, version))
+        self.call(end(ID, producer, commit, version))
     }
 }
 

@@ -109,7 +109,7 @@ struct Client {
     id: &'static str,
     raising: bool,
     stage: Stage,
-    asked: Option<RequestId>,
+    in_flight: Option<RequestId>,
     /// Another client of this transactional id was given its epoch before the request left.
     replaced: bool,
 }
@@ -137,7 +137,7 @@ struct World {
     clients: Vec<Client>,
     requests: BTreeMap<RequestId, (usize, TransactionRequest)>,
     owners: BTreeMap<&'static str, usize>,
-    asked_to_commit: BTreeSet<Uid>,
+    commit_requested: BTreeSet<Uid>,
     acknowledged: BTreeMap<Uid, bool>,
     replied: BTreeSet<RequestId>,
     last_request_id: u64,
@@ -165,7 +165,7 @@ impl World {
             clients: Vec::new(),
             requests: BTreeMap::new(),
             owners: BTreeMap::new(),
-            asked_to_commit: BTreeSet::new(),
+            commit_requested: BTreeSet::new(),
             acknowledged: BTreeMap::new(),
             replied: BTreeSet::new(),
             last_request_id: 0,
@@ -195,7 +195,7 @@ impl World {
                 id: IDS[random % IDS.len()],
                 raising: random / 2 % 2 == 0,
                 stage: Stage::Fresh,
-                asked: None,
+                in_flight: None,
                 replaced: false,
             }),
             15 => {
@@ -259,7 +259,7 @@ impl World {
         // Markers already ordered may still be written; whoever would report them is gone.
         self.reports.clear();
         for (_, (client, _)) in std::mem::take(&mut self.requests) {
-            self.clients[client].asked = None;
+            self.clients[client].in_flight = None;
         }
         if self.committed.iter().any(|(_, transaction)| transaction.status().is_prepared()) {
             self.marks.failovers_while_decided += 1;
@@ -328,29 +328,29 @@ impl World {
 
     // The producers.
 
-    fn ask(&mut self, client: usize, request: TransactionRequest) {
+    fn send(&mut self, client: usize, request: TransactionRequest) {
         self.last_request_id += 1;
         let request_id = RequestId(self.last_request_id);
         let id = self.clients[client].id;
         self.clients[client].replaced = self.owners.get(id).is_some_and(|owner| *owner != client);
-        self.clients[client].asked = Some(request_id);
+        self.clients[client].in_flight = Some(request_id);
         self.requests.insert(request_id, (client, request.clone()));
         let output = self.machine.handle(request_id, request, inputs(self.now_ms));
         self.take(output);
     }
 
     fn give_up(&mut self, client: usize) {
-        let Some(request_id) = self.clients[client].asked.take() else { return };
+        let Some(request_id) = self.clients[client].in_flight.take() else { return };
         self.requests.remove(&request_id);
     }
 
     fn client_steps(&mut self, client: usize, random: usize) {
-        let Client { id, raising, ref stage, asked: None, .. } = self.clients[client] else { return };
+        let Client { id, raising, ref stage, in_flight: None, .. } = self.clients[client] else { return };
         let (stage, end_version) = (stage.clone(), if raising { RAISING } else { KEEPING });
         let partition = random as i32 % PARTITIONS;
         match stage {
             Stage::Fenced => {}
-            Stage::Fresh => self.ask(client, init(id, None)),
+            Stage::Fresh => self.send(client, init(id, None)),
             Stage::Ready(producer) => {
                 self.last_uid += 1;
                 let (uid, touched) = (self.last_uid, BTreeSet::new());
@@ -358,7 +358,7 @@ impl World {
             }
             Stage::Adding { producer, partition, .. } => {
                 let version = if raising { 5 } else { 3 };
-                self.ask(client, add(id, producer, &[("t", partition)], version));
+                self.send(client, add(id, producer, &[("t", partition)], version));
             }
             Stage::Open { producer, uid, touched } => match random % 5 {
                 0 => {
@@ -374,20 +374,20 @@ impl World {
                 outcome => {
                     let commit = outcome == 3;
                     if commit {
-                        self.asked_to_commit.insert(uid);
+                        self.commit_requested.insert(uid);
                     }
                     self.clients[client].stage = Stage::Ending { producer, uid, commit };
                 }
             },
             Stage::Ending { producer, commit, .. } => {
-                self.ask(client, end(id, producer, commit, end_version))
+                self.send(client, end(id, producer, commit, end_version))
             }
         }
     }
 
     fn deliver(&mut self, request_id: RequestId, reply: TransactionReply) {
         let Some((client, request)) = self.requests.remove(&request_id) else { return };
-        self.clients[client].asked = None;
+        self.clients[client].in_flight = None;
         if reply == TransactionReply::ProducerIdNeeded {
             self.last_producer_id += 1;
             self.marks.new_ids += 1;
@@ -401,7 +401,7 @@ impl World {
                 }
                 other => panic!("a producer id for {other:?}"),
             };
-            return self.ask(client, request);
+            return self.send(client, request);
         }
         let stage = self.clients[client].stage.clone();
         let error = code(reply.clone());
@@ -484,7 +484,7 @@ impl World {
             }
         }
         for (uid, commit) in &outcomes {
-            assert!(!commit || self.asked_to_commit.contains(uid), "nobody committed transaction {uid}");
+            assert!(!commit || self.commit_requested.contains(uid), "nobody committed transaction {uid}");
             let acknowledged = self.acknowledged.get(uid).copied().unwrap_or(*commit);
             assert_eq!(*commit, acknowledged, "transaction {uid} was acknowledged otherwise");
         }

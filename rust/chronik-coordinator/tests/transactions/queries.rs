@@ -8,7 +8,7 @@ use chronik_wire::messages::list_transactions::ListTransactionsRequest;
 use super::harness::*;
 
 fn describe(broker: &mut TestBroker, id: &str) -> Described {
-    match broker.ask(TransactionRequest::Describe { transactional_id: id.to_owned() }) {
+    match broker.call(TransactionRequest::Describe { transactional_id: id.to_owned() }) {
         TransactionReply::Describe(described) => described,
         other => panic!("{other:?}"),
     }
@@ -21,7 +21,7 @@ fn a_transaction_is_described() {
     let empty = describe(&mut broker, ID);
     assert_eq!((empty.transaction_state.as_str(), empty.transaction_start_time_ms), ("Empty", -1));
     broker.advance(1_000);
-    broker.ask(add(ID, producer, &[("u", 2), ("t", 1), ("t", 0)], 3));
+    broker.call(add(ID, producer, &[("u", 2), ("t", 1), ("t", 0)], 3));
     let described = describe(&mut broker, ID);
     let expected = Described {
         error_code: ErrorCode::NONE,
@@ -42,7 +42,7 @@ fn a_transaction_is_described() {
 }
 
 fn listed(broker: &mut TestBroker, request: ListTransactionsRequest) -> (Vec<String>, Vec<String>) {
-    match broker.ask(TransactionRequest::List(request)) {
+    match broker.call(TransactionRequest::List(request)) {
         TransactionReply::List(list) => {
             assert_eq!(list.error_code, ErrorCode::NONE);
             let ids = list.transaction_states.into_iter().map(|state| state.transactional_id).collect();
@@ -55,12 +55,12 @@ fn listed(broker: &mut TestBroker, request: ListTransactionsRequest) -> (Vec<Str
 #[test]
 fn transactions_are_listed_by_state_producer_duration_and_pattern() {
     let mut broker = TestBroker::new();
-    let idle = initialised(broker.ask(init("idle", None))).expect("idle");
-    let old = initialised(broker.ask(init("old", None))).expect("old");
-    broker.ask(add("old", old, &[("t", 0)], 3));
+    let idle = initialised(broker.call(init("idle", None))).expect("idle");
+    let old = initialised(broker.call(init("old", None))).expect("old");
+    broker.call(add("old", old, &[("t", 0)], 3));
     broker.advance(5_000);
-    let young = initialised(broker.ask(init("young", None))).expect("young");
-    broker.ask(add("young", young, &[("t", 0)], 3));
+    let young = initialised(broker.call(init("young", None))).expect("young");
+    broker.call(add("young", young, &[("t", 0)], 3));
 
     let all = ListTransactionsRequest { duration_filter: -1, ..Default::default() };
     let mut check = |request: &ListTransactionsRequest, expected: &[&str]| {
@@ -88,7 +88,7 @@ fn transactions_are_listed_by_state_producer_duration_and_pattern() {
     check(&pattern("l"), &[]);
     check(&pattern(""), &["idle", "old", "young"]);
     assert_eq!(
-        code(broker.ask(TransactionRequest::List(pattern("(")))),
+        code(broker.call(TransactionRequest::List(pattern("(")))),
         ErrorCode::INVALID_REGULAR_EXPRESSION
     );
     let request = ListTransactionsRequest { state_filters: strings(&["Ongoing", "Lost", "Dead"]), ..all };

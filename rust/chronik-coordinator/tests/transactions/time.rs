@@ -15,7 +15,7 @@ fn a_transaction_that_lasts_too_long_is_aborted_and_its_producer_fenced() {
     broker.add(producer);
     broker.advance(i64::from(TIMEOUT_MS) / 2);
     // More partitions do not give more time.
-    broker.ask(add(ID, producer, &[("t", 1)], 3));
+    broker.call(add(ID, producer, &[("t", 1)], 3));
     broker.advance(i64::from(TIMEOUT_MS) / 2 - 1);
     assert_eq!(broker.status(), Some(TransactionStatus::Ongoing));
     broker.advance(1);
@@ -109,7 +109,7 @@ fn a_wall_clock_set_back_makes_no_record_older() {
     broker.now_ms += 1;
     broker.send_at(add(ID, producer, &[("t", 0)], 3), Inputs { wall_ms: 5, ..inputs(broker.now_ms) });
     let TransactionReply::Describe(described) =
-        broker.ask(TransactionRequest::Describe { transactional_id: ID.to_owned() })
+        broker.call(TransactionRequest::Describe { transactional_id: ID.to_owned() })
     else {
         panic!("not described")
     };

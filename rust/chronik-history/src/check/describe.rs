@@ -42,7 +42,7 @@ pub fn describe(event: &Event) -> String {
         Some(Role::Follower) => line.push_str(" (follower)"),
         None => {}
     }
-    line.push_str(&format!(": {}", asked(&event.operation)));
+    line.push_str(&format!(": {}", describe_request(&event.operation)));
     if !event.key.is_empty() {
         line.push_str(&format!(" on {}", event.key));
     }
@@ -66,11 +66,11 @@ pub fn describe(event: &Event) -> String {
 }
 
 /// What the client asked for.
-pub(crate) fn asked(operation: &Operation) -> String {
+pub(crate) fn describe_request(operation: &Operation) -> String {
     match operation {
-        Operation::Send(call) => asked_send(&call.args),
-        Operation::Fetch(call) => asked_fetch(&call.args),
-        Operation::List(call) => asked_list(&call.args),
+        Operation::Send(call) => describe_send_request(&call.args),
+        Operation::Fetch(call) => describe_fetch_request(&call.args),
+        Operation::List(call) => describe_list_request(&call.args),
         Operation::EpochEnd(call) => format!("end of epoch {}", call.args.epoch),
         Operation::Create(call) => format!("create topic {:?}", call.args.name),
         Operation::Delete(call) => format!("delete topic {}", call.args.topic_id),
@@ -114,7 +114,7 @@ pub(crate) fn asked(operation: &Operation) -> String {
     }
 }
 
-fn asked_send(args: &SendArgs) -> String {
+fn describe_send_request(args: &SendArgs) -> String {
     let mut text = format!("send {}", list(&args.values, value));
     if args.acks != -1 {
         let _ = write!(text, " acks={}", args.acks);
@@ -131,7 +131,7 @@ fn asked_send(args: &SendArgs) -> String {
     text
 }
 
-fn asked_fetch(args: &FetchArgs) -> String {
+fn describe_fetch_request(args: &FetchArgs) -> String {
     let mut text = format!("fetch from {}", args.offset);
     if args.isolation == Isolation::ReadCommitted {
         text.push_str(" read_committed");
@@ -147,7 +147,7 @@ fn asked_fetch(args: &FetchArgs) -> String {
     text
 }
 
-fn asked_list(args: &ListArgs) -> String {
+fn describe_list_request(args: &ListArgs) -> String {
     let what = match args.timestamp {
         LATEST => "latest offset".to_owned(),
         EARLIEST => "earliest offset".to_owned(),

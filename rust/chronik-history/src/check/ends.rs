@@ -61,16 +61,16 @@ fn check_fetch(mut judge: Judge<'_, '_, '_>, fetch: &SuccessfulFetch<'_>) {
     if let Some(hw) = hw {
         judge.not_beyond_births(hw, fetch.returned_ns);
     }
-    let asked_ns = fetch.event.invoked_ns;
+    let invoked_ns = fetch.event.invoked_ns;
     if fetch.args.consistency == Consistency::Linearizable {
         if let Some(hw) = hw {
-            judge.end(Isolation::ReadUncommitted, hw, asked_ns);
+            judge.end(Isolation::ReadUncommitted, hw, invoked_ns);
         }
         if let Some(lso) = lso {
-            judge.end(Isolation::ReadCommitted, lso, asked_ns);
+            judge.end(Isolation::ReadCommitted, lso, invoked_ns);
         }
         if let Some(log_start) = log_start {
-            judge.log_start(log_start, asked_ns);
+            judge.log_start(log_start, invoked_ns);
         }
     }
     if fetch.args.consistency != Consistency::Local && fetch.says_empty() {
@@ -84,22 +84,22 @@ fn judge_list(mut judge: Judge<'_, '_, '_>, subjects: &Subjects<'_>) {
     if args.consistency == Consistency::Local {
         return;
     }
-    let asked_ns = subjects.event(judge.id).invoked_ns;
+    let invoked_ns = subjects.event(judge.id).invoked_ns;
     match args.timestamp {
-        LATEST => judge.end(args.isolation, offset, asked_ns),
-        EARLIEST => judge.log_start(offset, asked_ns),
+        LATEST => judge.end(args.isolation, offset, invoked_ns),
+        EARLIEST => judge.log_start(offset, invoked_ns),
         _ => {}
     }
 }
 
 impl Judge<'_, '_, '_> {
     /// The end for this isolation is at least what had been proved.
-    fn end(&mut self, isolation: Isolation, end: i64, asked_ns: u64) {
+    fn end(&mut self, isolation: Isolation, end: i64, invoked_ns: u64) {
         let (name, acknowledged, seen) = match isolation {
             Isolation::ReadUncommitted => ("HW", &self.floors.acknowledged, &self.floors.seen_hw),
             Isolation::ReadCommitted => ("LSO", &self.floors.acknowledged_lso, &self.floors.seen_lso),
         };
-        if let Some(proof) = acknowledged.before(asked_ns).filter(|proof| proof.number > end) {
+        if let Some(proof) = acknowledged.before(invoked_ns).filter(|proof| proof.number > end) {
             let number = proof.number;
             self.findings.accuse(Rule::StaleRead, &self.key.key, &[proof.event, self.id], || Story {
                 what: format!(
@@ -107,14 +107,14 @@ impl Judge<'_, '_, '_> {
                 ),
                 expected: format!("{name} {number} or more, or a retriable error"),
             });
-        } else if let Some(proof) = seen.before(asked_ns).filter(|proof| proof.number > end) {
+        } else if let Some(proof) = seen.before(invoked_ns).filter(|proof| proof.number > end) {
             self.went_back(name, end, proof);
         }
     }
 
     /// The log start is at least what had been seen.
-    fn log_start(&mut self, log_start: i64, asked_ns: u64) {
-        let seen = self.floors.seen_log_start.before(asked_ns);
+    fn log_start(&mut self, log_start: i64, invoked_ns: u64) {
+        let seen = self.floors.seen_log_start.before(invoked_ns);
         if let Some(proof) = seen.filter(|proof| proof.number > log_start) {
             self.went_back("log start", log_start, proof);
         }
@@ -198,16 +198,16 @@ fn judge_epoch_ends(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>, ke
             .then_some((*id, args.consistency, result.epoch, result.offset)),
         _ => None,
     };
-    let asked: Vec<_> = key.epoch_ends.iter().filter_map(successful_response).collect();
-    let mut returned = asked.clone();
+    let responses: Vec<_> = key.epoch_ends.iter().filter_map(successful_response).collect();
+    let mut returned = responses.clone();
     returned.sort_by_key(|(id, ..)| subjects.returned_ns(*id));
     let mut returned = returned.into_iter().peekable();
     // By epoch, the largest end seen; ascending in both.
     let mut seen: BTreeMap<i32, (i64, EventId)> = BTreeMap::new();
-    for (id, consistency, epoch, offset) in asked {
-        let asked_ns = subjects.event(id).invoked_ns;
+    for (id, consistency, epoch, offset) in responses {
+        let invoked_ns = subjects.event(id).invoked_ns;
         while let Some((earlier, _, epoch, offset)) =
-            returned.next_if(|(id, ..)| subjects.returned_ns(*id) < asked_ns)
+            returned.next_if(|(id, ..)| subjects.returned_ns(*id) < invoked_ns)
         {
             let known = seen.range(..=epoch).next_back().map_or(-1, |(_, (known, _))| *known);
             if known < offset {

@@ -173,11 +173,11 @@ fn judge_reads(
     let deleted_ns =
         subjects.deleted.get(key.topic_id()).map_or(u64::MAX, |delete| subjects.event(*delete).invoked_ns);
     for &(id, offset) in &group.reads {
-        let (asked_ns, returned_ns) = (subjects.event(id).invoked_ns, subjects.returned_ns(id));
+        let (invoked_ns, returned_ns) = (subjects.event(id).invoked_ns, subjects.returned_ns(id));
         if returned_ns >= deleted_ns {
             continue;
         }
-        let replaced_by = effective.before(asked_ns);
+        let replaced_by = effective.before(invoked_ns);
         let same = by_offset.get(&offset).map_or(&[][..], Vec::as_slice);
         let count = same.partition_point(|(commit, _)| commit.invoked_ns <= returned_ns);
         let latest = count.checked_sub(1).and_then(|place| same.get(place));

@@ -24,7 +24,7 @@ mod values;
 mod zombies;
 
 pub use describe::describe;
-pub(crate) use describe::{asked, describe_response};
+pub(crate) use describe::{describe_request, describe_response};
 
 use crate::event::History;
 use crate::operation::Operation;

@@ -96,19 +96,19 @@ fn judge_step(
     position: Position,
     fetch: &SuccessfulFetch<'_>,
 ) {
-    let (expected, asked) = (position.offset, fetch.args.offset);
-    if asked < expected {
+    let (expected, requested) = (position.offset, fetch.args.offset);
+    if requested < expected {
         findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[position.by, fetch.id], || Story {
-            what: format!("A consumer at position {expected} moved back to {asked}"),
+            what: format!("A consumer at position {expected} moved back to {requested}"),
             expected: format!("a fetch from {expected}, or a new assignment"),
         });
     } else if let Some((offset, id)) =
-        gaps.visible_from_start(values, fetch.args.isolation, expected, asked).next()
+        gaps.visible_from_start(values, fetch.args.isolation, expected, requested).next()
     {
         let text = values.get(id).text;
         findings.accuse(Rule::PollSkip, &gaps.key.key, &[position.by, fetch.id], || Story {
             what: format!(
-                "A consumer at position {expected} continued at {asked} and skipped {text:?} at offset {offset}"
+                "A consumer at position {expected} continued at {requested} and skipped {text:?} at offset {offset}"
             ),
             expected: format!("a fetch from {expected}, or a new assignment"),
         });

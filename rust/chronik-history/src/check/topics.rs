@@ -26,15 +26,15 @@ struct Life {
 struct Shown<'a> {
     id: EventId,
     /// `None`: all topics.
-    asked: Option<BTreeSet<&'a str>>,
+    requested: Option<BTreeSet<&'a str>>,
     shown: BTreeSet<&'a str>,
-    asked_ns: u64,
+    invoked_ns: u64,
     returned_ns: u64,
 }
 
 impl Shown<'_> {
     fn covers(&self, topic: &str) -> bool {
-        self.asked.as_ref().is_none_or(|asked| asked.contains(topic))
+        self.requested.as_ref().is_none_or(|requested| requested.contains(topic))
     }
 
     fn shows(&self, topic: &str) -> bool {
@@ -61,10 +61,10 @@ fn metadata_listings<'a>(subjects: &Subjects<'a>) -> Vec<Shown<'a>> {
         let event = subjects.event(*id);
         match &event.operation {
             Operation::Meta(Call { args, result: Some(result) }) if event.is_ok() => {
-                let (asked_ns, returned_ns) = (event.invoked_ns, event.returned_ns?);
+                let (invoked_ns, returned_ns) = (event.invoked_ns, event.returned_ns?);
                 let set = |topics: &'a [Text]| topics.iter().map(Text::as_str).collect();
-                let asked = args.topics.as_deref().map(set);
-                Some(Shown { id: *id, asked, shown: set(&result.topics), asked_ns, returned_ns })
+                let requested = args.topics.as_deref().map(set);
+                Some(Shown { id: *id, requested, shown: set(&result.topics), invoked_ns, returned_ns })
             }
             _ => None,
         }
@@ -96,7 +96,7 @@ fn lives<'a>(subjects: &Subjects<'a>, listings: &[Shown<'a>]) -> BTreeMap<&'a st
         let event = subjects.event(*delete);
         let acknowledged = event.is_ok().then(|| (subjects.returned_ns(*delete), *delete));
         let missed = listings.iter().filter(|listing| {
-            listing.asked_ns > life.alive_ns && listing.covers(topic) && !listing.shows(topic)
+            listing.invoked_ns > life.alive_ns && listing.covers(topic) && !listing.shows(topic)
         });
         // Missing although nobody had asked to delete it yet is an anomaly of its own and proves nothing.
         let missed = missed
@@ -116,7 +116,7 @@ fn judge_topic(
 ) {
     let is_shown = listing.shows(topic);
     if let (true, Some((gone_ns, by))) = (is_shown, life.gone) {
-        if gone_ns < listing.asked_ns {
+        if gone_ns < listing.invoked_ns {
             findings.accuse(Rule::MetaRegress, &no_key(), &[by, listing.id], || Story {
                 what: format!("Topic {topic} is listed, although it was deleted before the request"),
                 expected: "a deleted topic stays deleted; a recreated topic has a new id".to_owned(),
@@ -127,7 +127,7 @@ fn judge_topic(
     let deleted_ns =
         subjects.deleted.get(topic).map_or(u64::MAX, |delete| subjects.event(*delete).invoked_ns);
     let must_be_shown =
-        life.alive_ns < listing.asked_ns && listing.returned_ns < deleted_ns && listing.covers(topic);
+        life.alive_ns < listing.invoked_ns && listing.returned_ns < deleted_ns && listing.covers(topic);
     if must_be_shown && !is_shown {
         findings.accuse(Rule::MetaRegress, &no_key(), &[life.alive_by, listing.id], || Story {
             what: format!(

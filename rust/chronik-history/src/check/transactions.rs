@@ -170,8 +170,8 @@ impl Transactions {
             });
             return;
         }
-        let asked_ns = transaction.commit.map(|commit| subjects.event(commit).invoked_ns);
-        if asked_ns.is_none_or(|asked_ns| asked_ns > fetch.returned_ns) {
+        let commit_invoked_ns = transaction.commit.map(|commit| subjects.event(commit).invoked_ns);
+        if commit_invoked_ns.is_none_or(|commit_invoked_ns| commit_invoked_ns > fetch.returned_ns) {
             let events: Vec<EventId> =
                 [Some(value.send), Some(fetch.id), transaction.commit].into_iter().flatten().collect();
             findings.accuse(Rule::Precommitted, &key.key, &events, || Story {

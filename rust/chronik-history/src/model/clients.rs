@@ -24,7 +24,7 @@ enum Kind {
     /// Reads one partition on and on.
     Follows { place: usize, isolation: Isolation, position: Option<i64> },
     /// Asks for anything anywhere.
-    Asks,
+    RandomReader,
     /// Commits offsets of a group and asks for them; the last commit that took effect, by partition.
     Commits { committed: Vec<i64> },
     /// Moves log starts, marks faults.
@@ -49,9 +49,9 @@ impl Client {
         let partitions = options.partitions.max(1);
         let mut clients = vec![
             Self::new("plain", Kind::Plain),
-            Self::new("asks-1", Kind::Asks),
-            Self::new("asks-2", Kind::Asks),
-            Self::new("asks-3", Kind::Asks),
+            Self::new("asks-1", Kind::RandomReader),
+            Self::new("asks-2", Kind::RandomReader),
+            Self::new("asks-3", Kind::RandomReader),
             Self::new("member", Kind::Commits { committed: vec![-1; partitions] }),
             Self::new("operator", Kind::Operates),
         ];
@@ -91,7 +91,7 @@ impl Client {
             }
             Kind::Transactional { id, sequences, open } => self.transact(world, id, sequences, open),
             Kind::Follows { place, isolation, position } => self.follow(world, *place, *isolation, position),
-            Kind::Asks => self.ask(world),
+            Kind::RandomReader => self.send_random_read(world),
             Kind::Commits { committed } => self.commit(world, committed),
             Kind::Operates => self.operate(world),
         }
@@ -236,7 +236,7 @@ impl Client {
         fetched
     }
 
-    fn ask(&mut self, world: &mut World) {
+    fn send_random_read(&mut self, world: &mut World) {
         let place = world.any_partition();
         let isolation =
             if world.random.chance(50) { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };

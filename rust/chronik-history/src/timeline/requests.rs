@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::error_names::error_name;
-use crate::check::{asked, describe_response};
+use crate::check::{describe_request, describe_response};
 use crate::event::{Event, History, Status};
 use crate::operation::{Call, Operation};
 
@@ -85,7 +85,7 @@ impl<'a> Converter<'a> {
             node: event.node,
             client: &event.client,
             api: api(&event.operation).unwrap_or(event.operation.name()),
-            asked: asked(&event.operation),
+            asked: describe_request(&event.operation),
             answered: describe_response(&event.operation),
             group: group(&event.operation),
             error: (event.error != 0).then(|| error_name(event.error)),

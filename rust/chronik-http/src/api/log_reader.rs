@@ -87,7 +87,7 @@ impl<'a> LogReader<'a> {
         let topics = vec![FetchTopic { topic: self.topic.to_owned(), partitions, ..FetchTopic::default() }];
         let mut response = self
             .visit
-            .ask(self.leader, FETCH_VERSION, &FetchRequest { topics, ..FetchRequest::default() })
+            .send_request(self.leader, FETCH_VERSION, &FetchRequest { topics, ..FetchRequest::default() })
             .await?;
         self.check(response.error_code)?;
         let result =
@@ -115,7 +115,7 @@ pub(super) async fn list_offsets(
         partitions: partitions.iter().map(partition).collect(),
     }];
     let request = ListOffsetsRequest { topics, ..ListOffsetsRequest::default() };
-    let response = visit.ask(leader, LIST_OFFSETS_VERSION, &request).await?;
+    let response = visit.send_request(leader, LIST_OFFSETS_VERSION, &request).await?;
     let results = response.topics.into_iter().flat_map(|topic| topic.partitions).map(|result| {
         let offset = if result.error_code.is_error() { Err(result.error_code) } else { Ok(result.offset) };
         (result.partition_index, offset)

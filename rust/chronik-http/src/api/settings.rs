@@ -17,7 +17,8 @@ const BROKER: i8 = 4;
 const GROUP: i8 = 32;
 
 pub(super) async fn quotas(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
-    let response = visit.ask(visit.id(), QUOTAS_VERSION, &DescribeClientQuotasRequest::default()).await?;
+    let response =
+        visit.send_request(visit.id(), QUOTAS_VERSION, &DescribeClientQuotasRequest::default()).await?;
     visit.check(response.error_code, "client quotas")?;
     let all = response.entries.unwrap_or_default();
     let quotas = request.part_of(&all)?.iter().map(|entry| {
@@ -47,7 +48,7 @@ pub(super) async fn configs(visit: &Visit<'_>, request: &Request) -> Result<Valu
     let resources =
         vec![DescribeConfigsResource { resource_type, resource_name: name, configuration_keys: None }];
     let request = DescribeConfigsRequest { resources, include_synonyms: true, include_documentation: false };
-    let result = visit.ask(node, CONFIGS_VERSION, &request).await?.results.pop().unwrap_or_default();
+    let result = visit.send_request(node, CONFIGS_VERSION, &request).await?.results.pop().unwrap_or_default();
     visit.check(result.error_code, &what)?;
     let configs = result.configs.iter().map(|config| {
         let synonyms = config.synonyms.iter();

@@ -16,7 +16,7 @@ const LIST_VERSION: i16 = 5;
 
 /// The groups that a node coordinates, by name, without members and offsets.
 pub(crate) async fn list(visit: &Visit<'_>, coordinator: NodeId) -> Result<Vec<Group>, Refusal> {
-    let response = visit.ask(coordinator, LIST_VERSION, &ListGroupsRequest::default()).await?;
+    let response = visit.send_request(coordinator, LIST_VERSION, &ListGroupsRequest::default()).await?;
     visit.check(response.error_code, "the group list")?;
     let groups = response.groups.into_iter().map(|listed| Group {
         name: listed.group_id,

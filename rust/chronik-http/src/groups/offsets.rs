@@ -34,7 +34,7 @@ pub(super) async fn of(
             .into_iter()
             .map(|group_id| DescribeShareGroupOffsetsRequestGroup { group_id, topics: None });
         let request = DescribeShareGroupOffsetsRequest { groups: groups.collect() };
-        let response = visit.ask(node, SHARE_OFFSETS_VERSION, &request).await?;
+        let response = visit.send_request(node, SHARE_OFFSETS_VERSION, &request).await?;
         for group in response.groups.into_iter().filter(|group| !group.error_code.is_error()) {
             let offsets = found.entry(group.group_id).or_default();
             for topic in &group.topics {
@@ -52,7 +52,7 @@ pub(super) async fn of(
     }
     let groups = names.into_iter().map(|group_id| OffsetFetchRequestGroup { group_id, ..Default::default() });
     let request = OffsetFetchRequest { groups: groups.collect(), ..OffsetFetchRequest::default() };
-    let response = visit.ask(node, OFFSET_FETCH_VERSION, &request).await?;
+    let response = visit.send_request(node, OFFSET_FETCH_VERSION, &request).await?;
     for group in response.groups.into_iter().filter(|group| !group.error_code.is_error()) {
         let offsets = found.entry(group.group_id).or_default();
         for topic in &group.topics {

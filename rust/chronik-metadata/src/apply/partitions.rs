@@ -88,8 +88,8 @@ fn place(
     replicas: usize,
 ) -> Result<Vec<Assignment>, ItemError> {
     let placement = circle(state, live);
-    let asked = i16::try_from(replicas).unwrap_or(i16::MAX);
-    let replicas = replication_factor(asked, asked, placement.broker_count())?;
+    let requested_factor = i16::try_from(replicas).unwrap_or(i16::MAX);
+    let replicas = replication_factor(requested_factor, requested_factor, placement.broker_count())?;
     let cursors = (0..added).map(|partition| state.cursor.wrapping_add(partition as u64));
     let place = |cursor| Assignment::initial(placement.place(cursor, replicas), &state.image.brokers);
     Ok(cursors.map(place).collect())

@@ -174,11 +174,11 @@ pub(crate) fn circle<'a>(state: &'a State, live: &[NodeId]) -> Placement<'a> {
     Placement::new(racks, &live)
 }
 
-pub(crate) fn replication_factor(asked: i16, default: i16, brokers: usize) -> Result<usize, ItemError> {
-    let wanted = match (asked, default) {
+pub(crate) fn replication_factor(requested: i16, default: i16, brokers: usize) -> Result<usize, ItemError> {
+    let wanted = match (requested, default) {
         (-1, -1) => REPLICATION_FACTOR_DEFAULT.min(brokers).try_into().unwrap_or(i16::MAX),
         (-1, default) => default,
-        (asked, _) => asked,
+        (requested, _) => requested,
     };
     let most = brokers.min(limits::REPLICAS_MAX);
     match usize::try_from(wanted) {
@@ -202,8 +202,8 @@ fn unreachable_factor(factor: i16, brokers: usize) -> String {
     )
 }
 
-pub(crate) fn partition_count(asked: i32, default: i32) -> Result<usize, ItemError> {
-    let wanted = if asked == -1 { default } else { asked };
+pub(crate) fn partition_count(requested: i32, default: i32) -> Result<usize, ItemError> {
+    let wanted = if requested == -1 { default } else { requested };
     match usize::try_from(wanted) {
         Ok(count) if (1..=limits::PARTITIONS_PER_TOPIC_MAX).contains(&count) => Ok(count),
         Ok(0) | Err(_) => Err(ItemError::new(

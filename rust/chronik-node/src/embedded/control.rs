@@ -27,13 +27,13 @@ impl Cluster {
             Presence::Running { frozen: true, .. } => return Err(ClusterError::Frozen { node }),
             Presence::Down(_) => return Err(ClusterError::NotRunning { node }),
         }
-        self.shards.ask_every("the transfer of leaderships", move |shard| {
+        self.shards.call_all("the transfer of leaderships", move |shard| {
             shutdown::transfer_leaderships(shard, node)
         })?;
         if self.options.data_dir.is_some() {
             let deadline = Instant::now() + limits::INDEX_BEFORE_END_MAX;
             self.shards
-                .ask_every("writing index files", move |shard| shutdown::index_logs(shard, node, deadline))?;
+                .call_all("writing index files", move |shard| shutdown::index_logs(shard, node, deadline))?;
         }
         self.runner.take_down(node, End::Stop)
     }

@@ -90,7 +90,7 @@ pub enum ClusterError {
     },
     /// No running node that could be asked.
     #[error("all nodes are stopped or frozen; restart or thaw one first")]
-    NobodyToAsk,
+    NoLiveNode,
     /// A topic that does not exist.
     #[error("topic {topic:?} does not exist; create it first")]
     UnknownTopic {

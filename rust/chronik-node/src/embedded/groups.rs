@@ -70,7 +70,7 @@ impl Cluster {
     }
 
     fn partition_of_group(&self, group: &str) -> Result<PartitionKey, ClusterError> {
-        let image = self.nodes.image().ok_or(ClusterError::NobodyToAsk)?;
+        let image = self.nodes.image().ok_or(ClusterError::NoLiveNode)?;
         LocalCoordinator::partition_of_group(&image, group).ok_or_else(|| self.unknown_group(group))
     }
 

@@ -115,7 +115,7 @@ impl Cluster {
         let (ids, states): (Vec<_>, Vec<_>) =
             records.iter().filter_map(|record| Some((record.node(), record.awake()?))).unzip();
         let controller = known_leader(&states, PartitionKey::META).filter(|node| ids.contains(node));
-        controller.or(ids.first().copied()).ok_or(ClusterError::NobodyToAsk)
+        controller.or(ids.first().copied()).ok_or(ClusterError::NoLiveNode)
     }
 
     /// The leader of each partition of a topic, according to the best-informed node. Does not wait, and does not pass

@@ -68,7 +68,7 @@ impl Cluster {
 
     /// Closes the connections of one client, or of all clients, at every node. Returns their number once they are closed.
     pub fn disconnect(&self, client_id: Option<String>) -> Result<usize, ClusterError> {
-        let counts = self.shards.ask_every("closing the connections of clients", move |shard| {
+        let counts = self.shards.call_all("closing the connections of clients", move |shard| {
             let client_id = client_id.clone();
             Box::pin(async move {
                 let mut count = 0;

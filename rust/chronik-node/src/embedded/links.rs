@@ -34,7 +34,7 @@ impl NodeLinks {
         self.shards.on_every(move |shard| change(&mut shard.links().borrow_mut()))?;
         let look =
             |shard: std::rc::Rc<crate::shard::Shard>| launch::ready(shard.links().borrow().any_fault());
-        self.faulty.store(self.shards.ask(0, "the state of the links", look)?, Ordering::Relaxed);
+        self.faulty.store(self.shards.call(0, "the state of the links", look)?, Ordering::Relaxed);
         Ok(())
     }
 }

@@ -49,7 +49,7 @@ impl Cluster {
         self.nodes.partition(topic, 0)?;
         let quorums = Quorums::of(&self.runner)?;
         let (Some(found), Some(state)) = (quorums.image.topic(topic), self.nodes.awake().pop()) else {
-            return Err(ClusterError::NobodyToAsk);
+            return Err(ClusterError::NoLiveNode);
         };
         if !quorums
             .image
@@ -82,7 +82,7 @@ pub(super) fn run_due(
     wall_ms: i64,
     deadline: Instant,
 ) -> Result<Option<()>, ClusterError> {
-    let image = runner.nodes.image().ok_or(ClusterError::NobodyToAsk)?;
+    let image = runner.nodes.image().ok_or(ClusterError::NoLiveNode)?;
     let keys = image.topics().flat_map(|topic| topic.keyed_partitions());
     let pending = keys.map(|(key, _)| (key, Phase::FindingEnd { is_forced: false })).collect();
     run(runner, pending, wall_ms, deadline)
@@ -100,7 +100,7 @@ fn run(
         let phases = Arc::new(pending.clone());
         let step = move |shard: std::rc::Rc<Shard>| launch::ready(step_replicas(&shard, &phases, wall_ms));
         let statuses: Statuses =
-            runner.shards.ask_every("a log cleanup", step)?.into_iter().flatten().collect();
+            runner.shards.call_all("a log cleanup", step)?.into_iter().flatten().collect();
         pending.retain(|key, phase| !is_finished(*key, phase, quorums, &statuses));
         Ok(pending.is_empty().then_some(()))
     })

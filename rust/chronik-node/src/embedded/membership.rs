@@ -74,7 +74,7 @@ fn at_another_node<T: Send + 'static>(
     limit: Duration,
     work: impl AsyncFnOnce(Rc<Broker>, u64) -> T + Send + 'static,
 ) -> Result<T, ClusterError> {
-    let done = shards.ask_for(limit, "the removal of a node", move |shard: Rc<Shard>| {
+    let done = shards.call_with_timeout(limit, "the removal of a node", move |shard: Rc<Shard>| {
         Box::pin(async move {
             let other = |hosted: &Rc<HostedNode>| hosted.node != node && !hosted.scope.is_frozen();
             // A node that is leaving or was not readmitted may no longer receive the metadata.
@@ -84,12 +84,12 @@ fn at_another_node<T: Send + 'static>(
             Some(work(broker, shard.clock().now_ms()).await)
         })
     })?;
-    done.ok_or(ClusterError::NobodyToAsk)
+    done.ok_or(ClusterError::NoLiveNode)
 }
 
 /// Whether a running node knows that this one has left the cluster.
 fn has_left(shards: &Shards, node: NodeId) -> Result<bool, ClusterError> {
-    shards.ask(0, "the list of removed nodes", move |shard| {
+    shards.call(0, "the list of removed nodes", move |shard| {
         let hosted_nodes = shard.hosted_nodes();
         launch::ready(hosted_nodes.iter().any(|hosted| hosted.state.image().has_left(node)))
     })
@@ -98,7 +98,7 @@ fn has_left(shards: &Shards, node: NodeId) -> Result<bool, ClusterError> {
 /// Admits the disk that a node runs on in place of the one it lost, and waits until it has caught up. Returns a
 /// warning if partitions were lost with the old disk.
 pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<Option<String>, ClusterError> {
-    let warning = shards.ask(0, "the metadata", move |shard| {
+    let warning = shards.call(0, "the metadata", move |shard| {
         let images = shard.hosted_nodes().into_iter().map(|hosted| hosted.state.image());
         launch::ready(images.max_by_key(|image| image.offset).and_then(|image| {
             let directory = image.brokers.get(&node)?.directory;
@@ -109,7 +109,7 @@ pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<Option<String>, C
     shards.await_broker("the node to catch up", limits::DRAIN_TIMEOUT, move |broker| {
         broker.node().image().has_vote(node) && is_controller_settled(broker)
     })?;
-    let moved = shards.ask_every("the node to catch up", move |shard| {
+    let moved = shards.call_all("the node to catch up", move |shard| {
         Box::pin(async move {
             let settled = move |shard: &Shard| are_members_settled(shard, node).then_some(());
             shard.find(limits::CONTROL_TIMEOUT, settled).await.is_some()
@@ -125,7 +125,7 @@ pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<Option<String>, C
 /// Has the controller do something, by way of a running node, if possible another one than `about`.
 fn control(shards: &Shards, about: NodeId, action: Action) -> Result<(), ClusterError> {
     let failed = |message: String, code: ErrorCode| not_changed(about, message, code);
-    let reply = shards.ask(0, "the controller", move |shard| {
+    let reply = shards.call(0, "the controller", move |shard| {
         Box::pin(async move {
             let awake: Vec<_> =
                 shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen()).collect();
@@ -137,7 +137,7 @@ fn control(shards: &Shards, about: NodeId, action: Action) -> Result<(), Cluster
         })
     })?;
     match reply {
-        None => Err(ClusterError::NobodyToAsk),
+        None => Err(ClusterError::NoLiveNode),
         Some(Err(error)) => Err(failed(error.to_string(), ErrorCode::REQUEST_TIMED_OUT)),
         Some(Ok(reply)) => match reply.body.rejection() {
             Some(error) => Err(failed(error.message.clone(), error.code)),
@@ -161,7 +161,7 @@ fn not_removed(node: NodeId, error: RemovalError) -> ClusterError {
             not_changed(node, refused.message, refused.code)
         }
         RemovalError::Controller(error) => not_changed(node, error.to_string(), ErrorCode::REQUEST_TIMED_OUT),
-        RemovalError::Own(_) => ClusterError::NobodyToAsk,
+        RemovalError::Own(_) => ClusterError::NoLiveNode,
         RemovalError::Unfinished(progress) => timed_out(
             &format!("the removal of node {node} ({progress})"),
             limits::DRAIN_TIMEOUT,

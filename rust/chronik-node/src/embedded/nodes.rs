@@ -83,7 +83,7 @@ impl Nodes {
         topic: &str,
         partition: i32,
     ) -> Result<(PartitionKey, Vec<NodeId>), ClusterError> {
-        let image = self.image().ok_or(ClusterError::NobodyToAsk)?;
+        let image = self.image().ok_or(ClusterError::NoLiveNode)?;
         let found: &Arc<Topic> =
             image.topic(topic).ok_or_else(|| ClusterError::UnknownTopic { topic: topic.to_owned() })?;
         let place = usize::try_from(partition).ok().and_then(|place| found.partitions.get(place));

@@ -25,14 +25,14 @@ pub(super) struct Quorums {
 
 impl Quorums {
     /// # Errors
-    /// [`ClusterError::NobodyToAsk`] if every node is down or frozen.
+    /// [`ClusterError::NoLiveNode`] if every node is down or frozen.
     pub(super) fn of(runner: &NodeRunner) -> Result<Quorums, ClusterError> {
-        let image = runner.nodes.image().ok_or(ClusterError::NobodyToAsk)?;
+        let image = runner.nodes.image().ok_or(ClusterError::NoLiveNode)?;
         let voters = runner.nodes.awake().into_iter().filter(|state| state.membership.has_vote());
         let voters = voters.map(|state| (state.config.node, state)).collect();
         let mut severed = BTreeSet::new();
         if runner.links.are_faulty() {
-            severed = runner.shards.ask(0, "reading the state of the links", |shard| {
+            severed = runner.shards.call(0, "reading the state of the links", |shard| {
                 let severed: BTreeSet<_> = shard.links().borrow().severed().collect();
                 launch::ready(severed)
             })?;
@@ -109,7 +109,7 @@ pub(super) fn await_call<T: Send + 'static>(
     call: impl Future<Output = Option<T>> + Send + 'static,
 ) -> Result<Option<T>, ClusterError> {
     let limit: Duration = deadline.saturating_duration_since(Instant::now());
-    runner.shards.ask_for(limit, "a call to a coordinator", move |_| {
+    runner.shards.call_with_timeout(limit, "a call to a coordinator", move |_| {
         Box::pin(async move { tokio::time::timeout(limit, call).await.ok().flatten() })
     })
 }

@@ -237,7 +237,7 @@ pub(crate) fn prepare_node(
         security: Arc::clone(security),
         peer: addresses.peer.map(endpoint),
         contacts: Vec::new(),
-        asks_admission: false,
+        requests_admission: false,
         rack: Some(rack.clone()),
         config: BTreeMap::new(),
         fetch_from_followers: options.fetch_from_followers,

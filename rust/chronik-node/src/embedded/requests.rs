@@ -32,9 +32,9 @@ pub(super) fn request<R: Request>(
     let pieces =
         request_frame(version, 0, Some("cluster"), request).map_err(|error| failed(error.to_string()))?;
     let frame = joined(pieces).split_off(LENGTH_BYTES);
-    let response_frame = shards.ask(0, what, move |shard| {
+    let response_frame = shards.call(0, what, move |shard| {
         Box::pin(async move {
-            let Some(hosted) = node_to_ask(&shard) else { return Err(None) };
+            let Some(hosted) = select_node(&shard) else { return Err(None) };
             let connection = Connection::of_the_process();
             let broker = Rc::clone(&hosted.broker);
             drop(hosted);
@@ -43,7 +43,7 @@ pub(super) fn request<R: Request>(
     })?;
     let response_frame = match response_frame {
         Ok(pieces) => joined(pieces.unwrap_or_default()),
-        Err(None) => return Err(ClusterError::NobodyToAsk),
+        Err(None) => return Err(ClusterError::NoLiveNode),
         Err(Some(reason)) => return Err(failed(reason)),
     };
     let (_, response) =
@@ -52,7 +52,7 @@ pub(super) fn request<R: Request>(
 }
 
 /// The controller if it is awake, else anybody who is.
-fn node_to_ask(shard: &Shard) -> Option<Rc<HostedNode>> {
+fn select_node(shard: &Shard) -> Option<Rc<HostedNode>> {
     let controller = known_leader(&states_of(shard), PartitionKey::META);
     let awake: Vec<Rc<HostedNode>> =
         shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen()).collect();

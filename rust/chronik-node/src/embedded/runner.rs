@@ -102,7 +102,7 @@ impl NodeRunner {
     pub(super) fn take_all_down(&self) -> Result<Vec<Arc<NodeRecord>>, ClusterError> {
         let runs = |record: &Arc<NodeRecord>| matches!(*record.presence(), Presence::Running { .. });
         let running: Vec<Arc<NodeRecord>> = self.nodes.all().into_iter().filter(runs).collect();
-        self.shards.ask_every("all nodes to stop", |shard| {
+        self.shards.call_all("all nodes to stop", |shard| {
             Box::pin(async move {
                 for hosted in shard.take_all() {
                     hosted.scope.end().await;
@@ -122,7 +122,7 @@ impl NodeRunner {
         if !matches!(*presence, Presence::Running { .. }) {
             return Err(ClusterError::NotRunning { node });
         }
-        self.shards.ask_every("a node to stop", move |shard| {
+        self.shards.call_all("a node to stop", move |shard| {
             Box::pin(async move {
                 shard.remove(node).await;
             })
@@ -150,7 +150,7 @@ impl NodeRunner {
 
     /// A dead process resets its connections, so the others know at once, unless the link to them is cut.
     fn tell_others(&self, node: NodeId) -> Result<(), ClusterError> {
-        self.shards.ask(0, "the other nodes to be notified", move |shard| {
+        self.shards.call(0, "the other nodes to be notified", move |shard| {
             for hosted in shard.hosted_nodes() {
                 if !shard.links().borrow().is_cut(node, hosted.node) {
                     let _scope = hosted.scope.log_scope();
@@ -216,7 +216,7 @@ impl NodeRunner {
             let plans = plans.clone();
             let peers = if index == 0 { std::mem::take(&mut peers) } else { Vec::new() };
             let host = move |shard: Rc<Shard>| launch::ready(host_all(&shard, plans, peers));
-            let hosted = self.shards.ask(index, "the nodes to start", host)?;
+            let hosted = self.shards.call(index, "the nodes to start", host)?;
             hosted.map_err(|(node, problem)| NodeError::Start { node, problem })?;
         }
         for (record, plan) in records.iter().zip(plans) {
@@ -251,7 +251,7 @@ impl NodeRunner {
     pub(super) fn open_listeners(&self, node: NodeId, listeners: BoundListeners) -> Result<(), ClusterError> {
         let admission = Arc::clone(&self.admission);
         self.shards
-            .ask(0, "a node to open its listeners", move |shard| {
+            .call(0, "a node to open its listeners", move |shard| {
                 launch::ready(launch::open_listeners(&shard, node, listeners, &admission))
             })?
             .map_err(|source| NodeError::System { what: "a listening socket", source }.into())

@@ -30,7 +30,7 @@ impl Shards {
     }
 
     /// Runs `work` on shard `index` and waits for its answer.
-    pub(super) fn ask<R: Send + 'static>(
+    pub(super) fn call<R: Send + 'static>(
         &self,
         index: usize,
         what: &str,
@@ -40,7 +40,7 @@ impl Shards {
     }
 
     /// The same on shard 0, with work that may itself take as long as `limit`.
-    pub(super) fn ask_for<R: Send + 'static>(
+    pub(super) fn call_with_timeout<R: Send + 'static>(
         &self,
         limit: Duration,
         what: &str,
@@ -50,7 +50,7 @@ impl Shards {
     }
 
     /// Runs `work` on all shards at once and waits for all.
-    pub(super) fn ask_every<R: Send + 'static>(
+    pub(super) fn call_all<R: Send + 'static>(
         &self,
         what: &str,
         work: impl Fn(Rc<Shard>) -> LocalFuture<R> + Clone + Send + 'static,
@@ -64,7 +64,7 @@ impl Shards {
         &self,
         work: impl Fn(&Rc<Shard>) + Clone + Send + 'static,
     ) -> Result<(), ClusterError> {
-        self.ask_every("all shards to apply a change", move |shard| {
+        self.call_all("all shards to apply a change", move |shard| {
             work(&shard);
             launch::ready(())
         })?;
@@ -77,7 +77,7 @@ impl Shards {
         limit: Duration,
         look: impl Fn(&Shard) -> Option<R> + Send + 'static,
     ) -> Result<Option<R>, ClusterError> {
-        self.ask_for(limit, "the state of the nodes", move |shard| {
+        self.call_with_timeout(limit, "the state of the nodes", move |shard| {
             Box::pin(async move { shard.find(limit, look).await })
         })
     }

@@ -25,7 +25,7 @@ impl Cluster {
         let limit = if has_faults { limits::SETTLE_WITH_FAULTS_TIMEOUT } else { limits::SETTLE_TIMEOUT };
         // A coordinator grants full timeouts when it starts, so one that started after the jump would expire nothing.
         match await_coordinators(&self.runner, Instant::now() + limit) {
-            Ok(_) | Err(ClusterError::NobodyToAsk) => {}
+            Ok(_) | Err(ClusterError::NoLiveNode) => {}
             Err(error) => return Err(error),
         }
         self.common.clock.advance(by_ms);
@@ -40,7 +40,7 @@ impl Cluster {
             Ok(Some(unfinished)) if !has_faults => {
                 Err(timed_out(unfinished, limit, "the clock has advanced; check the node logs"))
             }
-            Ok(_) | Err(ClusterError::NobodyToAsk) => Ok(()),
+            Ok(_) | Err(ClusterError::NoLiveNode) => Ok(()),
             Err(error) => Err(error),
         }
     }
@@ -62,7 +62,7 @@ fn settle(
     wall_ms: i64,
     deadline: Instant,
 ) -> Result<Option<&'static str>, ClusterError> {
-    let image = runner.nodes.image().ok_or(ClusterError::NobodyToAsk)?;
+    let image = runner.nodes.image().ok_or(ClusterError::NoLiveNode)?;
     for key in LocalCoordinator::transaction_partitions(&image) {
         if abort_timed_out(runner, key, deadline)?.is_none() {
             return Ok(Some("the abort of timed-out transactions"));

@@ -96,7 +96,7 @@ pub(super) fn transfer_leader(
     while Instant::now() < deadline {
         let from = await_leader(shards, nodes, key, &election_of(topic, partition))?;
         if from != to {
-            ask_for_transfer(shards, key, from, to)?;
+            request_transfer(shards, key, from, to)?;
         }
         // A transfer may be given up, for one when the target lags; then it is asked for again.
         let moved = shards.find(limits::TRANSFER_PATIENCE, move |shard| {
@@ -112,14 +112,14 @@ pub(super) fn transfer_leader(
     Err(timed_out(&what, limits::ADMIN_TIMEOUT, "check that the node is running, connected and caught up"))
 }
 
-fn ask_for_transfer(
+fn request_transfer(
     shards: &Shards,
     key: PartitionKey,
     from: NodeId,
     to: NodeId,
 ) -> Result<(), ClusterError> {
     let index = Hosts::shard_of(key, shards.ports().len());
-    shards.ask(index, "a leader transfer", move |shard| {
+    shards.call(index, "a leader transfer", move |shard| {
         if let Some(hosted) = shard.hosted(from) {
             // A refusal means that leadership has moved meanwhile; the caller looks again.
             let _ = hosted.host.borrow_mut().transfer_leader(key, to);

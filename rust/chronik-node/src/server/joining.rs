@@ -15,7 +15,7 @@ use super::{NodeOptions, addresses_of};
 use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
-use crate::peers::tcp::questions::{self, AdminResponse, Question};
+use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
 use crate::peers::tcp::{ANYBODY, Hello, PeerSecurity, key_of};
 use crate::system::random::os_random_u64;
 
@@ -80,7 +80,8 @@ fn look_for_cluster(
     loop {
         let before = std::mem::take(&mut last);
         for address in options.join.iter().map(HostPort::to_string) {
-            match runtime.block_on(questions::ask(&address, own.clone(), security, &Question::Join)) {
+            match runtime.block_on(admin::send_request(&address, own.clone(), security, &AdminRequest::Join))
+            {
                 Ok((there, AdminResponse::Members { initial_members, mut nodes })) => {
                     tracing::info!(node = options.node.0, %address, there = there.0, "joining a cluster");
                     nodes.insert(there, address);
@@ -99,7 +100,7 @@ fn look_for_cluster(
             let problem = format!("timed out joining the cluster; {last}");
             return Err(NodeError::Start { node: options.node, problem });
         }
-        runtime.block_on(async { tokio::time::sleep(limits::PEER_QUESTION_PAUSE).await });
+        runtime.block_on(async { tokio::time::sleep(limits::JOIN_RETRY_BACKOFF).await });
     }
 }
 

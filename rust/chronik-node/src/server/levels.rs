@@ -10,7 +10,7 @@ use chronik_wire::types::NodeId;
 use super::joining::{hello, runtime};
 use crate::error::NodeError;
 use crate::network::address::HostPort;
-use crate::peers::tcp::questions::{self, AdminResponse, Question};
+use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
 use crate::peers::tcp::{ANYBODY, Hello, PeerSecurity};
 
 /// One node of a cluster, as an operator's machine sees it.
@@ -56,8 +56,7 @@ impl LevelClient {
     /// No node responds.
     pub fn nodes(&self) -> Result<Vec<NodeRelease>, NodeError> {
         let greet = |(node, address): (NodeId, String)| {
-            let greeted =
-                self.runtime.block_on(questions::greet(&address, self.hello.clone(), &self.security));
+            let greeted = self.runtime.block_on(admin::greet(&address, self.hello.clone(), &self.security));
             let levels = match greeted {
                 Ok(theirs) if theirs.from == node => Ok((theirs.support, theirs.levels)),
                 Ok(theirs) => Err(format!("node {} is at this address", theirs.from)),
@@ -81,7 +80,7 @@ impl LevelClient {
                 "no reachable node supports level {level}; upgrade all nodes first"
             )));
         };
-        let problem = match self.ask(&address, Question::RaiseLevel(level)) {
+        let problem = match self.request(&address, AdminRequest::RaiseLevel(level)) {
             Ok((_, AdminResponse::LevelRaised)) => return Ok(()),
             Ok(_) => format!("{address} sent an unexpected response"),
             Err(problem) => problem,
@@ -92,7 +91,7 @@ impl LevelClient {
     fn members(&self) -> Result<BTreeMap<NodeId, String>, NodeError> {
         let mut problems = Vec::new();
         for address in &self.addresses {
-            match self.ask(address, Question::Join) {
+            match self.request(address, AdminRequest::Join) {
                 Ok((node, AdminResponse::Members { mut nodes, .. })) => {
                     nodes.insert(node, address.clone());
                     return Ok(nodes);
@@ -104,8 +103,13 @@ impl LevelClient {
         Err(NodeError::Level(format!("cannot reach the cluster: {}", problems.join("; "))))
     }
 
-    fn ask(&self, address: &str, question: Question) -> Result<(NodeId, AdminResponse), String> {
-        match self.runtime.block_on(questions::ask(address, self.hello.clone(), &self.security, &question)) {
+    fn request(&self, address: &str, request: AdminRequest) -> Result<(NodeId, AdminResponse), String> {
+        match self.runtime.block_on(admin::send_request(
+            address,
+            self.hello.clone(),
+            &self.security,
+            &request,
+        )) {
             Ok((_, AdminResponse::No(reason))) => Err(format!("{address}: {reason}")),
             Ok(response) => Ok(response),
             Err(error) => Err(format!("{address}: {error}")),

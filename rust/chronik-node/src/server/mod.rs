@@ -116,7 +116,7 @@ impl NodeServer {
             security: Arc::new(security),
             peer: raft.as_ref().map(|raft| Endpoint { host: raft.host.clone(), port: raft.port }),
             contacts: company.contacts.keys().copied().collect(),
-            asks_admission: !options.join.is_empty(),
+            requests_admission: !options.join.is_empty(),
             rack: options.rack.clone(),
             config: BTreeMap::new(),
             fetch_from_followers: options.fetch_from_followers,
@@ -283,7 +283,7 @@ impl NodeServer {
 
     fn hand_over(&self) {
         let node = self.node;
-        self.ask_shards(limits::HAND_OVER_TIMEOUT * 2, move |shard| {
+        self.run_on_all_shards(limits::HAND_OVER_TIMEOUT * 2, move |shard| {
             shutdown::transfer_leaderships(shard, node)
         });
     }
@@ -294,13 +294,13 @@ impl NodeServer {
             return;
         }
         let (node, deadline) = (self.node, Instant::now() + limits::INDEX_BEFORE_END_MAX);
-        self.ask_shards(limits::INDEX_BEFORE_END_MAX * 2, move |shard| {
+        self.run_on_all_shards(limits::INDEX_BEFORE_END_MAX * 2, move |shard| {
             shutdown::index_logs(shard, node, deadline)
         });
     }
 
     /// Lets every shard do something, and waits for each.
-    fn ask_shards(
+    fn run_on_all_shards(
         &self,
         limit: Duration,
         work: impl Fn(Rc<Shard>) -> LocalFuture<()> + Copy + Send + 'static,

@@ -9,7 +9,7 @@ use super::joining::{hello, runtime};
 use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
-use crate::peers::tcp::questions::{self, AdminResponse, Question};
+use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
 use crate::peers::tcp::{ANYBODY, PeerSecurity};
 
 const UNEXPECTED: &str = "the cluster sent an unexpected response";
@@ -50,7 +50,8 @@ impl<'a> RemovalClient<'a> {
     pub fn remove(mut self) -> Result<(), NodeError> {
         let node = self.node;
         let failed = |problem: String| NodeError::Removal { node, problem };
-        let AdminResponse::Accepted(warnings) = self.request(Question::StartRemoval(node)).map_err(failed)?
+        let AdminResponse::Accepted(warnings) =
+            self.request(AdminRequest::StartRemoval(node)).map_err(failed)?
         else {
             return Err(failed(UNEXPECTED.to_owned()));
         };
@@ -63,7 +64,7 @@ impl<'a> RemovalClient<'a> {
         }
         let (mut logged, mut logged_at) = (String::new(), Instant::now());
         loop {
-            match self.request(Question::FinishRemoval(node)).map_err(failed)? {
+            match self.request(AdminRequest::FinishRemoval(node)).map_err(failed)? {
                 AdminResponse::Removed => return Ok(()),
                 AdminResponse::Pending(progress) => {
                     if progress != logged || logged_at.elapsed() >= limits::REMOVAL_REPEAT_INTERVAL {
@@ -82,7 +83,7 @@ impl<'a> RemovalClient<'a> {
     /// The node is not being removed, the cluster is at level 1, or no other node responds.
     pub fn cancel(mut self) -> Result<(), NodeError> {
         let node = self.node;
-        match self.request(Question::CancelRemoval(node)) {
+        match self.request(AdminRequest::CancelRemoval(node)) {
             Ok(AdminResponse::Accepted(_)) => Ok(()),
             Ok(_) => Err(NodeError::Cancellation { node, problem: UNEXPECTED.to_owned() }),
             Err(problem) => Err(NodeError::Cancellation { node, problem }),
@@ -99,11 +100,11 @@ impl<'a> RemovalClient<'a> {
 
     /// Returns the response of the first node that handles the request. The error is the reason for a rejection, or the
     /// last failure if no node responds.
-    fn request(&mut self, question: Question) -> Result<AdminResponse, String> {
+    fn request(&mut self, request: AdminRequest) -> Result<AdminResponse, String> {
         let mut failure = "no address was given".to_owned();
         let mut position = 0;
         while let Some(address) = self.addresses.get(position).cloned() {
-            match self.request_at(&address, question) {
+            match self.request_at(&address, request) {
                 Ok(AdminResponse::No(reason)) => return Err(reason),
                 Ok(response) => {
                     self.addresses.swap(0, position);
@@ -116,8 +117,8 @@ impl<'a> RemovalClient<'a> {
         Err(failure)
     }
 
-    fn request_at(&mut self, address: &str, question: Question) -> Result<AdminResponse, String> {
-        let (there, nodes) = match self.send(address, Question::Join)? {
+    fn request_at(&mut self, address: &str, request: AdminRequest) -> Result<AdminResponse, String> {
+        let (there, nodes) = match self.send(address, AdminRequest::Join)? {
             (there, AdminResponse::Members { nodes, .. }) => (there, nodes),
             (_, AdminResponse::No(reason)) => return Err(reason),
             _ => return Err(UNEXPECTED.to_owned()),
@@ -130,12 +131,12 @@ impl<'a> RemovalClient<'a> {
         // Release 0.1 closes the connection when it receives a request that it does not know.
         let with_hint =
             |error| format!("{error}; if node {there} runs release 0.1, use that release's command");
-        self.send(address, question).map(|(_, response)| response).map_err(with_hint)
+        self.send(address, request).map(|(_, response)| response).map_err(with_hint)
     }
 
-    fn send(&self, address: &str, question: Question) -> Result<(NodeId, AdminResponse), String> {
+    fn send(&self, address: &str, request: AdminRequest) -> Result<(NodeId, AdminResponse), String> {
         let own = hello(ANYBODY, self.cluster_name, String::new());
-        let response = self.runtime.block_on(questions::ask(address, own, &self.security, &question));
+        let response = self.runtime.block_on(admin::send_request(address, own, &self.security, &request));
         response.map_err(|error| error.to_string())
     }
 }

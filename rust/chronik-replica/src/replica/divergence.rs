@@ -337,9 +337,9 @@ impl Replica {
         env: &Environment,
         outbox: &mut Outbox,
     ) {
-        let asks_for_vote = matches!(received, ReplicaMessage::Raft(message)
+        let is_pre_vote_request = matches!(received, ReplicaMessage::Raft(message)
             if message.get_msg_type() == MessageType::MsgRequestPreVote);
-        if self.divergence.has_diverged && asks_for_vote {
+        if self.divergence.has_diverged && is_pre_vote_request {
             for node in self.member.other_voters() {
                 outbox.send(
                     node,

@@ -44,7 +44,7 @@ struct Transfer {
     from: NodeId,
     message: Message,
     wanted: PrefixPlace,
-    asked_ms: u64,
+    requested_ms: u64,
     /// Times the present piece was asked for again.
     repeats: u32,
 }
@@ -94,12 +94,12 @@ impl PrefixTransfer {
                 transfer.message = message.clone();
                 self.0 = Some(transfer);
             }
-            None => self.ask(from, message.clone(), (wanted, 0), member, env, outbox),
+            None => self.request_chunk(from, message.clone(), (wanted, 0), member, env, outbox),
         }
         Ok(true)
     }
 
-    fn ask(
+    fn request_chunk(
         &mut self,
         from: NodeId,
         message: Message,
@@ -109,7 +109,7 @@ impl PrefixTransfer {
         outbox: &mut Outbox,
     ) {
         outbox.send(from, member.key(), ReplicaMessage::PrefixRequest { place: wanted }, env.level);
-        self.0 = Some(Box::new(Transfer { from, message, wanted, asked_ms: env.now_ms, repeats }));
+        self.0 = Some(Box::new(Transfer { from, message, wanted, requested_ms: env.now_ms, repeats }));
     }
 
     /// A piece came. With the last one the snapshot that waited for it is returned.
@@ -137,7 +137,7 @@ impl PrefixTransfer {
         let received = member.log_mut().take_prefix_piece(place, bytes);
         let whole = matches!(received, Ok(None));
         if let Some(wanted) = settle(received, member, env)? {
-            self.ask(from, transfer.message, (wanted, 0), member, env, outbox);
+            self.request_chunk(from, transfer.message, (wanted, 0), member, env, outbox);
             return Ok(None);
         }
         Ok(whole.then_some(transfer.message))
@@ -146,11 +146,11 @@ impl PrefixTransfer {
     /// Asks again for a piece that did not come, a bounded number of times: the leader may be another by now.
     pub(super) fn tick(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         let due_ms = env.config.round_timeout_ms();
-        let due = |transfer: &mut Box<Transfer>| env.now_ms.saturating_sub(transfer.asked_ms) >= due_ms;
+        let due = |transfer: &mut Box<Transfer>| env.now_ms.saturating_sub(transfer.requested_ms) >= due_ms;
         let Some(transfer) = self.0.take_if(due) else { return };
         if transfer.repeats < limits::PREFIX_REQUESTS_REPEATED_MAX {
             let Transfer { from, message, wanted, repeats, .. } = *transfer;
-            self.ask(from, message, (wanted, repeats + 1), member, env, outbox);
+            self.request_chunk(from, message, (wanted, repeats + 1), member, env, outbox);
         }
     }
 }

@@ -41,7 +41,7 @@ pub(super) struct Stage {
     readers: Vec<Readers>,
     appends: Vec<Append>,
     /// How many groups of readers and how many appends there were.
-    asked: usize,
+    ask_count: usize,
     appended: usize,
 }
 
@@ -54,7 +54,7 @@ impl Stage {
             states: BTreeMap::new(),
             readers: Vec::new(),
             appends: Vec::new(),
-            asked: 0,
+            ask_count: 0,
             appended: 0,
         }
     }
@@ -85,7 +85,7 @@ impl Stage {
             "write" => self.write(node()?, second()?, rest.get(2)?.parse().ok()?, rest.get(3)?),
             "end" => self.end(node()?, second()?, *rest.get(2)? == "commit"),
             "show" => return Some(vec![self.show(node()?)]),
-            "ask" => self.ask(node()?, &rest[1..]),
+            "ask" => self.start_reads(node()?, &rest[1..]),
             "tick" => self.world.ticks(node()? as usize),
             "until" => return self.until(rest),
             "pause" => self.pause(node()?, second()? as u64),
@@ -179,14 +179,14 @@ impl Stage {
     }
 
     /// `ask NODE [times=COUNT] [wait=MS] [unsettled]`: readers enter the gate.
-    fn ask(&mut self, node: i32, options: &[&str]) {
+    fn start_reads(&mut self, node: i32, options: &[&str]) {
         let option =
             |name: &str| options.iter().find_map(|word| word.strip_prefix(name)?.parse::<u64>().ok());
-        self.asked += 1;
+        self.ask_count += 1;
         let times = option("times=").unwrap_or(1);
         let deadline_ms = option("wait=").map_or(LATE, |wait_ms| self.world.now_ms + wait_ms);
         let gates = (0..times).map(|_| self.world.enter_until(node, deadline_ms)).collect();
-        let name = format!("reader {}", self.asked);
+        let name = format!("reader {}", self.ask_count);
         self.readers.push(Readers { name, node, gates });
         if options.contains(&"unsettled") {
             // Its node takes its turn; the messages are under way.

@@ -17,8 +17,8 @@ pub(super) struct Names {
 }
 
 impl Names {
-    fn request_label(&mut self, asker: NodeId, id: u64) -> String {
-        format!("barrier {}", place(&mut self.read_index_requests, &(asker, id)) + 1)
+    fn request_label(&mut self, requester: NodeId, id: u64) -> String {
+        format!("barrier {}", place(&mut self.read_index_requests, &(requester, id)) + 1)
     }
 
     fn context(&mut self, context: &Bytes) -> String {

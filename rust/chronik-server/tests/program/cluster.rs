@@ -6,8 +6,8 @@ use crate::common::{Client, Cluster, alarms, wait_for};
 const TOPIC: &str = "ryw-test";
 
 /// A client of the topic's leader.
-fn leader_of(cluster: &Cluster, ask: i32) -> (i32, Client) {
-    let leader = wait_for("a leader", || Client::try_connect(cluster.address(ask))?.leader(TOPIC));
+fn leader_of(cluster: &Cluster, bootstrap_node: i32) -> (i32, Client) {
+    let leader = wait_for("a leader", || Client::try_connect(cluster.address(bootstrap_node))?.leader(TOPIC));
     (leader, Client::connect(cluster.address(leader)))
 }
 
@@ -33,9 +33,12 @@ fn three_processes_from_three_files_serve_a_follower_read_and_stop_in_order() {
                 && !line.contains(" bytes=0")
         };
         assert!(log.lines().any(|line| served(&line)), "node {id} served nothing as a follower\n{log}");
-        let asked =
+        let is_read_index_response =
             |line: &&str| line.contains("chronik_raft::read_index") && line.contains("round answered");
-        assert!(log.lines().any(|line| asked(&line)), "node {id} served without asking the leader\n{log}");
+        assert!(
+            log.lines().any(|line| is_read_index_response(&line)),
+            "node {id} served without asking the leader\n{log}"
+        );
     }
     for id in 1..=3 {
         let log = cluster.log(id);
@@ -102,9 +105,14 @@ fn a_dead_leader_is_replaced() {
 }
 
 /// Produces at whoever leads, as long as it takes.
-fn produce_until_acknowledged(cluster: &Cluster, ask: i32, value: &str, acknowledged: &mut Vec<String>) {
+fn produce_until_acknowledged(
+    cluster: &Cluster,
+    bootstrap_node: i32,
+    value: &str,
+    acknowledged: &mut Vec<String>,
+) {
     wait_for(&format!("an acknowledgement of {value:?}"), || {
-        let leader = Client::try_connect(cluster.address(ask))?.leader(TOPIC)?;
+        let leader = Client::try_connect(cluster.address(bootstrap_node))?.leader(TOPIC)?;
         Client::try_connect(cluster.address(leader))?.produce(TOPIC, value).ok()
     });
     acknowledged.push(value.to_owned());

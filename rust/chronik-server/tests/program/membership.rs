@@ -9,20 +9,20 @@ use crate::common::{Client, Cluster, FreePort, alarms, run_to_its_end, server, s
 const TOPIC: &str = "moving";
 
 /// Produces at whoever leads, as long as it takes, a value that is not there yet.
-fn produce(cluster: &Cluster, ask: i32, written: &mut Vec<String>) {
+fn produce(cluster: &Cluster, bootstrap_node: i32, written: &mut Vec<String>) {
     let value = format!("record {}", written.len());
     wait_for(&format!("an acknowledgement of {value:?}"), || {
-        let leader = Client::try_connect(cluster.address(ask))?.leader(TOPIC)?;
+        let leader = Client::try_connect(cluster.address(bootstrap_node))?.leader(TOPIC)?;
         Client::try_connect(cluster.address(leader))?.produce(TOPIC, &value).ok()
     });
     written.push(value);
 }
 
 /// Has the topic live on these nodes, and waits until it does.
-fn move_to(cluster: &Cluster, ask: i32, replicas: &[i32]) {
-    Client::connect(cluster.address(ask)).reassign(TOPIC, replicas);
+fn move_to(cluster: &Cluster, bootstrap_node: i32, replicas: &[i32]) {
+    Client::connect(cluster.address(bootstrap_node)).reassign(TOPIC, replicas);
     wait_for("the replicas to arrive", || {
-        (Client::try_connect(cluster.address(ask))?.replicas(TOPIC) == replicas).then_some(())
+        (Client::try_connect(cluster.address(bootstrap_node))?.replicas(TOPIC) == replicas).then_some(())
     });
 }
 

@@ -95,9 +95,9 @@ impl ErrorResponse for AddPartitionsToTxnRequest {
             partition_index,
             partition_error_code: code,
         };
-        let topic = |asked: AddPartitionsToTxnTopic| AddPartitionsToTxnTopicResult {
-            name: asked.name,
-            results_by_partition: asked.partitions.into_iter().map(partition).collect(),
+        let topic = |requested: AddPartitionsToTxnTopic| AddPartitionsToTxnTopicResult {
+            name: requested.name,
+            results_by_partition: requested.partitions.into_iter().map(partition).collect(),
         };
         AddPartitionsToTxnResponse {
             error_code: if version >= TRANSACTIONS_FROM { code } else { ErrorCode::NONE },

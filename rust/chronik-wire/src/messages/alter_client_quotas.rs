@@ -59,7 +59,8 @@ message! {
 
 impl ErrorResponse for AlterClientQuotasRequest {
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let result = |asked: EntryData| EntryResult { error_code, error_message: None, entity: asked.entity };
+        let result =
+            |requested: EntryData| EntryResult { error_code, error_message: None, entity: requested.entity };
         AlterClientQuotasResponse {
             entries: self.entries.into_iter().map(result).collect(),
             ..AlterClientQuotasResponse::default()

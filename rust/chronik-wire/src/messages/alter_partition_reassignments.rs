@@ -70,14 +70,14 @@ impl ErrorResponse for AlterPartitionReassignmentsRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let partition = |asked: ReassignablePartition| ReassignablePartitionResponse {
-            partition_index: asked.partition_index,
+        let partition = |requested: ReassignablePartition| ReassignablePartitionResponse {
+            partition_index: requested.partition_index,
             error_code,
             error_message: None,
         };
-        let topic = |asked: ReassignableTopic| ReassignableTopicResponse {
-            name: asked.name,
-            partitions: asked.partitions.into_iter().map(partition).collect(),
+        let topic = |requested: ReassignableTopic| ReassignableTopicResponse {
+            name: requested.name,
+            partitions: requested.partitions.into_iter().map(partition).collect(),
         };
         let responses = self.topics.into_iter().map(topic).collect();
         AlterPartitionReassignmentsResponse {

@@ -60,9 +60,9 @@ impl ErrorResponse for AlterReplicaLogDirsRequest {
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
         let partition =
             |partition_index: i32| AlterReplicaLogDirPartitionResult { partition_index, error_code };
-        let topic = |asked: AlterReplicaLogDirTopic| AlterReplicaLogDirTopicResult {
-            topic_name: asked.name,
-            partitions: asked.partitions.into_iter().map(partition).collect(),
+        let topic = |requested: AlterReplicaLogDirTopic| AlterReplicaLogDirTopicResult {
+            topic_name: requested.name,
+            partitions: requested.partitions.into_iter().map(partition).collect(),
         };
         AlterReplicaLogDirsResponse {
             results: self.dirs.into_iter().flat_map(|dir| dir.topics).map(topic).collect(),

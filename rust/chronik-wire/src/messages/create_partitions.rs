@@ -56,8 +56,8 @@ impl ErrorResponse for CreatePartitionsRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let topic = |asked: CreatePartitionsTopic| CreatePartitionsTopicResult {
-            name: asked.name,
+        let topic = |requested: CreatePartitionsTopic| CreatePartitionsTopicResult {
+            name: requested.name,
             error_code,
             error_message: None,
         };

@@ -95,8 +95,8 @@ impl ErrorResponse for CreateTopicsRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let topic = |asked: CreatableTopic| CreatableTopicResult {
-            name: asked.name,
+        let topic = |requested: CreatableTopic| CreatableTopicResult {
+            name: requested.name,
             error_code,
             ..CreatableTopicResult::default()
         };

@@ -61,14 +61,14 @@ impl ErrorResponse for DeleteRecordsRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let partition = |asked: DeleteRecordsPartition| DeleteRecordsPartitionResult {
-            partition_index: asked.partition_index,
+        let partition = |requested: DeleteRecordsPartition| DeleteRecordsPartitionResult {
+            partition_index: requested.partition_index,
             low_watermark: -1,
             error_code,
         };
-        let topic = |asked: DeleteRecordsTopic| DeleteRecordsTopicResult {
-            name: asked.name,
-            partitions: asked.partitions.into_iter().map(partition).collect(),
+        let topic = |requested: DeleteRecordsTopic| DeleteRecordsTopicResult {
+            name: requested.name,
+            partitions: requested.partitions.into_iter().map(partition).collect(),
         };
         DeleteRecordsResponse {
             topics: self.topics.into_iter().map(topic).collect(),

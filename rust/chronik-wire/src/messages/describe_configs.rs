@@ -85,9 +85,9 @@ impl ErrorResponse for DescribeConfigsRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let resource = |asked: DescribeConfigsResource| DescribeConfigsResult {
-            resource_type: asked.resource_type,
-            resource_name: asked.resource_name,
+        let resource = |requested: DescribeConfigsResource| DescribeConfigsResult {
+            resource_type: requested.resource_type,
+            resource_name: requested.resource_name,
             error_code,
             ..DescribeConfigsResult::default()
         };

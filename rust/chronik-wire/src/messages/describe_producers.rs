@@ -74,9 +74,9 @@ impl ErrorResponse for DescribeProducersRequest {
             error_code,
             ..PartitionResponse::default()
         };
-        let topic = |asked: TopicRequest| TopicResponse {
-            name: asked.name,
-            partitions: asked.partition_indexes.into_iter().map(partition).collect(),
+        let topic = |requested: TopicRequest| TopicResponse {
+            name: requested.name,
+            partitions: requested.partition_indexes.into_iter().map(partition).collect(),
         };
         DescribeProducersResponse {
             topics: self.topics.into_iter().map(topic).collect(),

@@ -85,11 +85,12 @@ impl ErrorResponse for DescribeShareGroupOffsetsRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let group = |asked: DescribeShareGroupOffsetsRequestGroup| DescribeShareGroupOffsetsResponseGroup {
-            group_id: asked.group_id,
-            error_code,
-            ..DescribeShareGroupOffsetsResponseGroup::default()
-        };
+        let group =
+            |requested: DescribeShareGroupOffsetsRequestGroup| DescribeShareGroupOffsetsResponseGroup {
+                group_id: requested.group_id,
+                error_code,
+                ..DescribeShareGroupOffsetsResponseGroup::default()
+            };
         DescribeShareGroupOffsetsResponse {
             groups: self.groups.into_iter().map(group).collect(),
             ..DescribeShareGroupOffsetsResponse::default()

@@ -91,8 +91,8 @@ impl ErrorResponse for DescribeTopicPartitionsRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let topic = |asked: TopicRequest| DescribeTopicPartitionsResponseTopic {
-            name: Some(asked.name),
+        let topic = |requested: TopicRequest| DescribeTopicPartitionsResponseTopic {
+            name: Some(requested.name),
             error_code,
             ..DescribeTopicPartitionsResponseTopic::default()
         };

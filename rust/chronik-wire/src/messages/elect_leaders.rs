@@ -61,9 +61,9 @@ impl ErrorResponse for ElectLeadersRequest {
     fn error_response(self, _version: i16, code: ErrorCode) -> Self::Response {
         let partition =
             |partition_id: i32| PartitionResult { partition_id, error_code: code, error_message: None };
-        let topic = |asked: TopicPartitions| ReplicaElectionResult {
-            topic: asked.topic,
-            partition_result: asked.partitions.into_iter().map(partition).collect(),
+        let topic = |requested: TopicPartitions| ReplicaElectionResult {
+            topic: requested.topic,
+            partition_result: requested.partitions.into_iter().map(partition).collect(),
         };
         let topics = self.topic_partitions.unwrap_or_default();
         ElectLeadersResponse {

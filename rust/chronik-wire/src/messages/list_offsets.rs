@@ -85,14 +85,14 @@ impl ErrorResponse for ListOffsetsRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let partition = |asked: ListOffsetsPartition| ListOffsetsPartitionResponse {
-            partition_index: asked.partition_index,
+        let partition = |requested: ListOffsetsPartition| ListOffsetsPartitionResponse {
+            partition_index: requested.partition_index,
             error_code,
             ..ListOffsetsPartitionResponse::default()
         };
-        let topic = |asked: ListOffsetsTopic| ListOffsetsTopicResponse {
-            name: asked.name,
-            partitions: asked.partitions.into_iter().map(partition).collect(),
+        let topic = |requested: ListOffsetsTopic| ListOffsetsTopicResponse {
+            name: requested.name,
+            partitions: requested.partitions.into_iter().map(partition).collect(),
         };
         ListOffsetsResponse {
             topics: self.topics.into_iter().map(topic).collect(),

@@ -61,9 +61,9 @@ impl ErrorResponse for ListPartitionReassignmentsRequest {
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
         let partition =
             |partition_index| OngoingPartitionReassignment { partition_index, ..Default::default() };
-        let topic = |asked: ListPartitionReassignmentsTopics| OngoingTopicReassignment {
-            name: asked.name,
-            partitions: asked.partition_indexes.into_iter().map(partition).collect(),
+        let topic = |requested: ListPartitionReassignmentsTopics| OngoingTopicReassignment {
+            name: requested.name,
+            partitions: requested.partition_indexes.into_iter().map(partition).collect(),
         };
         let topics = self.topics.into_iter().flatten().map(topic).collect();
         ListPartitionReassignmentsResponse {

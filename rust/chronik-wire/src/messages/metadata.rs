@@ -96,10 +96,10 @@ message! {
 
 impl ErrorResponse for MetadataRequest {
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let topic = |asked: MetadataRequestTopic| MetadataResponseTopic {
+        let topic = |requested: MetadataRequestTopic| MetadataResponseTopic {
             error_code,
-            name: asked.name,
-            topic_id: asked.topic_id,
+            name: requested.name,
+            topic_id: requested.topic_id,
             ..MetadataResponseTopic::default()
         };
         MetadataResponse {

@@ -82,14 +82,14 @@ impl ErrorResponse for OffsetCommitRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let partition = |asked: OffsetCommitRequestPartition| OffsetCommitResponsePartition {
-            partition_index: asked.partition_index,
+        let partition = |requested: OffsetCommitRequestPartition| OffsetCommitResponsePartition {
+            partition_index: requested.partition_index,
             error_code,
         };
-        let topic = |asked: OffsetCommitRequestTopic| OffsetCommitResponseTopic {
-            name: asked.name,
-            topic_id: asked.topic_id,
-            partitions: asked.partitions.into_iter().map(partition).collect(),
+        let topic = |requested: OffsetCommitRequestTopic| OffsetCommitResponseTopic {
+            name: requested.name,
+            topic_id: requested.topic_id,
+            partitions: requested.partitions.into_iter().map(partition).collect(),
         };
         OffsetCommitResponse {
             topics: self.topics.into_iter().map(topic).collect(),

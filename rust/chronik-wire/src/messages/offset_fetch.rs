@@ -136,8 +136,8 @@ impl ErrorResponse for OffsetFetchRequest {
     }
 
     fn error_response(self, version: i16, error_code: ErrorCode) -> Self::Response {
-        let group = |asked: OffsetFetchRequestGroup| OffsetFetchResponseGroup {
-            group_id: asked.group_id,
+        let group = |requested: OffsetFetchRequestGroup| OffsetFetchResponseGroup {
+            group_id: requested.group_id,
             topics: Vec::new(),
             error_code,
         };
@@ -156,9 +156,9 @@ impl ErrorResponse for OffsetFetchRequest {
             error_code,
             ..OffsetFetchResponsePartition::default()
         };
-        let topic = |asked: OffsetFetchRequestTopic| OffsetFetchResponseTopic {
-            name: asked.name,
-            partitions: asked.partition_indexes.into_iter().map(partition).collect(),
+        let topic = |requested: OffsetFetchRequestTopic| OffsetFetchResponseTopic {
+            name: requested.name,
+            partitions: requested.partition_indexes.into_iter().map(partition).collect(),
         };
         OffsetFetchResponse {
             topics: self.topics.unwrap_or_default().into_iter().map(topic).collect(),

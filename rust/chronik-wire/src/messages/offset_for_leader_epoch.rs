@@ -65,14 +65,14 @@ impl ErrorResponse for OffsetForLeaderEpochRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let partition = |asked: OffsetForLeaderPartition| EpochEndOffset {
-            partition: asked.partition,
+        let partition = |requested: OffsetForLeaderPartition| EpochEndOffset {
+            partition: requested.partition,
             error_code,
             ..EpochEndOffset::default()
         };
-        let topic = |asked: OffsetForLeaderTopic| OffsetForLeaderTopicResult {
-            topic: asked.topic,
-            partitions: asked.partitions.into_iter().map(partition).collect(),
+        let topic = |requested: OffsetForLeaderTopic| OffsetForLeaderTopicResult {
+            topic: requested.topic,
+            partitions: requested.partitions.into_iter().map(partition).collect(),
         };
         OffsetForLeaderEpochResponse {
             topics: self.topics.into_iter().map(topic).collect(),

@@ -91,16 +91,16 @@ message! {
 
 impl ErrorResponse for ProduceRequest {
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let partition = |asked: PartitionProduceData| PartitionProduceResponse {
-            index: asked.index,
+        let partition = |requested: PartitionProduceData| PartitionProduceResponse {
+            index: requested.index,
             error_code,
             base_offset: -1,
             ..PartitionProduceResponse::default()
         };
-        let topic = |asked: TopicProduceData| TopicProduceResponse {
-            name: asked.name,
-            topic_id: asked.topic_id,
-            partition_responses: asked.partition_data.into_iter().map(partition).collect(),
+        let topic = |requested: TopicProduceData| TopicProduceResponse {
+            name: requested.name,
+            topic_id: requested.topic_id,
+            partition_responses: requested.partition_data.into_iter().map(partition).collect(),
         };
         ProduceResponse {
             responses: self.topic_data.into_iter().map(topic).collect(),

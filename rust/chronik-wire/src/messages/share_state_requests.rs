@@ -7,15 +7,15 @@ use crate::types::TopicId;
 /// A request about the state of share partitions.
 pub trait ShareStateRequest: Request {
     /// What it asks of one partition.
-    type Asked;
+    type PartitionRequest;
     /// What it is answered for one partition.
     type Result;
 
     /// A request about one partition.
-    fn of(group_id: String, topic_id: TopicId, asked: Self::Asked) -> Self;
+    fn of(group_id: String, topic_id: TopicId, partition: Self::PartitionRequest) -> Self;
 
     /// The group, and what is asked, in order.
-    fn into_asked(self) -> (String, Vec<(TopicId, Self::Asked)>);
+    fn into_partitions(self) -> (String, Vec<(TopicId, Self::PartitionRequest)>);
 
     /// The response with these results, in order.
     fn respond(results: Vec<(TopicId, Self::Result)>) -> Self::Response;
@@ -28,14 +28,14 @@ pub trait ShareStateRequest: Request {
 macro_rules! share_state_request {
     ($request:ident, $asked:ident => $response:ident, $result:ident) => {
         impl $crate::messages::share_state_requests::ShareStateRequest for $request {
-            type Asked = PartitionData;
+            type PartitionRequest = PartitionData;
             type Result = PartitionResult;
 
             fn of(group_id: String, topic_id: $crate::types::TopicId, asked: PartitionData) -> Self {
                 $request { group_id, topics: vec![$asked { topic_id, partitions: vec![asked] }] }
             }
 
-            fn into_asked(self) -> (String, Vec<($crate::types::TopicId, PartitionData)>) {
+            fn into_partitions(self) -> (String, Vec<($crate::types::TopicId, PartitionData)>) {
                 let topics = self.topics.into_iter();
                 let asked = topics
                     .flat_map(|topic| topic.partitions.into_iter().map(move |one| (topic.topic_id, one)));
@@ -70,7 +70,7 @@ macro_rules! share_state_request {
                     (result.partition, result.error_code) = (asked.partition, error_code);
                     (topic_id, result)
                 };
-                Self::respond(self.into_asked().1.into_iter().map(refused).collect())
+                Self::respond(self.into_partitions().1.into_iter().map(refused).collect())
             }
         }
     };

@@ -76,13 +76,13 @@ impl ErrorResponse for TxnOffsetCommitRequest {
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let partition = |asked: TxnOffsetCommitRequestPartition| TxnOffsetCommitResponsePartition {
-            partition_index: asked.partition_index,
+        let partition = |requested: TxnOffsetCommitRequestPartition| TxnOffsetCommitResponsePartition {
+            partition_index: requested.partition_index,
             error_code,
         };
-        let topic = |asked: TxnOffsetCommitRequestTopic| TxnOffsetCommitResponseTopic {
-            name: asked.name,
-            partitions: asked.partitions.into_iter().map(partition).collect(),
+        let topic = |requested: TxnOffsetCommitRequestTopic| TxnOffsetCommitResponseTopic {
+            name: requested.name,
+            partitions: requested.partitions.into_iter().map(partition).collect(),
         };
         TxnOffsetCommitResponse {
             topics: self.topics.into_iter().map(topic).collect(),

@@ -74,13 +74,13 @@ impl ErrorResponse for WriteTxnMarkersRequest {
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
         let partition =
             |partition_index: i32| WritableTxnMarkerPartitionResult { partition_index, error_code };
-        let topic = |asked: WritableTxnMarkerTopic| WritableTxnMarkerTopicResult {
-            name: asked.name,
-            partitions: asked.partition_indexes.into_iter().map(partition).collect(),
+        let topic = |requested: WritableTxnMarkerTopic| WritableTxnMarkerTopicResult {
+            name: requested.name,
+            partitions: requested.partition_indexes.into_iter().map(partition).collect(),
         };
-        let marker = |asked: WritableTxnMarker| WritableTxnMarkerResult {
-            producer_id: asked.producer_id,
-            topics: asked.topics.into_iter().map(topic).collect(),
+        let marker = |requested: WritableTxnMarker| WritableTxnMarkerResult {
+            producer_id: requested.producer_id,
+            topics: requested.topics.into_iter().map(topic).collect(),
         };
         WriteTxnMarkersResponse { markers: self.markers.into_iter().map(marker).collect() }
     }

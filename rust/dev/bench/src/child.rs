@@ -63,7 +63,7 @@ impl Server {
     }
 
     /// Sends a line and returns the values of the answer.
-    pub fn ask(&mut self, line: &str) -> Result<BTreeMap<String, String>, BenchError> {
+    pub fn query(&mut self, line: &str) -> Result<BTreeMap<String, String>, BenchError> {
         if let Some(input) = self.input.as_mut() {
             writeln!(input, "{line}").map_err(BenchError::io("asking a child"))?;
         }
@@ -71,8 +71,8 @@ impl Server {
     }
 
     /// Sends a line and returns one number of the answer, 0 if it is not there.
-    pub fn ask_number(&mut self, line: &str, name: &str) -> Result<u64, BenchError> {
-        Ok(self.ask(line)?.get(name).and_then(|number| number.parse().ok()).unwrap_or(0))
+    pub fn query_number(&mut self, line: &str, name: &str) -> Result<u64, BenchError> {
+        Ok(self.query(line)?.get(name).and_then(|number| number.parse().ok()).unwrap_or(0))
     }
 
     fn line(&mut self) -> Result<String, BenchError> {

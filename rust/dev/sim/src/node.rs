@@ -262,7 +262,7 @@ impl Node {
                 pinned: Some(endpoint(id, 10_000)),
                 peer: None,
                 contacts: start.contacts,
-                asks_admission: false,
+                requests_admission: false,
                 max_level: start.max_level,
                 rack: Some(format!("rack-{id}")),
                 cluster_id_proposal: "simulated-cluster-id-0".to_owned(),

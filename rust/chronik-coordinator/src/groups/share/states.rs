@@ -26,10 +26,10 @@ use crate::groups::state::{GroupsState, Membership, NamedPartitions, ShareGroup,
 pub(super) fn begin(ctx: &mut Context<'_>, group: &Arc<str>) -> Option<ShareBeginning> {
     let share = ctx.state.share(group)?;
     let retry_ms = ctx.config.share.initialize_retry_ms;
-    let is_fresh = |asked_ms: &i64| ctx.inputs.now_ms.saturating_sub(*asked_ms) < retry_ms;
+    let is_fresh = |requested_ms: &i64| ctx.inputs.now_ms.saturating_sub(*requested_ms) < retry_ms;
     let nothing = NamedPartitions::new();
     let under_way = match ctx.initializing_since_ms.get(group) {
-        Some(asked_ms) if is_fresh(asked_ms) => &share.initializing,
+        Some(requested_ms) if is_fresh(requested_ms) => &share.initializing,
         _ => &nothing,
     };
     let missing = share.uninitialized(&ctx.config.topics, under_way);

@@ -3,7 +3,7 @@
 use super::*;
 
 fn describe(broker: &mut TestBroker, group: &str, version: i16) -> describe_groups::DescribedGroup {
-    match broker.ask(GroupCall::Describe { group_id: group.to_owned() }, version) {
+    match broker.call(GroupCall::Describe { group_id: group.to_owned() }, version) {
         GroupReply::Describe(described) => described,
         other => panic!("{other:?}"),
     }
@@ -12,7 +12,7 @@ fn describe(broker: &mut TestBroker, group: &str, version: i16) -> describe_grou
 fn list(broker: &mut TestBroker, states: &[&str], types: &[&str]) -> Vec<(String, String, String, String)> {
     let all = |filter: &[&str]| filter.iter().map(|one| (*one).to_owned()).collect();
     let call = GroupCall::List { states_filter: all(states), types_filter: all(types) };
-    match broker.ask(call, 5) {
+    match broker.call(call, 5) {
         GroupReply::List(listed) => listed
             .into_iter()
             .map(|one| (one.group_id, one.protocol_type, one.group_state, one.group_type))
@@ -22,7 +22,7 @@ fn list(broker: &mut TestBroker, states: &[&str], types: &[&str]) -> Vec<(String
 }
 
 fn delete(broker: &mut TestBroker, group: &str) -> ErrorCode {
-    match broker.ask(GroupCall::DeleteGroup { group_id: group.to_owned() }, 2) {
+    match broker.call(GroupCall::DeleteGroup { group_id: group.to_owned() }, 2) {
         GroupReply::DeleteGroup(error) => error,
         other => panic!("{other:?}"),
     }

@@ -295,7 +295,7 @@ fn an_old_leave_names_one_member_and_answers_with_one_error() {
     };
     for (member_id, error) in [("ghost", ErrorCode::UNKNOWN_MEMBER_ID), (&*member.member_id, ErrorCode::NONE)]
     {
-        match broker.ask(GroupCall::Leave(leave(member_id)), 2) {
+        match broker.call(GroupCall::Leave(leave(member_id)), 2) {
             GroupReply::Leave(response) => assert_eq!(response.error_code, error),
             other => panic!("{other:?}"),
         }

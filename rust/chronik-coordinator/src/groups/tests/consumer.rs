@@ -244,7 +244,8 @@ fn before_version_1_the_coordinator_makes_the_id() {
     let mut broker = TestBroker::new();
     let request =
         ConsumerGroupHeartbeatRequest { member_id: String::new(), ..consumer("", &["t"]).heartbeat() };
-    let GroupReply::ConsumerHeartbeat(response) = broker.ask(GroupCall::ConsumerHeartbeat(request), 0) else {
+    let GroupReply::ConsumerHeartbeat(response) = broker.call(GroupCall::ConsumerHeartbeat(request), 0)
+    else {
         panic!("another answer")
     };
     assert_eq!(response.error_code, ErrorCode::NONE);
@@ -317,7 +318,7 @@ fn patterns_match_whole_names_of_topics_as_they_come_and_go() {
     a.wants.subscribed_topic_names = Some(vec!["u".to_owned()]);
     broker.converge(&mut [&mut a]);
     assert_eq!(a.owned, [(2, 0), (2, 1)]);
-    let GroupReply::OffsetDelete(response) = broker.ask(
+    let GroupReply::OffsetDelete(response) = broker.call(
         GroupCall::OffsetDelete(OffsetDeleteRequest {
             group_id: GROUP.to_owned(),
             topics: vec![offset_delete::OffsetDeleteRequestTopic {
@@ -405,7 +406,7 @@ fn members_commit_and_read_with_their_epoch() {
             member_epoch: epoch,
             topics: None,
         };
-        match broker.ask(GroupCall::OffsetFetch { group, require_stable: false, knows_topics: false }, 9) {
+        match broker.call(GroupCall::OffsetFetch { group, require_stable: false, knows_topics: false }, 9) {
             GroupReply::OffsetFetch { fetched, .. } => fetched.error_code,
             other => panic!("{other:?}"),
         }
@@ -448,7 +449,7 @@ fn an_empty_group_is_listed_deleted_or_expires() {
     a.send_heartbeat(&mut broker);
     let list = |broker: &mut TestBroker| {
         let call = GroupCall::List { states_filter: Vec::new(), types_filter: vec!["consumer".to_owned()] };
-        match broker.ask(call, 5) {
+        match broker.call(call, 5) {
             GroupReply::List(listed) => {
                 listed.into_iter().map(|one| (one.group_state, one.protocol_type)).collect()
             }
@@ -458,7 +459,7 @@ fn an_empty_group_is_listed_deleted_or_expires() {
     let rows: Vec<(String, String)> = list(&mut broker);
     assert_eq!(rows, [("Stable".to_owned(), "consumer".to_owned())]);
     let delete =
-        |broker: &mut TestBroker| broker.ask(GroupCall::DeleteGroup { group_id: GROUP.to_owned() }, 2);
+        |broker: &mut TestBroker| broker.call(GroupCall::DeleteGroup { group_id: GROUP.to_owned() }, 2);
     assert_eq!(delete(&mut broker), GroupReply::DeleteGroup(ErrorCode::NON_EMPTY_GROUP));
     let leave = ConsumerGroupHeartbeatRequest { member_epoch: -1, ..a.heartbeat() };
     broker.consumer_heartbeat(leave.clone());

@@ -145,7 +145,7 @@ impl TestBroker {
     }
 
     /// Sends a request that is answered at once.
-    pub(super) fn ask(&mut self, call: GroupCall, version: i16) -> GroupReply {
+    pub(super) fn call(&mut self, call: GroupCall, version: i16) -> GroupReply {
         let request_id = self.send(call, version);
         self.take(request_id).expect("answered at once")
     }
@@ -193,7 +193,7 @@ impl TestBroker {
     }
 
     pub(super) fn commit_as(&mut self, commit: OffsetCommitRequest, version: i16) -> ErrorCode {
-        match self.ask(GroupCall::OffsetCommit(commit), version) {
+        match self.call(GroupCall::OffsetCommit(commit), version) {
             GroupReply::OffsetCommit(response) => response.topics[0].partitions[0].error_code,
             other => panic!("{other:?}"),
         }
@@ -222,7 +222,7 @@ impl TestBroker {
             topics: Some(topics),
             ..Default::default()
         };
-        match self.ask(GroupCall::OffsetFetch { group, require_stable, knows_topics: false }, 8) {
+        match self.call(GroupCall::OffsetFetch { group, require_stable, knows_topics: false }, 8) {
             GroupReply::OffsetFetch { fetched, .. } => fetched.topics[0].partitions[0].clone(),
             other => panic!("{other:?}"),
         }
@@ -273,7 +273,7 @@ pub(super) fn transactional(
 
 impl TestBroker {
     pub(super) fn commit_in(&mut self, request: TxnOffsetCommitRequest) -> ErrorCode {
-        match self.ask(GroupCall::TxnOffsetCommit(request), 3) {
+        match self.call(GroupCall::TxnOffsetCommit(request), 3) {
             GroupReply::TxnOffsetCommit(response) => response.topics[0].partitions[0].error_code,
             other => panic!("{other:?}"),
         }
@@ -329,7 +329,7 @@ impl TestBroker {
     }
 
     pub(super) fn heartbeat_with(&mut self, request: HeartbeatRequest) -> ErrorCode {
-        match self.ask(GroupCall::Heartbeat(request), 4) {
+        match self.call(GroupCall::Heartbeat(request), 4) {
             GroupReply::Heartbeat(response) => response.error_code,
             other => panic!("{other:?}"),
         }
@@ -345,7 +345,7 @@ impl TestBroker {
             }],
             ..Default::default()
         };
-        match self.ask(GroupCall::Leave(request), 5) {
+        match self.call(GroupCall::Leave(request), 5) {
             GroupReply::Leave(response) => {
                 assert_eq!(response.error_code, ErrorCode::NONE, "each member has its own");
                 response.members[0].error_code
@@ -472,14 +472,14 @@ impl TestBroker {
         &mut self,
         request: ConsumerGroupHeartbeatRequest,
     ) -> ConsumerGroupHeartbeatResponse {
-        match self.ask(GroupCall::ConsumerHeartbeat(request), 1) {
+        match self.call(GroupCall::ConsumerHeartbeat(request), 1) {
             GroupReply::ConsumerHeartbeat(response) => response,
             other => panic!("{other:?}"),
         }
     }
 
     pub(super) fn describe_consumers(&mut self) -> consumer_group_describe::DescribedGroup {
-        match self.ask(GroupCall::ConsumerDescribe { group_id: GROUP.to_owned() }, 1) {
+        match self.call(GroupCall::ConsumerDescribe { group_id: GROUP.to_owned() }, 1) {
             GroupReply::ConsumerDescribe(described) => described,
             other => panic!("{other:?}"),
         }

@@ -19,7 +19,7 @@ fn delete(broker: &mut TestBroker, topic: &str, partition: i32) -> (ErrorCode, E
             partitions: vec![OffsetDeleteRequestPartition { partition_index: partition }],
         }],
     };
-    match broker.ask(GroupCall::OffsetDelete(request), 0) {
+    match broker.call(GroupCall::OffsetDelete(request), 0) {
         GroupReply::OffsetDelete(response) => {
             let partition = response.topics.first().map(|topic| topic.partitions[0].error_code);
             (response.error_code, partition.unwrap_or(ErrorCode::NONE))
@@ -58,7 +58,7 @@ fn all_offsets_of_a_group_come_in_order() {
         let group =
             OffsetFetchRequestGroup { group_id: GROUP.to_owned(), topics: None, ..Default::default() };
         let GroupReply::OffsetFetch { fetched: response, .. } =
-            broker.ask(GroupCall::OffsetFetch { group, require_stable, knows_topics: false }, 8)
+            broker.call(GroupCall::OffsetFetch { group, require_stable, knows_topics: false }, 8)
         else {
             panic!("another answer")
         };
@@ -76,7 +76,7 @@ fn metadata_of_4096_characters_is_kept_and_one_more_fails_its_partition_alone() 
     second.partition_index = 1;
     second.committed_metadata = Some("x".repeat(4_097));
     request.topics[0].partitions.push(second);
-    let GroupReply::OffsetCommit(response) = broker.ask(GroupCall::OffsetCommit(request), 8) else {
+    let GroupReply::OffsetCommit(response) = broker.call(GroupCall::OffsetCommit(request), 8) else {
         panic!("another answer")
     };
     let errors: Vec<_> = response.topics[0].partitions.iter().map(|one| one.error_code).collect();
@@ -350,7 +350,7 @@ fn offsets_go_with_their_topic_and_are_not_those_of_a_new_one_of_that_name() {
             topics: Some(topics),
             ..Default::default()
         };
-        match broker.ask(GroupCall::OffsetFetch { group, require_stable: false, knows_topics: false }, 10) {
+        match broker.call(GroupCall::OffsetFetch { group, require_stable: false, knows_topics: false }, 10) {
             GroupReply::OffsetFetch { fetched, .. } => fetched.topics[0].partitions[0].committed_offset,
             other => panic!("{other:?}"),
         }
@@ -370,7 +370,7 @@ fn fetched(
     knows_topics: bool,
 ) -> (Option<i64>, bool) {
     let group = OffsetFetchRequestGroup { group_id: GROUP.to_owned(), topics, ..Default::default() };
-    match broker.ask(GroupCall::OffsetFetch { group, require_stable: false, knows_topics }, 8) {
+    match broker.call(GroupCall::OffsetFetch { group, require_stable: false, knows_topics }, 8) {
         GroupReply::OffsetFetch { fetched, in_doubt } => {
             (fetched.topics.first().map(|topic| topic.partitions[0].committed_offset), in_doubt)
         }

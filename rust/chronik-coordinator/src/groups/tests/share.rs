@@ -33,7 +33,7 @@ fn t(partitions: std::ops::Range<i32>) -> Vec<(u128, i32)> {
 
 impl TestBroker {
     fn share_heartbeat(&mut self, request: ShareGroupHeartbeatRequest) -> Told {
-        match self.ask(GroupCall::ShareHeartbeat(request), 1) {
+        match self.call(GroupCall::ShareHeartbeat(request), 1) {
             GroupReply::ShareHeartbeat { response, begin } => (response, begin),
             other => panic!("{other:?}"),
         }
@@ -50,7 +50,7 @@ impl TestBroker {
         let (done, failed) = if ok { (begun.topics.clone(), vec![]) } else { (vec![], begun.topics.clone()) };
         let member_id = Some(id.to_owned());
         let report = ShareReport { group_id: GROUP.to_owned(), member_id, begun: done, failed };
-        match self.ask(GroupCall::ShareBegun(report), 1) {
+        match self.call(GroupCall::ShareBegun(report), 1) {
             GroupReply::ShareHeartbeat { response, begin: None } => response,
             other => panic!("{other:?}"),
         }
@@ -64,21 +64,21 @@ impl TestBroker {
     }
 
     fn describe_share(&mut self) -> share_group_describe::DescribedGroup {
-        match self.ask(GroupCall::ShareDescribe { group_id: GROUP.to_owned() }, 1) {
+        match self.call(GroupCall::ShareDescribe { group_id: GROUP.to_owned() }, 1) {
             GroupReply::ShareDescribe(described) => described,
             other => panic!("{other:?}"),
         }
     }
 
     fn states(&mut self) -> Vec<(u128, i32)> {
-        match self.ask(GroupCall::ShareInitialized { group_id: GROUP.to_owned() }, 1) {
+        match self.call(GroupCall::ShareInitialized { group_id: GROUP.to_owned() }, 1) {
             GroupReply::ShareInitialized(Ok(topics)) => all_of(&topics),
             other => panic!("{other:?}"),
         }
     }
 
     fn forget(&mut self, topics: Option<Vec<TopicId>>) -> Result<Vec<(u128, i32)>, ErrorCode> {
-        match self.ask(GroupCall::ShareForget { group_id: GROUP.to_owned(), topics }, 0) {
+        match self.call(GroupCall::ShareForget { group_id: GROUP.to_owned(), topics }, 0) {
             GroupReply::ShareForget(result) => result.map(|topics| all_of(&topics)),
             other => panic!("{other:?}"),
         }
@@ -90,14 +90,14 @@ impl TestBroker {
             topic_name: name.to_owned(),
             partitions: partitions.to_vec(),
         }];
-        match self.ask(GroupCall::ShareMove { group_id: GROUP.to_owned(), topics }, 0) {
+        match self.call(GroupCall::ShareMove { group_id: GROUP.to_owned(), topics }, 0) {
             GroupReply::ShareMove(result) => result,
             other => panic!("{other:?}"),
         }
     }
 
     fn delete(&mut self) -> ErrorCode {
-        match self.ask(GroupCall::DeleteGroup { group_id: GROUP.to_owned() }, 2) {
+        match self.call(GroupCall::DeleteGroup { group_id: GROUP.to_owned() }, 2) {
             GroupReply::DeleteGroup(error) => error,
             other => panic!("{other:?}"),
         }
@@ -301,7 +301,7 @@ fn a_group_is_listed_described_and_deleted() {
     broker.share_join("a", &["t", "u"]);
     let list = |broker: &mut TestBroker, types: &[&str]| {
         let types_filter = types.iter().map(|one| (*one).to_owned()).collect();
-        match broker.ask(GroupCall::List { states_filter: Vec::new(), types_filter }, 5) {
+        match broker.call(GroupCall::List { states_filter: Vec::new(), types_filter }, 5) {
             GroupReply::List(listed) => listed,
             other => panic!("{other:?}"),
         }
@@ -342,7 +342,7 @@ fn states_are_moved_and_deleted_while_nobody_reads() {
         }];
         let report =
             ShareReport { group_id: GROUP.to_owned(), member_id: None, begun: topics, failed: vec![] };
-        broker.ask(GroupCall::ShareBegun(report), 0);
+        broker.call(GroupCall::ShareBegun(report), 0);
     };
     report(&mut broker);
     assert_eq!(broker.states(), t(0..2));
@@ -357,7 +357,7 @@ fn states_are_moved_and_deleted_while_nobody_reads() {
     assert_eq!(broker.states(), []);
     assert_eq!(broker.forget(Some(vec![TopicId(1)])), Ok(t(0..4)), "it was not reported");
     let call = GroupCall::ShareForgotten { group_id: GROUP.to_owned(), topics: vec![TopicId(1)] };
-    assert_eq!(broker.ask(call, 0), GroupReply::ShareForget(Ok(vec![])));
+    assert_eq!(broker.call(call, 0), GroupReply::ShareForget(Ok(vec![])));
     assert_eq!(broker.forget(Some(vec![TopicId(1)])), Ok(vec![]));
     let (_, begin) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t"])));
     assert_eq!(all_of(&begin.expect("anew").topics), t(0..4));

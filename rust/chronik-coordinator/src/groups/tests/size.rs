@@ -46,7 +46,7 @@ fn above_the_limit_offsets_are_replaced_and_deleted() {
     broker.marker(7, 0, true);
     let partitions = vec![OffsetDeleteRequestPartition { partition_index: 2 }];
     let topics = vec![OffsetDeleteRequestTopic { name: "t".to_owned(), partitions }];
-    broker.ask(GroupCall::OffsetDelete(OffsetDeleteRequest { group_id: GROUP.to_owned(), topics }), 0);
+    broker.call(GroupCall::OffsetDelete(OffsetDeleteRequest { group_id: GROUP.to_owned(), topics }), 0);
     assert_eq!(
         broker.commit(with_metadata(3, 0)),
         ErrorCode::NONE,

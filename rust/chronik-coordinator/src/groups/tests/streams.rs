@@ -101,13 +101,13 @@ pub(super) fn settings(statics: &[(&str, &str)], counting: bool) -> GroupsConfig
 }
 
 impl TestBroker {
-    fn streams_ask(
+    fn call_streams_heartbeat(
         &mut self,
         request: StreamsGroupHeartbeatRequest,
         creation: Option<&str>,
     ) -> (StreamsGroupHeartbeatResponse, Option<Vec<TopicInfo>>) {
         let creation = creation.map(str::to_owned);
-        match self.ask(GroupCall::StreamsHeartbeat { request, creation }, 0) {
+        match self.call(GroupCall::StreamsHeartbeat { request, creation }, 0) {
             GroupReply::StreamsHeartbeat { response, create } => (response, create),
             other => panic!("{other:?}"),
         }
@@ -119,10 +119,10 @@ impl TestBroker {
         request: StreamsGroupHeartbeatRequest,
     ) -> StreamsGroupHeartbeatResponse {
         let before = self.batches;
-        let (mut response, create) = self.streams_ask(request.clone(), None);
+        let (mut response, create) = self.call_streams_heartbeat(request.clone(), None);
         if create.is_some() {
             assert_eq!((self.batches, &response), (before, &StreamsGroupHeartbeatResponse::default()));
-            response = self.streams_ask(request, Some("")).0;
+            response = self.call_streams_heartbeat(request, Some("")).0;
         }
         assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
         response
@@ -130,14 +130,14 @@ impl TestBroker {
 
     fn streams_error(&mut self, request: StreamsGroupHeartbeatRequest) -> ErrorCode {
         let before = self.batches;
-        let (response, create) = self.streams_ask(request, None);
+        let (response, create) = self.call_streams_heartbeat(request, None);
         assert_eq!((self.batches, create), (before, None), "a refusal changes nothing");
         assert!(response.error_message.is_some(), "{response:?}");
         response.error_code
     }
 
     fn describe_streams(&mut self) -> streams_group_describe::DescribedGroup {
-        match self.ask(GroupCall::StreamsDescribe { group_id: GROUP.to_owned() }, 0) {
+        match self.call(GroupCall::StreamsDescribe { group_id: GROUP.to_owned() }, 0) {
             GroupReply::StreamsDescribe(described) => described,
             other => panic!("{other:?}"),
         }
@@ -147,12 +147,12 @@ impl TestBroker {
 #[test]
 fn internal_topics_come_before_tasks() {
     let mut broker = TestBroker::with(settings(&[], false));
-    let (response, create) = broker.streams_ask(joining("a", counting()), None);
+    let (response, create) = broker.call_streams_heartbeat(joining("a", counting()), None);
     assert_eq!(response, StreamsGroupHeartbeatResponse::default());
     assert_eq!(create, Some(vec![internal("c", 4), internal("r", 4)]));
     assert_eq!((broker.batches, broker.log.group(GROUP)), (0, None), "nothing happens before they are there");
     // They cannot be created: the member is told, and has no tasks.
-    let (response, create) = broker.streams_ask(joining("a", counting()), Some("c: no room"));
+    let (response, create) = broker.call_streams_heartbeat(joining("a", counting()), Some("c: no room"));
     assert_eq!((codes(&response), create), (vec![status::MISSING_INTERNAL_TOPICS], None));
     let detail = &response.status.as_ref().unwrap()[0].status_detail;
     assert_eq!(detail, "Internal topics are missing: c, r; creation errors: c: no room");
@@ -217,14 +217,14 @@ fn a_task_moves_when_its_former_member_has_given_it_up() {
     assert_eq!(told(first.active_tasks.as_ref()), tasks("0", 0..4));
     let second = broker.streams_heartbeat(joining("b", reading(&["t"])));
     assert_eq!((second.member_epoch, told(second.active_tasks.as_ref())), (3, vec![]), "all are taken");
-    let asked =
+    let revoking =
         broker.streams_heartbeat(owning("a", first.member_epoch, first.active_tasks.as_ref().unwrap()));
-    let kept = asked.active_tasks.clone().expect("has to give up two");
-    assert_eq!((asked.member_epoch, told(Some(&kept)).len()), (first.member_epoch, 2));
+    let kept = revoking.active_tasks.clone().expect("has to give up two");
+    assert_eq!((revoking.member_epoch, told(Some(&kept)).len()), (first.member_epoch, 2));
     let waits = broker.streams_heartbeat(heartbeat("b", 3));
     assert_eq!(waits.active_tasks, None, "not given up yet");
     assert_eq!(broker.describe_streams().group_state, "Reconciling");
-    let done = broker.streams_heartbeat(owning("a", asked.member_epoch, &kept));
+    let done = broker.streams_heartbeat(owning("a", revoking.member_epoch, &kept));
     assert_eq!((done.member_epoch, done.active_tasks), (3, None));
     let gets = broker.streams_heartbeat(heartbeat("b", 3));
     let mut all = [told(Some(&kept)), told(gets.active_tasks.as_ref())].concat();
@@ -478,36 +478,36 @@ fn an_empty_classic_group_and_a_streams_group_take_each_others_place() {
         GroupReply::Join(response) => (response.error_code, response.member_id),
         other => panic!("{other:?}"),
     };
-    let (error, member_id) = joined(broker.ask(GroupCall::Join(join()), 2));
+    let (error, member_id) = joined(broker.call(GroupCall::Join(join()), 2));
     assert_eq!(error, ErrorCode::NONE);
     assert_eq!(broker.streams_error(joining("a", reading(&["t"]))), ErrorCode::GROUP_ID_NOT_FOUND);
     let leave = LeaveGroupRequest { group_id: GROUP.into(), member_id, ..Default::default() };
-    broker.ask(GroupCall::Leave(leave), 2);
+    broker.call(GroupCall::Leave(leave), 2);
     broker.streams_heartbeat(joining("a", reading(&["t"])));
-    assert_eq!(joined(broker.ask(GroupCall::Join(join()), 2)).0, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    assert_eq!(joined(broker.call(GroupCall::Join(join()), 2)).0, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     let listed = |broker: &mut TestBroker| match broker
-        .ask(GroupCall::List { states_filter: vec![], types_filter: vec!["Streams".into()] }, 5)
+        .call(GroupCall::List { states_filter: vec![], types_filter: vec!["Streams".into()] }, 5)
     {
         GroupReply::List(groups) => groups.into_iter().map(|group| group.group_state).collect::<Vec<_>>(),
         other => panic!("{other:?}"),
     };
     assert_eq!(listed(&mut broker), ["Stable"]);
     let delete = || GroupCall::DeleteGroup { group_id: GROUP.to_owned() };
-    assert_eq!(broker.ask(delete(), 2), GroupReply::DeleteGroup(ErrorCode::NON_EMPTY_GROUP));
+    assert_eq!(broker.call(delete(), 2), GroupReply::DeleteGroup(ErrorCode::NON_EMPTY_GROUP));
     broker.streams_heartbeat(heartbeat("a", -1));
     for refused in [
         JoinGroupRequest { member_id: "who".into(), ..join() },
         JoinGroupRequest { protocols: Vec::new(), ..join() },
     ] {
-        assert_ne!(joined(broker.ask(GroupCall::Join(refused), 2)).0, ErrorCode::NONE);
+        assert_ne!(joined(broker.call(GroupCall::Join(refused), 2)).0, ErrorCode::NONE);
         assert_eq!(listed(&mut broker), ["Empty"], "it makes room for nobody who is refused");
     }
-    assert_eq!(joined(broker.ask(GroupCall::Join(join()), 2)).0, ErrorCode::NONE);
+    assert_eq!(joined(broker.call(GroupCall::Join(join()), 2)).0, ErrorCode::NONE);
     assert_eq!(listed(&mut broker), Vec::<String>::new());
 
     let mut broker = TestBroker::with(settings(&[], true));
     broker.streams_heartbeat(joining("a", reading(&["t"])));
     broker.streams_heartbeat(heartbeat("a", -1));
-    assert_eq!(broker.ask(delete(), 2), GroupReply::DeleteGroup(ErrorCode::NONE));
+    assert_eq!(broker.call(delete(), 2), GroupReply::DeleteGroup(ErrorCode::NONE));
     assert_eq!(broker.log.group(GROUP), None);
 }

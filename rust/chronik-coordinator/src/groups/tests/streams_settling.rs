@@ -73,7 +73,7 @@ impl Play {
 
     fn send(&mut self, member: u8, request: StreamsGroupHeartbeatRequest, lost: bool) {
         let call = GroupCall::StreamsHeartbeat { request, creation: None };
-        let GroupReply::StreamsHeartbeat { response, create } = self.broker.ask(call, 0) else {
+        let GroupReply::StreamsHeartbeat { response, create } = self.broker.call(call, 0) else {
             panic!("a heartbeat is answered")
         };
         assert_eq!(create, None);
@@ -133,7 +133,7 @@ proptest! {
                 Event::Lose(member) => play.send_heartbeat(member, true),
                 Event::Leave(member) => {
                     if play.clients.remove(&member).is_some() {
-                        play.broker.ask(
+                        play.broker.call(
                             GroupCall::StreamsHeartbeat { request: heartbeat(&member.to_string(), -1), creation: None },
                             0,
                         );

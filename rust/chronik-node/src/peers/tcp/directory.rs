@@ -12,7 +12,7 @@ use chronik_metadata::MetaImage;
 use chronik_wire::types::NodeId;
 
 use super::addresses::Source;
-use super::questions::{self, AdminResponse, Question};
+use super::admin::{self, AdminRequest, AdminResponse};
 use super::{ANYBODY, Peers, key_of};
 use crate::limits;
 use crate::network::address::HostPort;
@@ -74,14 +74,15 @@ async fn look_around(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScop
     while !state.membership.is_registered() {
         for address in &addresses {
             let response =
-                questions::ask(address, peers.hello(ANYBODY), &peers.plan.security, &Question::Join).await;
+                admin::send_request(address, peers.hello(ANYBODY), &peers.plan.security, &AdminRequest::Join)
+                    .await;
             if let Ok((_, AdminResponse::Members { nodes, .. })) = response {
                 for (node, address) in nodes.iter().filter(|(node, _)| **node != peers.plan.node) {
                     peers.meet(*node, Source::Others, address, &scope);
                 }
             }
         }
-        tokio::time::sleep(limits::PEER_QUESTION_INTERVAL).await;
+        tokio::time::sleep(limits::PEER_DISCOVERY_INTERVAL).await;
         addresses.clone_from(&peers.plan.joins);
         addresses.extend(peers.known.borrow().values().map(|known| known.outbound.address()));
     }

@@ -216,7 +216,7 @@ mod tests {
     use chronik_wire::level::{Level, LevelSupport};
     use tokio::net::TcpListener;
 
-    use super::super::questions::{AdminResponse, Question};
+    use super::super::admin::{AdminRequest, AdminResponse};
     use super::super::testing::{Listening, ME, NOWHERE, PEER, hello, is_closed, run, settled};
 
     #[test]
@@ -249,7 +249,7 @@ mod tests {
             let (_, mut stream) = node.meet(old.clone()).await;
             assert!(is_closed(&mut stream).await);
             let (_, mut stream) = node.meet(Hello { to: ANYBODY, ..old }).await;
-            Question::Join.send(&mut stream).await.unwrap();
+            AdminRequest::Join.send(&mut stream).await.unwrap();
             let response = AdminResponse::receive(&mut stream).await.unwrap();
             assert!(
                 matches!(&response, AdminResponse::No(reason) if reason.contains("requires level 2")),

@@ -12,7 +12,7 @@ use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::addresses::Source;
-use super::questions::{AdminResponse, Question};
+use super::admin::{AdminRequest, AdminResponse};
 use super::stream::PeerStream;
 use super::{ANYBODY, Hello, HelloError, Peers};
 use crate::limits;
@@ -72,28 +72,28 @@ impl Peers {
     pub(super) async fn handle_admin_request(
         &self,
         stream: &mut PeerStream,
-        asker: &Hello,
+        requester: &Hello,
         shard: &Weak<Shard>,
     ) -> Result<(), HelloError> {
-        let heard = tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, Question::receive(stream)).await;
-        let Ok(question) = heard else { return Ok(()) };
-        let question = question?;
-        if let Err(error) = self.hello(asker.from).check_support(asker) {
-            let reason = match asker.from {
-                ANYBODY => format!("the cluster does not accept admin commands from {}", asker.support),
+        let heard = tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, AdminRequest::receive(stream)).await;
+        let Ok(request) = heard else { return Ok(()) };
+        let request = request?;
+        if let Err(error) = self.hello(requester.from).check_support(requester) {
+            let reason = match requester.from {
+                ANYBODY => format!("the cluster does not accept admin commands from {}", requester.support),
                 _ => error.to_string(),
             };
             tracing::warn!(error = reason, "peer connection rejected");
             return Ok(AdminResponse::No(reason).send(stream).await?);
         }
-        let response = match question {
-            Question::RaiseLevel(level) => self.raise_level(level, shard).await,
-            Question::Join => match self.check_id(asker, shard) {
+        let response = match request {
+            AdminRequest::RaiseLevel(level) => self.raise_level(level, shard).await,
+            AdminRequest::Join => match self.check_id(requester, shard) {
                 Ok(()) => self.accept_join(),
                 Err(error) => AdminResponse::No(error.to_string()),
             },
-            question => self
-                .handle_removal(question, shard)
+            request => self
+                .handle_removal(request, shard)
                 .await
                 .unwrap_or_else(|| AdminResponse::No("this node is stopping".to_owned())),
         };
@@ -128,25 +128,27 @@ impl Peers {
     }
 
     /// Handles a request about a removal. `None` if this node is stopping.
-    async fn handle_removal(&self, question: Question, shard: &Weak<Shard>) -> Option<AdminResponse> {
+    async fn handle_removal(&self, request: AdminRequest, shard: &Weak<Shard>) -> Option<AdminResponse> {
         let (broker, now_ms) = {
             let shard = shard.upgrade()?;
             (Rc::clone(&shard.hosted(self.plan.node)?.broker), shard.clock().now_ms())
         };
         let after = |limit: Duration| now_ms + limit.as_millis() as u64;
-        let outcome = match question {
-            Question::Join | Question::RaiseLevel(_) => return None,
-            Question::Remove(node) => match broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await {
-                Ok(_) => broker
-                    .finish_removal(node, after(limits::DRAIN_TIMEOUT))
-                    .await
-                    .map(|()| AdminResponse::Removed),
-                Err(error) => Err(error),
-            },
-            Question::StartRemoval(node) => {
+        let outcome = match request {
+            AdminRequest::Join | AdminRequest::RaiseLevel(_) => return None,
+            AdminRequest::Remove(node) => {
+                match broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await {
+                    Ok(_) => broker
+                        .finish_removal(node, after(limits::DRAIN_TIMEOUT))
+                        .await
+                        .map(|()| AdminResponse::Removed),
+                    Err(error) => Err(error),
+                }
+            }
+            AdminRequest::StartRemoval(node) => {
                 broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await.map(AdminResponse::Accepted)
             }
-            Question::FinishRemoval(node) => {
+            AdminRequest::FinishRemoval(node) => {
                 match broker.finish_removal(node, after(limits::REMOVAL_PROGRESS_INTERVAL)).await {
                     Ok(()) => Ok(AdminResponse::Removed),
                     Err(RemovalError::Unfinished(progress)) => {
@@ -160,7 +162,7 @@ impl Peers {
                     Err(error) => Err(error),
                 }
             }
-            Question::CancelRemoval(node) => broker
+            AdminRequest::CancelRemoval(node) => broker
                 .cancel_removal(node, after(limits::ADMIN_TIMEOUT))
                 .await
                 .map(|()| AdminResponse::Accepted(Vec::new())),

@@ -8,6 +8,7 @@
 //! cluster once it has registered.
 
 mod addresses;
+pub(crate) mod admin;
 mod calling;
 mod dial;
 pub(crate) mod directory;
@@ -15,7 +16,6 @@ mod hello;
 mod inbound;
 mod inbound_handlers;
 mod outbound;
-pub(crate) mod questions;
 mod queue;
 mod secret;
 mod security;

@@ -6,7 +6,7 @@ use std::time::Instant;
 use chronik_metadata::Acl;
 use chronik_metadata::acl_kinds::{LITERAL, PREFIXED};
 use chronik_metadata::limits::ACLS_MAX;
-use chronik_node::security::{Acls, Asker, Operation, ResourceType, Verdict as Decision};
+use chronik_node::security::{AclRequester, Acls, Operation, ResourceType, Verdict as Decision};
 
 use super::{Settings, median};
 use crate::error::BenchError;
@@ -31,9 +31,10 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let acls = Acls::new(&entries);
     let allowed = |operation| {
         let is_allowed = |entry: &&Acl| {
-            let asker = Asker { principal: &entry.principal, legacy: None, host: [127, 0, 0, 1].into() };
+            let requester =
+                AclRequester { principal: &entry.principal, legacy: None, host: [127, 0, 0, 1].into() };
             matches!(
-                acls.judge(black_box(asker), operation, ResourceType::Topic, &entry.resource_name),
+                acls.judge(black_box(requester), operation, ResourceType::Topic, &entry.resource_name),
                 Decision::Allowed(_)
             )
         };

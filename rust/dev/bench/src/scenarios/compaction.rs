@@ -98,11 +98,11 @@ fn round(
     let bytes = fill(admin, &topic)?;
     let quiet = paced::open_loop(producer, RATE, QUIET, |client, _| produce(client, frame))?;
     let mut beside = Latencies::new();
-    let goal = server.ask_number("stats", COUNTER)? + NODES;
+    let goal = server.query_number("stats", COUNTER)? + NODES;
     let clock = CpuClock::read(Some(server.pid()));
     let begin = Instant::now();
-    server.ask("advance")?;
-    while server.ask_number("stats", COUNTER)? < goal {
+    server.query("advance")?;
+    while server.query_number("stats", COUNTER)? < goal {
         if begin.elapsed() > COMPACTION_TIMEOUT {
             return Err(BenchError::Unexpected(format!(
                 "{topic} was not compacted within {COMPACTION_TIMEOUT:?}"

@@ -89,11 +89,11 @@ pub fn run(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError>
     let (mut gated_rounds, mut ungated_rounds) = (0, 0);
     for _ in 0..settings.rounds {
         let floor = round_trips(&mut echo, &with.request, REQUESTS_PER_ROUND)?;
-        let before = server.ask_number("stats", ROUNDS_COUNTER)?;
+        let before = server.query_number("stats", ROUNDS_COUNTER)?;
         let gated = with.round(REQUESTS_PER_ROUND)?;
-        let between = server.ask_number("stats", ROUNDS_COUNTER)?;
+        let between = server.query_number("stats", ROUNDS_COUNTER)?;
         let ungated = without.round(REQUESTS_PER_ROUND)?;
-        let after = server.ask_number("stats", ROUNDS_COUNTER)?;
+        let after = server.query_number("stats", ROUNDS_COUNTER)?;
         gated_rounds += between - before;
         ungated_rounds += after - between;
         rounds.push((gated.p50_us(), ungated.p50_us(), floor.p50_us()));

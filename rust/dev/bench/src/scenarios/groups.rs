@@ -130,8 +130,8 @@ impl Group {
     }
 
     /// Everybody joins the next generation and fetches a part. All but a first member have asked already.
-    fn assemble(&mut self, asked: usize) -> Result<(), BenchError> {
-        if let (0, Some(GroupMember { member, client })) = (asked, self.members.first_mut()) {
+    fn assemble(&mut self, rejoined: usize) -> Result<(), BenchError> {
+        if let (0, Some(GroupMember { member, client })) = (rejoined, self.members.first_mut()) {
             member.post_join(client)?;
         }
         let mut assignments = BTreeMap::new();

@@ -179,7 +179,7 @@ fn window(server: &mut Server, readers: &Readers) -> Result<Rates, BenchError> {
 /// Answers with records so far, by each node's own count.
 fn served_fetches(server: &mut Server, readers: &Readers) -> Result<Vec<u64>, BenchError> {
     let count = |broker: &Broker| {
-        let stats = server.ask(&format!("stats {}", broker.id))?;
+        let stats = server.query(&format!("stats {}", broker.id))?;
         let count = |name| stats.get(name).and_then(|count: &String| count.parse::<u64>().ok()).unwrap_or(0);
         Ok(count("fetches_served_as_leader") + count("fetches_served_as_follower"))
     };

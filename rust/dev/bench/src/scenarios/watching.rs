@@ -92,7 +92,7 @@ pub fn metrics(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         COMMIT_VERSION,
         &OffsetCommitRequest { group_id: GROUP.into(), topics, ..Default::default() },
     )?;
-    let url = server.ask("http")?.remove("url").unwrap_or_default();
+    let url = server.query("http")?.remove("url").unwrap_or_default();
     let (clock, began, scrapes) =
         (CpuClock::read(Some(server.pid())), Instant::now(), settings.rounds * SCRAPES_PER_ROUND);
     let mut text = String::new();

@@ -38,10 +38,10 @@ pub fn run(data: &[u8]) -> Verdict {
     }
     let snapshot = state.snapshot();
     assert_eq!(ShareStates::restore(&snapshot), Ok(state.clone()));
-    ask(state, data);
+    run_requests(state, data);
     if let Ok(restored) = ShareStates::restore(&Bytes::copy_from_slice(data)) {
         assert_eq!(restored.snapshot(), data, "a state has one encoding");
-        ask(restored, data);
+        run_requests(restored, data);
     }
     Verdict::accepted(accepted)
 }
@@ -84,7 +84,7 @@ fn put(machine: &mut ShareCoordinator, call: ShareCall) -> Output<ShareReply> {
 }
 
 /// Asks whatever the bytes say, and has a leader go on with the answer.
-fn ask(state: ShareStates, data: &[u8]) {
+fn run_requests(state: ShareStates, data: &[u8]) {
     let mut log = state.clone();
     let mut machine = machine(state);
     let mut input = Input::new(data);

@@ -130,7 +130,7 @@ pub(super) async fn churn(client: Client) {
             client.back_off().await;
             continue;
         };
-        admin.ask_about(client.some_node(), &name, id).await;
+        admin.record_topic_metadata(client.some_node(), &name, id).await;
         // To create the topic thousands of times would cost time and show nothing that dozens do not.
         client.rest().await;
         let place = Place::new(&name, id, 0);
@@ -142,7 +142,7 @@ pub(super) async fn churn(client: Client) {
         }
         for _ in 0..20 {
             if admin.delete(client.some_node(), id).await {
-                admin.ask_about(client.some_node(), &name, id).await;
+                admin.record_topic_metadata(client.some_node(), &name, id).await;
                 // A client that does not know of the deletion reads on, and is told that there is no such topic.
                 let _ = client.fetch(&place, client.some_node(), 0, 0, "").await;
                 break;
@@ -218,7 +218,7 @@ impl Admin {
             timeout_ms: TIMEOUT_MS,
             validate_only: false,
         };
-        let response = self.client.ask(node, false, CREATE_VERSION, &request).await;
+        let response = self.client.send_request(node, false, CREATE_VERSION, &request).await;
         let Some(topic) = response.ok().flatten().and_then(|response| response.topics.into_iter().next())
         else {
             self.client.returned(&pending, 0, Status::Info, |_| ());
@@ -248,7 +248,7 @@ impl Admin {
             timeout_ms: TIMEOUT_MS,
             ..DeleteTopicsRequest::default()
         };
-        let response = self.client.ask(node, false, DELETE_VERSION, &request).await;
+        let response = self.client.send_request(node, false, DELETE_VERSION, &request).await;
         let result = response.ok().flatten().and_then(|response| response.responses.into_iter().next());
         let Some(result) = result else {
             self.client.returned(&pending, 0, Status::Info, |_| ());
@@ -274,7 +274,8 @@ impl Admin {
         let partition = DeleteRecordsPartition { partition_index: place.partition, offset };
         let topic = DeleteRecordsTopic { name: place.topic.to_string(), partitions: vec![partition] };
         let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS };
-        let response = self.client.ask(node, false, DELETE_RECORDS_VERSION, &request).await.ok().flatten();
+        let response =
+            self.client.send_request(node, false, DELETE_RECORDS_VERSION, &request).await.ok().flatten();
         let result =
             response.and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
         let start = result.filter(|result| result.error_code.is_none()).map(|result| result.low_watermark);
@@ -299,13 +300,14 @@ impl Admin {
             allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         };
-        let response = self.client.ask(node, false, METADATA_VERSION, &request).await.ok().flatten()?;
+        let response =
+            self.client.send_request(node, false, METADATA_VERSION, &request).await.ok().flatten()?;
         let topic = response.topics.into_iter().next()?;
         (topic.topic_id != TopicId::ZERO).then_some(topic.topic_id)
     }
 
     /// Asks one node about a topic by name and writes down whether it knows it.
-    async fn ask_about(&self, node: NodeId, name: &str, id: TopicId) {
+    async fn record_topic_metadata(&self, node: NodeId, name: &str, id: TopicId) {
         let args = MetaArgs { topics: Some(vec![text_of(name, id)]), ..MetaArgs::default() };
         let pending = self.client.invoked(node, &Text::default(), Operation::Meta(Call::new(args)));
         let by_name = self.client.random.chance(500);
@@ -319,7 +321,7 @@ impl Admin {
             allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         };
-        let response = self.client.ask(node, false, METADATA_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, METADATA_VERSION, &request).await.ok().flatten();
         let Some(topic) = response.and_then(|response| response.topics.into_iter().next()) else {
             self.client.returned(&pending, 0, Status::Info, |_| ());
             return;

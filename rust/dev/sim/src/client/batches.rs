@@ -72,7 +72,7 @@ impl Batch {
         // Some give up before the broker does, and send the batch again while the first attempt is still under way.
         let patience_us =
             if client.random.chance(200) { 1_000 + client.random.below(200_000) } else { PATIENCE_US };
-        let response = client.connection.ask(patience_us, node, pinned, version, &request).await;
+        let response = client.connection.send_request(patience_us, node, pinned, version, &request).await;
         let bound_ms = client.crowd.seen.bound_ms(&pending, timeout_ms + 1_500);
         let result = match response {
             Ok(response) => response.and_then(|response| {

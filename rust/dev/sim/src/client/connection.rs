@@ -33,7 +33,7 @@ impl Connection {
 
     /// Sends a request and waits for its answer, for `patience_us` at most. `pinned` says that it goes to the node's
     /// pinned address.
-    pub(super) async fn ask<R: Request>(
+    pub(super) async fn send_request<R: Request>(
         &self,
         patience_us: u64,
         node: NodeId,

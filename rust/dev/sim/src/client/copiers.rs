@@ -155,7 +155,7 @@ async fn commit_position(
             bound_ms: None,
         };
         let pending = member.client.invoked(node, &place.key, Operation::TxnOffsetCommit(Call::new(args)));
-        let response = member.client.ask(node, false, version, &request).await.ok().flatten();
+        let response = member.client.send_request(node, false, version, &request).await.ok().flatten();
         let code = response
             .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next())
             .map_or(ErrorCode::NETWORK_EXCEPTION, |partition| partition.error_code);
@@ -185,7 +185,8 @@ async fn add_group(member: &Member, worker: &mut Worker, identity: &Identity) ->
     };
     for _ in 0..ATTEMPTS {
         let node = worker.coordinator().await;
-        let response = worker.client.ask(node, false, ADD_OFFSETS_VERSION, &request).await.ok().flatten();
+        let response =
+            worker.client.send_request(node, false, ADD_OFFSETS_VERSION, &request).await.ok().flatten();
         let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         if code.is_none() {
             return Step::Done;

@@ -17,8 +17,8 @@ impl KnownLeader {
         {
             return *leader;
         }
-        let asked = client.some_node();
-        let response = client.ask(asked, false, METADATA_VERSION, &metadata_of(place)).await;
+        let queried = client.some_node();
+        let response = client.send_request(queried, false, METADATA_VERSION, &metadata_of(place)).await;
         let leader = response.ok().flatten().and_then(|response| {
             client.crowd.meet(response.brokers.iter().map(|broker| NodeId(broker.node_id)));
             let partitions = response.topics.into_iter().next()?.partitions;
@@ -29,7 +29,7 @@ impl KnownLeader {
                 self.0 = Some((place.clone(), leader));
                 leader
             }
-            None => asked,
+            None => queried,
         }
     }
 

@@ -117,13 +117,13 @@ impl Member {
             coordinator_keys: vec![self.who.group.clone()],
             ..FindCoordinatorRequest::default()
         };
-        let asked = self.client.some_node();
-        let response = self.client.ask(asked, false, FIND_VERSION, &request).await.ok().flatten();
+        let queried = self.client.some_node();
+        let response = self.client.send_request(queried, false, FIND_VERSION, &request).await.ok().flatten();
         let found = response
             .and_then(|response| response.coordinators.into_iter().next())
             .filter(|found| found.error_code.is_none());
         self.coordinator = found.map(|found| NodeId(found.node_id));
-        self.coordinator.unwrap_or(asked)
+        self.coordinator.unwrap_or(queried)
     }
 
     /// Does what an error code asks for: looks for the coordinator again, joins again, or begins as a new member.
@@ -159,7 +159,8 @@ impl Member {
             ..HeartbeatRequest::default()
         };
         let node = self.coordinator().await;
-        let response = self.client.ask(node, false, HEARTBEAT_VERSION, &request).await.ok().flatten();
+        let response =
+            self.client.send_request(node, false, HEARTBEAT_VERSION, &request).await.ok().flatten();
         let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.heed(code);
         // A member that has no answer reads on until its session is over.
@@ -170,7 +171,7 @@ impl Member {
     async fn join(&mut self) -> bool {
         let node = self.coordinator().await;
         let request = join(&self.who, &self.places);
-        let response = self.client.ask(node, false, JOIN_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, JOIN_VERSION, &request).await.ok().flatten();
         let Some(response) = response else {
             self.heed(ErrorCode::NETWORK_EXCEPTION);
             return false;
@@ -186,7 +187,7 @@ impl Member {
         self.who.member_id = response.member_id;
         self.who.generation = response.generation_id;
         let request = sync(&self.who, &response.members, self.places.len());
-        let response = self.client.ask(node, false, SYNC_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, SYNC_VERSION, &request).await.ok().flatten();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.heed(code);
         let Some(response) = response.filter(|_| code.is_none()) else { return false };
@@ -200,7 +201,8 @@ impl Member {
     async fn heartbeat_newer(&mut self) -> Tended {
         let node = self.coordinator().await;
         let request = newer_heartbeat(&self.who, &self.places, &self.owned);
-        let response = self.client.ask(node, false, NEWER_HEARTBEAT_VERSION, &request).await.ok().flatten();
+        let response =
+            self.client.send_request(node, false, NEWER_HEARTBEAT_VERSION, &request).await.ok().flatten();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.heed(code);
         let Some(response) = response.filter(|_| code.is_none()) else {
@@ -246,7 +248,7 @@ impl Member {
         if self.newer {
             let who = Identity { generation: LEAVES, ..self.who.clone() };
             let request = newer_heartbeat(&who, &self.places, &[]);
-            let _ = self.client.ask(node, false, NEWER_HEARTBEAT_VERSION, &request).await;
+            let _ = self.client.send_request(node, false, NEWER_HEARTBEAT_VERSION, &request).await;
         } else {
             let member = MemberIdentity { member_id: self.who.member_id.clone(), ..Default::default() };
             let request = LeaveGroupRequest {
@@ -254,7 +256,7 @@ impl Member {
                 members: vec![member],
                 ..LeaveGroupRequest::default()
             };
-            let _ = self.client.ask(node, false, LEAVE_VERSION, &request).await;
+            let _ = self.client.send_request(node, false, LEAVE_VERSION, &request).await;
         }
         self.forget();
     }
@@ -271,7 +273,7 @@ impl Member {
         let pending = self.client.invoked(node, &place.key, Operation::Commit(Call::new(args)));
         let request = commit(&self.who, place, offset);
         let version = *self.client.random.pick(COMMIT_VERSIONS).unwrap_or(&9);
-        let response = self.client.ask(node, false, version, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, version, &request).await.ok().flatten();
         let code = response
             .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next())
             .map_or(ErrorCode::NETWORK_EXCEPTION, |partition| partition.error_code);
@@ -315,7 +317,7 @@ pub(super) async fn committed_offset(
     let pending = client.invoked(node, &place.key, Operation::OffsetFetch(Call::new(args)));
     let request = offset_fetch(group, place, require_stable);
     let version = *client.random.pick(FETCH_OFFSETS_VERSIONS).unwrap_or(&8);
-    let response = client.ask(node, pinned, version, &request).await.ok().flatten();
+    let response = client.send_request(node, pinned, version, &request).await.ok().flatten();
     let group = response.and_then(|response| response.groups.into_iter().next());
     let (code, offset) = match group {
         None => (ErrorCode::NETWORK_EXCEPTION, -1),

@@ -127,14 +127,14 @@ impl Client {
     }
 
     /// Sends a request and waits for its answer. A connection that failed is replaced.
-    async fn ask<R: Request>(
+    async fn send_request<R: Request>(
         &self,
         node: NodeId,
         pinned: bool,
         version: i16,
         request: &R,
     ) -> Result<Option<R::Response>, CallError> {
-        self.connection.ask(PATIENCE_US, node, pinned, version, request).await
+        self.connection.send_request(PATIENCE_US, node, pinned, version, request).await
     }
 
     /// Writes down that an operation begins. Complete it with [`Client::returned`].

@@ -71,7 +71,8 @@ pub(super) async fn write_exactly_once(client: Client, place: Place) {
 async fn init_producer(client: &Client) -> Option<(i64, i16)> {
     let request =
         InitProducerIdRequest { transaction_timeout_ms: 60_000, ..InitProducerIdRequest::default() };
-    let response = client.ask(client.some_node(), false, INIT_VERSION, &request).await.ok().flatten();
+    let response =
+        client.send_request(client.some_node(), false, INIT_VERSION, &request).await.ok().flatten();
     match response {
         Some(response) if response.error_code == ErrorCode::NONE => {
             Some((response.producer_id, response.producer_epoch))

@@ -61,7 +61,7 @@ impl Client {
         let version = *self.random.pick(FETCH_VERSIONS).unwrap_or(&16);
         // This topic is recreated under its name, and only versions with ids say which of them is meant.
         let version = if &*place.topic == CHURNED { 16 } else { version };
-        let response = self.ask(node, false, version, &request).await;
+        let response = self.send_request(node, false, version, &request).await;
         let bound_ms = self.crowd.seen.bound_ms(&pending, wait_ms.max(GATED_MS) + 500);
         let data = response.ok().flatten().and_then(|response| {
             if response.error_code.is_error() {
@@ -98,7 +98,7 @@ impl Client {
     pub(super) async fn list(&self, place: &Place, node: NodeId, timestamp: i64) -> Option<i64> {
         let args = ListArgs { timestamp, ..ListArgs::default() };
         let pending = self.invoked(node, &place.key, Operation::List(Call::new(args)));
-        let response = self.ask(node, false, LIST_OFFSETS_VERSION, &list(place, timestamp)).await;
+        let response = self.send_request(node, false, LIST_OFFSETS_VERSION, &list(place, timestamp)).await;
         let partition = response
             .ok()
             .flatten()
@@ -119,7 +119,7 @@ impl Client {
     pub(super) async fn epoch_end(&self, place: &Place, node: NodeId, epoch: i32) -> bool {
         let args = EpochEndArgs { epoch, ..EpochEndArgs::default() };
         let pending = self.invoked(node, &place.key, Operation::EpochEnd(Call::new(args)));
-        let response = self.ask(node, false, EPOCH_VERSION, &epoch_end(place, epoch)).await;
+        let response = self.send_request(node, false, EPOCH_VERSION, &epoch_end(place, epoch)).await;
         let partition = response
             .ok()
             .flatten()
@@ -163,7 +163,7 @@ impl Client {
             partition.last_fetched_epoch = self.random.below(12) as i32;
         }
         // The broker's counters show that it was refused.
-        let _ = self.ask(node, false, 12, &request).await;
+        let _ = self.send_request(node, false, 12, &request).await;
     }
 
     /// Writes down that this client reads a place on from here.

@@ -100,7 +100,7 @@ pub(super) async fn watch_all(client: Client, places: Rc<[Place]>) {
             ..FetchRequest::default()
         };
         let pending: Vec<Pending> = known.iter().map(|one| one.begin(&client, wait_ms)).collect();
-        let response = client.ask(home, false, VERSION, &request).await.ok().flatten();
+        let response = client.send_request(home, false, VERSION, &request).await.ok().flatten();
         let Some(response) = response.filter(|response| response.error_code.is_none()) else {
             pending.iter().for_each(|pending| client.returned(pending, 0, Status::Info, |_| ()));
             (session, epoch, known) = (0, 0, fresh(&places));

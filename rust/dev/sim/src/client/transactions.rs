@@ -97,13 +97,13 @@ impl Worker {
             coordinator_keys: vec![self.transactional_id.to_string()],
             ..FindCoordinatorRequest::default()
         };
-        let asked = self.client.some_node();
-        let response = self.client.ask(asked, false, FIND_VERSION, &request).await.ok().flatten();
+        let queried = self.client.some_node();
+        let response = self.client.send_request(queried, false, FIND_VERSION, &request).await.ok().flatten();
         let found = response
             .and_then(|response| response.coordinators.into_iter().next())
             .filter(|found| found.error_code.is_none());
         self.coordinator = found.map(|found| NodeId(found.node_id));
-        self.coordinator.unwrap_or(asked)
+        self.coordinator.unwrap_or(queried)
     }
 
     /// Forgets the coordinator if an error code says that it is another node, or that none can be reached.
@@ -130,7 +130,7 @@ impl Worker {
         let args =
             InitArgs { transactional_id: Some(Text::from(&*self.transactional_id)), ..InitArgs::default() };
         let pending = self.client.invoked(node, &Text::default(), Operation::Init(Call::new(args)));
-        let response = self.client.ask(node, false, INIT_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, INIT_VERSION, &request).await.ok().flatten();
         let Some(InitProducerIdResponse { error_code, producer_id, producer_epoch, .. }) = response else {
             self.client.returned(&pending, 0, Status::Info, |_| ());
             self.heed(ErrorCode::NETWORK_EXCEPTION);
@@ -250,7 +250,7 @@ impl Worker {
         };
         for _ in 0..ATTEMPTS {
             let node = self.coordinator().await;
-            let response = self.client.ask(node, false, ADD_VERSION, &request).await.ok().flatten();
+            let response = self.client.send_request(node, false, ADD_VERSION, &request).await.ok().flatten();
             let result = response
                 .and_then(|response| response.results_by_topic_v3_and_below.into_iter().next())
                 .and_then(|topic| topic.results_by_partition.into_iter().next());
@@ -281,7 +281,7 @@ impl Worker {
             let node = self.coordinator().await;
             let args = EndArgs { transaction: name.clone(), commit, bound_ms: None };
             let pending = self.client.invoked(node, &Text::default(), Operation::End(Call::new(args)));
-            let response = self.client.ask(node, false, version, &request).await.ok().flatten();
+            let response = self.client.send_request(node, false, version, &request).await.ok().flatten();
             let Some(EndTxnResponse { error_code, producer_id, producer_epoch, .. }) = response else {
                 self.client.returned(&pending, 0, Status::Info, |_| ());
                 self.heed(ErrorCode::NETWORK_EXCEPTION);

@@ -45,7 +45,7 @@ pub fn run(data: &[u8]) -> Verdict {
         let bytes = input.take(usize::from(length & 0x7fff));
         let frame = if length & 0x8000 == 0 { Some(bytes.to_vec()) } else { made_up(bytes) };
         if let Some(frame) = frame.filter(|frame| is_affordable(frame)) {
-            accepted |= ask(&mut node, Bytes::from(frame));
+            accepted |= send_and_check(&mut node, Bytes::from(frame));
         }
     }
     serves_on(&mut node);
@@ -90,9 +90,9 @@ fn is_affordable(frame: &[u8]) -> bool {
 }
 
 /// Sends one frame. True if it was answered.
-fn ask(node: &mut Node, frame: Bytes) -> bool {
+fn send_and_check(node: &mut Node, frame: Bytes) -> bool {
     let header = RequestHeader::read(&mut Reader::new(frame.clone()));
-    match node.ask(frame) {
+    match node.send_frame(frame) {
         Ok(Some(pieces)) => {
             let response = Bytes::from(pieces.concat());
             match header {

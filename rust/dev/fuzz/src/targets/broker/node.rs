@@ -80,7 +80,7 @@ impl Node {
     }
 
     /// Sends a frame without its length and waits for what becomes of it.
-    pub(super) fn ask(&mut self, frame: Bytes) -> Result<Option<Vec<Bytes>>, CloseReason> {
+    pub(super) fn send_frame(&mut self, frame: Bytes) -> Result<Option<Vec<Bytes>>, CloseReason> {
         let broker = Rc::clone(&self.broker);
         let connection = Connection::new(1, SocketAddr::from(([127, 0, 0, 1], 1)), false);
         self.run(async move { broker.handle(&connection, frame).await })
@@ -89,7 +89,7 @@ impl Node {
     /// Sends a request and reads the answer.
     pub(super) fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         let frame = request_frame(version, 7, None, request).expect("a small request encodes");
-        let response = self.ask(Bytes::from(frame.concat()).slice(4..));
+        let response = self.send_frame(Bytes::from(frame.concat()).slice(4..));
         let response = response.expect("the connection stays open").expect("there is an answer");
         decode_response::<R>(Bytes::from(response.concat()), version).expect("the answer decodes").1
     }

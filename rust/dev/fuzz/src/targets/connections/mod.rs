@@ -208,7 +208,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         let head = [&[1, 0, 0, 0, 60][..], b"CHRK\0\x02\0", &[7; 16], &[0; 16], &[0, 0, 0, 1]].concat();
         [&head[..], &to, &[3; 8], &[0, 3], b"h:1"].concat()
     };
-    let question = [&hello([0xff; 4])[..], &[0, 0, 0, 5, 1, 0, 0, 0, 4]].concat();
+    let admin_request = [&hello([0xff; 4])[..], &[0, 0, 0, 5, 1, 0, 0, 0, 4]].concat();
     vec![
         script([0, 0, 0, 0], &pipelined),
         script([1, 3, 2, 5], &pipelined),
@@ -218,6 +218,6 @@ pub fn seeds() -> Vec<Vec<u8>> {
         script([0, 0, 0, 0], &[&pipelined[..], &[7, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff]].concat()),
         script([0, 0, 0, 0], &[&pipelined[..], &[7, 0, 0, 0, 0, 0, 0, 0, 99]].concat()),
         hello([0, 0, 0, 2]),
-        question,
+        admin_request,
     ]
 }

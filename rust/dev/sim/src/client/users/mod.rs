@@ -79,7 +79,7 @@ pub(super) async fn watch_writes(client: Client, writes: Rc<Writes>) {
     while !client.is_closing() {
         client.rest().await;
         let request = requests::fetch(&writes.guarded, position, 0, "");
-        let response = client.ask(client.some_node(), true, FETCH_VERSIONS[0], &request).await;
+        let response = client.send_request(client.some_node(), true, FETCH_VERSIONS[0], &request).await;
         let topics = response.into_iter().flatten().flat_map(|response| response.responses);
         for data in topics.flat_map(|topic| topic.partitions) {
             let (records, next) = requests::records_of(&data, position);
@@ -104,9 +104,9 @@ struct Session<'a> {
 impl Session<'_> {
     async fn run(&self, writes: &Writes) -> Option<()> {
         let Session { client, user, node, .. } = self;
-        self.ask(1, &SaslHandshakeRequest { mechanism: "PLAIN".to_owned() }).await?;
+        self.send_request(1, &SaslHandshakeRequest { mechanism: "PLAIN".to_owned() }).await?;
         let auth_bytes = format!("\0{user:?}\0{PASSWORD}").into();
-        let code = self.ask(2, &SaslAuthenticateRequest { auth_bytes }).await?.error_code;
+        let code = self.send_request(2, &SaslAuthenticateRequest { auth_bytes }).await?.error_code;
         if !code.is_none() {
             client.crowd.seen.saw("logins_refused");
             if *user != User::Changing {
@@ -115,7 +115,7 @@ impl Session<'_> {
             return None;
         }
         // If this had an effect, the guest would be served.
-        self.ask(operator::ACLS_VERSION, &operator::right_of(User::Guest)).await?;
+        self.send_request(operator::ACLS_VERSION, &operator::right_of(User::Guest)).await?;
         for _ in 0..client.random.below(SESSION_WRITES_MAX) {
             self.write(writes).await?;
             client.back_off().await;
@@ -132,7 +132,7 @@ impl Session<'_> {
         };
         let mut both = request(&writes.guarded);
         both.topic_data.extend(request(&writes.forbidden).topic_data);
-        for topic in self.ask(PRODUCE_VERSION_BEFORE_IDS, &both).await?.responses {
+        for topic in self.send_request(PRODUCE_VERSION_BEFORE_IDS, &both).await?.responses {
             let code = topic.partition_responses[0].error_code;
             let is_refused = code == ErrorCode::TOPIC_AUTHORIZATION_FAILED;
             let is_wrong = match (topic.name == GUARDED, user) {
@@ -152,7 +152,7 @@ impl Session<'_> {
         (!client.is_closing()).then_some(())
     }
 
-    async fn ask<R: Request>(&self, version: i16, request: &R) -> Option<R::Response> {
-        self.connection.ask(PATIENCE_US, self.node, true, version, request).await.ok().flatten()
+    async fn send_request<R: Request>(&self, version: i16, request: &R) -> Option<R::Response> {
+        self.connection.send_request(PATIENCE_US, self.node, true, version, request).await.ok().flatten()
     }
 }

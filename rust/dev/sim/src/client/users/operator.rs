@@ -76,7 +76,7 @@ pub(super) fn right_of(user: User) -> CreateAclsRequest {
 }
 
 async fn grant(client: &Client, user: User) -> bool {
-    let response = client.ask(client.some_node(), false, ACLS_VERSION, &right_of(user)).await;
+    let response = client.send_request(client.some_node(), false, ACLS_VERSION, &right_of(user)).await;
     matches!(response, Ok(Some(response)) if response.results[0].error_code.is_none())
 }
 
@@ -89,7 +89,8 @@ async fn withdraw(client: &Client, user: User) -> bool {
         permission_type: ANY,
         ..Default::default()
     }];
-    let response = client.ask(client.some_node(), false, ACLS_VERSION, &DeleteAclsRequest { filters }).await;
+    let response =
+        client.send_request(client.some_node(), false, ACLS_VERSION, &DeleteAclsRequest { filters }).await;
     matches!(response, Ok(Some(response)) if response.filter_results[0].error_code.is_none())
 }
 
@@ -106,11 +107,11 @@ async fn set_password(client: &Client, user: User, password: Option<&str>) -> bo
             salted_password: salted_password(Mechanism::ScramSha256, password, SALT, iterations).into(),
         }),
     }
-    let response = client.ask(client.some_node(), false, 0, &request).await;
+    let response = client.send_request(client.some_node(), false, 0, &request).await;
     matches!(response, Ok(Some(response)) if response.results[0].error_code.is_none())
 }
 
 async fn knows_users(client: &Client, node: NodeId) -> bool {
-    let response = client.ask(node, false, 0, &DescribeUserScramCredentialsRequest::default()).await;
+    let response = client.send_request(node, false, 0, &DescribeUserScramCredentialsRequest::default()).await;
     matches!(response, Ok(Some(response)) if response.results.len() == User::ALL.len())
 }

@@ -83,7 +83,7 @@ def reading(broker: Broker) -> Any:
 def by_id(broker: Broker) -> Any:
     topic, group = broker.topic(), broker.name()
 
-    def ask(topic_id: uuid.UUID) -> Any:
+    def commit_and_fetch(topic_id: uuid.UUID) -> Any:
         place = {"partition_index": 0, "committed_offset": 5, "committed_metadata": ""}
         topics = [{"topic_id": topic_id, "partitions": [place]}]
         fields = {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": ""}
@@ -93,7 +93,11 @@ def by_id(broker: Broker) -> Any:
             "read": reply(broker, OffsetFetchRequest, 10, groups=wanted, require_stable=False),
         }
 
-    return {"good": ask(broker.topic_id(topic)), "unknown": ask(uuid.UUID(int=77)), "zeros": ask(uuid.UUID(int=0))}
+    return {
+        "good": commit_and_fetch(broker.topic_id(topic)),
+        "unknown": commit_and_fetch(uuid.UUID(int=77)),
+        "zeros": commit_and_fetch(uuid.UUID(int=0)),
+    }
 
 
 def deletion(broker: Broker) -> Any:

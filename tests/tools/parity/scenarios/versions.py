@@ -62,14 +62,14 @@ def records(broker: Broker) -> Any:
         topic = _topic(broker) | {"partition_data": [{"index": 0, "records": plain()}]}
         return {"acks": -1, "timeout_ms": 9000, "topic_data": [topic]}
 
-    asked: dict[type[ApiMessage], Fields] = {
+    requests: dict[type[ApiMessage], Fields] = {
         FetchRequest: {"max_wait_ms": 0, "min_bytes": 1, **places},
         ListOffsetsRequest: {"isolation_level": 0, **places},
         OffsetForLeaderEpochRequest: places,
         DeleteRecordsRequest: {"timeout_ms": 9000, **places},
         ProduceRequest: write,
     }
-    return _in_every_version(broker, asked)
+    return _in_every_version(broker, requests)
 
 
 def topics(broker: Broker) -> Any:
@@ -85,7 +85,7 @@ def topics(broker: Broker) -> Any:
     made: dict[type[ApiMessage], Fields] = {
         CreateTopicsRequest: lambda: {"topics": [new | {"name": broker.name()}], "timeout_ms": 9000}
     }
-    asked: dict[type[ApiMessage], Fields] = {
+    requests: dict[type[ApiMessage], Fields] = {
         MetadataRequest: {"topics": [{"name": topic}]},
         CreatePartitionsRequest: lambda: {"topics": [{"name": broker.topic(), "count": 2}], "timeout_ms": 9000},
         DeleteTopicsRequest: delete,
@@ -94,7 +94,7 @@ def topics(broker: Broker) -> Any:
         IncrementalAlterConfigsRequest: {"resources": [resource]},
         ElectLeadersRequest: {"topic_partitions": [{"topic": topic, "partitions": [0]}]},
     }
-    return _in_every_version(broker, made, "configs") | _in_every_version(broker, asked)
+    return _in_every_version(broker, made, "configs") | _in_every_version(broker, requests)
 
 
 def groups(broker: Broker) -> Any:
@@ -114,7 +114,7 @@ def groups(broker: Broker) -> Any:
         commit(broker, group, topic["name"])
         return {"groups_names": [group]}
 
-    asked: dict[type[ApiMessage], Fields] = {
+    requests: dict[type[ApiMessage], Fields] = {
         FindCoordinatorRequest: {"key": group, "key_type": 0, "coordinator_keys": [group]},
         HeartbeatRequest: of,
         SyncGroupRequest: of | {"protocol_type": "consumer", "protocol_name": "range", "assignments": []},
@@ -124,7 +124,7 @@ def groups(broker: Broker) -> Any:
         LeaveGroupRequest: leave,
         DeleteGroupsRequest: delete,
     }
-    return _in_every_version(broker, asked)
+    return _in_every_version(broker, requests)
 
 
 def transactions(broker: Broker) -> Any:
@@ -139,13 +139,13 @@ def transactions(broker: Broker) -> Any:
         of = {"transactional_id": one.name, "producer_id": one.id, "producer_epoch": one.epoch}
         return of | offsets | {"committed": True}
 
-    asked: dict[type[ApiMessage], Fields] = {
+    requests: dict[type[ApiMessage], Fields] = {
         InitProducerIdRequest: lambda: {"transactional_id": broker.name(), "transaction_timeout_ms": 9000},
         AddOffsetsToTxnRequest: begin,
         TxnOffsetCommitRequest: begin,
         EndTxnRequest: begin,
     }
-    return _in_every_version(broker, asked)
+    return _in_every_version(broker, requests)
 
 
 def _topic(broker: Broker) -> dict[str, Any]:
@@ -154,11 +154,11 @@ def _topic(broker: Broker) -> dict[str, Any]:
     return {"name": name, "topic": name, "topic_id": broker.topic_id(name)}
 
 
-def _in_every_version(broker: Broker, asked: Mapping[type[ApiMessage], Fields], *left_out: str) -> Any:
+def _in_every_version(broker: Broker, requests: Mapping[type[ApiMessage], Fields], *left_out: str) -> Any:
     """By request the answers, each with the versions that have it."""
     offered = {one.api_key: one for one in broker.ask(ApiVersionsRequest, 0).api_keys}
     answers = {}
-    for kind, fields in asked.items():
+    for kind, fields in requests.items():
         versions = range(
             offered[kind.API_KEY].min_version, min(offered[kind.API_KEY].max_version, kind.max_version) + 1
         )

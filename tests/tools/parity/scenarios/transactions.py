@@ -174,10 +174,10 @@ def offsets(broker: Broker) -> Any:
 def descriptions(broker: Broker) -> Any:
     topic, begun, empty = broker.topic(), Transaction(broker, broker.name("begun")), Transaction(broker)
     begun.write(topic)
-    asked = {"begun": begun.name, "empty": empty.name, "unknown": broker.name("unknown"), "no_name": ""}
+    transactional_ids = {"begun": begun.name, "empty": empty.name, "unknown": broker.name("unknown"), "no_name": ""}
     described = {
         name: broker.ask(DescribeTransactionsRequest, transactional_ids=[one]).transaction_states[0]
-        for name, one in asked.items()
+        for name, one in transactional_ids.items()
     }
 
     def listed(**fields: Any) -> Any:

@@ -65,13 +65,13 @@ def one_topic_of_two(broker: Broker) -> Any:
 def a_topic_that_is_not_there(broker: Broker) -> Any:
     """Only who may describe it learns that."""
 
-    def asked(*operations: Operation) -> Any:
+    def errors_with(*operations: Operation) -> Any:
         stem = broker.name()
         rights = _rights(stem, Operation.ALL, Resource.GROUP, Resource.TRANSACTIONAL_ID)
         with user(broker, *rights, *(right(one, Resource.TOPIC, stem) for one in operations)) as client:
             return {one.name: _said(client, one, _errors) for one in Requests(stem, {stem: uuid.uuid4()}).with_topics()}
 
-    return {"no_right": asked(), "describe": asked(Operation.DESCRIBE)}
+    return {"no_right": errors_with(), "describe": errors_with(Operation.DESCRIBE)}
 
 
 def _about_a_topic(broker: Broker, stem: str) -> list[Request]:

@@ -104,24 +104,26 @@ def sessions(broker: Broker) -> Any:
     session = whole.session_id
     produce(broker, other, plain())
 
-    def ask(epoch: int, topics: tuple[dict[str, Any], ...] = (), forgotten: tuple[str, ...] = (), **fields: Any) -> Any:
+    def fetch_in_session(
+        epoch: int, topics: tuple[dict[str, Any], ...] = (), forgotten: tuple[str, ...] = (), **fields: Any
+    ) -> Any:
         gone = [{"topic": name, "partitions": [0]} for name in forgotten]
         fields = {"session_id": session, "session_epoch": epoch, "forgotten_topics_data": gone} | fields
         return told(fetch_topics(broker, list(topics), **fields))
 
     return {
         "new": told(whole),
-        "what_is_new": ask(1),
-        "nothing_new": ask(2, (wanted(topic, 6), wanted(other, 1))),
-        "again": ask(2),
-        "far_ahead": ask(9),
-        "one_forgotten": ask(3, (wanted(other, 0),), (topic,)),
-        "the_other_too": ask(4, (), (other,)),
-        "after_the_last": ask(5),
-        "unknown": ask(1, session_id=123456),
-        "without_an_id": ask(1, session_id=0),
-        "closed": ask(-1),
-        "after_the_end": ask(5),
+        "what_is_new": fetch_in_session(1),
+        "nothing_new": fetch_in_session(2, (wanted(topic, 6), wanted(other, 1))),
+        "again": fetch_in_session(2),
+        "far_ahead": fetch_in_session(9),
+        "one_forgotten": fetch_in_session(3, (wanted(other, 0),), (topic,)),
+        "the_other_too": fetch_in_session(4, (), (other,)),
+        "after_the_last": fetch_in_session(5),
+        "unknown": fetch_in_session(1, session_id=123456),
+        "without_an_id": fetch_in_session(1, session_id=0),
+        "closed": fetch_in_session(-1),
+        "after_the_end": fetch_in_session(5),
     }
 
 

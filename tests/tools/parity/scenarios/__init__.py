@@ -35,7 +35,7 @@ SETTINGS = {
 }
 AT_A_TIME = 8
 
-Question = Callable[[Broker], Any]
+Scenario = Callable[[Broker], Any]
 
 
 def settings(area: str) -> dict[str, str]:
@@ -43,7 +43,7 @@ def settings(area: str) -> dict[str, str]:
     return SETTINGS | getattr(_module(area), "SETTINGS", {})
 
 
-def questions(area: str) -> dict[str, Question]:
+def scenarios(area: str) -> dict[str, Scenario]:
     """The questions of an area by name, in the order of its file."""
     module = _module(area)
     return {
@@ -53,20 +53,20 @@ def questions(area: str) -> dict[str, Question]:
     }
 
 
-def ask(area: str, address: str) -> dict[str, Any]:
+def run_area(area: str, address: str) -> dict[str, Any]:
     """All answers of an area. A question that fails is answered by its exception."""
 
-    def run_scenario(question: Question) -> Any:
+    def run_scenario(scenario: Scenario) -> Any:
         with Broker(address) as broker:
             try:
-                return question(broker)
+                return scenario(broker)
             except Exception as error:
                 traceback.print_exc(limit=-2)
                 return f"failed: {type(error).__name__}"
 
-    asked = questions(area)
+    by_name = scenarios(area)
     with ThreadPoolExecutor(getattr(_module(area), "AT_A_TIME", AT_A_TIME)) as pool:
-        return dict(zip(asked, pool.map(run_scenario, asked.values()), strict=True))
+        return dict(zip(by_name, pool.map(run_scenario, by_name.values()), strict=True))
 
 
 def _module(area: str) -> ModuleType:

@@ -164,11 +164,11 @@ def descriptions(broker: Broker) -> Any:
     member.join(topic, rack_id="here")
     member.owns(1)
     joined(broker, classic)
-    asked = {"stable": group, "unknown": broker.name("unknown"), "empty": "", "classic": classic}
+    group_ids = {"stable": group, "unknown": broker.name("unknown"), "empty": "", "classic": classic}
     listed = next(one for one in broker.ask(ListGroupsRequest).groups if one.group_id == group)
     return {
         name: reply(broker, ConsumerGroupDescribeRequest, 1, group_ids=[one], include_authorized_operations=True)
-        for name, one in asked.items()
+        for name, one in group_ids.items()
     } | {
         "listed": told(listed),
         "by_the_older_request": reply(broker, DescribeGroupsRequest, groups=[group]),

@@ -22,7 +22,7 @@ use crate::limits;
 
 /// What is asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Question {
+pub(crate) enum AdminRequest {
     /// "Which disks was the cluster bootstrapped with, and where are its nodes?"
     Join,
     /// "Raise the cluster level to this one." Release 0.1 closes the connection instead of responding.
@@ -72,16 +72,16 @@ const KIND_NO: u8 = 2;
 const KIND_ACCEPTED: u8 = 3;
 const KIND_PENDING: u8 = 4;
 
-impl Question {
+impl AdminRequest {
     /// How long the answer may take.
     pub(crate) fn patience(&self) -> Duration {
         match self {
-            Question::RaiseLevel(_) => limits::RAISE_LEVEL_TIMEOUT + limits::PEER_QUESTION_TIMEOUT,
-            Question::Join => limits::PEER_QUESTION_TIMEOUT,
-            Question::Remove(_) => limits::DRAIN_TIMEOUT + limits::PEER_QUESTION_TIMEOUT,
-            Question::StartRemoval(_) | Question::FinishRemoval(_) | Question::CancelRemoval(_) => {
-                limits::ADMIN_TIMEOUT + limits::PEER_QUESTION_TIMEOUT
-            }
+            AdminRequest::RaiseLevel(_) => limits::RAISE_LEVEL_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
+            AdminRequest::Join => limits::PEER_ADMIN_REQUEST_TIMEOUT,
+            AdminRequest::Remove(_) => limits::DRAIN_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
+            AdminRequest::StartRemoval(_)
+            | AdminRequest::FinishRemoval(_)
+            | AdminRequest::CancelRemoval(_) => limits::ADMIN_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
         }
     }
 
@@ -89,15 +89,15 @@ impl Question {
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         let (kind, node) = match *self {
-            Question::Join => (KIND_JOIN, None),
-            Question::RaiseLevel(_) => (KIND_RAISE_LEVEL, None),
-            Question::Remove(node) => (KIND_REMOVE, Some(node)),
-            Question::StartRemoval(node) => (KIND_START_REMOVAL, Some(node)),
-            Question::FinishRemoval(node) => (KIND_FINISH_REMOVAL, Some(node)),
-            Question::CancelRemoval(node) => (KIND_CANCEL_REMOVAL, Some(node)),
+            AdminRequest::Join => (KIND_JOIN, None),
+            AdminRequest::RaiseLevel(_) => (KIND_RAISE_LEVEL, None),
+            AdminRequest::Remove(node) => (KIND_REMOVE, Some(node)),
+            AdminRequest::StartRemoval(node) => (KIND_START_REMOVAL, Some(node)),
+            AdminRequest::FinishRemoval(node) => (KIND_FINISH_REMOVAL, Some(node)),
+            AdminRequest::CancelRemoval(node) => (KIND_CANCEL_REMOVAL, Some(node)),
         };
         bytes.put_u8(kind);
-        if let Question::RaiseLevel(level) = self {
+        if let AdminRequest::RaiseLevel(level) = self {
             bytes.put_u16(level.0);
         }
         if let Some(node) = node {
@@ -107,15 +107,15 @@ impl Question {
     }
 
     /// Hears it.
-    pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Question, HelloError> {
+    pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<AdminRequest, HelloError> {
         let mut reader = Reader::new(receive_frame(stream).await?);
         match reader.read_u8()? {
-            KIND_RAISE_LEVEL => Ok(Question::RaiseLevel(Level(reader.read_u16()?))),
-            KIND_JOIN => Ok(Question::Join),
-            KIND_REMOVE => Ok(Question::Remove(NodeId(reader.read_i32()?))),
-            KIND_START_REMOVAL => Ok(Question::StartRemoval(NodeId(reader.read_i32()?))),
-            KIND_FINISH_REMOVAL => Ok(Question::FinishRemoval(NodeId(reader.read_i32()?))),
-            KIND_CANCEL_REMOVAL => Ok(Question::CancelRemoval(NodeId(reader.read_i32()?))),
+            KIND_RAISE_LEVEL => Ok(AdminRequest::RaiseLevel(Level(reader.read_u16()?))),
+            KIND_JOIN => Ok(AdminRequest::Join),
+            KIND_REMOVE => Ok(AdminRequest::Remove(NodeId(reader.read_i32()?))),
+            KIND_START_REMOVAL => Ok(AdminRequest::StartRemoval(NodeId(reader.read_i32()?))),
+            KIND_FINISH_REMOVAL => Ok(AdminRequest::FinishRemoval(NodeId(reader.read_i32()?))),
+            KIND_CANCEL_REMOVAL => Ok(AdminRequest::CancelRemoval(NodeId(reader.read_i32()?))),
             _ => Err(HelloError::NotAPeer),
         }
     }
@@ -165,19 +165,19 @@ impl AdminResponse {
 }
 
 /// Asks whoever lives at `address`; who answered, and what. `own` says who asks, and names nobody.
-pub(crate) async fn ask(
+pub(crate) async fn send_request(
     address: &str,
     own: Hello,
     security: &PeerSecurity,
-    question: &Question,
+    request: &AdminRequest,
 ) -> Result<(NodeId, AdminResponse), HelloError> {
     let (mut stream, theirs) = dial::call(address, &own, security).await?;
     let exchange = async {
-        question.send(&mut stream).await?;
+        request.send(&mut stream).await?;
         AdminResponse::receive(&mut stream).await
     };
     let late = |_| Err(HelloError::Socket(io::ErrorKind::TimedOut.into()));
-    let response = tokio::time::timeout(question.patience(), exchange).await.unwrap_or_else(late)?;
+    let response = tokio::time::timeout(request.patience(), exchange).await.unwrap_or_else(late)?;
     Ok((theirs.from, response))
 }
 
@@ -281,19 +281,19 @@ mod tests {
             let mut bytes = Vec::new();
             run(response.send(&mut bytes)).unwrap();
             prop_assert_eq!(run(AdminResponse::receive(&mut &bytes[..])).unwrap(), response);
-            let others = [Question::Join, Question::RaiseLevel(Level::V2)];
-            let about = [Question::Remove, Question::StartRemoval, Question::FinishRemoval, Question::CancelRemoval];
-            for question in about.map(|about| about(NodeId(node))).into_iter().chain(others) {
+            let others = [AdminRequest::Join, AdminRequest::RaiseLevel(Level::V2)];
+            let about = [AdminRequest::Remove, AdminRequest::StartRemoval, AdminRequest::FinishRemoval, AdminRequest::CancelRemoval];
+            for request in about.map(|about| about(NodeId(node))).into_iter().chain(others) {
                 let mut bytes = Vec::new();
-                run(question.send(&mut bytes)).unwrap();
-                prop_assert_eq!(run(Question::receive(&mut &bytes[..])).unwrap(), question);
+                run(request.send(&mut bytes)).unwrap();
+                prop_assert_eq!(run(AdminRequest::receive(&mut &bytes[..])).unwrap(), request);
             }
         }
 
         #[test]
         fn any_bytes_are_refused_or_read(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
             let _ = run(AdminResponse::receive(&mut &bytes[..]));
-            let _ = run(Question::receive(&mut &bytes[..]));
+            let _ = run(AdminRequest::receive(&mut &bytes[..]));
             let _ = decode(bytes.into());
         }
     }
@@ -301,7 +301,7 @@ mod tests {
     #[test]
     fn questions_and_answers_keep_their_bytes() {
         let mut bytes = Vec::new();
-        run(Question::Remove(NodeId(4)).send(&mut bytes)).unwrap();
+        run(AdminRequest::Remove(NodeId(4)).send(&mut bytes)).unwrap();
         assert_eq!(bytes, b"\0\0\0\x05\x01\0\0\0\x04");
         bytes.clear();
         let initial_members = Members::from([(NodeId(1), DirectoryId(5))]);

@@ -123,7 +123,7 @@ def authorized_operations(broker: Broker) -> Any:
     commit(broker, group, topic)
     Member(broker, f"{group}-consumer").join(topic)
     Member(broker, f"{group}-share", shares=True).join(topic)
-    topics, asks = [{"name": topic}], {"include_authorized_operations": True}
+    topics, include_operations = [{"name": topic}], {"include_authorized_operations": True}
 
     def of(*operations: Operation) -> Any:
         places = ((TOPIC, topic), (GROUP, f"{group}*"), (CLUSTER,))
@@ -137,11 +137,13 @@ def authorized_operations(broker: Broker) -> Any:
                 "partitions": client.ask(DescribeTopicPartitionsRequest, topics=topics, cursor=None).topics[0],
                 "cluster_in_metadata": metadata,
                 "cluster": client.ask(DescribeClusterRequest, **of_cluster),
-                "group": client.ask(DescribeGroupsRequest, groups=[group], **asks).groups[0],
-                "consumers": client.ask(ConsumerGroupDescribeRequest, group_ids=[f"{group}-consumer"], **asks).groups[
-                    0
-                ],
-                "shares": client.ask(ShareGroupDescribeRequest, group_ids=[f"{group}-share"], **asks).groups[0],
+                "group": client.ask(DescribeGroupsRequest, groups=[group], **include_operations).groups[0],
+                "consumers": client.ask(
+                    ConsumerGroupDescribeRequest, group_ids=[f"{group}-consumer"], **include_operations
+                ).groups[0],
+                "shares": client.ask(
+                    ShareGroupDescribeRequest, group_ids=[f"{group}-share"], **include_operations
+                ).groups[0],
             }
         return {name: _operations(part) for name, part in parts.items()}
 
@@ -157,11 +159,11 @@ def new_topics(broker: Broker) -> Any:
     def made(*rights: dict[str, Any]) -> Any:
         with user(broker, *rights) as client:
             created = client.create(broker.name(stem))
-            asked = client.ask(MetadataRequest, topics=[{"name": broker.name(stem)}], allow_auto_topic_creation=True)
+            metadata = client.ask(MetadataRequest, topics=[{"name": broker.name(stem)}], allow_auto_topic_creation=True)
         return {
             "created": told(created, "configs"),
             "with_configs": bool(created.configs),
-            "refused_in_metadata": code(asked.topics[0]) == "TOPIC_AUTHORIZATION_FAILED",
+            "refused_in_metadata": code(metadata.topics[0]) == "TOPIC_AUTHORIZATION_FAILED",
         }
 
     return {

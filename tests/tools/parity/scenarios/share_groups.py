@@ -145,8 +145,8 @@ def descriptions(broker: Broker) -> Any:
     member = Member(broker, group, shares=True)
     member.join(topic)
     member.owns(1)
-    asked = {"stable": group, "unknown": broker.name("unknown"), "empty": ""}
+    group_ids = {"stable": group, "unknown": broker.name("unknown"), "empty": ""}
     return {
         name: reply(broker, ShareGroupDescribeRequest, 1, group_ids=[one], include_authorized_operations=True)
-        for name, one in asked.items()
+        for name, one in group_ids.items()
     } | {"deleted": reply(broker, DeleteGroupsRequest, groups_names=[group])}

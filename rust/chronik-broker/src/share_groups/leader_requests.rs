@@ -8,7 +8,7 @@ use chronik_wire::error_code::ErrorCode;
 use tokio::sync::oneshot;
 
 /// What a leader is asked.
-pub(crate) enum ShareAsk {
+pub(crate) enum ShareLeaderRequest {
     /// Records for a member; none if there are none.
     Fetch { wanted: Wanted, bytes_max: usize, reply: oneshot::Sender<Result<Acquired, ErrorCode>> },
     /// A member says what became of records.
