@@ -137,8 +137,8 @@ def test_calls_that_wait_delay_no_other():
                 await (await cluster.node(node)).freeze()
             waiting = [asyncio.create_task(cluster.create_topic(f"never-{number}")) for number in range(20)]
             waiting += [asyncio.create_task(cluster.wait_for_group("nobody", "t", timeout=HOUR)) for _ in range(20)]
-            refused = await cluster.intercept(api="Produce")
-            waiting += [asyncio.create_task(refused.wait(timeout=HOUR)) for _ in range(20)]
+            interception = await cluster.intercept(api="Produce")
+            waiting += [asyncio.create_task(interception.wait(timeout=HOUR)) for _ in range(20)]
             # Whatever else the program does on threads is not delayed either.
             # A call that queued for a thread could only return after one of the waiting calls had ended.
             for call in (cluster.stats, lambda: asyncio.to_thread(time.sleep, 0)):

@@ -25,8 +25,8 @@ def test_time_spent_reading_one_node_does_not_count_against_the_next(chronik_clu
 
 
 def test_a_node_that_refuses_is_named(chronik_cluster, history):
-    refusing = chronik_cluster.intercept(api="Fetch", node=3, error="NOT_LEADER_OR_FOLLOWER")
-    with refusing, pytest.raises(ClusterTimeoutError, match="node 3 served history/0 only up to offset 0 "):
+    rejecting = chronik_cluster.intercept(api="Fetch", node=3, error="NOT_LEADER_OR_FOLLOWER")
+    with rejecting, pytest.raises(ClusterTimeoutError, match="node 3 served history/0 only up to offset 0 "):
         history.finish()
 
 

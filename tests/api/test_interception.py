@@ -21,12 +21,12 @@ def test_a_refused_produce_is_sent_again_and_stored_once(chronik_cluster: chroni
     appended = chronik_cluster.stats()["batches_appended"]
     with chronik_cluster.intercept(
         api="Produce", topic=chronik_topic, error="NOT_LEADER_OR_FOLLOWER", times=2
-    ) as refused:
+    ) as rejected:
         with_retries = producer(chronik_cluster, retries=10)
         with_retries.send(chronik_topic, b"v", partition=0).get(timeout=20)
         with_retries.close()
-        assert refused.count == 2
-        assert not refused.is_active
+        assert rejected.count == 2
+        assert not rejected.is_active
     assert values_at(chronik_cluster.bootstrap_servers, chronik_topic) == [b"v"]
     assert chronik_cluster.stats()["batches_appended"] == appended + 1
 
@@ -34,11 +34,11 @@ def test_a_refused_produce_is_sent_again_and_stored_once(chronik_cluster: chroni
 def test_what_is_refused_for_good_leaves_nothing(chronik_cluster: chronik.Cluster, chronik_topic: str) -> None:
     without_retries = producer(chronik_cluster, retries=0, enable_idempotence=False)
     with (
-        chronik_cluster.intercept(api="produce", topic=chronik_topic, error=10) as refused,
+        chronik_cluster.intercept(api="produce", topic=chronik_topic, error=10) as rejected,
         pytest.raises(Exception, match=r"(?i)message.*(size|large)"),
     ):
         without_retries.send(chronik_topic, b"refused", partition=0).get(timeout=10)
-    assert refused.count == 1
+    assert rejected.count == 1
     without_retries.send(chronik_topic, b"served", partition=0).get(timeout=10)
     without_retries.close()
     assert values_at(chronik_cluster.bootstrap_servers, chronik_topic) == [b"served"]
@@ -119,9 +119,9 @@ def test_it_outlives_a_restart_and_ends_with_a_reset() -> None:
 def test_what_could_never_strike_is_refused(
     chronik_cluster: chronik.Cluster, options: dict[str, object], says: str
 ) -> None:
-    with pytest.raises(chronik.InvalidValueError) as refused:
+    with pytest.raises(chronik.InvalidValueError) as raised:
         chronik_cluster.intercept(**options)  # type: ignore[arg-type]
-    assert says in str(refused.value)
+    assert says in str(raised.value)
 
 
 def test_the_asynchronous_twin() -> None:

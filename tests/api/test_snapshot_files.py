@@ -246,7 +246,7 @@ def test_what_is_no_whole_snapshot_is_refused_with_the_cause(saved, spoil, said)
 
 def test_no_content_under_a_good_checksum_breaks_the_reader(saved):
     content = zstandard.decompress(saved.read_bytes().removeprefix(HEAD))
-    refused = 0
+    rejected = 0
     for at in range(200):
         for spoilt in (content[:at], *(content[:at] + byte + content[at + 1 :] for byte in (b"\0", b"\x7f", b"\xff"))):
             # ext4 syncs a file that is written over.
@@ -255,8 +255,8 @@ def test_no_content_under_a_good_checksum_breaks_the_reader(saved):
             try:
                 chronik.Cluster.open(saved)
             except chronik.InvalidValueError:
-                refused += 1
-    assert refused > 200
+                rejected += 1
+    assert rejected > 200
 
 
 def test_mistakes_are_named_and_leave_no_file(saved, tmp_path):

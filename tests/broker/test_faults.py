@@ -260,7 +260,7 @@ def test_too_few_in_sync_replicas_refuse_before_the_append(chronik_cluster, chro
     leader = chronik_cluster.leader(chronik_topic)
     with Connection(leader.bootstrap_servers, timeout=40) as connection:
 
-        def is_refused() -> bool:
+        def is_rejected() -> bool:
             return connection.produce(chronik_topic, [b"x"], timeout_ms=1000).error_code in {19, 20}
 
-        wait_for(is_refused, 40)
+        wait_for(is_rejected, 40)

@@ -101,11 +101,11 @@ def test_reads_stay_true_while_the_leader_is_isolated(chronik_cluster, topic):
     with judged(chronik_cluster, topic) as history:
         for _ in range(DISTURBANCES):
             leader = chronik_cluster.leader(topic)
-            refused = history.refusals(leader)
+            errors_before = history.refusals(leader)
             chronik_cluster.isolate(leader)
             chronik_cluster.wait_for(lambda old=leader: chronik_cluster.leader(topic) != old)
             history.wait_for_writes(50)
-            chronik_cluster.wait_for(lambda old=leader, before=refused: history.refusals(old) > before, 15)
+            chronik_cluster.wait_for(lambda old=leader, before=errors_before: history.refusals(old) > before, 15)
             chronik_cluster.recover()
             history.wait_for_reads(10, chronik_cluster.nodes)
 

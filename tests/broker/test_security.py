@@ -62,7 +62,7 @@ def test_every_client_logs_in_by_every_mechanism(cluster, client, mechanism, use
     CLIENTS[client](cluster.client_config(user, client, mechanism=mechanism))
 
 
-def refusal_of(settings):
+def connection_error(settings):
     """What librdkafka says to a client that is not let in."""
     said = []
     producer = confluent_kafka.Producer(settings | {"error_cb": said.append, "log_level": 0})
@@ -87,7 +87,7 @@ def test_a_changed_password_is_refused_with_the_old_one(cluster):
     before = cluster.client_config("carol")
     by_confluent(before)
     cluster.set_password("carol", "second")
-    assert "uthentication" in refusal_of(before)
+    assert "uthentication" in connection_error(before)
     by_confluent(cluster.client_config("carol"))
     cluster.set_password("carol", None)
     with pytest.raises(chronik.InvalidValueError, match="'carol' has no password"):
@@ -99,8 +99,8 @@ def test_a_token_counts_until_it_expires(cluster):
         return cluster.client_config("alice", mechanism="OAUTHBEARER", token=token)
 
     by_confluent(with_token(cluster.token("alice", lifetime=60)))
-    assert "has expired" in refusal_of(with_token(cluster.token("alice", lifetime=-60)))
-    assert "the signature does not match any key" in refusal_of(with_token(cluster.token("alice") + "AAAA"))
+    assert "has expired" in connection_error(with_token(cluster.token("alice", lifetime=-60)))
+    assert "the signature does not match any key" in connection_error(with_token(cluster.token("alice") + "AAAA"))
 
 
 def test_who_does_not_log_in_is_served_nothing(cluster):
@@ -112,7 +112,7 @@ def test_who_does_not_log_in_is_served_nothing(cluster):
 def test_nodes_that_show_a_bad_certificate_are_not_trusted(certificate):
     with chronik.Cluster(1, security="SASL_SSL", users=USERS) as cluster:
         cluster.use_certificate(certificate)
-        assert "certificate" in refusal_of(cluster.client_config("alice"))
+        assert "certificate" in connection_error(cluster.client_config("alice"))
         cluster.use_certificate("valid")
         cluster.create_topic("orders")
         by_confluent(cluster.client_config("alice"))
@@ -126,8 +126,8 @@ def test_a_client_is_who_its_certificate_says():
             produce(cluster.client_config("alice", client))
         with pytest.raises(kafka.errors.TopicAuthorizationFailedError):
             by_kafka_python(cluster.client_config("bob", "kafka-python"))
-        assert refusal_of(cluster.client_config("alice", certificate="expired"))
-        assert refusal_of(cluster.client_config("alice", certificate="revoked"))
+        assert connection_error(cluster.client_config("alice", certificate="expired"))
+        assert connection_error(cluster.client_config("alice", certificate="revoked"))
         cluster.wait_for(lambda: "Revoked" in str(cluster.nodes[0].logs()))
 
 
@@ -144,7 +144,7 @@ def test_clients_that_check_refuse_a_revoked_certificate():
         by_confluent(settings)
         shake_hands()
         cluster.use_certificate("revoked")
-        assert "certificate" in refusal_of(settings)
+        assert "certificate" in connection_error(settings)
         with pytest.raises(ssl.SSLCertVerificationError, match="revoked"):
             shake_hands()
     assert not Path(settings["ssl.crl.location"]).parent.exists()

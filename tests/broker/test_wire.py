@@ -230,8 +230,8 @@ def test_a_request_that_cannot_be_is_refused_by_name(
     chronik_cluster: chronik.Cluster, api: str, version: int, fields: dict[str, Any], error: type[Exception], text: str
 ):
     with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:
-        with pytest.raises(error, match=re.escape(text)) as refused:
+        with pytest.raises(error, match=re.escape(text)) as raised:
             connection.ask(api, version, **fields)
-        assert isinstance(refused.value, chronik.ChronikError)
+        assert isinstance(raised.value, chronik.ChronikError)
         # Nothing was sent.
         assert connection.ask("ApiVersions", 0)["error_code"] == 0

@@ -50,9 +50,9 @@ def test_a_setting_is_set_shown_with_its_source_and_unset(chronik_cluster, whose
 def test_a_group_goes_on_where_it_stopped_and_is_reset(chronik_cluster):
     at = chronik_cluster
     run(at, "produce orders", input=b"a\nb\nc\nd\n")
-    with at.intercept(api="OffsetCommit", error="NOT_COORDINATOR", times=1) as refused:
+    with at.intercept(api="OffsetCommit", error="NOT_COORDINATOR", times=1) as rejected:
         assert run(at, "consume orders -g billing -n 1").lines == ["a"]
-        assert refused.count == 1
+        assert rejected.count == 1
     assert run(at, "groups").lines[1:] == ["billing classic Empty 0 3"]
     assert run(at, "groups reset billing --to -1 --dry-run").lines[1:] == ["orders 0 1 3"]
     assert run(at, "consume orders -g billing").lines == ["b", "c", "d"]

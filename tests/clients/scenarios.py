@@ -39,7 +39,7 @@ ACLS = [
     chronik.Acl("*", "describe", topic="*"),
 ]
 # Some clients try a wrong password at every node in turn.
-QUICK_REFUSALS = {"connection.failed.authentication.delay.ms": 10}
+FAST_AUTHENTICATION_FAILURE = {"connection.failed.authentication.delay.ms": 10}
 # What clients call TOPIC_AUTHORIZATION_FAILED and SASL_AUTHENTICATION_FAILED.
 NO_RIGHT = r"(?i)topic.?authorization|not authorized to access"
 NO_LOGIN = r"(?i)authentication.?(failed|error|exception)"
@@ -242,43 +242,43 @@ class Secured(Client):
 
     write_settings = staticmethod(write_json)
 
-    def try_logins(self, cluster: chronik.Cluster, folder: Path, refusals: dict[str, str | None]) -> None:
+    def try_logins(self, cluster: chronik.Cluster, folder: Path, expected_errors: dict[str, str | None]) -> None:
         """With its settings in the folder each topic is written and read, or refused in words that fit the pattern."""
-        for topic in refusals:
+        for topic in expected_errors:
             cluster.create_topic(topic, partitions=1, replication_factor=3)
-        said = iter(self.run(cluster, "login", folder=folder, topics=",".join(refusals)))
-        for topic, refusal in refusals.items():
+        said = iter(self.run(cluster, "login", folder=folder, topics=",".join(expected_errors)))
+        for topic, expected_error in expected_errors.items():
             first = next(said)
-            if refusal is None:
+            if expected_error is None:
                 assert first == {"event": "produced", "partition": 0, "offset": 0}, (topic, first)
                 assert next(said) == {"event": "record", "partition": 0, "offset": 0, "value": topic}
             else:
                 assert first["event"] == "refused", (topic, first)
-                assert re.search(refusal, first["error"]), (topic, first)
+                assert re.search(expected_error, first["error"]), (topic, first)
 
 
 class LogsIn(Secured):
     """Logs in over TLS by every mechanism of SASL."""
 
-    password_refusal = NO_LOGIN
+    password_error = NO_LOGIN
     # A token is refused by a challenge, and the error follows the answer to that (RFC 7628). Some clients give none.
-    token_refusal = NO_LOGIN
+    token_error = NO_LOGIN
 
-    @pytest.mark.chronik(security="SASL_SSL", users=USERS, acls=ACLS, config=QUICK_REFUSALS)
+    @pytest.mark.chronik(security="SASL_SSL", users=USERS, acls=ACLS, config=FAST_AUTHENTICATION_FAILURE)
     def test_a_login_gives_the_rights_of_its_user_and_a_wrong_one_is_refused(self, chronik_cluster, tmp_path):
-        cluster, refusals = chronik_cluster, {}
+        cluster, expected_errors = chronik_cluster, {}
         cluster.set_password("alice", "wrong")
         for mechanism in MECHANISMS:
             topic = f"alice-{mechanism}-wrong"
             token = {"token": missigned_token(cluster, "alice")} if mechanism == BY_TOKEN else {}
             self.write_settings(tmp_path / topic, cluster, "alice", mechanism=mechanism, **token)
-            refusals[topic] = self.token_refusal if token else self.password_refusal
+            expected_errors[topic] = self.token_error if token else self.password_error
         cluster.set_password("alice", USERS["alice"])
         for mechanism in MECHANISMS:
-            for topic, refusal in ((f"alice-{mechanism}", None), (f"bob-{mechanism}", NO_RIGHT)):
+            for topic, expected_error in ((f"alice-{mechanism}", None), (f"bob-{mechanism}", NO_RIGHT)):
                 self.write_settings(tmp_path / topic, cluster, "alice", mechanism=mechanism)
-                refusals[topic] = refusal
-        self.try_logins(cluster, tmp_path, refusals)
+                expected_errors[topic] = expected_error
+        self.try_logins(cluster, tmp_path, expected_errors)
 
 
 class Certified(Secured):
@@ -286,10 +286,10 @@ class Certified(Secured):
 
     @pytest.mark.chronik(security="SSL", acls=ACLS)
     def test_a_certificate_gives_the_rights_of_its_user(self, chronik_cluster, tmp_path):
-        refusals = {"alice-orders": None, "bob-orders": NO_RIGHT}
-        for topic in refusals:
+        expected_errors = {"alice-orders": None, "bob-orders": NO_RIGHT}
+        for topic in expected_errors:
             self.write_settings(tmp_path / topic, chronik_cluster, "alice")
-        self.try_logins(chronik_cluster, tmp_path, refusals)
+        self.try_logins(chronik_cluster, tmp_path, expected_errors)
 
 
 class Batches:

@@ -9,4 +9,4 @@ from .scenarios import Administers, Certified, Copies, Groups, LogsIn, Racks, Tr
 class TestAiokafka(Writes, Racks, Groups, Transactions, Copies, Administers, LogsIn, Certified):
     name, version = "aiokafka", "0.14.0"
     recipe = python("with_aiokafka.py")
-    token_refusal = "Unable to bootstrap"
+    token_error = "Unable to bootstrap"

@@ -16,4 +16,4 @@ pytestmark = [
 class TestFranzGo(Writes, Racks, Groups, Transactions, Copies, Administers, Shares, LogsIn, Certified):
     name, version = "franz-go", "1.22.2"
     recipe = go("franz")
-    token_refusal = "unexpected data in oauth response"
+    token_error = "unexpected data in oauth response"

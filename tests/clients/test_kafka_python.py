@@ -10,4 +10,4 @@ class TestKafkaPython(Writes, Racks, Groups, Transactions, Copies, Administers, 
     name, version = "kafka-python", "3.0.12"
     recipe = python("with_kafka_python.py")
     # This version drops an answer that it reads together with the end of the connection.
-    password_refusal = token_refusal = f"{NO_LOGIN}|socket disconnected"
+    password_error = token_error = f"{NO_LOGIN}|socket disconnected"

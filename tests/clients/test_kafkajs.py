@@ -16,4 +16,4 @@ pytestmark = [
 class TestKafkajs(Writes, Racks, Groups, Transactions, Copies, Administers, LogsIn, Certified):
     name, version = "kafkajs", "2.2.4"
     recipe = kafkajs()
-    token_refusal = "Closed connection"
+    token_error = "Closed connection"

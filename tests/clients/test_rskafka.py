@@ -17,4 +17,4 @@ class TestRskafka(Writes, Pinned, Administers, LogsIn, Certified):
     name, version = "rskafka", "0.6.0"
     recipe = rust("with_rskafka")
     steps = ("create", "list", "delete")
-    token_refusal = "OAuthBearerErrored"
+    token_error = "OAuthBearerErrored"

@@ -210,7 +210,7 @@ def test_users_and_rights_are_those_of_the_kafka_listener():
         assert (listed["records"], listed["bytes"]) == (1, None), "sizes require DESCRIBE on the cluster"
         write(cluster, [b"v"])
         assert len(alice.api("scan", topic="orders", search="v")["records"]) == 1
-        refused = [
+        forbidden_paths = [
             "records?topic=prices",
             "scan?topic=prices",
             "scan?topic=prices&search=v",
@@ -220,7 +220,7 @@ def test_users_and_rights_are_those_of_the_kafka_listener():
             "quotas",
             "configs?kind=broker&name=2",
         ]
-        assert {alice.status(f"/api/{path}") for path in refused} == {alice.status("/metrics")} == {403}
+        assert {alice.status(f"/api/{path}") for path in forbidden_paths} == {alice.status("/metrics")} == {403}
         assert watcher.scrape().sum("chronik_ready") == 3
         assert "plans" not in watcher.request("/metrics")[2]
 

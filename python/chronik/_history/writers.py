@@ -67,7 +67,7 @@ class Writer(Client):
         self.shared.prove_end(partition, end)
         self.shared.count("writes")
 
-    def refused(self, partition: int) -> None:
+    def on_rejected(self, partition: int) -> None:
         """A send was refused: the leader may be elsewhere."""
         self.shared.count("writes refused")
         self.look_again(partition)
@@ -94,7 +94,7 @@ class PlainWriter(Writer):
         if response.error_code == 0:
             self.acknowledged(partition, response.base_offset + len(values) if acks == ACKS_ALL else 0)
         else:
-            self.refused(partition)
+            self.on_rejected(partition)
 
 
 class Batch:
@@ -198,7 +198,7 @@ class IdempotentWriter(Writer):
                 raise IdempotenceBrokenError(self.client, batch.sequence, response.error_code)
             is_first = False
         if not is_first:
-            self.refused(partition)
+            self.on_rejected(partition)
 
     def _encode(self, batch: Batch) -> bytes:
         identity = self._identity

@@ -32,10 +32,10 @@ class GaveUpError(ChronikError):
 def check(code: int, doing: str, message: str | None = None) -> None:
     """Raises KafkaError unless the code is 0. ``message`` is the broker's error message."""
     if code != 0:
-        raise refusal(code, doing, message)
+        raise kafka_error(code, doing, message)
 
 
-def refusal(code: int, doing: str, message: str | None = None) -> KafkaError:
+def kafka_error(code: int, doing: str, message: str | None = None) -> KafkaError:
     """The error for a code of a broker."""
     said = f" ({message.rstrip('.')})" if message else ""
     return KafkaError(f"{doing}: {_chronik.error_name(code)}{said}", code)

@@ -23,7 +23,7 @@ from ..errors import KafkaError, NotFoundError
 from ..node import Node
 
 
-def _refuse(kind: type, name: str) -> NoReturn:
+def _skip_unsupported(kind: type, name: str) -> NoReturn:
     """Skips the test that uses what chronik's class has and a foreign cluster cannot have."""
     if name.startswith("_") or not hasattr(kind, name):
         raise AttributeError(name)
@@ -45,7 +45,7 @@ class ExternalNode:
         self.bootstrap_servers = f"{broker.host}:{broker.port}"
 
     def __getattr__(self, name: str) -> Any:
-        _refuse(Node, name)
+        _skip_unsupported(Node, name)
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, ExternalNode) and self.id == other.id
@@ -68,7 +68,7 @@ class ExternalCluster(Records):
         self._writers = {}
 
     def __getattr__(self, name: str) -> Any:
-        _refuse(Cluster, name)
+        _skip_unsupported(Cluster, name)
 
     @property
     def nodes(self) -> list[ExternalNode]:

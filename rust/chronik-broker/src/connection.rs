@@ -151,7 +151,7 @@ pub enum CloseReason {
     UnacknowledgedProduceFailed(i16),
     /// A client that is not let in; the answer says so.
     #[error("authentication failed")]
-    LoginRefused {
+    AuthenticationFailed {
         /// What it is told before the connection ends; without its length prefix.
         response: Vec<Bytes>,
     },

@@ -188,7 +188,9 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     }
     let (response, _) = encoded?;
     match response {
-        Some(response) if connection.login.is_refused() => Err(CloseReason::LoginRefused { response }),
+        Some(response) if connection.login.has_failed() => {
+            Err(CloseReason::AuthenticationFailed { response })
+        }
         response => Ok(response),
     }
 }

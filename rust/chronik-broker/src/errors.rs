@@ -167,12 +167,12 @@ pub(crate) fn controller(error: &ControllerError) -> ErrorCode {
         // know THROTTLING_QUOTA_EXCEEDED.
         ControllerError::TimedOut { .. } | ControllerError::Overloaded(_) => ErrorCode::REQUEST_TIMED_OUT,
         ControllerError::TooLarge(_) => ErrorCode::POLICY_VIOLATION,
-        ControllerError::Refused(error) => error.code,
+        ControllerError::Rejected(error) => error.code,
     }
 }
 
 /// The same with its text, for answers that have one.
-pub(crate) fn refused(error: &ControllerError) -> ItemError {
+pub(crate) fn to_item_error(error: &ControllerError) -> ItemError {
     ItemError { code: controller(error), message: error.to_string() }
 }
 

@@ -149,12 +149,12 @@ fn unknown_keys_and_versions_close_the_connection() {
     let metadata = request_frame(4, 1, None, &MetadataRequest::default()).expect("encodes").concat();
     let mut unknown_version = metadata.clone();
     unknown_version[6..8].copy_from_slice(&99_i16.to_be_bytes());
-    let refused = handle(&mut cluster, Bytes::from(unknown_version).slice(4..));
-    assert_eq!(refused, Err(CloseReason::Unsupported { api_key: 3, version: 99 }));
+    let rejected = handle(&mut cluster, Bytes::from(unknown_version).slice(4..));
+    assert_eq!(rejected, Err(CloseReason::Unsupported { api_key: 3, version: 99 }));
     let mut unknown_key = metadata.clone();
     unknown_key[4..6].copy_from_slice(&999_i16.to_be_bytes());
-    let refused = handle(&mut cluster, Bytes::from(unknown_key).slice(4..));
-    assert_eq!(refused, Err(CloseReason::Unsupported { api_key: 999, version: 4 }));
+    let rejected = handle(&mut cluster, Bytes::from(unknown_key).slice(4..));
+    assert_eq!(rejected, Err(CloseReason::Unsupported { api_key: 999, version: 4 }));
 }
 
 #[test]

@@ -84,31 +84,31 @@ fn call_as<R: Request>(
     cluster.run(pending).expect("the connection stays open").expect("there is an answer")
 }
 
-fn is_refusal(response: impl std::fmt::Debug) -> bool {
+fn has_authorization_error(response: impl std::fmt::Debug) -> bool {
     format!("{response:?}").contains("AUTHORIZATION_FAILED")
 }
 
 /// Whether mallory is refused.
-fn is_refused<R: Request>(cluster: &mut TestCluster, request: &R) -> bool {
-    is_refusal(call_as(cluster, &mallory(), *R::KEY.layouts().end(), request))
+fn is_denied<R: Request>(cluster: &mut TestCluster, request: &R) -> bool {
+    has_authorization_error(call_as(cluster, &mallory(), *R::KEY.layouts().end(), request))
 }
 
 /// Asks without each right that the broker's table has for an API, and with all; the rights that were missed.
 fn missed_rights(
     cluster: &mut TestCluster,
     api: ApiKey,
-    is_refused: &dyn Fn(&mut TestCluster) -> bool,
+    is_denied: &dyn Fn(&mut TestCluster) -> bool,
 ) -> Vec<(ApiKey, Right)> {
-    let mut is_refused_without = |missing: Option<&Right>| {
+    let mut is_denied_without = |missing: Option<&Right>| {
         remove_all(cluster);
         for right in needed_rights(api).iter().filter(|right| Some(*right) != missing) {
             enter(cluster, *right, "*", ALLOW);
         }
-        is_refused(cluster)
+        is_denied(cluster)
     };
-    let missed = needed_rights(api).iter().filter(|right| is_refused_without(Some(right)));
+    let missed = needed_rights(api).iter().filter(|right| is_denied_without(Some(right)));
     let missed = missed.map(|right| (api, *right)).collect();
-    assert!(!is_refused_without(None), "{api} is refused with all it needs");
+    assert!(!is_denied_without(None), "{api} is refused with all it needs");
     missed
 }
 
@@ -125,7 +125,7 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
         ($request:expr) => {{
             let request = $request;
             missed.extend(missed_rights(&mut cluster, key_of(&request), &|cluster| {
-                is_refused(cluster, &request)
+                is_denied(cluster, &request)
             }));
         }};
     }
@@ -156,7 +156,7 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     let mut offsets = OffsetFetchRequest::default();
     first(&mut first(offsets.topics.get_or_insert_default()).partition_indexes);
     missed.extend(missed_rights(&mut cluster, ApiKey::OffsetFetch, &|cluster| {
-        is_refusal(call_as(cluster, &mallory(), 7, &offsets))
+        has_authorization_error(call_as(cluster, &mallory(), 7, &offsets))
     }));
     let mut deleted = OffsetDeleteRequest::default();
     first(&mut first(&mut deleted.topics).partitions);
@@ -184,13 +184,13 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     missed.extend(missed_rights(&mut cluster, ApiKey::ShareAcknowledge, &|cluster| {
         let member = mallory();
         call_as(cluster, &member, 1, &fetch);
-        is_refusal(call_as(cluster, &member, 1, &acknowledge))
+        has_authorization_error(call_as(cluster, &member, 1, &acknowledge))
     }));
     // Later versions are for brokers.
     let mut added = AddPartitionsToTxnRequest::default();
     first(&mut first(&mut added.v3_and_below_topics).partitions);
     missed.extend(missed_rights(&mut cluster, ApiKey::AddPartitionsToTxn, &|cluster| {
-        is_refusal(call_as(cluster, &mallory(), 3, &added))
+        has_authorization_error(call_as(cluster, &mallory(), 3, &added))
     }));
     each_request!(act, topic_id);
     let table = ApiKey::ALL.iter().flat_map(|api| needed_rights(*api).iter().map(|right| (*api, *right)));
@@ -233,7 +233,7 @@ fn a_transactional_id_is_not_authorized_without_a_transactional_batch() {
     enter(&mut cluster, (Write, Topic), "orders", ALLOW);
     let mut request = produce_request("orders", 0, one("v"), -1, 1_000);
     request.transactional_id = Some("not mine".to_owned());
-    assert!(!is_refusal(call_as(&mut cluster, &mallory(), 12, &request)));
+    assert!(!has_authorization_error(call_as(&mut cluster, &mallory(), 12, &request)));
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
     let join = joining(Subtopology { state_changelog_topics: changelog, ..Default::default() });
     let with_sink =
         joining(Subtopology { repartition_sink_topics: vec!["plans".to_owned()], ..Default::default() });
-    assert!(is_refused(&mut cluster, &with_sink) && is_refused(&mut cluster, &join));
+    assert!(is_denied(&mut cluster, &with_sink) && is_denied(&mut cluster, &join));
 
     // On a pinned address, requests are forwarded to the coordinator.
     let client = connection(true).of_principal("User:mallory");
@@ -286,9 +286,9 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
     };
     assert_eq!(call_as(&mut cluster, &client, 0, &heartbeat).error_code, ErrorCode::NONE);
     let describe = StreamsGroupDescribeRequest { group_ids: vec!["app".to_owned()], ..Default::default() };
-    assert!(!is_refusal(call_as(&mut cluster, &client, 0, &describe)));
+    assert!(!has_authorization_error(call_as(&mut cluster, &client, 0, &describe)));
     enter(&mut cluster, (Describe, Topic), "changelog", DENY);
-    assert!(exists(&cluster) && is_refusal(call_as(&mut cluster, &client, 0, &describe)));
+    assert!(exists(&cluster) && has_authorization_error(call_as(&mut cluster, &client, 0, &describe)));
 }
 
 #[test]
@@ -306,7 +306,7 @@ fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
                 4,
                 &request,
             );
-            is_refusal(cluster.run(pending).expect("open").expect("an answer"))
+            has_authorization_error(cluster.run(pending).expect("open").expect("an answer"))
         })
     };
     assert_eq!(denials(&mut cluster, r"User:OU=a\=b", "g"), [false; 3]);
@@ -364,14 +364,14 @@ fn metadata_shows_what_may_be_described_and_creates_what_may_be_created() {
             .map(|topic| (topic.name.unwrap_or_default(), topic.error_code))
             .collect::<Vec<_>>()
     };
-    let (fine, refused) = (ErrorCode::NONE, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    let (fine, denied) = (ErrorCode::NONE, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     assert_eq!(request_metadata(&mut cluster, None), [("orders".to_owned(), fine)]);
     let named = request_metadata(&mut cluster, Some(&["orders", "plans", "new"]));
-    let expected = [("orders", fine), ("plans", refused), ("new", refused)];
+    let expected = [("orders", fine), ("plans", denied), ("new", denied)];
     assert_eq!(named, expected.map(|(name, code)| (name.to_owned(), code)));
     assert!(cluster.node(NODE).broker.node().image().topic("new").is_none());
     enter(&mut cluster, (Create, Topic), "new", ALLOW);
-    assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), refused)]);
+    assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), denied)]);
     assert!(cluster.node(NODE).broker.node().image().topic("new").is_none(), "created and refused");
     enter(&mut cluster, (Describe, Topic), "new", ALLOW);
     assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), fine)]);
@@ -414,14 +414,14 @@ fn settings_of_the_authorizer_count() {
     let reads = |cluster: &mut TestCluster| {
         let mut request = fetch_request("orders", 0, 0);
         (request.topics[0].topic_id, request.max_wait_ms) = (cluster.key("orders", 0).topic, 0);
-        !is_refused(cluster, &request)
+        !is_denied(cluster, &request)
     };
     assert!(reads(&mut open));
     enter(&mut open, (Read, Topic), "orders", DENY);
     assert!(!reads(&mut open));
     // Other topics are still free, and producers need an id to write to them.
     enter(&mut open, (Describe, Cluster), "", ALLOW);
-    assert!(!is_refused(&mut open, &InitProducerIdRequest::default()));
+    assert!(!is_denied(&mut open, &InitProducerIdRequest::default()));
     assert!(reads(&mut cluster(&[("super.users", "User:root;User:mallory")])));
     let told = |cluster: &TestCluster| cluster.node(NODE).broker.node().access.describe();
     assert!(

@@ -74,15 +74,15 @@ fn a_position_ahead_of_a_lagging_follower_is_not_called_out_of_range() {
     cluster.pass_ms(200);
     cluster.cut(leader, followers[0]);
     let end = cluster.send("t", "new") + 1;
-    let refused = cluster.fetch(followers[0], "t", end, 0);
+    let rejected = cluster.fetch(followers[0], "t", end, 0);
     assert!(
-        [ErrorCode::OFFSET_NOT_AVAILABLE, ErrorCode::NOT_LEADER_OR_FOLLOWER].contains(&refused.error_code),
-        "{refused:?}"
+        [ErrorCode::OFFSET_NOT_AVAILABLE, ErrorCode::NOT_LEADER_OR_FOLLOWER].contains(&rejected.error_code),
+        "{rejected:?}"
     );
     let mut committed = fetch_request("t", end - 1, 0);
     committed.isolation_level = 1;
-    let refused = cluster.fetch_version(followers[0], FETCH_VERSION, committed);
-    assert_ne!(refused.error_code, ErrorCode::NONE, "the last stable offset is behind, too: {refused:?}");
+    let rejected = cluster.fetch_version(followers[0], FETCH_VERSION, committed);
+    assert_ne!(rejected.error_code, ErrorCode::NONE, "the last stable offset is behind, too: {rejected:?}");
 }
 
 #[test]
@@ -275,17 +275,19 @@ fn a_deposed_leader_sends_nobody_to_itself() {
 
 #[test]
 fn followers_refuse_when_told_to() {
-    let (mut cluster, leader, followers) = cluster(&Options { followers_refuse: true, ..Options::default() });
+    let (mut cluster, leader, followers) =
+        cluster(&Options { followers_reject_fetches: true, ..Options::default() });
     let offset = cluster.send("t", "v");
-    let refused = cluster.fetch(followers[0], "t", offset, 0);
-    assert_eq!(refused.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_claims_nothing(&refused);
+    let rejected = cluster.fetch(followers[0], "t", offset, 0);
+    assert_eq!(rejected.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_claims_nothing(&rejected);
     assert_eq!(values(&cluster.fetch(leader, "t", offset, 0)), vec!["v".to_owned()]);
 }
 
 #[test]
 fn the_leader_is_named_with_its_address_or_not_at_all() {
-    let (mut cluster, leader, followers) = cluster(&Options { followers_refuse: true, ..Options::default() });
+    let (mut cluster, leader, followers) =
+        cluster(&Options { followers_reject_fetches: true, ..Options::default() });
     // A client of version 12 has no address for a node that its metadata do not list.
     let old = cluster.call(followers[0], FETCH_VERSION, &fetch_request("t", 0, 0));
     assert_eq!(old.responses[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);

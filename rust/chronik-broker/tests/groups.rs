@@ -283,13 +283,13 @@ fn the_topic_of_groups_is_nobody_elses_to_create_or_to_write_to() {
         timeout_ms: 1_000,
         ..CreateTopicsRequest::default()
     };
-    let refused = cluster.call(NodeId(1), 5, &create);
-    assert_eq!(refused.topics[0].error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
+    let rejected = cluster.call(NodeId(1), 5, &create);
+    assert_eq!(rejected.topics[0].error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
     cluster.coordinating_group(NodeId(1));
     let leader = cluster.leader(cluster.key("__consumer_offsets", 0)).expect("a leader");
     let request = produce_request("__consumer_offsets", 0, one("v"), -1, 1_000);
-    let refused = cluster.call(leader, PRODUCE_VERSION, &request);
-    let result = &refused.responses[0].partition_responses[0];
+    let rejected = cluster.call(leader, PRODUCE_VERSION, &request);
+    let result = &rejected.responses[0].partition_responses[0];
     assert_eq!(result.error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
 }
 

@@ -43,15 +43,15 @@ fn a_refused_produce_leaves_nothing_and_the_next_one_is_served() {
     let (mut cluster, options) = cluster();
     let action = Reject(ErrorCode::NOT_ENOUGH_REPLICAS);
     let topic = Some("orders".to_owned());
-    let refused =
+    let interception =
         intercept(&options, InterceptionRule { action, topic, times: Some(1), ..rule(ApiKey::Produce) });
     let leader = leader(&cluster, "orders");
     let response = cluster.produce(leader, "orders", one("refused"));
     assert_eq!((response.error_code, response.base_offset), (ErrorCode::NOT_ENOUGH_REPLICAS, -1));
-    assert_eq!((refused.count(), refused.is_active()), (1, false));
+    assert_eq!((interception.count(), interception.is_active()), (1, false));
     assert_eq!(cluster.produce(leader, "orders", one("served")).error_code, ErrorCode::NONE);
     assert_eq!(stored(&mut cluster, "orders"), ["served"]);
-    assert_eq!(refused.count(), 1);
+    assert_eq!(interception.count(), 1);
 }
 
 #[test]
@@ -85,10 +85,10 @@ fn a_rule_for_one_topic_leaves_the_others_of_a_request_alone() {
     let metadata = cluster.call(NODE, 9, &MetadataRequest { topics: None, ..MetadataRequest::default() });
     assert_eq!(metadata.brokers.len(), 3);
     for topic in metadata.topics {
-        let refused = topic.name.as_deref() == Some("orders");
-        let code = if refused { ErrorCode::UNKNOWN_SERVER_ERROR } else { ErrorCode::NONE };
+        let is_rejected = topic.name.as_deref() == Some("orders");
+        let code = if is_rejected { ErrorCode::UNKNOWN_SERVER_ERROR } else { ErrorCode::NONE };
         assert_eq!(topic.error_code, code, "{:?}", topic.name);
-        assert_eq!(topic.partitions.is_empty(), refused, "{:?}", topic.name);
+        assert_eq!(topic.partitions.is_empty(), is_rejected, "{:?}", topic.name);
     }
 }
 
@@ -156,7 +156,7 @@ fn a_produce_is_appended_although_its_response_fails_or_is_dropped() {
 }
 
 /// Every version of an API answers with the error it is told to answer with.
-fn refuse<R: Request>(
+fn reject_every_version<R: Request>(
     cluster: &mut TestCluster,
     options: &Options,
     walked: &mut Vec<i16>,
@@ -180,12 +180,12 @@ fn every_api_can_be_refused_in_every_version() {
     let (mut cluster, options) = cluster();
     let topic_id = cluster.key("orders", 0).topic;
     let mut walked = Vec::new();
-    macro_rules! refuse {
+    macro_rules! reject {
         ($request:expr) => {
-            refuse(&mut cluster, &options, &mut walked, |_version| $request)
+            reject_every_version(&mut cluster, &options, &mut walked, |_version| $request)
         };
     }
-    each_request!(refuse, topic_id);
+    each_request!(reject, topic_id);
     let advertised = cluster.call(NODE, 4, &ApiVersionsRequest::default()).api_keys;
     let advertised: Vec<i16> = advertised.iter().map(|api| api.api_key).collect();
     walked.sort_unstable();

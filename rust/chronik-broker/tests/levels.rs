@@ -89,7 +89,7 @@ fn a_command_above_the_level_is_not_proposed() {
     let broker = cluster.node(ONE).broker.clone();
     let offset = broker.node().image().offset;
     let result = cluster.run(broker.controller_call(Action::RaiseLevel { level: Level::V2 }, u64::MAX));
-    assert!(matches!(result, Err(ControllerError::Refused(_))), "{result:?}");
+    assert!(matches!(result, Err(ControllerError::Rejected(_))), "{result:?}");
     assert_eq!(broker.node().image().offset, offset);
 }
 

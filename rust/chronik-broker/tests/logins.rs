@@ -23,7 +23,7 @@ pub(crate) fn settings() -> SaslSettings {
         plain_users: BTreeMap::from([("alice".to_owned(), Secret::new("tiger"))]),
         token_rules: None,
         reauthentication_ms: BTreeMap::new(),
-        refusal_delay_ms: 100,
+        failure_delay_ms: 100,
     }
 }
 
@@ -84,7 +84,8 @@ fn a_refusal_is_slow_says_so_and_ends_the_connection() {
     let stranger = client(settings());
     choose(&mut cluster, &stranger, "PLAIN").unwrap();
     let began_ms = cluster.now_ms();
-    let Err(CloseReason::LoginRefused { response }) = say(&mut cluster, &stranger, b"\0alice\0lion") else {
+    let Err(CloseReason::AuthenticationFailed { response }) = say(&mut cluster, &stranger, b"\0alice\0lion")
+    else {
         panic!()
     };
     assert!(cluster.now_ms() >= began_ms + 100);
@@ -95,8 +96,8 @@ fn a_refusal_is_slow_says_so_and_ends_the_connection() {
         Some("Authentication failed: Invalid username or password")
     );
     let other = client(settings());
-    let refused = choose(&mut cluster, &other, "GSSAPI");
-    assert!(matches!(refused, Err(CloseReason::LoginRefused { .. })), "{refused:?}");
+    let rejected = choose(&mut cluster, &other, "GSSAPI");
+    assert!(matches!(rejected, Err(CloseReason::AuthenticationFailed { .. })), "{rejected:?}");
 }
 
 #[test]
@@ -202,5 +203,8 @@ fn a_login_that_has_run_out_is_repeated_by_the_same_user() {
     say(&mut cluster, &client, b"\0alice\0tiger").unwrap();
     assert!(is_served(&mut cluster, &client));
     choose(&mut cluster, &client, "PLAIN").unwrap();
-    assert!(matches!(say(&mut cluster, &client, b"\0carol\0bear"), Err(CloseReason::LoginRefused { .. })));
+    assert!(matches!(
+        say(&mut cluster, &client, b"\0carol\0bear"),
+        Err(CloseReason::AuthenticationFailed { .. })
+    ));
 }

@@ -195,8 +195,8 @@ fn a_topic_created_on_first_use_is_usable_at_every_node_in_the_same_answer() {
     let flag_is_ignored_before_4 = only(cluster.call(NodeId(2), 3, &named(&["three"], true)));
     assert_eq!(flag_is_ignored_before_4.error_code, ErrorCode::NONE);
     let request = named(&["bad name", "__meta", "__consumer_offsets", "__x"], true);
-    let refused = cluster.call(NodeId(2), VERSION, &request);
-    let codes: Vec<_> = refused.topics.iter().map(|topic| topic.error_code).collect();
+    let response = cluster.call(NodeId(2), VERSION, &request);
+    let codes: Vec<_> = response.topics.iter().map(|topic| topic.error_code).collect();
     // Internal topics are the brokers' to create; a name that only looks like theirs is anybody's.
     let invalid = ErrorCode::INVALID_TOPIC_EXCEPTION;
     assert_eq!(codes, [invalid, invalid, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::NONE]);

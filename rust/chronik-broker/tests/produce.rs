@@ -115,8 +115,8 @@ fn acks_0_gets_no_answer_and_its_failure_closes() {
     assert_eq!(cluster.run(pending), Ok(None));
     let pending =
         cluster.start_request(follower, false, PRODUCE_VERSION, &produce_request("t", 0, one("v"), 0, 1_000));
-    let refused = ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
-    assert_eq!(cluster.run(pending), Err(CloseReason::UnacknowledgedProduceFailed(refused)));
+    let error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
+    assert_eq!(cluster.run(pending), Err(CloseReason::UnacknowledgedProduceFailed(error_code)));
 }
 
 #[test]

@@ -57,8 +57,8 @@ fn a_transactional_id_is_sent_to_look_for_its_coordinator_first() {
     let with =
         |id: &str| InitProducerIdRequest { transactional_id: Some(id.to_owned()), ..Default::default() };
     for version in 0..=5 {
-        let refused = cluster.call(NodeId(1), version, &with("tx"));
-        assert_eq!((refused.error_code, refused.producer_id), (ErrorCode::COORDINATOR_NOT_AVAILABLE, -1));
+        let rejected = cluster.call(NodeId(1), version, &with("tx"));
+        assert_eq!((rejected.error_code, rejected.producer_id), (ErrorCode::COORDINATOR_NOT_AVAILABLE, -1));
         assert_eq!(cluster.call(NodeId(1), version, &with("")).error_code, ErrorCode::INVALID_REQUEST);
     }
 }
@@ -101,9 +101,9 @@ fn every_version_finds_the_coordinators_of_groups_transactions_and_share_partiti
     }
     for (key, key_type) in [("g", 9), ("g", SHARE), ("g:t:0", SHARE)] {
         let odd = FindCoordinatorRequest { key: key.to_owned(), key_type, ..Default::default() };
-        let refused = cluster.call(NodeId(1), 3, &odd);
+        let rejected = cluster.call(NodeId(1), 3, &odd);
         assert_eq!(
-            (refused.error_code, refused.node_id),
+            (rejected.error_code, rejected.node_id),
             (ErrorCode::INVALID_REQUEST, -1),
             "{key} {key_type}"
         );

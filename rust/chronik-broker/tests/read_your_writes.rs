@@ -15,7 +15,7 @@ const PRODUCE_ATTEMPTS_MAX: usize = 1_000;
 #[derive(Debug, Default)]
 struct Seen {
     served: [u64; 3],
-    refused: u64,
+    rejected: u64,
     stale: Vec<String>,
     leaders: u64,
 }
@@ -108,12 +108,12 @@ fn read_everywhere(cluster: &mut TestCluster, offset: i64, value: &str, seen: &m
             {
                 seen.served[index] += 1;
             }
-            ErrorCode::OFFSET_NOT_AVAILABLE | ErrorCode::NOT_LEADER_OR_FOLLOWER => seen.refused += 1,
+            ErrorCode::OFFSET_NOT_AVAILABLE | ErrorCode::NOT_LEADER_OR_FOLLOWER => seen.rejected += 1,
             _ => seen.stale.push(format!("fetch of {offset} at {node:?}: {data:?}")),
         }
         match cluster.list_offset(node, "t", LATEST) {
             (ErrorCode::NONE, end) if end > offset => {}
-            (ErrorCode::OFFSET_NOT_AVAILABLE | ErrorCode::NOT_LEADER_OR_FOLLOWER, _) => seen.refused += 1,
+            (ErrorCode::OFFSET_NOT_AVAILABLE | ErrorCode::NOT_LEADER_OR_FOLLOWER, _) => seen.rejected += 1,
             listed => seen.stale.push(format!("end after {offset} at {node:?}: {listed:?}")),
         }
     }
@@ -140,7 +140,7 @@ fn run(seed: u64, rounds: usize, calm: u64, options: &Options) -> Seen {
 fn assert_served_without_faults(rounds: usize) {
     let seen = run(1, rounds, u64::MAX, &Options::default());
     assert_eq!(seen.stale, Vec::<String>::new());
-    assert_eq!((seen.served, seen.refused), ([rounds as u64; 3], 0));
+    assert_eq!((seen.served, seen.rejected), ([rounds as u64; 3], 0));
 }
 
 fn assert_never_stale_under_faults(seeds: u64) {
@@ -148,7 +148,7 @@ fn assert_never_stale_under_faults(seeds: u64) {
         let seen = run(seed, 1_250, 5, &Options::default());
         assert_eq!(seen.stale, Vec::<String>::new(), "seed {seed}");
         assert!(seen.served.iter().all(|served| *served > 100), "every replica has served: {seen:?}");
-        assert!(seen.refused > 0 && seen.leaders.count_ones() > 1, "the disorder was felt: {seen:?}");
+        assert!(seen.rejected > 0 && seen.leaders.count_ones() > 1, "the disorder was felt: {seen:?}");
     };
     std::thread::scope(|threads| {
         for seed in 0..seeds {

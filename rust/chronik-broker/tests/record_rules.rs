@@ -117,12 +117,12 @@ fn a_value_that_compresses_a_thousandfold_is_taken() {
 fn a_compacted_topic_refuses_records_without_a_key() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[("cleanup.policy", "compact,delete")]);
-    let refused = cluster.produce(LEADER, "t", one("no key"));
-    assert_eq!(refused.error_code, ErrorCode::INVALID_RECORD, "{refused:?}");
+    let rejected = cluster.produce(LEADER, "t", one("no key"));
+    assert_eq!(rejected.error_code, ErrorCode::INVALID_RECORD, "{rejected:?}");
     let mixed = BatchBuilder::new().compression(Compression::Zstd).record(NOW_MS, Some(b"k"), Some(b"v"));
     let mixed = mixed.record(NOW_MS, None, Some(b"v"));
-    let refused = cluster.produce(LEADER, "t", mixed);
-    assert_eq!((refused.error_code, indexes(&refused)), (ErrorCode::INVALID_RECORD, vec![1]));
+    let rejected = cluster.produce(LEADER, "t", mixed);
+    assert_eq!((rejected.error_code, indexes(&rejected)), (ErrorCode::INVALID_RECORD, vec![1]));
     assert_eq!(
         cluster.produce(LEADER, "t", BatchBuilder::new().record(NOW_MS, Some(b"k"), None)).error_code,
         ErrorCode::NONE

@@ -172,8 +172,8 @@ fn a_node_with_damaged_data_refuses_that_partition_and_serves_the_others() {
     cluster.isolate(node);
     cluster.restart(node);
     cluster.pass_ms(3_000);
-    let refused = cluster.fetch(node, "t", 0, 100);
-    assert_eq!(refused.error_code, ErrorCode::KAFKA_STORAGE_ERROR, "{refused:?}");
+    let rejected = cluster.fetch(node, "t", 0, 100);
+    assert_eq!(rejected.error_code, ErrorCode::KAFKA_STORAGE_ERROR, "{rejected:?}");
     assert_eq!(cluster.list_offset(node, "t", -1).0, ErrorCode::KAFKA_STORAGE_ERROR);
     let offset = cluster.send("t", "w");
     assert_eq!(cluster.fetch(NodeId(1), "t", offset, 500).high_watermark, offset + 1, "two others go on");
@@ -289,8 +289,8 @@ fn a_replica_that_found_no_descriptor_is_opened_once_there_is_one() {
     });
     let node = NodeId(3);
     cluster.pass_ms(3_000);
-    let refused = cluster.fetch(node, "t", 0, 100);
-    assert_eq!(refused.error_code, ErrorCode::KAFKA_STORAGE_ERROR, "{refused:?}");
+    let rejected = cluster.fetch(node, "t", 0, 100);
+    assert_eq!(rejected.error_code, ErrorCode::KAFKA_STORAGE_ERROR, "{rejected:?}");
     let tried = cluster.node(node).disk.faults_played(DiskFault::Open);
     cluster.pass_ms(3_000);
     let tries = cluster.node(node).disk.faults_played(DiskFault::Open) - tried;

@@ -215,7 +215,8 @@ fn questions_about_many_partitions_share_one_deadline() {
 
 #[test]
 fn on_the_pinned_address_nobody_is_sent_elsewhere() {
-    let mut cluster = TestCluster::start(3, &Options { followers_refuse: true, ..Options::default() });
+    let mut cluster =
+        TestCluster::start(3, &Options { followers_reject_fetches: true, ..Options::default() });
     cluster.create_topic("t", 1, &[]);
     let follower = TWO;
     for (pinned, hinted) in [(false, 1), (true, 0)] {

@@ -151,7 +151,7 @@ fn a_state_is_kept_by_one_node_and_survives_it() {
 }
 
 #[test]
-fn nonsense_is_refused() {
+fn invalid_partitions_and_coordinator_keys_are_rejected() {
     let mut cluster = cluster();
     let node = cluster.state_coordinator();
     assert_eq!(cluster.delete_state(node, -1), ErrorCode::INVALID_REQUEST);

@@ -224,16 +224,16 @@ fn deletions_are_refused_one_by_one() {
     let request = DeleteTopicsRequest { topics, timeout_ms: 5_000, ..Default::default() };
     let results = cluster.call(NodeId(1), DELETE, &request).responses;
     let codes: Vec<_> = results.iter().map(|result| result.error_code).collect();
-    let refused = ErrorCode::INVALID_REQUEST;
+    let invalid = ErrorCode::INVALID_REQUEST;
     assert_eq!(
         codes,
         [
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             ErrorCode::UNKNOWN_TOPIC_ID,
-            refused,
-            refused,
+            invalid,
+            invalid,
             ErrorCode::NONE,
-            refused
+            invalid
         ]
     );
     assert_eq!((results[1].name.as_deref(), results[1].topic_id), (None, TopicId(77)));

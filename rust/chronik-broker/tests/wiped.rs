@@ -77,9 +77,9 @@ fn what_only_a_dead_node_holds_is_not_elected_away_by_a_wiped_one() {
     cluster.pass_ms(LONG_MS);
     assert_eq!(cluster.leader(key), None, "a node without the record leads");
     assert_eq!(cluster.leader(PartitionKey::META), None, "one member of three decides about the metadata");
-    assert!(cluster.node(wiped).votes_refused() > 0, "nobody asked for a vote");
-    let refused = cluster.produce(behind, "t", one("lost"));
-    assert_ne!(refused.error_code, ErrorCode::NONE);
+    assert!(cluster.node(wiped).votes_rejected() > 0, "nobody asked for a vote");
+    let rejected = cluster.produce(behind, "t", one("lost"));
+    assert_ne!(rejected.error_code, ErrorCode::NONE);
 
     cluster.restart(leader);
     cluster.wait_for("a leader", |cluster| cluster.leader(key).is_some());

@@ -187,7 +187,7 @@ pub struct Statistics {
     /// Fetches that were answered without an error.
     pub fetches_succeeded: u64,
     /// Fetches that were refused.
-    pub fetches_refused: u64,
+    pub fetches_failed: u64,
     /// Records read.
     pub records_read: u64,
     /// Answered questions for the end or the start of a log.
@@ -240,7 +240,7 @@ impl fmt::Display for Statistics {
             self.sends_failed,
             self.sends_unknown,
             self.fetches_succeeded,
-            self.fetches_refused,
+            self.fetches_failed,
             self.records_read,
             self.ends_listed,
             self.faults,

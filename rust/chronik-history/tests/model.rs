@@ -194,7 +194,7 @@ fn diverging_dump(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     Some(&[Rule::ReplicaDivergence])
 }
 
-fn refused_but_stored(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_rejected_but_stored_send(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let read: std::collections::BTreeSet<String> = history
         .events
         .iter()
@@ -285,7 +285,7 @@ const SPOILS: [(&str, Spoil); 15] = [
     ("lost everywhere", lost_everywhere),
     ("aborted and shown", aborted_and_shown),
     ("diverging dump", diverging_dump),
-    ("refused but stored", refused_but_stored),
+    ("refused but stored", inject_rejected_but_stored_send),
     ("lost commit", lost_commit),
     ("late answer", inject_late_response),
     ("forgotten topic", forgotten_topic),

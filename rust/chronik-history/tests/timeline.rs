@@ -72,9 +72,9 @@ fn the_command_writes_the_page_or_says_why_not() {
     let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/timeline.html");
     assert!(draw(file).status.success());
     assert_eq!(events(&std::fs::read_to_string(file).expect("a page"), "anomaly")[0]["at_us"], 7_000);
-    let refused = draw(env!("CARGO_TARGET_TMPDIR"));
-    assert_eq!(refused.status.code(), Some(2));
-    assert!(refused.stderr.starts_with(b"cannot write"));
+    let failed = draw(env!("CARGO_TARGET_TMPDIR"));
+    assert_eq!(failed.status.code(), Some(2));
+    assert!(failed.stderr.starts_with(b"cannot write"));
 }
 
 #[test]

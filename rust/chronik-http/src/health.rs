@@ -4,7 +4,7 @@ use chronik_broker::NodeState;
 
 use crate::leaders::controller;
 use crate::node::{LocalNode, on_shard};
-use crate::response::{Refusal, Response, Status};
+use crate::response::{HttpError, Response, Status};
 
 /// Why the node is not ready; `None` if it is.
 pub(crate) fn not_ready(node: &NodeState) -> Option<String> {
@@ -25,7 +25,7 @@ pub(crate) fn not_ready(node: &NodeState) -> Option<String> {
 }
 
 /// For a request that the node cannot serve at present.
-pub(crate) fn unavailable(node: &NodeState) -> Refusal {
+pub(crate) fn unavailable(node: &NodeState) -> HttpError {
     let cause =
         not_ready(node).unwrap_or_else(|| format!("node {} did not respond in time", node.config.node));
     Status::UNAVAILABLE.because(format!("{cause}; retry later"))

@@ -12,7 +12,7 @@ use chronik_broker::security::{Mechanism, SaslSettings};
 use crate::health;
 use crate::node::LocalNode;
 use crate::request::Request;
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 
 /// The principal that the request's `Authorization` proves.
 pub(crate) async fn principal(
@@ -20,7 +20,7 @@ pub(crate) async fn principal(
     client: IpAddr,
     node: &dyn LocalNode,
     settings: &Arc<SaslSettings>,
-) -> Result<String, Refusal> {
+) -> Result<String, HttpError> {
     let offered = request.header("authorization").and_then(|header| sasl_token(header, &settings.mechanisms));
     let Some((mechanism, token)) = offered else {
         return Err(Status::UNAUTHORIZED
@@ -34,7 +34,7 @@ pub(crate) async fn principal(
         Ok(principal) => Ok(principal),
         Err(error) => {
             tracing::info!(%client, %error, "HTTP authentication failed");
-            tokio::time::sleep(Duration::from_millis(settings.refusal_delay_ms)).await;
+            tokio::time::sleep(Duration::from_millis(settings.failure_delay_ms)).await;
             Err(Status::UNAUTHORIZED
                 .because("authentication failed; check the user name and the password or token"))
         }

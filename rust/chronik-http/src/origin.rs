@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 
 use crate::request::Request;
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 
 /// Refuses what another site may have caused. `hosts` are the names that this one is known by.
-pub(crate) fn check(request: &Request, hosts: &[String]) -> Result<(), Refusal> {
+pub(crate) fn check(request: &Request, hosts: &[String]) -> Result<(), HttpError> {
     let authority = request.header("host").unwrap_or_default();
     let host = without_port(authority);
     // A site can have its own name resolve to this address, and would then be the same origin.

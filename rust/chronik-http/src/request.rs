@@ -3,7 +3,7 @@
 use percent_encoding::percent_decode_str;
 
 use crate::limits;
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 
 pub(crate) struct Request {
     pub(crate) method: String,
@@ -14,7 +14,7 @@ pub(crate) struct Request {
 
 impl Request {
     /// The request that these bytes begin with; `None` while it is not whole.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Option<Request>, Refusal> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Option<Request>, HttpError> {
         let mut headers = [httparse::EMPTY_HEADER; limits::HEADERS_MAX];
         let mut parsed = httparse::Request::new(&mut headers);
         let not_http = |error| {
@@ -55,14 +55,14 @@ impl Request {
     }
 
     /// One that must be there.
-    pub(crate) fn required(&self, name: &str) -> Result<String, Refusal> {
+    pub(crate) fn required(&self, name: &str) -> Result<String, HttpError> {
         self.text(name).ok_or_else(|| {
             Status::BAD_REQUEST.because(format!("missing query parameter {name}; add {name}=... to the URL"))
         })
     }
 
     /// One that is a number from 0 up.
-    pub(crate) fn number(&self, name: &str) -> Result<Option<i64>, Refusal> {
+    pub(crate) fn number(&self, name: &str) -> Result<Option<i64>, HttpError> {
         let Some(text) = self.text(name).filter(|text| !text.is_empty()) else { return Ok(None) };
         match text.parse() {
             Ok(number @ 0..) => Ok(Some(number)),
@@ -72,7 +72,7 @@ impl Request {
     }
 
     /// The part of a list that begins at `start`.
-    pub(crate) fn part_of<'a, T>(&self, all: &'a [T]) -> Result<&'a [T], Refusal> {
+    pub(crate) fn part_of<'a, T>(&self, all: &'a [T]) -> Result<&'a [T], HttpError> {
         let start = usize::try_from(self.number("start")?.unwrap_or(0)).unwrap_or(usize::MAX);
         let rest = all.get(start..).unwrap_or_default();
         Ok(rest.get(..limits::LIST_MAX).unwrap_or(rest))

@@ -17,14 +17,14 @@ impl Status {
     pub(crate) const UNAVAILABLE: Status = Status("503 Service Unavailable");
 
     /// A refusal that says the cause, then the remedy.
-    pub(crate) fn because(self, text: impl Into<String>) -> Refusal {
-        Refusal { status: self, text: text.into() }
+    pub(crate) fn because(self, text: impl Into<String>) -> HttpError {
+        HttpError { status: self, text: text.into() }
     }
 }
 
 /// Why a request is not served.
 #[derive(Debug, Clone)]
-pub(crate) struct Refusal {
+pub(crate) struct HttpError {
     pub(crate) status: Status,
     pub(crate) text: String,
 }
@@ -73,8 +73,8 @@ impl Response {
     }
 }
 
-impl From<Refusal> for Response {
-    fn from(Refusal { status, text }: Refusal) -> Response {
+impl From<HttpError> for Response {
+    fn from(HttpError { status, text }: HttpError) -> Response {
         Response { status, ..Response::json(&json!({ "error": text })) }
     }
 }

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::node::LocalNodes;
 use crate::request::Request;
-use crate::response::{Refusal, Response, Status};
+use crate::response::{HttpError, Response, Status};
 use crate::visit::Visit;
 use crate::{api, assets, health, limits, login, metrics, origin};
 
@@ -74,7 +74,7 @@ impl Site {
         request: &Request,
         address: IpAddr,
         certified: Option<String>,
-    ) -> Result<Response, Refusal> {
+    ) -> Result<Response, HttpError> {
         if !matches!(request.method.as_str(), "GET" | "HEAD") {
             return Err(Status::METHOD_NOT_ALLOWED
                 .because("the HTTP API is read-only; use a Kafka client to make changes"));
@@ -120,7 +120,7 @@ impl Site {
 }
 
 /// `None` if the client goes before it has asked.
-async fn read(stream: &mut dyn Stream) -> Option<Result<Request, Refusal>> {
+async fn read(stream: &mut dyn Stream) -> Option<Result<Request, HttpError>> {
     let mut bytes = Vec::new();
     let mut stream = stream.take(limits::HEAD_BYTES_MAX as u64);
     while stream.read_buf(&mut bytes).await.ok()? > 0 {

@@ -16,7 +16,7 @@ use chronik_wire::messages::describe_log_dirs::{
 use chronik_wire::types::NodeId;
 
 use crate::node::{LocalNode, on_shard};
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 use crate::{health, limits};
 
 const CLIENT_ID: Option<&str> = Some("chronik-http");
@@ -32,7 +32,7 @@ pub(crate) struct Visit<'a> {
 }
 
 impl<'a> Visit<'a> {
-    pub(crate) fn of(node: &'a dyn LocalNode, client: ForwardedClient) -> Result<Visit<'a>, Refusal> {
+    pub(crate) fn of(node: &'a dyn LocalNode, client: ForwardedClient) -> Result<Visit<'a>, HttpError> {
         let state = node.state();
         let visibility = Visibility::of(state, &client).ok_or_else(|| health::unavailable(state))?;
         Ok(Visit { node, client, visibility, image: state.image() })
@@ -56,21 +56,21 @@ impl<'a> Visit<'a> {
     }
 
     /// One of them. Who has no right does not learn whether it exists.
-    pub(crate) fn topic(&self, name: &str) -> Result<&Topic, Refusal> {
+    pub(crate) fn topic(&self, name: &str) -> Result<&Topic, HttpError> {
         let found = if self.visibility.authorize_topic(name) {
             self.image.topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
         } else {
             Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
         };
-        found.map(Arc::as_ref).map_err(|code| self.refusal(code, &format!("topic {name}")))
+        found.map(Arc::as_ref).map_err(|code| self.http_error(code, &format!("topic {name}")))
     }
 
     /// Turns Kafka's error about something into a refusal.
-    pub(crate) fn check(&self, code: ErrorCode, what: &str) -> Result<(), Refusal> {
-        if code.is_error() { Err(self.refusal(code, what)) } else { Ok(()) }
+    pub(crate) fn check(&self, code: ErrorCode, what: &str) -> Result<(), HttpError> {
+        if code.is_error() { Err(self.http_error(code, what)) } else { Ok(()) }
     }
 
-    pub(crate) fn refusal(&self, code: ErrorCode, what: &str) -> Refusal {
+    pub(crate) fn http_error(&self, code: ErrorCode, what: &str) -> HttpError {
         match code {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED
             | ErrorCode::GROUP_AUTHORIZATION_FAILED
@@ -94,7 +94,7 @@ impl<'a> Visit<'a> {
         to: NodeId,
         version: i16,
         request: &Q,
-    ) -> Result<Q::Response, Refusal> {
+    ) -> Result<Q::Response, HttpError> {
         let response_frame = self
             .exchange(to, Some(self.client.clone()), request_frame(version, 0, CLIENT_ID, request))
             .await?;
@@ -119,7 +119,7 @@ impl<'a> Visit<'a> {
         to: NodeId,
         client: Option<ForwardedClient>,
         frame: Result<Vec<Bytes>, EncodeError>,
-    ) -> Result<Bytes, Refusal> {
+    ) -> Result<Bytes, HttpError> {
         let frame = frame.map_err(|error| Status::BAD_REQUEST.because(error.to_string()))?;
         let frame = Bytes::from(frame.concat()).split_off(FRAME_LENGTH_BYTES);
         if !self.state().view(|view| view.is_alive(to)) {
@@ -132,7 +132,7 @@ impl<'a> Visit<'a> {
     }
 }
 
-fn silent(node: NodeId) -> Refusal {
+fn silent(node: NodeId) -> HttpError {
     Status::UNAVAILABLE.because(format!(
         "node {node} is not responding; check that it is running and connected to the other nodes"
     ))

@@ -223,7 +223,7 @@ fn a_misdirected_read_answers_the_truth_or_says_that_it_is_damaged() {
 
 #[test]
 fn a_misdirected_read_while_opening_loses_nothing_that_was_synced() {
-    let mut refused = 0;
+    let mut rejected = 0;
     for skip in 0..12 {
         for misdirected in 0..20 {
             let disk = MemDisk::new();
@@ -245,12 +245,12 @@ fn a_misdirected_read_while_opening_loses_nothing_that_was_synced() {
                     let read = log.entries(Index(1), log.last_index().next(), u64::MAX).unwrap();
                     assert_eq!(&read[..], &entries[..read.len()]);
                 }
-                Err(LogError::Corrupt { .. }) => refused += 1,
+                Err(LogError::Corrupt { .. }) => rejected += 1,
                 Err(error) => panic!("{error}"),
             }
         }
     }
-    assert!(refused > 50, "only {refused} openings met the fault");
+    assert!(rejected > 50, "only {rejected} openings met the fault");
 }
 
 #[test]

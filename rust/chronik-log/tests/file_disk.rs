@@ -182,17 +182,17 @@ fn a_log_in_files_is_read_back_cold() {
 }
 
 /// Runs in a process whose files cannot grow beyond 64 KiB; see the test below.
-fn fill_until_refused(root: &Path) {
+fn append_until_disk_full(root: &Path) {
     let disk = Arc::new(FileDisk::open(root).unwrap());
     let mut log = PartitionLog::open(disk.clone(), "topic-0", Arc::default()).unwrap();
-    let refused = loop {
+    let rejection = loop {
         let batch = common::batch(log.log_end(), 1, 1, &[1; 5000]);
         let entry = Entry::new(log.last_index().next(), Term(1), EntryKind::Batch, batch);
         if let Err(error) = log.append(&[entry]) {
             break error;
         }
     };
-    assert!(matches!(refused, LogError::DiskFull { .. }), "{refused}");
+    assert!(matches!(rejection, LogError::DiskFull { .. }), "{rejection}");
     let (last, size) = (log.last_index(), log.size_bytes());
     assert!(last > Index(5));
     let segment = disk.list("topic-0").unwrap().remove(0);
@@ -211,7 +211,7 @@ fn fill_until_refused(root: &Path) {
 #[test]
 fn a_file_that_may_not_grow_refuses_the_append_and_keeps_the_log_whole() {
     if let Some(root) = std::env::var_os(LIMITED_ROOT) {
-        return fill_until_refused(Path::new(&root));
+        return append_until_disk_full(Path::new(&root));
     }
     let name = "a_file_that_may_not_grow_refuses_the_append_and_keeps_the_log_whole";
     let told = run_limited(name, "-f 64");

@@ -228,17 +228,17 @@ mod tests {
             let change = ConfigChange { resource: ConfigResource::Group("g".to_owned()), change };
             image(&[]).check_group_change(&change, NodeId(1), &statics).map_err(|error| error.code)
         };
-        let refused = Err(ErrorCode::INVALID_CONFIG);
+        let rejected = Err(ErrorCode::INVALID_CONFIG);
         assert_eq!(check("share.session.timeout.ms", "50000", &[]), Ok(()));
-        assert_eq!(check("share.session.timeout.ms", "44999", &[]), refused);
-        assert_eq!(check("share.session.timeout.ms", "60001", &[]), refused);
-        assert_eq!(check("consumer.heartbeat.interval.ms", "4999", &[]), refused);
-        assert_eq!(check("share.delivery.count.limit", "11", &[]), refused);
+        assert_eq!(check("share.session.timeout.ms", "44999", &[]), rejected);
+        assert_eq!(check("share.session.timeout.ms", "60001", &[]), rejected);
+        assert_eq!(check("consumer.heartbeat.interval.ms", "4999", &[]), rejected);
+        assert_eq!(check("share.delivery.count.limit", "11", &[]), rejected);
         assert_eq!(check("share.auto.offset.reset", "earliest", &[]), Ok(()));
-        assert_eq!(check("share.auto.offset.reset", "none", &[]), refused);
-        assert_eq!(check("retention.ms", "1", &[]), refused);
+        assert_eq!(check("share.auto.offset.reset", "none", &[]), rejected);
+        assert_eq!(check("retention.ms", "1", &[]), rejected);
         let short = [("group.share.min.session.timeout.ms", "1")];
-        assert_eq!(check("share.session.timeout.ms", "5000", &short), refused, "no longer than a heartbeat");
+        assert_eq!(check("share.session.timeout.ms", "5000", &short), rejected, "no longer than a heartbeat");
         assert_eq!(check("share.session.timeout.ms", "5001", &short), Ok(()));
     }
 }

@@ -338,13 +338,13 @@ fn an_unknown_version_is_named() {
         .encode()
         .expect("small")
         .to_vec();
-    let refused = |bytes: &[u8]| Command::decode(&Bytes::copy_from_slice(bytes)).unwrap_err().kind;
+    let decode_error = |bytes: &[u8]| Command::decode(&Bytes::copy_from_slice(bytes)).unwrap_err().kind;
     let known = bytes[0];
     for found in [known - 1, known + 1] {
         bytes[0] = found;
-        assert_eq!(refused(&bytes), DecodeErrorKind::UnsupportedVersion { version: found.into() });
+        assert_eq!(decode_error(&bytes), DecodeErrorKind::UnsupportedVersion { version: found.into() });
     }
     bytes[0] = known;
     bytes.push(0);
-    assert_eq!(refused(&bytes), DecodeErrorKind::SurplusBytes { surplus: 1 });
+    assert_eq!(decode_error(&bytes), DecodeErrorKind::SurplusBytes { surplus: 1 });
 }

@@ -110,8 +110,8 @@ fn an_emptied_broker_gives_its_replicas_away_and_gets_no_new_ones() {
     let moving = assignment(&rig);
     assert_eq!((moving.adding, moving.removing), (nodes(&[5]), nodes(&[3])), "4 is not alive");
     assert!(rig.controller.image().quorum_member(NodeId(3)).is_none());
-    let refused = rig.run(Action::UnregisterBroker { id: NodeId(3) }).body;
-    assert!(refused.rejection().is_some(), "its replicas are still there");
+    let rejected = rig.run(Action::UnregisterBroker { id: NodeId(3) }).body;
+    assert!(rejected.rejection().is_some(), "its replicas are still there");
     for number in 0..6 {
         assert_eq!(rig.create(topic(&format!("n{number}"), 100 + number)), None);
         let image = rig.controller.image();
@@ -146,9 +146,9 @@ fn an_initial_member_that_left_is_not_waited_for_whatever_disk_it_had() {
     assert!(image.has_left(NodeId(3)));
     // Its last registration may still have been under way; a new disk is another matter.
     let late = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker(3) };
-    let refused = rig.run(Action::RegisterBroker(late.clone())).body;
-    let refused = refused.rejection().expect("refused");
-    assert!(refused.message.contains("was removed from the cluster"), "{refused}");
+    let rejected = rig.run(Action::RegisterBroker(late.clone())).body;
+    let rejected = rejected.rejection().expect("refused");
+    assert!(rejected.message.contains("was removed from the cluster"), "{rejected}");
     let fresh = BrokerRegistration { directory: DirectoryId(10), ..late };
     assert_eq!(rig.run(Action::RegisterBroker(fresh)).body, ReplyBody::Done);
     assert!(!rig.controller.image().has_left(NodeId(3)));

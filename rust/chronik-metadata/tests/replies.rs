@@ -241,7 +241,7 @@ fn topic_configs_change_step_by_step_or_as_a_whole() {
 }
 
 #[test]
-fn refused_changes_change_nothing() {
+fn rejected_config_changes_change_nothing() {
     let mut rig = Rig::new(1);
     rig.create(topic("t", 5));
     let t = || ConfigResource::Topic("t".into());

@@ -84,7 +84,7 @@ fn advancing_the_clock_expires_old_records() {
 
 /// Calls that cannot succeed say so at once, with the node and the next step.
 #[test]
-fn impossible_calls_are_refused() {
+fn invalid_calls_fail_with_descriptive_errors() {
     let cluster = support::with_topic(|_| {});
     let said = |result: Result<(), chronik_node::ClusterError>| result.unwrap_err().to_string();
     let (stranger, node) = (chronik_node::NodeId(9), cluster.followers("t", 0).unwrap()[0]);

@@ -5,17 +5,17 @@ use chronik_node::{Cluster, ClusterError, ClusterOptions};
 
 #[test]
 fn bad_options_are_refused_before_anything_is_bound() {
-    let refused = |change: fn(&mut ClusterOptions)| {
+    let start_error = |change: fn(&mut ClusterOptions)| {
         let mut options = ClusterOptions::default();
         change(&mut options);
         Cluster::start(options).unwrap_err().to_string()
     };
-    assert!(refused(|options| options.nodes = 0).contains("nodes is 0"));
-    assert!(refused(|options| options.shards = 0).contains("shards is 0"));
-    assert!(refused(|options| options.racks = Some(vec![])).contains("racks has 0 entries"));
-    assert!(refused(|options| options.first_node_id = -1).contains("first_node_id is -1"));
-    assert!(refused(|options| options.profile.tick_ms = 1).contains("election timeout"));
-    let unknown = refused(|options| {
+    assert!(start_error(|options| options.nodes = 0).contains("nodes is 0"));
+    assert!(start_error(|options| options.shards = 0).contains("shards is 0"));
+    assert!(start_error(|options| options.racks = Some(vec![])).contains("racks has 0 entries"));
+    assert!(start_error(|options| options.first_node_id = -1).contains("first_node_id is -1"));
+    assert!(start_error(|options| options.profile.tick_ms = 1).contains("election timeout"));
+    let unknown = start_error(|options| {
         options.config.insert("no.such.key".to_owned(), "1".to_owned());
     });
     assert!(unknown.contains("no.such.key"), "{unknown}");

@@ -50,7 +50,7 @@ impl CatchUp {
     }
 
     /// It wanted entries, and it was not its turn, or is no longer.
-    pub(crate) fn on_refused(&mut self, key: PartitionKey, follower: NodeId) {
+    pub(crate) fn on_read_denied(&mut self, key: PartitionKey, follower: NodeId) {
         self.turns.remove(&(key, follower));
         self.waiting.insert((key, follower));
     }
@@ -137,7 +137,7 @@ mod tests {
         if may {
             catch_up.on_read(key(partition), FOLLOWER, now_ms);
         } else {
-            catch_up.on_refused(key(partition), FOLLOWER);
+            catch_up.on_read_denied(key(partition), FOLLOWER);
         }
         may
     }

@@ -93,8 +93,8 @@ fn too_few_members_in_sync_refuses_before_the_append() {
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
     assert_eq!(world.produce(1, batch(&["b"])), ok(1), "two are enough");
     world.host(1).set_settings(KEY, strict(3));
-    let refused = world.produce(1, batch(&["c"]));
-    assert_eq!(refused, Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
+    let rejected = world.produce(1, batch(&["c"]));
+    assert_eq!(rejected, Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
     let mut weaker = appended(&mut world, Acks::Leader);
     assert_eq!(world.wait(&mut weaker), ok(2), "nothing was appended in between, and acks=1 does not ask");
     let news = world.host(1).take_leader_changes().pop().unwrap();
@@ -218,8 +218,8 @@ fn appends_during_a_transfer_are_refused_with_the_heir() {
     let mut world = world(strict(1));
     world.hold = Some(Box::new(|flight| flight.from == NodeId(1)));
     world.host(1).transfer_leader(KEY, NodeId(3)).unwrap();
-    let refused = world.produce(1, batch(&["x"]));
-    assert_eq!(refused, Err(AppendError::NotLeader { hint: Some(NodeId(3)) }));
+    let rejected = world.produce(1, batch(&["x"]));
+    assert_eq!(rejected, Err(AppendError::NotLeader { hint: Some(NodeId(3)) }));
     assert!(world.host(1).transfer_leader(KEY, NodeId(9)).is_err(), "no voter");
     assert!(world.host(2).transfer_leader(KEY, NodeId(3)).is_err(), "not led there");
 }
@@ -314,8 +314,8 @@ fn a_producer_that_is_unknown_here_begins_anywhere_but_not_ahead_of_a_refused_ba
     world.host(1).set_settings(KEY, strict(3));
     world.isolate(3);
     world.until("too few in sync", |world| world.view(1).in_sync.len() == 2);
-    let refused = world.produce(1, numbered(9, 0, 5, "5"));
-    assert_eq!(refused, Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
+    let rejected = world.produce(1, numbered(9, 0, 5, "5"));
+    assert_eq!(rejected, Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
     world.host(1).set_settings(KEY, strict(1));
     let early = world.produce(1, numbered(9, 0, 6, "6"));
     assert_eq!(early, Err(AppendError::OutOfOrderSequence { producer: 9, first: 6, last: -1 }));
@@ -398,8 +398,8 @@ fn on_a_full_disk_the_clusters_own_groups_go_on_and_the_log_start_moves() {
         let disk = &world.node(node).disk;
         disk.set_quota(Some(disk.used_bytes() + RESERVE_BYTES / 32));
     }
-    let mut refused = world.host(1).append(own, batch(&["offsets"]), Acks::All, 10_000);
-    assert_eq!(world.wait(&mut refused), Err(AppendError::Storage), "the rest is for raft's own records");
+    let mut rejected = world.host(1).append(own, batch(&["offsets"]), Acks::All, 10_000);
+    assert_eq!(world.wait(&mut rejected), Err(AppendError::Storage), "the rest is for raft's own records");
 }
 
 #[test]

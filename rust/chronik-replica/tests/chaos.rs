@@ -76,7 +76,7 @@ type Reader = (i32, u64, i64, GateReceiver);
 struct Readers {
     open: Vec<Reader>,
     passes: u64,
-    refusals: u64,
+    rejections: u64,
     /// The largest end shown behind the gate to anybody.
     proved: i64,
 }
@@ -108,7 +108,7 @@ impl Readers {
                     }
                     self.passes += 1;
                 }
-                Ok(Err(_)) => self.refusals += 1,
+                Ok(Err(_)) => self.rejections += 1,
                 Err(tokio::sync::oneshot::error::TryRecvError::Closed) => {}
                 Err(_) => open.push((node, incarnation, floor, gate)),
             }

@@ -31,7 +31,7 @@ struct Run {
     /// Node whose disk was last made to fail.
     victim: Option<i32>,
     /// Node that refuses its partition because its data is damaged.
-    refused: Option<i32>,
+    corrupt_node: Option<i32>,
     /// A bit that rotted under the victim's open log.
     rotten: Option<BitFlip>,
     reads: usize,
@@ -53,7 +53,7 @@ impl Run {
             readers: Vec::new(),
             acked: BTreeMap::new(),
             victim: None,
-            refused: None,
+            corrupt_node: None,
             rotten: None,
             reads: 0,
         }
@@ -139,7 +139,7 @@ impl Run {
         match self.world.random(30) {
             5..8 => self.world.node(node).disk.cut_power_after(self.seed % 7),
             8..16 => self.rot(node),
-            0 if self.refused.is_none() => self.restart_damaged(node),
+            0 if self.corrupt_node.is_none() => self.restart_damaged(node),
             1..5 => self.restart(node),
             kind => {
                 let fault = FAULTS[kind as usize % FAULTS.len()];
@@ -192,7 +192,7 @@ impl Run {
             let opened = self.world.host(node).create_replica(spec);
             let is_damaged =
                 matches!(opened, Err(ReplicaError::Log { source: LogError::Corrupt { .. }, .. }));
-            self.refused = is_damaged.then_some(node);
+            self.corrupt_node = is_damaged.then_some(node);
             if opened.is_ok() {
                 return;
             }
@@ -204,7 +204,7 @@ impl Run {
     /// good: then nobody else may fail.
     fn settle_victim(&mut self) {
         let Some(node) = self.victim else { return };
-        if self.refused == Some(node) {
+        if self.corrupt_node == Some(node) {
             return;
         }
         if !self.replica_runs(node) || self.world.node(node).disk.power_is_cut() {
@@ -227,13 +227,13 @@ impl Run {
             if self.victim == Some(node) {
                 self.heal_rot(node);
             }
-            if self.refused != Some(node)
+            if self.corrupt_node != Some(node)
                 && (!self.replica_runs(node) || self.world.node(node).disk.power_is_cut())
             {
                 self.restart(node);
             }
         }
-        let healthy: Vec<i32> = (1..=3).filter(|node| self.refused != Some(*node)).collect();
+        let healthy: Vec<i32> = (1..=3).filter(|node| self.corrupt_node != Some(*node)).collect();
         self.world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
         self.world.ticks(100);
         let leader = self.world.confirmed_leader(KEY).unwrap().0;
@@ -248,7 +248,7 @@ impl Run {
                 state.is_some_and(|(_, high_watermark, _)| Some(high_watermark) == end),
                 "seed {}: node {node} is at {state:?}, not at {end:?}; refused {:?}, victim {:?}",
                 self.seed,
-                self.refused,
+                self.corrupt_node,
                 self.victim,
             );
         }

@@ -112,8 +112,8 @@ fn the_directed_stale_read_does_not_occur() {
     }
     assert!(world.counters(1).read_gate_retries.get() >= 1, "the reader's rounds were sent again");
     world.no_ticks.clear();
-    let refused = world.wait(&mut reader).unwrap_err();
-    assert!(matches!(refused.kind, GateErrorKind::NoLeader | GateErrorKind::Behind));
+    let error = world.wait(&mut reader).unwrap_err();
+    assert!(matches!(error.kind, GateErrorKind::NoLeader | GateErrorKind::Behind));
 }
 
 #[test]
@@ -201,8 +201,8 @@ fn a_leader_that_never_commits_refuses_and_the_reader_is_told() {
     world.until("its heartbeats are heard", |world| world.view(1).leader == Some(NodeId(2)));
     let deadline_ms = world.now_ms + 400;
     let mut gate = world.enter_until(1, deadline_ms);
-    let refused = world.wait(&mut gate).unwrap_err();
-    assert_eq!(refused, GateError { kind: GateErrorKind::Behind, leader: Some(NodeId(2)) });
+    let error = world.wait(&mut gate).unwrap_err();
+    assert_eq!(error, GateError { kind: GateErrorKind::Behind, leader: Some(NodeId(2)) });
     assert!(world.counters(2).barriers_parked.get() >= 1, "the leader held the request");
     assert!(world.counters(2).barriers_refused.get() >= 1, "and refused it in time");
 }
@@ -344,8 +344,8 @@ fn the_gate_and_the_queue_are_bounded() {
     let mut world = World::elected();
     world.isolate(2);
     let mut gates: Vec<GateReceiver> = (0..limits::GATE_WAITERS_MAX).map(|_| world.enter(2)).collect();
-    let refused = world.enter(2).try_recv().unwrap().unwrap_err();
-    assert_eq!(refused.kind, GateErrorKind::Behind);
+    let error = world.enter(2).try_recv().unwrap().unwrap_err();
+    assert_eq!(error.kind, GateErrorKind::Behind);
     world.settle();
     assert!(is_open(&mut gates[0]));
     // A flood of requests at a leader without an own-term commit is refused beyond the bound.

@@ -99,8 +99,8 @@ fn batches_of_one_turn_share_one_ready() {
 #[test]
 fn a_follower_refuses_and_names_the_leader() {
     let mut world = World::elected();
-    let refused = world.produce(2, batch(&["x"]));
-    assert_eq!(refused, Err(AppendError::NotLeader { hint: Some(NodeId(1)) }));
+    let rejected = world.produce(2, batch(&["x"]));
+    assert_eq!(rejected, Err(AppendError::NotLeader { hint: Some(NodeId(1)) }));
     let stranger = world.host(2).append(key(9), batch(&["x"]), Acks::All, LATE).try_recv().unwrap();
     assert_eq!(stranger, Err(AppendError::NotHosted(key(9))));
     let garbage = bytes::BytesMut::from(&b"no batch"[..]);
@@ -227,8 +227,8 @@ fn a_panic_stops_one_replica_and_the_others_go_on() {
     assert!(world.view(2).stopped);
     assert!(world.host(2).replica(KEY).unwrap().stop_reason().unwrap().contains("broken invariant"));
     assert_eq!(world.counters(2).replicas_stopped.get(), 1);
-    let refused = world.enter(2).try_recv().unwrap().unwrap_err();
-    assert_eq!(refused.kind, GateErrorKind::Stopped);
+    let rejected = world.enter(2).try_recv().unwrap().unwrap_err();
+    assert_eq!(rejected.kind, GateErrorKind::Stopped);
     assert_eq!(world.produce(1, batch(&["b"])), ok(1), "the other two carry on");
     let other = world.confirmed_leader(key(3)).unwrap().0;
     let mut response = world.host(other).append(key(3), batch(&["c"]), Acks::All, LATE);

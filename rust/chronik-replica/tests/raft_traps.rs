@@ -190,11 +190,11 @@ fn a_merged_append_may_not_follow_its_own_position() {
     }
     // An empty append waits to be sent, as after every commit; then the refusal of an earlier one arrives.
     trio.node(1).raft.send_append(3);
-    let mut refusal = Message::default();
-    refusal.set_msg_type(MessageType::MsgAppendResponse);
-    (refusal.from, refusal.to, refusal.term) = (3, 1, 1);
-    (refusal.reject, refusal.index, refusal.reject_hint, refusal.log_term) = (true, 4, 1, 1);
-    trio.node(1).step(refusal).unwrap();
+    let mut rejection = Message::default();
+    rejection.set_msg_type(MessageType::MsgAppendResponse);
+    (rejection.from, rejection.to, rejection.term) = (3, 1, 1);
+    (rejection.reject, rejection.index, rejection.reject_hint, rejection.log_term) = (true, 4, 1, 1);
+    trio.node(1).step(rejection).unwrap();
     let sent = trio.drain(1).0;
     let append = sent.iter().find(|message| message.to == 3 && !message.entries.is_empty()).unwrap();
     assert_eq!(append.entries[0].index, 2);

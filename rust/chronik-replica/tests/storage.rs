@@ -214,8 +214,8 @@ fn a_torn_tail_is_cut_and_damage_before_it_refused() {
     let spec = world.spec(KEY, TopicSettings::default());
     world.node(3).keys.clear();
     world.restart(3);
-    let refused = world.host(3).create_replica(spec).unwrap_err();
-    assert!(matches!(refused, ReplicaError::Log { source: LogError::Corrupt { .. }, .. }), "{refused}");
+    let error = world.host(3).create_replica(spec).unwrap_err();
+    assert!(matches!(error, ReplicaError::Log { source: LogError::Corrupt { .. }, .. }), "{error}");
     assert_eq!(world.counters(3).damage_refusals.get(), 1);
 }
 

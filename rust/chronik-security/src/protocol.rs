@@ -86,7 +86,7 @@ pub struct SaslSettings {
     /// How long a login counts, in milliseconds; without an entry or with 0 for as long as the connection lives.
     pub reauthentication_ms: BTreeMap<Mechanism, u64>,
     /// How long a refused client waits for the refusal, in milliseconds.
-    pub refusal_delay_ms: u64,
+    pub failure_delay_ms: u64,
 }
 
 impl SaslSettings {
@@ -134,7 +134,7 @@ impl SaslSettings {
             plain_users,
             token_rules,
             reauthentication_ms,
-            refusal_delay_ms: number("connection.failed.authentication.delay.ms", 100),
+            failure_delay_ms: number("connection.failed.authentication.delay.ms", 100),
         })
     }
 }

@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn invalid_filters_are_rejected() {
         assert!(parse_filter("chronik=loud").is_err());
         assert!(parse_filter("[span]=debug").is_err());
     }

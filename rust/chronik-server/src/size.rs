@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn invalid_sizes_are_rejected() {
         for text in ["", "MB", "1.5GB", "-1", "10TB", "99999999999GB"] {
             assert_eq!(parse_size(text), Err(SizeError(text.to_owned())), "{text}");
         }

@@ -50,4 +50,4 @@ pub const MAX_SNAPPY_RATIO: usize = 32;
 pub const MAX_ZSTD_WINDOW_LOG: u32 = 27;
 
 /// Most records of one batch that an answer refuses by name; a batch of the usual size has no more.
-pub const MAX_REFUSED_RECORDS: usize = 150_000;
+pub const MAX_REJECTED_RECORDS: usize = 150_000;

@@ -32,7 +32,7 @@ def each_login(folder: str, topics: str, attempt: Callable[[str, dict[str, Any]]
         except Exception as error:
             give_up(repr(error))
 
-    logging.basicConfig(handlers=[logging.StreamHandler(), Refusals()])
+    logging.basicConfig(handlers=[logging.StreamHandler(), AuthenticationFailureHandler()])
     for topic in topics.split(","):
         process = multiprocessing.get_context("fork").Process(target=run, args=(topic,))
         process.start()
@@ -47,7 +47,7 @@ def give_up(error: str) -> NoReturn:
     os._exit(0)
 
 
-class Refusals(logging.Handler):
+class AuthenticationFailureHandler(logging.Handler):
     """kafka-python and aiokafka tell only their log that a login was refused."""
 
     def emit(self, record: logging.LogRecord) -> None:

@@ -41,9 +41,9 @@ def tried(broker: Broker, kind: int, name: str, values: Mapping[str, Sequence[st
         key: {value: alter(broker, kind, name, (key, SET, value), trial=True) for value in of_key}
         for key, of_key in values.items()
     }
-    refusals = {error for of_key in errors.values() for error in of_key.values() if error != "NONE"}
+    rejections = {error for of_key in errors.values() for error in of_key.values() if error != "NONE"}
     taken = {key: [value for value in of_key if of_key[value] == "NONE"] for key, of_key in errors.items()}
-    return {"taken": taken, "refused_with": sorted(refusals)}
+    return {"taken": taken, "refused_with": sorted(rejections)}
 
 
 def shown(broker: Broker, kind: int, name: str, *keys: str) -> Any:

@@ -13,7 +13,7 @@ from ..._common import clock
 from ...errors import ChronikError, ClusterTimeoutError, DecodeError, NotFoundError
 from .. import limits
 from ..connection.negotiated import NegotiatedConnection
-from ..exceptions import check, refusal
+from ..exceptions import check, kafka_error
 from ..protocol.batch import Record, decode_records
 from ..protocol.messages import EARLIEST, FieldDict
 from .brokers import Brokers
@@ -188,7 +188,7 @@ class Consumer:
         if _chronik.error_name(code) == "OFFSET_OUT_OF_RANGE" or (code == 0 and is_behind):
             self._recover(node, number)
         elif code != 0:
-            self._fail(number, refusal(code, f"reading {self._topic}/{number} at node {node}"))
+            self._fail(number, kafka_error(code, f"reading {self._topic}/{number} at node {node}"))
         else:
             cursor.backoff = None
             for records, after in decode_batches(self._topic, result, self._brokers.settings.hints.unreadable_batch):

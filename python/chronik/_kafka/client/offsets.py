@@ -8,7 +8,7 @@ from typing import Literal, NamedTuple
 
 from ...errors import AddressError, ChronikError, KafkaError
 from .. import limits
-from ..exceptions import GaveUpError, refusal
+from ..exceptions import GaveUpError, kafka_error
 from ..protocol.messages import EARLIEST, LATEST, FieldDict
 from .brokers import Brokers
 
@@ -100,7 +100,7 @@ def _query_leaders(
             for partition in topic["partitions"]:
                 name, number = topic["name"], partition["partition_index"]
                 if partition["error_code"]:
-                    failure = refusal(partition["error_code"], f"looking up an offset of {name}/{number}")
+                    failure = kafka_error(partition["error_code"], f"looking up an offset of {name}/{number}")
                 else:
                     found[name, number] = partition["offset"]
     if failure is not None:

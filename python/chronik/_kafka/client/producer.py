@@ -12,7 +12,7 @@ from typing import NamedTuple
 from ... import _chronik
 from ...errors import ChronikError
 from .. import limits
-from ..exceptions import check, refusal
+from ..exceptions import check, kafka_error
 from ..protocol.messages import FieldDict
 from .brokers import Brokers, require_partitions
 from .retry import is_retriable
@@ -203,7 +203,7 @@ class Producer:
             unit, first = self._brokers.settings.hints.record_unit, numbers[culprit.get("batch_index", 0)]
             which = f"{unit} {first}" if culprit or len(batch) == 1 else f"{unit}s {first} to {numbers[-1]}"
             message = culprit.get("batch_index_error_message") or result.get("error_message")
-            return refusal(result["error_code"], f"writing {which} to {self._topic}/{result['index']}", message)
+            return kafka_error(result["error_code"], f"writing {which} to {self._topic}/{result['index']}", message)
         return None
 
     def _new_identity(self) -> tuple[int, int]:

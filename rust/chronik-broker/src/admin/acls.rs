@@ -6,7 +6,7 @@
 use chronik_metadata::{Acl, AclFilter, ItemError};
 use chronik_wire::error_code::ErrorCode;
 
-use crate::admin::configs::refusal;
+use crate::admin::configs::invalid_request;
 use crate::request::Context;
 
 /// A filter as the requests state it: numbers are Kafka's.
@@ -37,7 +37,9 @@ impl StatedFilter {
 
 fn known(what: &str, number: i8, most: u8) -> Result<u8, ItemError> {
     let known = u8::try_from(number).ok().filter(|number| (1..=most).contains(number));
-    known.ok_or_else(|| refusal(format!("Invalid {what} {number}. Expected a value from 1 (ANY) to {most}.")))
+    known.ok_or_else(|| {
+        invalid_request(format!("Invalid {what} {number}. Expected a value from 1 (ANY) to {most}."))
+    })
 }
 
 /// A number of an entry; one that is no byte becomes 0, which the controller refuses.

@@ -54,16 +54,18 @@ impl Configs {
         match kind {
             TOPIC => {
                 if name.is_empty() {
-                    return Err(refusal("Default topic resources are not allowed.".to_owned()));
+                    return Err(invalid_request("Default topic resources are not allowed.".to_owned()));
                 }
                 check_legal_topic_name(name)?;
                 Ok(ConfigResource::Topic(name.to_owned()))
             }
             BROKER if name.is_empty() => Ok(ConfigResource::Broker(None)),
             BROKER => self.own_broker(name),
-            GROUP if name.is_empty() => Err(refusal("Default group resources are not allowed.".to_owned())),
+            GROUP if name.is_empty() => {
+                Err(invalid_request("Default group resources are not allowed.".to_owned()))
+            }
             GROUP => Ok(ConfigResource::Group(name.to_owned())),
-            other => Err(refusal(format!(
+            other => Err(invalid_request(format!(
                 "Unknown resource type {other}. Expected 2 (topic), 4 (broker) or 32 (group)."
             ))),
         }
@@ -74,10 +76,10 @@ impl Configs {
         let own = self.config.node;
         match name.parse().map(NodeId) {
             Ok(node) if node == own => Ok(ConfigResource::Broker(Some(own))),
-            Ok(_) => Err(refusal(format!(
+            Ok(_) => Err(invalid_request(format!(
                 "Unexpected broker id, expected {own}, but received {name}. Send the request to that broker."
             ))),
-            Err(_) => Err(refusal(format!("Node id must be an integer, but it is: {name}"))),
+            Err(_) => Err(invalid_request(format!("Node id must be an integer, but it is: {name}"))),
         }
     }
 
@@ -140,9 +142,9 @@ impl Configs {
         } else {
             self.controller.call(action, deadline_ms).await
         };
-        let reply = reply.map_err(|error| errors::refused(&error))?;
+        let reply = reply.map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::ConfigsAltered(outcomes) = reply.body else {
-            return Err(errors::refused(&ControllerError::from_reply(&reply.body)));
+            return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
         };
         let mut outcomes: Vec<_> = outcomes.into_iter().map(|(_, outcome)| outcome).collect();
         let changed = !validate_only && outcomes.iter().any(Result::is_ok);
@@ -176,11 +178,11 @@ pub(crate) fn tell_without_effect<'a>(topic: &str, names: impl Iterator<Item = &
 
 /// Kafka has another code for a bad setting where a broker is concerned.
 fn of_broker(error: ItemError) -> ItemError {
-    if error.code == ErrorCode::INVALID_CONFIG { refusal(error.message) } else { error }
+    if error.code == ErrorCode::INVALID_CONFIG { invalid_request(error.message) } else { error }
 }
 
 /// The error of a request that makes no sense.
-pub(crate) fn refusal(message: String) -> ItemError {
+pub(crate) fn invalid_request(message: String) -> ItemError {
     ItemError { code: ErrorCode::INVALID_REQUEST, message }
 }
 

@@ -20,7 +20,7 @@ use crate::request::Context;
 pub(crate) async fn change_everywhere(context: &Context, action: Action) -> Result<CommandReply, ItemError> {
     let deadline_ms = context.admin_deadline_ms();
     let reply = context.broker.controller.call(action, deadline_ms).await;
-    let reply = reply.map_err(|error| errors::refused(&error))?;
+    let reply = reply.map_err(|error| errors::to_item_error(&error))?;
     if !context.broker.controller.await_topics(reply.at, &[], deadline_ms).await {
         let message =
             "The request timed out. The change was committed, but not every broker has applied it yet."

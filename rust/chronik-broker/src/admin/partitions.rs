@@ -22,11 +22,11 @@ impl Topics {
         validate_only: bool,
         deadline_ms: u64,
     ) -> Vec<Result<(), ItemError>> {
-        let refused: Vec<Option<ItemError>> = wishes.iter().map(check).collect();
+        let precheck: Vec<Option<ItemError>> = wishes.iter().map(check).collect();
         let valid: Vec<MorePartitions> = wishes
             .into_iter()
-            .zip(&refused)
-            .filter(|(_, refused)| refused.is_none())
+            .zip(&precheck)
+            .filter(|(_, precheck)| precheck.is_none())
             .map(|(wish, _)| wish)
             .collect();
         let valid_count = valid.len();
@@ -37,11 +37,11 @@ impl Topics {
             grown.unwrap_or_else(|error| vec![Err(error); valid_count])
         };
         let mut outcomes = outcomes.into_iter();
-        let outcome = |refused: Option<ItemError>| match refused {
+        let outcome = |precheck: Option<ItemError>| match precheck {
             Some(error) => Err(error),
             None => outcomes.next().unwrap_or_else(|| Err(no_outcome())),
         };
-        refused.into_iter().map(outcome).collect()
+        precheck.into_iter().map(outcome).collect()
     }
 
     async fn carry_out_growth(
@@ -57,9 +57,9 @@ impl Topics {
         } else {
             self.controller.call(action, deadline_ms).await
         };
-        let reply = reply.map_err(|error| errors::refused(&error))?;
+        let reply = reply.map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::PartitionsCreated(outcomes) = reply.body else {
-            return Err(errors::refused(&ControllerError::from_reply(&reply.body)));
+            return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
         };
         let grown: Vec<TopicId> =
             outcomes.iter().filter_map(|outcome| outcome.as_ref().ok().copied()).collect();

@@ -34,15 +34,15 @@ pub(crate) fn charge(context: &Context, quota: &Quota, count: usize) -> i32 {
 pub(crate) struct Mutations<'a> {
     context: &'a Context,
     quota: Option<Quota>,
-    refuses: bool,
+    is_strict: bool,
     throttle_time_ms: i32,
 }
 
 impl<'a> Mutations<'a> {
-    /// For a request that knows the error from version `refused_from` on.
-    pub(crate) fn of(context: &'a Context, refused_from: i16) -> Mutations<'a> {
+    /// For a request that knows the error from version `strict_from_version` on.
+    pub(crate) fn of(context: &'a Context, strict_from_version: i16) -> Mutations<'a> {
         let quota = quota_of(context, Direction::Mutation);
-        Mutations { context, quota, refuses: context.version >= refused_from, throttle_time_ms: 0 }
+        Mutations { context, quota, is_strict: context.version >= strict_from_version, throttle_time_ms: 0 }
     }
 
     /// Counts the partitions of one topic.
@@ -51,7 +51,7 @@ impl<'a> Mutations<'a> {
     /// The client owes for what it did before, and its version knows to wait.
     pub(crate) fn admit(&mut self, partitions: usize) -> Result<(), ItemError> {
         let Some(quota) = &self.quota else { return Ok(()) };
-        if self.refuses {
+        if self.is_strict {
             let owed_ms = charge(self.context, quota, 0);
             if owed_ms > 0 {
                 self.throttle_time_ms = owed_ms;

@@ -124,11 +124,11 @@ impl Topics {
         let valid: Vec<TopicRef> = topics
             .iter()
             .zip(&checked)
-            .filter(|(_, refused)| refused.is_none())
+            .filter(|(_, rejection)| rejection.is_none())
             .map(|(topic, _)| topic.clone())
             .collect();
         let mut outcomes = self.carry_out_deletion(valid, deadline_ms).await.into_iter();
-        let outcome = |refused: Option<ItemError>| match refused {
+        let outcome = |rejection: Option<ItemError>| match rejection {
             Some(error) => Err(error),
             None => outcomes.next().map_or_else(|| Err(no_outcome()), |(_, outcome)| outcome),
         };
@@ -162,9 +162,9 @@ impl Topics {
     /// What the controller would say now, by its state here behind the gate.
     async fn check_creation(&self, topics: Vec<NewTopic>, deadline_ms: u64) -> Result<Created, ItemError> {
         let checked = self.controller.check(self.creation(topics), deadline_ms).await;
-        match checked.map_err(|error| errors::refused(&error))?.body {
+        match checked.map_err(|error| errors::to_item_error(&error))?.body {
             ReplyBody::TopicsCreated(outcomes) => Ok(outcomes),
-            other => Err(errors::refused(&ControllerError::from_reply(&other))),
+            other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
         }
     }
 
@@ -177,9 +177,9 @@ impl Topics {
             .controller
             .call(self.creation(topics), deadline_ms)
             .await
-            .map_err(|error| errors::refused(&error))?;
+            .map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::TopicsCreated(mut outcomes) = reply.body else {
-            return Err(errors::refused(&ControllerError::from_reply(&reply.body)));
+            return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
         };
         let ids: Vec<TopicId> =
             outcomes.iter().filter_map(|(_, made)| Some(made.as_ref().ok()?.id)).collect();
@@ -235,7 +235,7 @@ impl Topics {
             },
             Err(error) => error,
         };
-        topics.into_iter().map(|topic| (topic, Err(errors::refused(&error)))).collect()
+        topics.into_iter().map(|topic| (topic, Err(errors::to_item_error(&error)))).collect()
     }
 }
 

@@ -17,7 +17,7 @@ const TOKENS_IN_REQUESTS_FROM: i16 = 1;
 
 /// Why a token was not taken.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum SaslTokenError {
     /// The client is not who it says.
     Login(LoginError),
     /// No token was due.
@@ -42,7 +42,7 @@ pub(crate) struct Login {
     /// When the login has to be repeated; 0 for never.
     expires_at_ms: AtomicU64,
     /// The client was told that it is not let in.
-    is_refused: AtomicBool,
+    has_failed: AtomicBool,
     /// The client has logged in by a delegation token.
     is_delegated: AtomicBool,
 }
@@ -104,8 +104,8 @@ impl Login {
         self.settings.as_ref()
     }
 
-    pub(super) fn refusal_delay_ms(&self) -> u64 {
-        self.settings.as_ref().map_or(0, |settings| settings.refusal_delay_ms)
+    pub(super) fn failure_delay_ms(&self) -> u64 {
+        self.settings.as_ref().map_or(0, |settings| settings.failure_delay_ms)
     }
 
     /// Whether the client is who it has to be: logged in where that is asked for.
@@ -127,16 +127,16 @@ impl Login {
             return is_first_api_versions || api == ApiKey::SaslAuthenticate;
         }
         let expires_at_ms = self.expires_at_ms.load(Ordering::Relaxed);
-        !self.is_refused() && (expires_at_ms == 0 || now_ms < expires_at_ms)
+        !self.has_failed() && (expires_at_ms == 0 || now_ms < expires_at_ms)
     }
 
     /// Whether the client was refused: it gets the answer that says so, and nothing after it.
-    pub(crate) fn is_refused(&self) -> bool {
-        self.is_refused.load(Ordering::Relaxed)
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Relaxed)
     }
 
-    fn refuse<E>(&self, error: E) -> E {
-        self.is_refused.store(true, Ordering::Relaxed);
+    fn mark_failed<E>(&self, error: E) -> E {
+        self.has_failed.store(true, Ordering::Relaxed);
         error
     }
 
@@ -156,11 +156,11 @@ impl Login {
             return Err(ErrorCode::ILLEGAL_SASL_STATE);
         }
         if self.under_way.lock().is_some() {
-            return Err(self.refuse(ErrorCode::ILLEGAL_SASL_STATE));
+            return Err(self.mark_failed(ErrorCode::ILLEGAL_SASL_STATE));
         }
         let mechanism = Mechanism::from_name(mechanism).filter(|known| settings.mechanisms.contains(known));
         let mechanism = mechanism.filter(|chosen| self.mechanism.get_or_init(|| *chosen) == chosen);
-        let mechanism = mechanism.ok_or_else(|| self.refuse(ErrorCode::UNSUPPORTED_SASL_MECHANISM))?;
+        let mechanism = mechanism.ok_or_else(|| self.mark_failed(ErrorCode::UNSUPPORTED_SASL_MECHANISM))?;
         let bare = version < TOKENS_IN_REQUESTS_FROM;
         *self.under_way.lock() = Some(UnderWay { exchange: Exchange::new(mechanism, nonce), bare });
         Ok(())
@@ -181,12 +181,13 @@ impl Login {
         token: &[u8],
         credentials: &dyn Credentials,
         now_ms: u64,
-    ) -> Result<(Step, u64), Refusal> {
+    ) -> Result<(Step, u64), SaslTokenError> {
         let mut under_way = self.under_way.lock();
         let exchange = under_way.as_mut().map(|under_way| &mut under_way.exchange);
         let Some(exchange) = exchange else {
-            let refusal = Refusal::State("received a SASL token before SaslHandshake selected a mechanism");
-            return Err(if self.is_done() { refusal } else { self.refuse(refusal) });
+            let error =
+                SaslTokenError::State("received a SASL token before SaslHandshake selected a mechanism");
+            return Err(if self.is_done() { error } else { self.mark_failed(error) });
         };
         let step = exchange.step(token, credentials);
         self.is_delegated.fetch_or(exchange.is_delegated(), Ordering::Relaxed);
@@ -194,12 +195,12 @@ impl Login {
         if !matches!(step, Ok(Step::Challenge(_) | Step::ErrorChallenge(..))) {
             *under_way = None;
         }
-        let step = step.map_err(|error| self.refuse(Refusal::Login(error)))?;
+        let step = step.map_err(|error| self.mark_failed(SaslTokenError::Login(error)))?;
         let Step::Done { user, .. } = &step else { return Ok((step, 0)) };
         let principal = format!("{USER}{user}");
         if **self.principal.get_or_init(|| principal.as_str().into()) != *principal {
             let error = LoginError::Malformed("Cannot change principals during re-authentication");
-            return Err(self.refuse(Refusal::Login(error)));
+            return Err(self.mark_failed(SaslTokenError::Login(error)));
         }
         // The owner of a delegation token can be the subject of a certificate.
         self.legacy.get_or_init(|| LegacyPrincipal::of(&principal, false));

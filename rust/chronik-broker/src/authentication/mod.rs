@@ -11,7 +11,7 @@ use bytes::Bytes;
 use chronik_security::{LoginError, Step};
 
 pub(crate) use self::credentials::CredentialStore;
-pub(crate) use self::login::{Login, Refusal};
+pub(crate) use self::login::{Login, SaslTokenError};
 use crate::connection::{CloseReason, Connection};
 use crate::request::Outcome;
 use crate::runtime::Runtime;
@@ -22,9 +22,9 @@ pub(crate) fn nonce(runtime: &dyn Runtime) -> String {
 }
 
 /// Lets a client that was refused wait for the answer, so that it cannot try passwords quickly.
-async fn refuse_slowly(runtime: &dyn Runtime, connection: &Connection, error: &LoginError) {
+async fn log_and_delay_failure(runtime: &dyn Runtime, connection: &Connection, error: &LoginError) {
     tracing::info!(client = %connection.peer, %error, "authentication failed");
-    let delay_ms = connection.login.refusal_delay_ms();
+    let delay_ms = connection.login.failure_delay_ms();
     runtime.sleep_until(runtime.now_ms() + delay_ms).await;
 }
 
@@ -34,14 +34,14 @@ pub(crate) async fn take_token(
     runtime: &dyn Runtime,
     connection: &Connection,
     token: &[u8],
-) -> Result<(Bytes, u64), Refusal> {
+) -> Result<(Bytes, u64), SaslTokenError> {
     let credentials = store.for_listener(connection.login.settings(), runtime.wall_ms());
     let taken = connection.login.take_token(token, &credentials, runtime.now_ms());
     match &taken {
         // Logged and delayed at its challenge, which some clients never answer.
-        Err(Refusal::Login(LoginError::Token(_))) => {}
-        Ok((Step::ErrorChallenge(_, error), _)) | Err(Refusal::Login(error)) => {
-            refuse_slowly(runtime, connection, error).await
+        Err(SaslTokenError::Login(LoginError::Token(_))) => {}
+        Ok((Step::ErrorChallenge(_, error), _)) | Err(SaslTokenError::Login(error)) => {
+            log_and_delay_failure(runtime, connection, error).await
         }
         _ => {}
     }
@@ -59,7 +59,7 @@ pub(crate) async fn take_bare_token(
 ) -> Outcome {
     match take_token(store, runtime, connection, &token).await {
         Ok((reply, _)) => Ok(Some(vec![reply])),
-        Err(Refusal::Login(_)) => Err(CloseReason::LoginRefused { response: Vec::new() }),
-        Err(Refusal::State(message)) => Err(CloseReason::CannotRespond(message)),
+        Err(SaslTokenError::Login(_)) => Err(CloseReason::AuthenticationFailed { response: Vec::new() }),
+        Err(SaslTokenError::State(message)) => Err(CloseReason::CannotRespond(message)),
     }
 }

@@ -75,7 +75,7 @@ impl Rights {
         let Some(limited) = &self.0 else { return Ok(()) };
         limited.judge(operation, kind, name).map_err(|rule| {
             limited.access.audit.denied(limited.acl_requester(), (operation, kind, name), rule);
-            refusal(kind)
+            authorization_error_code(kind)
         })
     }
 
@@ -83,7 +83,10 @@ impl Rights {
     pub(crate) fn resource(&self, kind: ResourceType, name: &str) -> Allowed {
         let Some(limited) = &self.0 else { return Ok(()) };
         // What the table does not foresee is refused.
-        let needed = needed_rights(limited.api).iter().find(|(_, of)| *of == kind).ok_or(refusal(kind))?;
+        let needed = needed_rights(limited.api)
+            .iter()
+            .find(|(_, of)| *of == kind)
+            .ok_or(authorization_error_code(kind))?;
         self.demand(needed.0, kind, name)
     }
 
@@ -188,7 +191,7 @@ impl Rights {
 }
 
 /// The error for a refusal about a resource of that type.
-fn refusal(kind: ResourceType) -> ErrorCode {
+fn authorization_error_code(kind: ResourceType) -> ErrorCode {
     match kind {
         ResourceType::Topic => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         ResourceType::Group => ErrorCode::GROUP_AUTHORIZATION_FAILED,

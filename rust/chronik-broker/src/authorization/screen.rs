@@ -21,12 +21,12 @@ pub(crate) trait Authorized: ErrorResponse {
     }
 
     /// Takes out the parts that are refused.
-    fn take_refused(&mut self, _version: i16, _rights: &Rights) -> Option<Refused<Self::Response>> {
+    fn take_denied(&mut self, _version: i16, _rights: &Rights) -> Option<DeniedItems<Self::Response>> {
         None
     }
 
     /// Adds the answer to what was taken out.
-    fn add(_response: &mut Self::Response, _refused: Self::Response) {}
+    fn add(_response: &mut Self::Response, _denied: Self::Response) {}
 
     /// Takes out of an answer what the client may not see.
     fn hide(_response: &mut Self::Response, _rights: &Rights) {}
@@ -38,7 +38,7 @@ pub(crate) trait Authorized: ErrorResponse {
 }
 
 /// Parts of a request that are refused.
-pub(crate) struct Refused<R> {
+pub(crate) struct DeniedItems<R> {
     /// What is said of them.
     pub(super) response: R,
     /// The error of the first.
@@ -63,7 +63,7 @@ where
     if features::is_disabled(Q::KEY, context.release(), &context.broker.node.config.broker_config) {
         return Ok(Some(request.error_response(version, ErrorCode::UNSUPPORTED_VERSION)));
     }
-    let mut refused = None;
+    let mut denied = None;
     if !rights.are_full() {
         if let Err(code) = request.check(version, &rights) {
             let response = request.error_response(version, code);
@@ -71,19 +71,19 @@ where
         }
         // Not even compiled otherwise: there is a copy of this for every API.
         #[cfg(feature = "mutants")]
-        if planted(Mutant::RefusedRequestServed)
-            && let Some(refused) = request.clone().take_refused(version, &rights)
-            && refused.is_all
+        if planted(Mutant::RejectedRequestServed)
+            && let Some(denied) = request.clone().take_denied(version, &rights)
+            && denied.is_all
         {
             handler(context, request).await?;
-            return Ok(Some(refused.response));
+            return Ok(Some(denied.response));
         }
-        refused = request.take_refused(version, &rights);
-        if let Some(refused) = refused.take_if(|refused| refused.is_all) {
+        denied = request.take_denied(version, &rights);
+        if let Some(denied) = denied.take_if(|denied| denied.is_all) {
             return if expects_response {
-                Ok(Some(refused.response))
+                Ok(Some(denied.response))
             } else {
-                Err(unacknowledged_failure(refused.code))
+                Err(unacknowledged_failure(denied.code))
             };
         }
     }
@@ -91,9 +91,9 @@ where
     if let Some(response) = response.as_mut().filter(|_| !rights.are_full()) {
         Q::hide(response, &rights);
     }
-    match (&mut response, refused) {
-        (Some(response), Some(refused)) => Q::add(response, refused.response),
-        (None, Some(refused)) => return Err(unacknowledged_failure(refused.code)),
+    match (&mut response, denied) {
+        (Some(response), Some(denied)) => Q::add(response, denied.response),
+        (None, Some(denied)) => return Err(unacknowledged_failure(denied.code)),
         (_, None) => {}
     }
     Ok(response)
@@ -105,17 +105,17 @@ fn unacknowledged_failure(code: ErrorCode) -> CloseReason {
 
 /// Takes the items out of a list that are refused, by their error.
 pub(super) fn split<T>(items: &mut Vec<T>, allowed: impl Fn(&T) -> Allowed) -> Vec<(ErrorCode, Vec<T>)> {
-    let mut refused: Vec<(ErrorCode, Vec<T>)> = Vec::new();
+    let mut denied: Vec<(ErrorCode, Vec<T>)> = Vec::new();
     for item in std::mem::take(items) {
         match allowed(&item) {
             Ok(()) => items.push(item),
-            Err(code) => match refused.iter_mut().find(|(known, _)| *known == code) {
+            Err(code) => match denied.iter_mut().find(|(known, _)| *known == code) {
                 Some((_, with_it)) => with_it.push(item),
-                None => refused.push((code, vec![item])),
+                None => denied.push((code, vec![item])),
             },
         }
     }
-    refused
+    denied
 }
 
 /// Takes refused items out of a request; `respond` answers those with one error, `add` puts two answers together.
@@ -124,10 +124,10 @@ pub(super) fn screen<T, R>(
     allowed: impl Fn(&T) -> Allowed,
     respond: impl Fn(Vec<T>, ErrorCode) -> R,
     add: fn(&mut R, R),
-) -> Option<Refused<R>> {
-    let mut refused = split(items, allowed).into_iter();
-    let (code, first) = refused.next()?;
+) -> Option<DeniedItems<R>> {
+    let mut denied = split(items, allowed).into_iter();
+    let (code, first) = denied.next()?;
     let mut response = respond(first, code);
-    refused.for_each(|(code, more)| add(&mut response, respond(more, code)));
-    Some(Refused { response, code, is_all: items.is_empty() })
+    denied.for_each(|(code, more)| add(&mut response, respond(more, code)));
+    Some(DeniedItems { response, code, is_all: items.is_empty() })
 }

@@ -159,7 +159,7 @@ impl Registration {
         }
         let Ok(reply) = self.controller.call(register, deadline_ms).await else { return false };
         // What is refused would be refused again; the node serves its peers, and no client hears of it.
-        let refused = |error: &ItemError| {
+        let log_rejection = |error: &ItemError| {
             tracing::error!(
                 node = config.node.0,
                 %error,
@@ -167,13 +167,13 @@ impl Registration {
             );
         };
         match reply.body.rejection() {
-            Some(error) => refused(error),
+            Some(error) => log_rejection(error),
             None => {
                 if !config.listeners.is_empty() {
                     let listeners = BrokerListeners { id: config.node, endpoints: config.listeners.clone() };
                     let name = Action::NameListeners(listeners);
                     let Ok(reply) = self.controller.call(name, deadline_ms).await else { return false };
-                    reply.body.rejection().into_iter().for_each(refused);
+                    reply.body.rejection().into_iter().for_each(log_rejection);
                 }
                 if config.requests_admission {
                     let admitted =
@@ -182,7 +182,7 @@ impl Registration {
                         admitted.map_or(!self.membership.start.had_metadata(), |known| known != directory);
                     let admit = Action::ReadmitBroker { id: config.node };
                     let Ok(reply) = self.controller.call(admit, deadline_ms).await else { return false };
-                    reply.body.rejection().into_iter().for_each(refused);
+                    reply.body.rejection().into_iter().for_each(log_rejection);
                     if is_new_disk {
                         self.runtime.spawn(Box::pin(Rc::clone(self).report_lost_partitions(reply.at)));
                     }

@@ -146,7 +146,7 @@ impl Removal {
                 Ok(())
             }
             // Another caller has finished the removal in the meantime.
-            Err(ControllerError::Refused(error)) if error.code == ErrorCode::BROKER_ID_NOT_REGISTERED => {
+            Err(ControllerError::Rejected(error)) if error.code == ErrorCode::BROKER_ID_NOT_REGISTERED => {
                 Ok(())
             }
             Err(error) => Err(error.into()),
@@ -179,7 +179,7 @@ impl Removal {
                 Err(_) if may_improve && self.runtime.now_ms() < retry_until_ms => {
                     self.pause(retry_until_ms).await
                 }
-                Err(error) => return Err(ControllerError::Refused(error)),
+                Err(error) => return Err(ControllerError::Rejected(error)),
             }
         }
     }

@@ -39,7 +39,7 @@ pub(crate) trait Kind:
     fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> Self::Config;
 
     /// The reply to a request that says nothing but this error.
-    fn refusal(request: &Self::Request, error_code: ErrorCode) -> Self::Reply;
+    fn error_reply(request: &Self::Request, error_code: ErrorCode) -> Self::Reply;
 
     /// How it is told that partitions have the marker of an order; `None` for a kind that orders none.
     fn markers_written(
@@ -65,8 +65,8 @@ impl Kind for Groups {
         GroupsConfig { ages_from_ms: config.ages_from_ms, ..configured }
     }
 
-    fn refusal(request: &GroupRequest, error_code: ErrorCode) -> GroupReply {
-        request.call.refusal(error_code)
+    fn error_reply(request: &GroupRequest, error_code: ErrorCode) -> GroupReply {
+        request.call.error_reply(error_code)
     }
 
     fn markers_written(_: &MarkerOrder, _: Vec<(String, PartitionIndex)>) -> Option<GroupRequest> {
@@ -91,8 +91,8 @@ impl Kind for Transactions {
         TransactionsConfig { ages_from_ms: config.ages_from_ms, ..configured }
     }
 
-    fn refusal(request: &TransactionRequest, error_code: ErrorCode) -> TransactionReply {
-        request.refusal(error_code)
+    fn error_reply(request: &TransactionRequest, error_code: ErrorCode) -> TransactionReply {
+        request.error_reply(error_code)
     }
 
     fn markers_written(
@@ -124,7 +124,7 @@ impl Kind for ShareCoordinator {
         ShareConfig::from_image(image, config.node, &config.broker_config)
     }
 
-    fn refusal(_: &ShareRequest, error_code: ErrorCode) -> ShareReply {
+    fn error_reply(_: &ShareRequest, error_code: ErrorCode) -> ShareReply {
         Err(error_code)
     }
 

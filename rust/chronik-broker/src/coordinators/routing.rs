@@ -84,13 +84,13 @@ impl Context {
     ) -> K::Reply {
         match self.coordinator_here::<K>(name).await {
             Ok(key) => {
-                let refusal = K::refusal(&request, ErrorCode::NOT_COORDINATOR);
+                let error_reply = K::error_reply(&request, ErrorCode::NOT_COORDINATOR);
                 let reply = self.broker.coordinators.call_verified::<K>(key, request, verified);
-                reply.await.unwrap_or(refusal)
+                reply.await.unwrap_or(error_reply)
             }
             Err(nobody) => {
                 count(&self.broker.node.counters.coordinator_refusals);
-                K::refusal(&request, nobody.code())
+                K::error_reply(&request, nobody.code())
             }
         }
     }

@@ -117,16 +117,22 @@ pub(crate) struct Served {
 pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) -> Admission {
     let view = match host.view(spec.target.key) {
         Ok(view) => view,
-        Err(error) => return Admission::Finished(Box::new(refused(spec, errors::replica(&error), None))),
+        Err(error) => {
+            return Admission::Finished(Box::new(error_with_leader_hint(spec, errors::replica(&error), None)));
+        }
     };
-    if let Some(code) = refusal(spec, &view, view.role) {
-        return Admission::Finished(Box::new(refused(spec, code, Some(&view))));
+    if let Some(code) = find_rejection(spec, &view, view.role) {
+        return Admission::Finished(Box::new(error_with_leader_hint(spec, code, Some(&view))));
     }
     if let Some(replica) = better_replica(spec, &view) {
         return Admission::Finished(Box::new(redirected(spec.wanted.partition, replica)));
     }
     if planted(Mutant::OutOfRangeWhenBehind) && spec.wanted.fetch_offset > view.high_watermark.0 {
-        return Admission::Finished(Box::new(refused(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view))));
+        return Admission::Finished(Box::new(error_with_leader_hint(
+            spec,
+            ErrorCode::OFFSET_OUT_OF_RANGE,
+            Some(&view),
+        )));
     }
     let claims_the_end = spec.wanted.fetch_offset >= end(spec, &view).0;
     let mut gated = match spec.target.consistency {
@@ -165,7 +171,8 @@ pub(crate) fn gate_failed(
     {
         return final_result(figures(spec, view));
     }
-    let mut data = refused(spec, errors::fetch_gate(error.kind, spec.options.version), view.as_ref());
+    let mut data =
+        error_with_leader_hint(spec, errors::fetch_gate(error.kind, spec.options.version), view.as_ref());
     if let Some(leader) = error.leader {
         data.current_leader.leader_id = leader.0;
     }
@@ -176,13 +183,13 @@ pub(crate) fn gate_failed(
 pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_arrival: Role, limit: ReadLimit) -> Served {
     let view = match host.view(spec.target.key) {
         Ok(view) => view,
-        Err(error) => return final_result(refused(spec, errors::replica(&error), None)),
+        Err(error) => return final_result(error_with_leader_hint(spec, errors::replica(&error), None)),
     };
-    if let Some(code) = refusal(spec, &view, role_at_arrival) {
-        return final_result(refused(spec, code, Some(&view)));
+    if let Some(code) = find_rejection(spec, &view, role_at_arrival) {
+        return final_result(error_with_leader_hint(spec, code, Some(&view)));
     }
     if spec.wanted.current_leader_epoch > view.leader_epoch.0 {
-        return final_result(refused(spec, ErrorCode::UNKNOWN_LEADER_EPOCH, Some(&view)));
+        return final_result(error_with_leader_hint(spec, ErrorCode::UNKNOWN_LEADER_EPOCH, Some(&view)));
     }
     if let Some(diverging) = divergence(host, spec) {
         let mut data = figures(spec, &view);
@@ -191,7 +198,7 @@ pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_arrival: Role, li
     }
     let from = Offset(spec.wanted.fetch_offset);
     if from < view.log_start || from > view.high_watermark {
-        return final_result(refused(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view)));
+        return final_result(error_with_leader_hint(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view)));
     }
     let end = end(spec, &view);
     assert!(end <= view.high_watermark, "what is decided ends at {end}, above {}", view.high_watermark);
@@ -203,12 +210,20 @@ pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_arrival: Role, li
                 if spec.options.committed_only {
                     match aborted_among(host, spec.target.key, from, &batches) {
                         Ok(aborted) => data.aborted_transactions = Some(aborted),
-                        Err(error) => return final_result(refused(spec, errors::read(&error), Some(&view))),
+                        Err(error) => {
+                            return final_result(error_with_leader_hint(
+                                spec,
+                                errors::read(&error),
+                                Some(&view),
+                            ));
+                        }
                     }
                 }
                 data.records = batches.into_iter().collect::<Records>();
             }
-            Err(error) => return final_result(refused(spec, errors::read(&error), Some(&view))),
+            Err(error) => {
+                return final_result(error_with_leader_hint(spec, errors::read(&error), Some(&view)));
+            }
         }
     }
     Served { data, is_final: false }
@@ -220,7 +235,7 @@ pub(crate) fn error_data(partition: i32, code: ErrorCode) -> PartitionData {
 }
 
 /// An error response that also names the current leader, if the error sends the client there.
-fn refused(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadView>) -> PartitionData {
+fn error_with_leader_hint(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadView>) -> PartitionData {
     let mut data = error_data(spec.wanted.partition, code);
     let points_to_leader =
         code == ErrorCode::NOT_LEADER_OR_FOLLOWER || code == ErrorCode::FENCED_LEADER_EPOCH;
@@ -236,7 +251,7 @@ fn final_result(data: PartitionData) -> Served {
 }
 
 /// Asked at every look: what makes this replica the wrong one to ask.
-fn refusal(spec: &FetchSpec, view: &ReadView, role_at_arrival: Role) -> Option<ErrorCode> {
+fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_arrival: Role) -> Option<ErrorCode> {
     if view.stopped {
         return Some(ErrorCode::KAFKA_STORAGE_ERROR);
     }

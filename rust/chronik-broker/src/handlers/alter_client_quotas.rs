@@ -57,9 +57,9 @@ async fn alter(
     } else {
         broker.controller.call(action, deadline_ms).await
     };
-    let reply = reply.map_err(|error| errors::refused(&error))?;
+    let reply = reply.map_err(|error| errors::to_item_error(&error))?;
     let ReplyBody::QuotasAltered(mut outcomes) = reply.body else {
-        return Err(errors::refused(&ControllerError::from_reply(&reply.body)));
+        return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
     };
     if !request.validate_only && !broker.controller.await_topics(reply.at, &[], deadline_ms).await {
         let message = "The request timed out. The quotas were changed, but not every broker has applied the change yet.".to_owned();

@@ -48,7 +48,7 @@ pub(crate) async fn handle(
             AlterPartitionReassignmentsResponse { responses: by_topic(&request, outcomes), ..response }
         }
         Err(error) => {
-            let error = errors::refused(&error);
+            let error = errors::to_item_error(&error);
             AlterPartitionReassignmentsResponse {
                 error_code: error.code,
                 error_message: Some(error.message),

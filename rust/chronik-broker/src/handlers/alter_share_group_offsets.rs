@@ -36,16 +36,16 @@ pub(crate) async fn handle(
         return Ok(Some(response));
     }
     if request.group_id.is_empty() {
-        return Ok(Some(refused(ErrorCode::INVALID_GROUP_ID)));
+        return Ok(Some(error_response(ErrorCode::INVALID_GROUP_ID)));
     }
     let (wanted, mut response) = sort_out(&context, &request.topics).await;
     if let Err(error_code) = move_to(&context, &request.group_id, &wanted, &mut response).await {
-        return Ok(Some(refused(error_code)));
+        return Ok(Some(error_response(error_code)));
     }
     Ok(Some(response))
 }
 
-fn refused(error_code: ErrorCode) -> AlterShareGroupOffsetsResponse {
+fn error_response(error_code: ErrorCode) -> AlterShareGroupOffsetsResponse {
     let error_message = error_code.name().map(str::to_owned);
     AlterShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
 }

@@ -57,7 +57,7 @@ fn read(request: AlterUserScramCredentialsRequest) -> (Vec<Change>, BTreeMap<Str
             Ok(change) if is_new => changes.push(change),
             Ok(_) => {
                 let message = "A user credential cannot be altered twice in the same request";
-                errors.insert(user, Some(refusal(ErrorCode::DUPLICATE_RESOURCE, message)));
+                errors.insert(user, Some(item_error(ErrorCode::DUPLICATE_RESOURCE, message)));
             }
             Err(error) => drop(errors.insert(user, Some(error))),
         }
@@ -66,18 +66,18 @@ fn read(request: AlterUserScramCredentialsRequest) -> (Vec<Change>, BTreeMap<Str
     (changes, errors)
 }
 
-fn refusal(code: ErrorCode, message: &str) -> ItemError {
+fn item_error(code: ErrorCode, message: &str) -> ItemError {
     ItemError { code, message: message.to_owned() }
 }
 
 fn checked(user: &str, number: i8, upsertion: Option<ScramCredentialUpsertion>) -> Result<Change, ItemError> {
-    let unacceptable = |message| refusal(ErrorCode::UNACCEPTABLE_CREDENTIAL, message);
+    let unacceptable = |message| item_error(ErrorCode::UNACCEPTABLE_CREDENTIAL, message);
     if user.is_empty() {
         return Err(unacceptable("Username must not be empty"));
     }
     let mechanism = Mechanism::from_scram_number(number);
-    let mechanism =
-        mechanism.ok_or_else(|| refusal(ErrorCode::UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"))?;
+    let mechanism = mechanism
+        .ok_or_else(|| item_error(ErrorCode::UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"))?;
     let credential = match upsertion {
         None => None,
         Some(new) => {
@@ -101,6 +101,6 @@ async fn alter(context: &Context, changes: Vec<Change>) -> Result<Vec<Result<(),
     let action = Action::AlterScramCredentials(AlterScramCredentials { changes });
     match change_everywhere(context, action).await?.body {
         ReplyBody::ScramCredentialsAltered(outcomes) => Ok(outcomes),
-        other => Err(errors::refused(&ControllerError::from_reply(&other))),
+        other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
     }
 }

@@ -44,7 +44,7 @@ async fn create(
     let reply = change_everywhere(context, Action::CreateAcls { acls }).await?;
     match reply.body {
         ReplyBody::AclsCreated(outcomes) => Ok(outcomes),
-        other => Err(errors::refused(&ControllerError::from_reply(&other))),
+        other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
     }
 }
 

@@ -59,7 +59,7 @@ async fn delete(context: &Context, filters: Vec<AclFilter>) -> Result<Vec<Vec<Ac
     let reply = change_everywhere(context, Action::DeleteAcls { filters }).await?;
     match reply.body {
         ReplyBody::AclsDeleted(removed) => Ok(removed),
-        other => Err(errors::refused(&ControllerError::from_reply(&other))),
+        other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
     }
 }
 

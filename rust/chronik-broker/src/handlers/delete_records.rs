@@ -100,7 +100,7 @@ enum Begun {
     /// At its leader, on behalf of a client of the pinned address.
     There(PeerRequest<DeleteRecordsRequest>),
     /// It may not.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
 /// A log start that is on its way.
@@ -112,14 +112,14 @@ enum Moving {
 fn begin(context: &Context, image: &Arc<MetaImage>, target: &Target, offset: i64, deadline_ms: u64) -> Begun {
     let (broker, key) = (&context.broker, target.key);
     if is_internal(&target.topic.name) {
-        return Begun::Refused(ErrorCode::INVALID_TOPIC_EXCEPTION);
+        return Begun::Rejected(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     let cleanup = broker.topic_configs.get(image, &target.topic, &broker.node.config).cleanup;
     if cleanup.compact && !cleanup.delete {
-        return Begun::Refused(ErrorCode::POLICY_VIOLATION);
+        return Begun::Rejected(ErrorCode::POLICY_VIOLATION);
     }
     if offset < HIGH_WATERMARK {
-        return Begun::Refused(ErrorCode::OFFSET_OUT_OF_RANGE);
+        return Begun::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     let elsewhere = |leader: &NodeId| context.connection.pinned && *leader != broker.node.config.node;
     if let Some(leader) =
@@ -127,7 +127,7 @@ fn begin(context: &Context, image: &Arc<MetaImage>, target: &Target, offset: i64
     {
         let left_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
         let sent = broker.peers.send(leader, VERSION, &single(target, offset, left_ms));
-        return sent.map_or(Begun::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER), Begun::There);
+        return sent.map_or(Begun::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER), Begun::There);
     }
     let gate_ms = deadline_ms.min(context.gate_deadline_ms());
     Begun::Here(key, offset, broker.hosts.with(key, move |host| host.enter_gate(key, gate_ms)))
@@ -145,13 +145,13 @@ fn single(target: &Target, offset: i64, left_ms: u64) -> DeleteRecordsRequest {
 async fn propose(context: &Context, begun: Begun) -> Result<Moving, ErrorCode> {
     let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     match begun {
-        Begun::Refused(code) => Err(code),
+        Begun::Rejected(code) => Err(code),
         Begun::There(sent) => Ok(Moving::There(sent)),
         Begun::Here(key, offset, gate) => {
             // Whoever lost the leadership, or cannot confirm it, must not judge the offset.
             gate.await.map_err(|_| gone)?.await.map_err(|_| gone)?.map_err(|_| gone)?;
             let moved = context.broker.hosts.with(key, move |host| move_log_start(host, key, offset)).await;
-            moved.map_err(|_| gone)?.map(|to| Moving::Here(key, to)).map_err(|error| refusal(&error))
+            moved.map_err(|_| gone)?.map(|to| Moving::Here(key, to)).map_err(|error| to_error_code(&error))
         }
     }
 }
@@ -161,7 +161,7 @@ fn move_log_start(host: &mut Host, key: PartitionKey, offset: i64) -> Result<Off
     host.move_log_start(key, to).map(|()| to)
 }
 
-fn refusal(error: &ReplicaError) -> ErrorCode {
+fn to_error_code(error: &ReplicaError) -> ErrorCode {
     match error {
         ReplicaError::LogStartAboveEnd { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
         ReplicaError::Stopped { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
@@ -182,7 +182,8 @@ async fn finish(context: &Context, moving: Moving, deadline_ms: u64) -> Result<O
     let parked = Parked::new(broker.hosts.clone(), vec![key]).await;
     loop {
         let view = broker.hosts.with(key, move |host| host.view(key)).await;
-        let view = view.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?.map_err(|error| refusal(&error))?;
+        let view =
+            view.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?.map_err(|error| to_error_code(&error))?;
         if view.log_start >= to {
             return Ok(view.log_start);
         }

@@ -29,7 +29,7 @@ pub(crate) async fn handle(
         return Ok(Some(response));
     }
     if request.group_id.is_empty() {
-        return Ok(Some(refused(ErrorCode::INVALID_GROUP_ID)));
+        return Ok(Some(error_response(ErrorCode::INVALID_GROUP_ID)));
     }
     // Every topic has a first partition.
     let names: Vec<_> =
@@ -38,7 +38,7 @@ pub(crate) async fn handle(
     let known: Vec<TopicId> = found.iter().flatten().map(|topic| topic.id).collect();
     let codes = match forget_shares(&context, &request.group_id, Some(known)).await {
         Ok(codes) => codes,
-        Err(error_code) => return Ok(Some(refused(error_code))),
+        Err(error_code) => return Ok(Some(error_response(error_code))),
     };
     let mut response = DeleteShareGroupOffsetsResponse::default();
     for (topic, found) in request.topics.into_iter().zip(found) {
@@ -66,7 +66,7 @@ pub(crate) async fn handle(
     Ok(Some(response))
 }
 
-fn refused(error_code: ErrorCode) -> DeleteShareGroupOffsetsResponse {
+fn error_response(error_code: ErrorCode) -> DeleteShareGroupOffsetsResponse {
     let error_message = error_code.name().map(str::to_owned);
     DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
 }

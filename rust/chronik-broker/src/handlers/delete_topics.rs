@@ -54,7 +54,10 @@ pub(crate) async fn handle(
             Some((_, Err(error))) => failed(requested, error),
             None => failed(
                 requested,
-                refusal(ErrorCode::UNKNOWN_SERVER_ERROR, "The controller returned no result for this topic."),
+                item_error(
+                    ErrorCode::UNKNOWN_SERVER_ERROR,
+                    "The controller returned no result for this topic.",
+                ),
             ),
         },
     });
@@ -73,16 +76,16 @@ fn requested_topics(request: DeleteTopicsRequest, version: i16) -> Vec<DeleteTop
 }
 
 fn reference(topic: &DeleteTopicState) -> Result<TopicRef, ItemError> {
-    let refuse = |message| Err(refusal(ErrorCode::INVALID_REQUEST, message));
+    let reject = |message| Err(item_error(ErrorCode::INVALID_REQUEST, message));
     match (&topic.name, topic.topic_id) {
         (Some(name), TopicId::ZERO) => Ok(TopicRef::Name(name.clone())),
-        (Some(_), _) => refuse("You may not specify both topic name and topic id."),
-        (None, TopicId::ZERO) => refuse("Neither topic name nor id were specified."),
+        (Some(_), _) => reject("You may not specify both topic name and topic id."),
+        (None, TopicId::ZERO) => reject("Neither topic name nor id were specified."),
         (None, id) => Ok(TopicRef::Id(id)),
     }
 }
 
-fn refusal(code: ErrorCode, message: &str) -> ItemError {
+fn item_error(code: ErrorCode, message: &str) -> ItemError {
     ItemError { code, message: message.to_owned() }
 }
 

@@ -16,7 +16,7 @@ use chronik_wire::messages::describe_client_quotas::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::configs::refusal;
+use crate::admin::configs::invalid_request;
 use crate::errors;
 use crate::metadata::view::MetadataView;
 
@@ -33,12 +33,12 @@ pub(crate) async fn handle(
 ) -> HandlerResult<DescribeClientQuotasResponse> {
     let filter = match filter(&request.components) {
         Ok(filter) => filter,
-        Err(error) => return refused(error),
+        Err(error) => return error_response(error),
     };
     let metadata = MetadataView::take(&context).await;
     if !metadata.confirmed {
         let message = errors::METADATA_UNCONFIRMED.to_owned();
-        return refused(ItemError { code: ErrorCode::LEADER_NOT_AVAILABLE, message });
+        return error_response(ItemError { code: ErrorCode::LEADER_NOT_AVAILABLE, message });
     }
     let matching =
         metadata.image.quotas.iter().filter(|(entity, _)| matches(&filter, request.strict, entity));
@@ -56,7 +56,7 @@ pub(crate) async fn handle(
     Ok(Some(response))
 }
 
-fn refused(error: ItemError) -> HandlerResult<DescribeClientQuotasResponse> {
+fn error_response(error: ItemError) -> HandlerResult<DescribeClientQuotasResponse> {
     Ok(Some(DescribeClientQuotasResponse {
         error_code: error.code,
         error_message: Some(error.message),
@@ -76,7 +76,9 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, Wanted>, 
     for component in components {
         let shown = &component.entity_type;
         if shown.is_empty() {
-            return Err(refusal("Invalid empty entity type. Expected user, client-id or ip.".to_owned()));
+            return Err(invalid_request(
+                "Invalid empty entity type. Expected user, client-id or ip.".to_owned(),
+            ));
         }
         let kind = EntityKind::from_name(shown).ok_or_else(|| ItemError {
             code: ErrorCode::UNSUPPORTED_VERSION,
@@ -87,28 +89,30 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, Wanted>, 
             (DEFAULT, None) => Wanted::Default,
             (SPECIFIED, None) => Wanted::Anything,
             (EXACT, None) => {
-                return Err(refusal(
+                return Err(invalid_request(
                     "Request specified MATCH_TYPE_EXACT, but set match string to null.".to_owned(),
                 ));
             }
             (DEFAULT | SPECIFIED, Some(_)) => {
                 let name = if component.match_type == DEFAULT { "DEFAULT" } else { "SPECIFIED" };
-                return Err(refusal(format!(
+                return Err(invalid_request(format!(
                     "Request specified MATCH_TYPE_{name}, but also specified a match string."
                 )));
             }
             (unknown, _) => {
-                return Err(refusal(format!(
+                return Err(invalid_request(format!(
                     "Unknown match type {unknown}. Expected 0 (exact), 1 (default) or 2 (specified)."
                 )));
             }
         };
         if filter.insert(kind, wanted).is_some() {
-            return Err(refusal(format!("Entity type {shown} cannot appear more than once in the filter.")));
+            return Err(invalid_request(format!(
+                "Entity type {shown} cannot appear more than once in the filter."
+            )));
         }
     }
     if filter.contains_key(&EntityKind::Ip) && filter.len() > 1 {
-        return Err(refusal("Invalid entity filter component combination. IP filter component should not be used with user or \
+        return Err(invalid_request("Invalid entity filter component combination. IP filter component should not be used with user or \
              clientId filter component.".to_owned()));
     }
     Ok(filter)

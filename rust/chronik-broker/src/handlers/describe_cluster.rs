@@ -24,7 +24,7 @@ pub(crate) async fn handle(
     context: Context,
     request: DescribeClusterRequest,
 ) -> HandlerResult<DescribeClusterResponse> {
-    let refused = match request.endpoint_type {
+    let rejection = match request.endpoint_type {
         BROKERS => None,
         CONTROLLERS => Some((
             ErrorCode::MISMATCHED_ENDPOINT_TYPE,
@@ -35,7 +35,7 @@ pub(crate) async fn handle(
             "Unsupported endpoint type. Expected 1 (broker) or 2 (controller).",
         )),
     };
-    if let Some((error_code, message)) = refused {
+    if let Some((error_code, message)) = rejection {
         return Ok(Some(failed(error_code, message)));
     }
     let metadata = MetadataView::take(&context).await;

@@ -82,7 +82,7 @@ fn describe(
     resource: &DescribeConfigsResource,
 ) -> Result<Vec<Entry>, ItemError> {
     if !metadata.confirmed {
-        return Err(refusal(ErrorCode::LEADER_NOT_AVAILABLE, errors::METADATA_UNCONFIRMED));
+        return Err(item_error(ErrorCode::LEADER_NOT_AVAILABLE, errors::METADATA_UNCONFIRMED));
     }
     let entries = match resource.resource_type {
         TOPIC => topic_entries(context, metadata, statics, &resource.resource_name)?,
@@ -91,7 +91,7 @@ fn describe(
         other => {
             let message =
                 format!("Unsupported resource type: {other}. Expected 2 (topic), 4 (broker) or 32 (group).");
-            return Err(refusal(ErrorCode::INVALID_REQUEST, &message));
+            return Err(item_error(ErrorCode::INVALID_REQUEST, &message));
         }
     };
     let wanted = resource.configuration_keys.as_ref().filter(|names| !names.is_empty());
@@ -110,7 +110,7 @@ fn topic_entries(
 ) -> Result<Vec<Entry>, ItemError> {
     let node = context.broker.node.config.node;
     let topic = metadata.image.topic(name).ok_or_else(|| {
-        refusal(
+        item_error(
             unknown_name(name),
             &format!("This server does not host this topic-partition. Topic '{name}' does not exist."),
         )
@@ -136,7 +136,7 @@ fn broker_entries(
         let message = format!(
             "Unexpected broker id, expected {node} or empty string, but received {name}. Send the request to that broker."
         );
-        return Err(refusal(ErrorCode::INVALID_REQUEST, &message));
+        return Err(item_error(ErrorCode::INVALID_REQUEST, &message));
     }
     let entry = |key: &'static ConfigKey| {
         let resolved = metadata.image.broker_config(key.name, node, statics)?;
@@ -162,7 +162,7 @@ fn group_entries(
     name: &str,
 ) -> Result<Vec<Entry>, ItemError> {
     if name.is_empty() {
-        return Err(refusal(ErrorCode::INVALID_REQUEST, "Group name must not be empty"));
+        return Err(item_error(ErrorCode::INVALID_REQUEST, "Group name must not be empty"));
     }
     let node = context.broker.node.config.node;
     let entry = |key: &'static ConfigKey| {
@@ -229,6 +229,6 @@ fn show(request: &DescribeConfigsRequest, entry: Entry) -> DescribeConfigsResour
     }
 }
 
-fn refusal(code: ErrorCode, message: &str) -> ItemError {
+fn item_error(code: ErrorCode, message: &str) -> ItemError {
     ItemError { code, message: message.to_owned() }
 }

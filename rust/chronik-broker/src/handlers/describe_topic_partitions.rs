@@ -31,7 +31,7 @@ pub(crate) async fn handle(
         return Err(CloseReason::CannotRespond("too many topics in one request"));
     }
     if request.cursor.as_ref().is_some_and(|cursor| cursor.partition_index < 0) {
-        return Ok(Some(refuse(request)));
+        return Ok(Some(invalid_cursor_response(request)));
     }
     let metadata = MetadataView::take(&context).await;
     let is_all_topics = request.topics.is_empty();
@@ -71,7 +71,7 @@ pub(crate) async fn handle(
 }
 
 /// The answer to a cursor that names no partition.
-fn refuse(request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+fn invalid_cursor_response(request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
     let topic = |name| DescribeTopicPartitionsResponseTopic {
         error_code: ErrorCode::INVALID_REQUEST,
         name: Some(name),

@@ -45,7 +45,7 @@ pub(crate) async fn handle(
     }
     let kind = if context.version < KINDS_FROM { PREFERRED } else { request.election_type };
     if ![PREFERRED, UNCLEAN].contains(&kind) {
-        return refused_each(request, ErrorCode::INVALID_REQUEST);
+        return error_for_each_partition(request, ErrorCode::INVALID_REQUEST);
     }
     let deadline_ms = context.deadline_ms(request.timeout_ms);
     if context
@@ -55,7 +55,7 @@ pub(crate) async fn handle(
         .await
         .is_err()
     {
-        return refused(ErrorCode::REQUEST_TIMED_OUT);
+        return error_response(ErrorCode::REQUEST_TIMED_OUT);
     }
     let image = context.broker.node.image();
     let all = request.topic_partitions.is_none();
@@ -89,7 +89,10 @@ pub(crate) async fn handle(
     Ok(Some(response))
 }
 
-fn refused_each(request: ElectLeadersRequest, error_code: ErrorCode) -> HandlerResult<ElectLeadersResponse> {
+fn error_for_each_partition(
+    request: ElectLeadersRequest,
+    error_code: ErrorCode,
+) -> HandlerResult<ElectLeadersResponse> {
     let partition = |partition_id| PartitionResult { partition_id, error_code, ..Default::default() };
     let topic = |topic: TopicPartitions| ReplicaElectionResult {
         topic: topic.topic,
@@ -99,7 +102,7 @@ fn refused_each(request: ElectLeadersRequest, error_code: ErrorCode) -> HandlerR
     Ok(Some(ElectLeadersResponse { error_code, replica_election_results, ..Default::default() }))
 }
 
-fn refused(error_code: ErrorCode) -> HandlerResult<ElectLeadersResponse> {
+fn error_response(error_code: ErrorCode) -> HandlerResult<ElectLeadersResponse> {
     Ok(Some(ElectLeadersResponse { error_code, ..ElectLeadersResponse::default() }))
 }
 
@@ -188,7 +191,7 @@ async fn hold(context: &Context, elections: &mut [Election], deadline_ms: u64) {
             let begun = broker.hosts.with(key, move |host| host.transfer_leader(key, to)).await;
             election.outcome = match begun {
                 Ok(Ok(())) => None,
-                Ok(Err(error)) => Some(refusal(&error)),
+                Ok(Err(error)) => Some(to_error_code(&error)),
                 Err(_) => Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             };
         } else if context.connection.between_nodes {
@@ -244,9 +247,9 @@ fn take_over(
     for topic in response.into_iter().flat_map(|response| response.replica_election_results) {
         for result in topic.partition_result {
             // What that node found done already, this node will soon know.
-            let refused = result.error_code.is_error() && result.error_code != ErrorCode::ELECTION_NOT_NEEDED;
+            let failed = result.error_code.is_error() && result.error_code != ErrorCode::ELECTION_NOT_NEEDED;
             let place = places.get(&(topic.topic.clone(), result.partition_id));
-            if let Some(election) = place.and_then(|place| elections.get_mut(*place)).filter(|_| refused) {
+            if let Some(election) = place.and_then(|place| elections.get_mut(*place)).filter(|_| failed) {
                 election.outcome = Some(result.error_code);
             }
         }
@@ -268,7 +271,7 @@ async fn arrival(context: &Context, transfer: Transfer, deadline_ms: u64) -> Err
     }
 }
 
-fn refusal(error: &ReplicaError) -> ErrorCode {
+fn to_error_code(error: &ReplicaError) -> ErrorCode {
     match error {
         ReplicaError::NotVoter { .. } | ReplicaError::DiskFull { .. } => {
             ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE

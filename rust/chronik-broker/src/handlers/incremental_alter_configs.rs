@@ -18,7 +18,7 @@ use chronik_wire::messages::incremental_alter_configs::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::configs::{Wish, refusal};
+use crate::admin::configs::{Wish, invalid_request};
 
 pub(crate) async fn handle(
     context: Context,
@@ -48,7 +48,7 @@ fn wish(context: &Context, resource: &AlterConfigsResource) -> Wish {
 
 fn operation(config: &AlterableConfig) -> Result<ConfigOp, ItemError> {
     let kind = OpKind::try_from(config.config_operation).map_err(|unknown| {
-        refusal(format!(
+        invalid_request(format!(
             "Unknown operations type {unknown} for {}. Expected 0 (set), 1 (delete), 2 (append) or 3 (subtract).",
             config.name
         ))

@@ -27,11 +27,11 @@ pub(crate) async fn handle(
         (_, requested) => requested,
     };
     if kinds.iter().any(|kind| !ALL.contains(kind)) {
-        return refused(ErrorCode::UNSUPPORTED_VERSION);
+        return error_response(ErrorCode::UNSUPPORTED_VERSION);
     }
     let metadata = MetadataView::take(&context).await;
     if !metadata.confirmed {
-        return refused(ErrorCode::LEADER_NOT_AVAILABLE);
+        return error_response(ErrorCode::LEADER_NOT_AVAILABLE);
     }
     let list = |kind: i8| -> Vec<ConfigResource> {
         let resource = |resource_name| ConfigResource { resource_name, resource_type: kind };
@@ -52,6 +52,6 @@ pub(crate) async fn handle(
     Ok(Some(ListConfigResourcesResponse { config_resources, ..ListConfigResourcesResponse::default() }))
 }
 
-fn refused(error_code: ErrorCode) -> HandlerResult<ListConfigResourcesResponse> {
+fn error_response(error_code: ErrorCode) -> HandlerResult<ListConfigResourcesResponse> {
     Ok(Some(ListConfigResourcesResponse { error_code, ..ListConfigResourcesResponse::default() }))
 }

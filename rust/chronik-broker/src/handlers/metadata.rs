@@ -56,7 +56,7 @@ impl RequestedTopic {
 }
 
 /// Why topics that were asked for could not be created, by name.
-type Refusals = BTreeMap<String, ErrorCode>;
+type CreationErrors = BTreeMap<String, ErrorCode>;
 
 pub(crate) async fn handle(
     mut context: Context,
@@ -84,9 +84,10 @@ pub(crate) async fn handle(
             known.map(|topic| describe(&context, &request, &metadata, topic)).collect()
         }
         Some(requested) => {
-            let refusals = create_missing(&context, &request, &mut metadata, &requested, &faults).await;
+            let creation_errors =
+                create_missing(&context, &request, &mut metadata, &requested, &faults).await;
             let each = requested.iter().map(|requested| {
-                describe_requested_topic(&context, &request, &metadata, requested, &refusals)
+                describe_requested_topic(&context, &request, &metadata, requested, &creation_errors)
             });
             each.collect()
         }
@@ -175,14 +176,14 @@ async fn create_missing(
     metadata: &mut MetadataView,
     requested: &[RequestedTopic],
     faults: &Faults,
-) -> Refusals {
+) -> CreationErrors {
     let config = &context.broker.node.config;
     let client_allows = context.version < CREATION_FLAG_FROM || request.allow_auto_topic_creation;
     let settings = metadata.image.broker_settings(config.node, &config.broker_config);
     if !metadata.confirmed || !client_allows || !settings.auto_create_topics {
-        return Refusals::new();
+        return CreationErrors::new();
     }
-    let (mut refusals, mut missing) = (Refusals::new(), Vec::new());
+    let (mut creation_errors, mut missing) = (CreationErrors::new(), Vec::new());
     for requested in requested {
         let RequestedTopic::Name(name) = requested else { continue };
         if metadata.image.topic(name).is_some() || is_internal(name) || faults.rejects(name, None) {
@@ -193,16 +194,16 @@ async fn create_missing(
             continue;
         }
         if let Err(code) = context.rights.create_topic(name) {
-            refusals.insert(name.clone(), code);
+            creation_errors.insert(name.clone(), code);
             continue;
         }
         match check_collision(&metadata.image, name) {
             Ok(()) => missing.push(plain_topic(name.clone())),
-            Err(error) => drop(refusals.insert(name.clone(), error.code)),
+            Err(error) => drop(creation_errors.insert(name.clone(), error.code)),
         }
     }
     if missing.is_empty() {
-        return refusals;
+        return creation_errors;
     }
     let deadline_ms = context.arrived_ms + limits::INTERNAL_CALL_TIMEOUT_MS;
     let outcomes = context.broker.topics.create(missing, false, deadline_ms).await;
@@ -214,17 +215,17 @@ async fn create_missing(
             Some(topic) => made_by_others.push(topic.id),
             None => {
                 tracing::debug!(node = config.node.0, topic = %name, %error, "topic is not created on first use");
-                refusals.insert(name, refusal(error.code));
+                creation_errors.insert(name, auto_creation_error(error.code));
             }
         }
     }
     // Somebody else was quicker, perhaps by a moment: the client is to find the topic usable all the same.
     context.broker.controller.await_topics_here(metadata.image.offset, &made_by_others, deadline_ms).await;
-    refusals
+    creation_errors
 }
 
 /// What a client is told whose topic could not be created: LEADER_NOT_AVAILABLE where it should ask again.
-fn refusal(code: ErrorCode) -> ErrorCode {
+fn auto_creation_error(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::REQUEST_TIMED_OUT => ErrorCode::LEADER_NOT_AVAILABLE,
         code => code,
@@ -236,11 +237,11 @@ fn describe_requested_topic(
     request: &MetadataRequest,
     metadata: &MetadataView,
     requested: &RequestedTopic,
-    refusals: &Refusals,
+    creation_errors: &CreationErrors,
 ) -> MetadataResponseTopic {
     let (found, absent) = match requested {
         RequestedTopic::Name(name) => {
-            let absent = refusals.get(name).copied().unwrap_or_else(|| unknown_name(name));
+            let absent = creation_errors.get(name).copied().unwrap_or_else(|| unknown_name(name));
             (metadata.image.topic(name), absent)
         }
         RequestedTopic::Id(id) => (metadata.image.topic_by_id(*id), ErrorCode::UNKNOWN_TOPIC_ID),

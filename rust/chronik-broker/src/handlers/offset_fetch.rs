@@ -68,7 +68,7 @@ async fn fetch(
         reply = match fresh {
             Ok(_) => context.call_group_coordinator(&name, call(true)).await,
             // Retriable: the offsets may be those of a topic that is gone.
-            Err(_) => call(true).refusal(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
+            Err(_) => call(true).error_reply(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         };
     }
     let mut fetched = match reply {

@@ -41,7 +41,7 @@ use crate::limits;
 use crate::metadata::lookup::{Absent, Target};
 use crate::produce::forwarded::ForwardedBatch;
 use crate::produce::pending::{Begun, Pending, begin_transactional};
-use crate::produce::record_rules::{Refusal, suited};
+use crate::produce::record_rules::{BatchRejection, suited};
 use crate::produce::transactional;
 use crate::produce::verification::ProducedTransaction;
 
@@ -71,8 +71,8 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
         1 => Acks::Leader,
         _ => {
             interception::finish(&context, &faults)?;
-            let refused = request.error_response(version, ErrorCode::INVALID_REQUIRED_ACKS);
-            return Ok(Some(ProduceResponse { throttle_time_ms, ..refused }));
+            let rejection = request.error_response(version, ErrorCode::INVALID_REQUIRED_ACKS);
+            return Ok(Some(ProduceResponse { throttle_time_ms, ..rejection }));
         }
     };
     let common = Common {
@@ -86,7 +86,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
         return Err(CloseReason::CannotRespond("too many partitions in Produce request"));
     }
     let pending = start_all(&context, &wanted, &mut records, &common).await;
-    match pending.iter().find(|step| !matches!(step, Pending::Refused(_))) {
+    match pending.iter().find(|step| !matches!(step, Pending::Rejected(_))) {
         Some(Pending::Forwarded(..)) => context.step("is forwarded to the leader"),
         Some(_) if acks == Acks::All => context.step("waits for a majority of the replicas"),
         _ => {}
@@ -146,8 +146,8 @@ async fn start_all(
         start(context, image, target, records, common)
     });
     let absent = |absent| match absent {
-        Absent::Unknown(code) => Pending::Refused(code.into()),
-        Absent::Unconfirmed => Pending::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
+        Absent::Unknown(code) => Pending::Rejected(code.into()),
+        Absent::Unconfirmed => Pending::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
     };
     let mut pending: Vec<Pending> =
         started.await.into_iter().map(|started| started.unwrap_or_else(absent)).collect();
@@ -172,11 +172,11 @@ fn start(
     if let Some(code) =
         common.faults.error(topic, partition).filter(|_| common.faults.rejects(topic, partition))
     {
-        return Pending::Refused(code.into());
+        return Pending::Rejected(code.into());
     }
     if !may_be_produced_to(&target.topic.name) {
         let message = format!("Cannot append to internal topic {}", target.topic.name);
-        return Pending::Refused(Refusal {
+        return Pending::Rejected(BatchRejection {
             message: Some(message),
             ..ErrorCode::INVALID_TOPIC_EXCEPTION.into()
         });
@@ -187,12 +187,12 @@ fn start(
     let records = records.map(|records| without_frame(records, context.frame_bytes));
     let (batch, header) = match checked(records, &settings, context.version, wall_ms) {
         Ok(checked) => checked,
-        Err(refusal) => return Pending::Refused(refusal),
+        Err(rejection) => return Pending::Rejected(rejection),
     };
     let transactional = header.attributes.is_transactional();
     if transactional && common.transaction.is_none() {
         // Nobody may write into a transaction without its name.
-        return Pending::Refused(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
+        return Pending::Rejected(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
     }
     let key = target.key;
     let leader = context.broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader);
@@ -208,7 +208,7 @@ fn start(
         let now_ms = context.broker.runtime.now_ms();
         return match forwarded.send(&context.broker.peers, leader, now_ms, common.deadline_ms) {
             Some(forwarded) => Pending::Forwarded(target, forwarded),
-            None => Pending::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
+            None => Pending::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
         };
     }
     let (acks, deadline_ms) = (common.acks, common.deadline_ms);
@@ -244,7 +244,7 @@ fn checked(
     settings: &TopicConfig,
     version: i16,
     wall_ms: i64,
-) -> Result<(BytesMut, BatchHeader), Refusal> {
+) -> Result<(BytesMut, BatchHeader), BatchRejection> {
     let records = records.ok_or(ErrorCode::INVALID_RECORD)?;
     let limits = BatchLimits { max_batch_bytes: settings.max_message_bytes.min(limits::BATCH_BYTES_MAX) };
     let view = validate_produced(&records, &limits)?;
@@ -259,10 +259,10 @@ fn checked(
 async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionProduceResponse {
     let counters = &context.broker.node.counters;
     let (target, reply, (records, bytes), append_time_ms) = match step {
-        Pending::Refused(refusal) => {
+        Pending::Rejected(rejection) => {
             count(&counters.batches_refused);
-            counters.count_code(refusal.code);
-            return failed(partition, refusal);
+            counters.count_code(rejection.code);
+            return failed(partition, rejection);
         }
         Pending::Forwarded(target, forwarded) => {
             count(&counters.produces_forwarded);
@@ -312,13 +312,13 @@ async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionPr
     }
 }
 
-fn failed(partition: i32, refusal: Refusal) -> PartitionProduceResponse {
+fn failed(partition: i32, rejection: BatchRejection) -> PartitionProduceResponse {
     PartitionProduceResponse {
         index: partition,
-        error_code: refusal.code,
+        error_code: rejection.code,
         base_offset: -1,
-        record_errors: refusal.records,
-        error_message: refusal.message,
+        record_errors: rejection.records,
+        error_message: rejection.message,
         ..PartitionProduceResponse::default()
     }
 }

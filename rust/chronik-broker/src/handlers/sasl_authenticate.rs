@@ -10,7 +10,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 
 use super::{Context, HandlerResult};
-use crate::authentication::{Refusal, take_token};
+use crate::authentication::{SaslTokenError, take_token};
 
 pub(crate) async fn handle(
     context: Context,
@@ -20,7 +20,7 @@ pub(crate) async fn handle(
     let taken =
         take_token(&broker.node.credentials, &*broker.runtime, &context.connection, &request.auth_bytes)
             .await;
-    let refused = |error_code, message: String| SaslAuthenticateResponse {
+    let error_response = |error_code, message: String| SaslAuthenticateResponse {
         error_code,
         error_message: Some(message),
         ..SaslAuthenticateResponse::default()
@@ -31,7 +31,11 @@ pub(crate) async fn handle(
             session_lifetime_ms: i64::try_from(lifetime_ms).unwrap_or(i64::MAX),
             ..SaslAuthenticateResponse::default()
         },
-        Err(Refusal::Login(error)) => refused(ErrorCode::SASL_AUTHENTICATION_FAILED, error.to_string()),
-        Err(Refusal::State(message)) => refused(ErrorCode::ILLEGAL_SASL_STATE, message.to_owned()),
+        Err(SaslTokenError::Login(error)) => {
+            error_response(ErrorCode::SASL_AUTHENTICATION_FAILED, error.to_string())
+        }
+        Err(SaslTokenError::State(message)) => {
+            error_response(ErrorCode::ILLEGAL_SASL_STATE, message.to_owned())
+        }
     }))
 }

@@ -24,11 +24,11 @@ pub(crate) async fn handle(
     context: Context,
     request: ShareAcknowledgeRequest,
 ) -> HandlerResult<ShareAcknowledgeResponse> {
-    let refused =
+    let error_response =
         |code| Ok(Some(ShareAcknowledgeResponse { error_code: code, ..ShareAcknowledgeResponse::default() }));
     let who = match ShareMember::named(request.group_id.as_ref(), request.member_id.as_ref()) {
         Ok(who) => who,
-        Err(code) => return refused(code),
+        Err(code) => return error_response(code),
     };
     if request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
         > limits::REQUEST_PARTITIONS_MAX
@@ -37,7 +37,7 @@ pub(crate) async fn handle(
     }
     let plan = match context.broker.node.share.begin_acknowledge(&who, request.share_session_epoch) {
         Ok(plan) => plan,
-        Err(code) => return refused(code),
+        Err(code) => return error_response(code),
     };
     let renews = context.version >= RENEWALS_FROM && request.is_renew_ack;
     let topics = request.topics.into_iter();
@@ -87,13 +87,12 @@ pub(super) async fn acknowledge(
     renews: bool,
 ) -> Vec<ErrorCode> {
     let may_read = |((topic, _), _): &Said| context.rights.topic_named(&TopicName::Id(*topic));
-    let refusals: Vec<Option<ErrorCode>> = said.iter().map(|one| may_read(one).err()).collect();
-    let allowed =
-        said.into_iter().zip(&refusals).filter(|(_, refusal)| refusal.is_none()).map(|(one, _)| one);
+    let denials: Vec<Option<ErrorCode>> = said.iter().map(|one| may_read(one).err()).collect();
+    let allowed = said.into_iter().zip(&denials).filter(|(_, denial)| denial.is_none()).map(|(one, _)| one);
     let codes = context.broker.share_leaders.acknowledge(who, allowed.collect(), renews).await;
     let mut codes = codes.into_iter();
-    let code = |refusal: Option<ErrorCode>| {
-        refusal.or_else(|| codes.next()).unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR)
+    let code = |denial: Option<ErrorCode>| {
+        denial.or_else(|| codes.next()).unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR)
     };
-    refusals.into_iter().map(code).collect()
+    denials.into_iter().map(code).collect()
 }

@@ -49,15 +49,16 @@ pub(crate) async fn handle(
     context: Context,
     mut request: ShareFetchRequest,
 ) -> HandlerResult<ShareFetchResponse> {
-    let refused = |code| Ok(Some(ShareFetchResponse { error_code: code, ..ShareFetchResponse::default() }));
+    let error_response =
+        |code| Ok(Some(ShareFetchResponse { error_code: code, ..ShareFetchResponse::default() }));
     let who = match ShareMember::named(request.group_id.as_ref(), request.member_id.as_ref()) {
         Ok(who) => who,
-        Err(code) => return refused(code),
+        Err(code) => return error_response(code),
     };
     let renews = context.version >= RENEWALS_FROM && request.is_renew_ack;
     let wants = request.max_bytes | request.min_bytes | request.max_records | request.max_wait_ms;
     if renews && wants != 0 {
-        return refused(ErrorCode::INVALID_REQUEST);
+        return error_response(ErrorCode::INVALID_REQUEST);
     }
     if request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
         > limits::REQUEST_PARTITIONS_MAX
@@ -69,9 +70,9 @@ pub(crate) async fn handle(
         Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED) => {
             // A client that is refused at once asks again at once.
             context.broker.runtime.sleep_until(park_deadline_ms(&context, &request)).await;
-            return refused(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
+            return error_response(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         }
-        Err(code) => return refused(code),
+        Err(code) => return error_response(code),
     };
     let said = take_said(&mut request);
     let fetches = !plan.closes && !renews && request.max_records > 0 && request.max_bytes > 0;

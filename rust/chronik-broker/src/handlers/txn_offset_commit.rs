@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use chronik_coordinator::groups::{GroupCall, GroupReply, Groups, refused_transactional_commit};
+use chronik_coordinator::groups::{GroupCall, GroupReply, Groups, txn_commit_error_response};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
@@ -55,7 +55,7 @@ async fn commit(
         return Ok(Some(response));
     }
     if group.is_empty() {
-        return Ok(Some(refused_transactional_commit(&request, ErrorCode::INVALID_GROUP_ID)));
+        return Ok(Some(txn_commit_error_response(&request, ErrorCode::INVALID_GROUP_ID)));
     }
     let topics = std::mem::take(&mut request.topics);
     let (known, mut response) = sort_out(context, topics).await;

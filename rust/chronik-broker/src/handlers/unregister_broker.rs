@@ -27,10 +27,10 @@ pub(crate) async fn handle(
         ReplyBody::Done => Ok(()),
         other => Err(ControllerError::from_reply(&other)),
     });
-    let refused = outcome.err().map(|error| errors::refused(&error));
+    let rejection = outcome.err().map(|error| errors::to_item_error(&error));
     Ok(Some(UnregisterBrokerResponse {
         throttle_time_ms: 0,
-        error_code: refused.as_ref().map_or(ErrorCode::NONE, |refused| refused.code),
-        error_message: refused.map(|refused| refused.message),
+        error_code: rejection.as_ref().map_or(ErrorCode::NONE, |rejection| rejection.code),
+        error_message: rejection.map(|rejection| rejection.message),
     }))
 }

@@ -29,8 +29,8 @@ pub(crate) async fn handle(
     request: UpdateFeaturesRequest,
 ) -> HandlerResult<UpdateFeaturesResponse> {
     let kinds = if context.version >= KINDS_FROM { 1..=3 } else { i8::MIN..=i8::MAX };
-    let refusal = |update: &FeatureUpdateKey| {
-        refusal(update, context.release()).or_else(|| {
+    let rejection = |update: &FeatureUpdateKey| {
+        kafka_feature_error(update, context.release()).or_else(|| {
             let kind = update.upgrade_type;
             (!kinds.contains(&kind)).then(|| {
                 format!(
@@ -39,8 +39,8 @@ pub(crate) async fn handle(
             })
         })
     };
-    if let Some(refusal) = request.feature_updates.iter().find_map(refusal) {
-        return Ok(Some(failure(ErrorCode::INVALID_UPDATE_VERSION, &refusal)));
+    if let Some(rejection) = request.feature_updates.iter().find_map(rejection) {
+        return Ok(Some(failure(ErrorCode::INVALID_UPDATE_VERSION, &rejection)));
     }
     if let Err((code, reason)) = update_cluster_level(&context, &request).await {
         return Ok(Some(failure(code, &reason)));
@@ -89,7 +89,7 @@ async fn update_cluster_level(
 }
 
 /// Why an update of one of Kafka's features is rejected.
-fn refusal(update: &FeatureUpdateKey, release: Release) -> Option<String> {
+fn kafka_feature_error(update: &FeatureUpdateKey, release: Release) -> Option<String> {
     if update.feature == CLUSTER_LEVEL_FEATURE {
         return None;
     }

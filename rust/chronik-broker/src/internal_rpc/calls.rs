@@ -17,7 +17,7 @@ pub(crate) enum CallResponse {
     /// The node got there.
     Done,
     /// The node asked cannot do it.
-    Refused,
+    Rejected,
 }
 
 /// The open calls of one node, over all its shards.

@@ -49,13 +49,13 @@ pub enum ControllerError {
     Overloaded(usize),
     /// The controller refused the command as a whole.
     #[error("{}", .0.message)]
-    Refused(ItemError),
+    Rejected(ItemError),
 }
 
 impl ControllerError {
     /// The error behind a reply that is not the one the command asks for.
     pub(crate) fn from_reply(body: &ReplyBody) -> ControllerError {
-        ControllerError::Refused(body.rejection().cloned().unwrap_or_else(|| ItemError {
+        ControllerError::Rejected(body.rejection().cloned().unwrap_or_else(|| ItemError {
             code: ErrorCode::UNKNOWN_SERVER_ERROR,
             message: "unexpected response type from controller".to_owned(),
         }))
@@ -102,7 +102,7 @@ impl ControllerClient {
         count(&self.counters.controller_calls);
         // The image can be ahead of the stored level, for example while the disk is full.
         let level = self.membership.level().max(self.metadata.image().level);
-        action.check_level(level).map_err(ControllerError::Refused)?;
+        action.check_level(level).map_err(ControllerError::Rejected)?;
         let started_ms = self.runtime.now_ms();
         let id = self.rpc.next_command_id();
         let bytes =

@@ -50,11 +50,11 @@ pub(crate) fn receive(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessa
         NodeMessage::ForwardRequest { call, client, frame } => peers.on_request(from, call, client, frame),
         NodeMessage::AwaitTopicsReply { call } => node.rpc.calls.complete(call, CallResponse::Done),
         NodeMessage::QuorumStatusReply { call, settled } => {
-            node.rpc.calls.complete(call, if settled { CallResponse::Done } else { CallResponse::Refused });
+            node.rpc.calls.complete(call, if settled { CallResponse::Done } else { CallResponse::Rejected });
         }
         NodeMessage::ControllerReply { call, reply: bytes }
         | NodeMessage::ForwardReply { call, frame: bytes } => {
-            node.rpc.calls.complete(call, bytes.map_or(CallResponse::Refused, CallResponse::Bytes));
+            node.rpc.calls.complete(call, bytes.map_or(CallResponse::Rejected, CallResponse::Bytes));
         }
     }
 }

@@ -671,8 +671,8 @@ mod tests {
         bytes.put_u64(1);
         bytes.put_u64(1);
         bytes.put_u32(u32::MAX);
-        let refused = PeerMessage::decode(bytes.freeze());
-        let Err(PeerDecodeError::Malformed(error)) = refused else { panic!("{refused:?}") };
+        let result = PeerMessage::decode(bytes.freeze());
+        let Err(PeerDecodeError::Malformed(error)) = result else { panic!("{result:?}") };
         assert!(matches!(error.kind, DecodeErrorKind::ArrayTooLong { .. }) && error.at == "leaderships");
     }
 }

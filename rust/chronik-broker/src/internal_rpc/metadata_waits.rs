@@ -132,7 +132,7 @@ impl ControllerClient {
 pub(crate) enum MetaGateError {
     /// The replica refused.
     #[error("the metadata of the cluster cannot be confirmed: {:?}", .0.kind)]
-    Refused(GateError),
+    Rejected(GateError),
     /// The node is stopping.
     #[error("the node is stopping")]
     Gone,
@@ -140,7 +140,7 @@ pub(crate) enum MetaGateError {
 
 impl From<GateError> for MetaGateError {
     fn from(error: GateError) -> Self {
-        MetaGateError::Refused(error)
+        MetaGateError::Rejected(error)
     }
 }
 

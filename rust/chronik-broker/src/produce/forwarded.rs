@@ -78,7 +78,7 @@ impl Forwarded {
     pub(crate) async fn result(self, peers: &PeerRequests, key: PartitionKey) -> PartitionProduceResponse {
         let Forwarded { version, sent, acknowledged, deadline_ms } = self;
         let result = match peers.await_call_response(sent, deadline_ms).await {
-            Some(CallResponse::Refused) if !acknowledged => Some(PartitionProduceResponse::default()),
+            Some(CallResponse::Rejected) if !acknowledged => Some(PartitionProduceResponse::default()),
             Some(reply) => first_result(reply, version),
             None => None,
         };

@@ -8,7 +8,7 @@ use chronik_wire::types::PartitionKey;
 use crate::hosts::HostReply;
 use crate::metadata::lookup::Target;
 use crate::produce::forwarded::Forwarded;
-use crate::produce::record_rules::Refusal;
+use crate::produce::record_rules::BatchRejection;
 
 /// Where one batch stands.
 pub(crate) enum Pending {
@@ -22,7 +22,7 @@ pub(crate) enum Pending {
         append_time_ms: i64,
     },
     /// Decided without a replica.
-    Refused(Refusal),
+    Rejected(BatchRejection),
 }
 
 /// How a replica took a batch.

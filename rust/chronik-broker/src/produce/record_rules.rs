@@ -14,28 +14,32 @@ use crate::limits::RECORD_ERROR_MESSAGES_MAX;
 
 /// Why a batch was refused, in code and words.
 #[derive(Debug)]
-pub(crate) struct Refusal {
+pub(crate) struct BatchRejection {
     pub(crate) code: ErrorCode,
     pub(crate) message: Option<String>,
     /// The records that are to blame. The client tells the others that they were in bad company.
     pub(crate) records: Vec<BatchIndexAndErrorMessage>,
 }
 
-impl From<ErrorCode> for Refusal {
+impl From<ErrorCode> for BatchRejection {
     fn from(code: ErrorCode) -> Self {
-        Refusal { code, message: None, records: Vec::new() }
+        BatchRejection { code, message: None, records: Vec::new() }
     }
 }
 
-impl From<BatchError> for Refusal {
+impl From<BatchError> for BatchRejection {
     fn from(error: BatchError) -> Self {
-        Refusal { message: Some(error.to_string()), ..error.error_code().into() }
+        BatchRejection { message: Some(error.to_string()), ..error.error_code().into() }
     }
 }
 
 /// The batch as the topic stores it, in a buffer that nobody else refers to: the bytes that came, or the same records
 /// under the topic's codec, with a true largest timestamp or the broker's own.
-pub(crate) fn suited(batch: BatchView, settings: &TopicConfig, wall_ms: i64) -> Result<BytesMut, Refusal> {
+pub(crate) fn suited(
+    batch: BatchView,
+    settings: &TopicConfig,
+    wall_ms: i64,
+) -> Result<BytesMut, BatchRejection> {
     let header = *batch.header();
     let by_broker = settings.timestamp_type == TimestampType::LogAppendTime;
     let oldest = wall_ms.saturating_sub(settings.timestamp_before_max_ms);
@@ -43,8 +47,8 @@ pub(crate) fn suited(batch: BatchView, settings: &TopicConfig, wall_ms: i64) -> 
     let rules =
         RecordRules { keys: settings.cleanup.compact, timestamps: (!by_broker).then_some(oldest..=newest) };
     let summary = validate_records(&batch, &rules)?;
-    if !summary.refused.is_empty() {
-        return Err(refuse(&summary.refused, &rules));
+    if !summary.rejected.is_empty() {
+        return Err(reject_records(&summary.rejected, &rules));
     }
     let codec = header.attributes.compression()?;
     let stored = match settings.compression.filter(|wanted| *wanted != codec) {
@@ -63,7 +67,7 @@ pub(crate) fn suited(batch: BatchView, settings: &TopicConfig, wall_ms: i64) -> 
     Ok(stored)
 }
 
-fn refuse(refused: &[(i32, Unsuitable)], rules: &RecordRules) -> Refusal {
+fn reject_records(violations: &[(i32, Unsuitable)], rules: &RecordRules) -> BatchRejection {
     let why = |unsuitable: &Unsuitable| match (unsuitable, &rules.timestamps) {
         (Unsuitable::NoKey, _) => "Compacted topic cannot accept message without key".to_owned(),
         (Unsuitable::Timestamp(time), Some(allowed)) => {
@@ -76,18 +80,19 @@ fn refuse(refused: &[(i32, Unsuitable)], rules: &RecordRules) -> Refusal {
         _ => "Invalid timestamp type in message. Producer should not set timestamp type to LogAppendTime."
             .to_owned(),
     };
-    let of_time = refused.iter().any(|(_, unsuitable)| *unsuitable != Unsuitable::NoKey);
-    let records = refused.iter().enumerate().map(|(place, (index, unsuitable))| BatchIndexAndErrorMessage {
-        batch_index: *index,
-        batch_index_error_message: (place < RECORD_ERROR_MESSAGES_MAX).then(|| why(unsuitable)),
-    });
-    let first = refused.first().map(|(index, unsuitable)| format!(" Record {index}: {}", why(unsuitable)));
+    let of_time = violations.iter().any(|(_, unsuitable)| *unsuitable != Unsuitable::NoKey);
+    let records =
+        violations.iter().enumerate().map(|(place, (index, unsuitable))| BatchIndexAndErrorMessage {
+            batch_index: *index,
+            batch_index_error_message: (place < RECORD_ERROR_MESSAGES_MAX).then(|| why(unsuitable)),
+        });
+    let first = violations.first().map(|(index, unsuitable)| format!(" Record {index}: {}", why(unsuitable)));
     let cause = if of_time {
         "invalid timestamp".to_owned()
     } else {
-        format!("{} record errors in total", refused.len())
+        format!("{} record errors in total", violations.len())
     };
-    Refusal {
+    BatchRejection {
         code: if of_time { ErrorCode::INVALID_TIMESTAMP } else { ErrorCode::INVALID_RECORD },
         message: Some(format!(
             "One or more records have been rejected due to {cause}.{}",

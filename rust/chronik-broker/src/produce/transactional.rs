@@ -14,7 +14,7 @@ use crate::counters::count;
 use crate::errors;
 use crate::hosts::HostReply;
 use crate::produce::pending::{Begun, Pending, Unverified};
-use crate::produce::record_rules::Refusal;
+use crate::produce::record_rules::BatchRejection;
 use crate::produce::verification::{ProducedTransaction, TransactionCheck};
 use crate::request::Context;
 
@@ -44,7 +44,7 @@ pub(crate) async fn verify(
     let (to_verify, strangers): (Vec<_>, Vec<_>) = waiting.into_iter().partition(of_one);
     for stranger in strangers {
         // A transaction has one producer.
-        refuse(pending, stranger.place, ErrorCode::INVALID_PRODUCER_ID_MAPPING, None);
+        reject_batch(pending, stranger.place, ErrorCode::INVALID_PRODUCER_ID_MAPPING, None);
     }
     let check = TransactionCheck {
         transactional_id: transaction.id.clone(),
@@ -67,7 +67,7 @@ pub(crate) async fn verify(
                     *reply = begun;
                 }
             }
-            code => refuse(pending, place, errors::verification(code, context.version), Some(code)),
+            code => reject_batch(pending, place, errors::verification(code, context.version), Some(code)),
         }
     }
 }
@@ -89,7 +89,7 @@ async fn take_unverified(pending: &mut [Pending]) -> Vec<Waiting> {
     waiting
 }
 
-fn refuse(pending: &mut [Pending], place: usize, code: ErrorCode, cause: Option<ErrorCode>) {
+fn reject_batch(pending: &mut [Pending], place: usize, code: ErrorCode, cause: Option<ErrorCode>) {
     let message = cause.map(|cause| match code {
         ErrorCode::INVALID_TXN_STATE | ErrorCode::TRANSACTION_ABORTABLE => {
             "Partition was not added to the transaction".to_owned()
@@ -99,6 +99,6 @@ fn refuse(pending: &mut [Pending], place: usize, code: ErrorCode, cause: Option<
         ),
     });
     if let Some(step) = pending.get_mut(place) {
-        *step = Pending::Refused(Refusal { message, ..code.into() });
+        *step = Pending::Rejected(BatchRejection { message, ..code.into() });
     }
 }

@@ -79,10 +79,10 @@ impl TransactionVerifier {
 
     /// What the coordinator says of each partition, in order; the codes are those of AddPartitionsToTxn.
     pub(crate) async fn verify(&self, check: &TransactionCheck, deadline_ms: u64) -> Vec<ErrorCode> {
-        let refused = |code| vec![code; check.partitions.len()];
+        let fail_all = |code| vec![code; check.partitions.len()];
         let until_ms = deadline_ms.min(self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
         let Some(node) = self.coordinators.of_transaction(&check.transactional_id, until_ms).await else {
-            return refused(ErrorCode::COORDINATOR_NOT_AVAILABLE);
+            return fail_all(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         };
         let request = AddPartitionsToTxnRequest {
             transactions: vec![to_wire_transaction(check)],
@@ -91,7 +91,7 @@ impl TransactionVerifier {
         let response = self.peers.served_by(node, VERSION, &request, until_ms).await;
         let Some(result) = response.and_then(|response| response.results_by_transaction.into_iter().next())
         else {
-            return refused(ErrorCode::COORDINATOR_NOT_AVAILABLE);
+            return fail_all(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         };
         let code_of = |(key, topic): &(PartitionKey, Arc<str>)| {
             let of_topic = result.topic_results.iter().find(|of| *of.name == **topic)?;

@@ -53,9 +53,9 @@ pub(crate) async fn begin_shares(
     let ShareBeginning { state_epoch, topics } = beginning;
     let initialize = |_, _| ShareCall::Initialize { state_epoch, start: Offset(UNDECIDED) };
     let said = call_share_coordinators(context, group, &topics, initialize).await;
-    let refused = said.values().find_map(|reply| reply.as_ref().err().copied());
+    let first_error = said.values().find_map(|reply| reply.as_ref().err().copied());
     let reply = report_shares(context, group, Some(member), &topics, &said).await;
-    match (refused, reply) {
+    match (first_error, reply) {
         (None, GroupReply::ShareHeartbeat { response, .. }) => response,
         (Some(error_code), _) => {
             let error_message =

@@ -211,8 +211,8 @@ fn who_creates_and_deletes_partitions_too_fast_is_refused_or_made_to_wait() {
         let response = cluster.call(NodeId(1), version, &request);
         (response.responses[0].error_code, response.throttle_time_ms)
     };
-    let refused = [grow(3, &mut cluster), delete(5, &mut cluster)];
-    assert!(refused.iter().all(|(code, wait_ms)| *code == over && *wait_ms > 0), "{refused:?}");
+    let rejected = [grow(3, &mut cluster), delete(5, &mut cluster)];
+    assert!(rejected.iter().all(|(code, wait_ms)| *code == over && *wait_ms > 0), "{rejected:?}");
     cluster.pass_ms(2_000);
     assert_eq!(create(&mut cluster, 7, "c", 1), (ErrorCode::NONE, 0), "time has passed");
     // Older versions do not know the error: they get what they want, and have to wait.

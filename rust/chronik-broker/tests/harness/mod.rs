@@ -56,7 +56,7 @@ pub struct Options {
     /// Kafka broker configuration.
     pub config: BTreeMap<String, String>,
     /// Followers refuse fetches.
-    pub followers_refuse: bool,
+    pub followers_reject_fetches: bool,
     /// Requests to be intercepted, at all nodes.
     pub interceptions: Arc<Interceptions>,
     /// Nodes that stand in for release 0.1.
@@ -484,7 +484,7 @@ impl TestNode {
     }
 
     /// Votes this node refused because its disk is none of the cluster's.
-    pub fn votes_refused(&self) -> u64 {
+    pub fn votes_rejected(&self) -> u64 {
         self.gates.to_map()["votes_refused_unknown_directory"]
     }
 
@@ -525,7 +525,7 @@ fn try_start_node(
     let host = Rc::new(RefCell::new(host));
     let config = BrokerConfig {
         broker_config: options.config.clone(),
-        fetch_from_followers: !options.followers_refuse,
+        fetch_from_followers: !options.followers_reject_fetches,
         interceptions: Arc::clone(&options.interceptions),
         timeline: Some(Arc::default()),
         max_level: if options.old_nodes.contains(&id) { Level::V1 } else { Level::LATEST },

@@ -112,11 +112,11 @@ impl Coordinator for Groups {
 
     fn handle(&mut self, request_id: RequestId, request: GroupRequest, inputs: Inputs) -> Output<GroupReply> {
         self.now_ms = inputs.now_ms;
-        if let Some(error) = refusal(&request) {
-            return Output::reply(request_id, request.call.refusal(error));
+        if let Some(error) = invalid_name_error(&request) {
+            return Output::reply(request_id, request.call.error_reply(error));
         }
         if self.expired_groups.is_from_former_member(&request.call, &self.state) {
-            return Output::reply(request_id, request.call.refusal(ErrorCode::UNKNOWN_MEMBER_ID));
+            return Output::reply(request_id, request.call.error_reply(ErrorCode::UNKNOWN_MEMBER_ID));
         }
         if let Err(full) = self.size.admit(&request.call, &self.state, self.config.state_bytes_max) {
             self.rejection = Some(full);
@@ -126,7 +126,7 @@ impl Coordinator for Groups {
                 }
                 _ => ErrorCode::GROUP_MAX_SIZE_REACHED,
             };
-            return Output::reply(request_id, request.call.refusal(error));
+            return Output::reply(request_id, request.call.error_reply(error));
         }
         self.step(inputs, |ctx, classics| dispatch(ctx, classics, request_id, request))
     }
@@ -176,7 +176,7 @@ impl Coordinator for Groups {
 }
 
 /// The error for a call that names what is too long, or no group where one is needed.
-fn refusal(request: &GroupRequest) -> Option<ErrorCode> {
+fn invalid_name_error(request: &GroupRequest) -> Option<ErrorCode> {
     let group_id = request.call.group_id().unwrap_or_default();
     if group_id.len() > limits::NAME_BYTES_MAX {
         return Some(ErrorCode::INVALID_GROUP_ID);

@@ -80,7 +80,7 @@ pub(crate) fn to_consumer(
 /// Ends a classic group, if there is one, but for its offsets: whoever waits in it has to join again.
 pub(crate) fn end_classic(ctx: &mut Context<'_>, classics: &mut Classics, group: &Arc<str>) {
     if let Some(mut classic) = classics.remove(group) {
-        classic.refuse_waiting(ctx, ErrorCode::REBALANCE_IN_PROGRESS);
+        classic.reject_parked_requests(ctx, ErrorCode::REBALANCE_IN_PROGRESS);
         ctx.timers.cancel_group(group);
     }
     if ctx.state.group(group).is_some_and(|group| matches!(group.membership, Membership::Classic(_))) {

@@ -47,7 +47,7 @@ pub use config::{ClassicConfig, ConsumerConfig, GroupsConfig, MigrationPolicy, S
 pub use machine::Groups;
 pub use request::{
     Caller, GroupCall, GroupControl, GroupControlError, GroupReply, GroupRequest, ShareBeginning,
-    ShareReport, refused_transactional_commit,
+    ShareReport, txn_commit_error_response,
 };
 pub(crate) use share::ShareGroupRecord;
 pub use state::GroupsState;

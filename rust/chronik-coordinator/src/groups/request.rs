@@ -305,7 +305,7 @@ impl GroupCall {
 
     /// The answer in this call's shape that says nothing but `error`. A list of groups has no room for an error and is
     /// empty: its handler says what went wrong.
-    pub fn refusal(&self, error: ErrorCode) -> GroupReply {
+    pub fn error_reply(&self, error: ErrorCode) -> GroupReply {
         match self {
             GroupCall::Join(request) => GroupReply::Join(JoinGroupResponse {
                 error_code: error,
@@ -322,9 +322,11 @@ impl GroupCall {
             GroupCall::Leave(_) => {
                 GroupReply::Leave(LeaveGroupResponse { error_code: error, ..Default::default() })
             }
-            GroupCall::OffsetCommit(request) => GroupReply::OffsetCommit(refused_commit(request, error)),
+            GroupCall::OffsetCommit(request) => {
+                GroupReply::OffsetCommit(commit_error_response(request, error))
+            }
             GroupCall::TxnOffsetCommit(request) => {
-                GroupReply::TxnOffsetCommit(refused_transactional_commit(request, error))
+                GroupReply::TxnOffsetCommit(txn_commit_error_response(request, error))
             }
             GroupCall::OffsetFetch { group, .. } => GroupReply::OffsetFetch {
                 fetched: OffsetFetchResponseGroup {
@@ -386,7 +388,7 @@ impl GroupCall {
 }
 
 /// Every partition of a commit with the same error.
-pub(crate) fn refused_commit(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse {
+pub(crate) fn commit_error_response(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| OffsetCommitResponseTopic {
         name: topic.name.clone(),
         topic_id: topic.topic_id,
@@ -403,7 +405,7 @@ pub(crate) fn refused_commit(request: &OffsetCommitRequest, error: ErrorCode) ->
 }
 
 /// Every partition of a transaction's commit with the same error.
-pub fn refused_transactional_commit(
+pub fn txn_commit_error_response(
     request: &TxnOffsetCommitRequest,
     error: ErrorCode,
 ) -> TxnOffsetCommitResponse {

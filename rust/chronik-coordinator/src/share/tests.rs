@@ -194,7 +194,7 @@ fn a_deleted_state_is_gone() {
 }
 
 #[test]
-fn nonsense_is_refused() {
+fn invalid_requests_are_rejected() {
     let mut broker = TestCoordinator::new(500);
     assert_eq!(broker.initialize(0, -2), Err(ErrorCode::INVALID_REQUEST));
     assert_eq!(broker.initialize(-2, 0), Err(ErrorCode::INVALID_REQUEST));

@@ -20,7 +20,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::end_txn::EndTxnRequest;
 
 use super::machine::{TransactionOutput, Transactions, is_fresh};
-use super::request::{TransactionReply, end_refused, ended, fenced};
+use super::request::{TransactionReply, end_error_reply, ended, fenced};
 use super::transaction::{EPOCH_RAISING_VERSION, LAST_EPOCH, NO_PRODUCER_ID, Transaction, TransactionStatus};
 use crate::coordinator::{Inputs, Output, RequestId};
 
@@ -47,10 +47,10 @@ impl Transactions {
         inputs: Inputs,
     ) -> TransactionOutput {
         if request.transactional_id.is_empty() {
-            return Output::reply(request_id, end_refused(ErrorCode::INVALID_REQUEST));
+            return Output::reply(request_id, end_error_reply(ErrorCode::INVALID_REQUEST));
         }
         let Some((id, present)) = self.state().entry(&request.transactional_id) else {
-            return Output::reply(request_id, end_refused(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
+            return Output::reply(request_id, end_error_reply(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
         };
         let (id, present) = (id.clone(), present.clone());
         let raising = version >= EPOCH_RAISED_SINCE;
@@ -58,7 +58,7 @@ impl Transactions {
             if raising { judge_raising(&present, request) } else { judge(&present, request, version) };
         let fresh = fresh.filter(|id| is_fresh(*id));
         match verdict {
-            Err(code) => Output::reply(request_id, end_refused(code)),
+            Err(code) => Output::reply(request_id, end_error_reply(code)),
             Ok(Verdict::Ended) if raising && present.producer_epoch > LAST_EPOCH => {
                 self.ended_anew(request_id, &id, &present, fresh, inputs)
             }

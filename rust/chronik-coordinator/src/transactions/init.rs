@@ -12,7 +12,7 @@ use chronik_wire::messages::init_producer_id::{InitProducerIdRequest, InitProduc
 use super::config::TransactionsConfig;
 use super::limits;
 use super::machine::{TransactionOutput, Transactions, is_fresh};
-use super::request::{TransactionReply, fenced, init_refused};
+use super::request::{TransactionReply, fenced, init_error_reply};
 use super::transaction::{LAST_EPOCH, NO_EPOCH, NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
 use crate::coordinator::{Inputs, Output, RequestId};
 
@@ -23,16 +23,16 @@ const FENCED_SINCE: i16 = 4;
 type Claim = (i64, i16);
 
 /// Why no record follows.
-enum Refusal {
+enum InitProducerIdError {
     Code(ErrorCode),
     ProducerIdNeeded,
 }
 
-impl From<Refusal> for TransactionReply {
-    fn from(refusal: Refusal) -> TransactionReply {
-        match refusal {
-            Refusal::Code(code) => init_refused(code),
-            Refusal::ProducerIdNeeded => TransactionReply::ProducerIdNeeded,
+impl From<InitProducerIdError> for TransactionReply {
+    fn from(error: InitProducerIdError) -> TransactionReply {
+        match error {
+            InitProducerIdError::Code(code) => init_error_reply(code),
+            InitProducerIdError::ProducerIdNeeded => TransactionReply::ProducerIdNeeded,
         }
     }
 }
@@ -48,17 +48,19 @@ impl Transactions {
     ) -> TransactionOutput {
         let claim = match checked(self.config(), &request) {
             Ok(claim) => claim,
-            Err(code) => return Output::reply(request_id, init_refused(code)),
+            Err(code) => return Output::reply(request_id, init_error_reply(code)),
         };
         let name = request.transactional_id.unwrap_or_default();
-        let fresh = fresh.filter(|id| is_fresh(*id)).ok_or(Refusal::ProducerIdNeeded);
+        let fresh = fresh.filter(|id| is_fresh(*id)).ok_or(InitProducerIdError::ProducerIdNeeded);
         let timeout_ms = request.transaction_timeout_ms;
         let Some((id, present)) = self.state().entry(&name) else {
             return self.first_day(request_id, Arc::from(name), fresh, timeout_ms, inputs);
         };
         let (id, present) = (id.clone(), present.clone());
         let next = match claim {
-            _ if present.status.is_prepared() => Err(Refusal::Code(ErrorCode::CONCURRENT_TRANSACTIONS)),
+            _ if present.status.is_prepared() => {
+                Err(InitProducerIdError::Code(ErrorCode::CONCURRENT_TRANSACTIONS))
+            }
             _ if present.status == TransactionStatus::Ongoing => {
                 return self.abort_first(request_id, &id, &present, claim, version, inputs);
             }
@@ -70,7 +72,7 @@ impl Transactions {
                 let reply = initialised(&next);
                 self.put(&id, next, inputs).and(Output::reply(request_id, reply))
             }
-            Err(refusal) => Output::reply(request_id, refusal.into()),
+            Err(error) => Output::reply(request_id, error.into()),
         }
     }
 
@@ -80,12 +82,12 @@ impl Transactions {
         &mut self,
         request_id: RequestId,
         id: Arc<str>,
-        fresh: Result<i64, Refusal>,
+        fresh: Result<i64, InitProducerIdError>,
         timeout_ms: i32,
         inputs: Inputs,
     ) -> TransactionOutput {
         if self.state().len() >= limits::TRANSACTIONAL_IDS_MAX || !self.admits(&id, &Partitions::new()) {
-            return Output::reply(request_id, init_refused(ErrorCode::POLICY_VIOLATION));
+            return Output::reply(request_id, init_error_reply(ErrorCode::POLICY_VIOLATION));
         }
         match fresh {
             Ok(producer_id) => {
@@ -93,7 +95,7 @@ impl Transactions {
                 let reply = initialised(&next);
                 self.put(&id, next, inputs).and(Output::reply(request_id, reply))
             }
-            Err(refusal) => Output::reply(request_id, refusal.into()),
+            Err(error) => Output::reply(request_id, error.into()),
         }
     }
 
@@ -109,10 +111,10 @@ impl Transactions {
         inputs: Inputs,
     ) -> TransactionOutput {
         if claim.is_some_and(|claim| claim != present.producer()) {
-            return Output::reply(request_id, init_refused(fenced(version, FENCED_SINCE)));
+            return Output::reply(request_id, init_error_reply(fenced(version, FENCED_SINCE)));
         }
         let aborted = self.decide(id, present.fenced(inputs.wall_ms), None, inputs);
-        aborted.and(Output::reply(request_id, init_refused(ErrorCode::CONCURRENT_TRANSACTIONS)))
+        aborted.and(Output::reply(request_id, init_error_reply(ErrorCode::CONCURRENT_TRANSACTIONS)))
     }
 }
 
@@ -136,10 +138,10 @@ fn checked(config: &TransactionsConfig, request: &InitProducerIdRequest) -> Resu
 /// Another producer begins.
 fn taken_over(
     present: &Transaction,
-    fresh: Result<i64, Refusal>,
+    fresh: Result<i64, InitProducerIdError>,
     timeout_ms: i32,
     inputs: Inputs,
-) -> Result<Transaction, Refusal> {
+) -> Result<Transaction, InitProducerIdError> {
     if present.is_exhausted() {
         return Ok(present.with_producer_id(fresh?, timeout_ms, false, inputs.wall_ms));
     }
@@ -150,11 +152,11 @@ fn taken_over(
 fn continued(
     present: &Transaction,
     (producer_id, epoch): Claim,
-    fresh: Result<i64, Refusal>,
+    fresh: Result<i64, InitProducerIdError>,
     timeout_ms: i32,
     version: i16,
     inputs: Inputs,
-) -> Result<Transaction, Refusal> {
+) -> Result<Transaction, InitProducerIdError> {
     let is_present = (producer_id, epoch) == present.producer();
     let same_id = producer_id == present.producer_id;
     let exhausted_before = producer_id == present.previous_producer_id && epoch >= LAST_EPOCH;
@@ -171,7 +173,7 @@ fn continued(
         }
         return Ok(present.initialised_again(timeout_ms, inputs.wall_ms));
     }
-    Err(Refusal::Code(fenced(version, FENCED_SINCE)))
+    Err(InitProducerIdError::Code(fenced(version, FENCED_SINCE)))
 }
 
 fn initialised(transaction: &Transaction) -> TransactionReply {

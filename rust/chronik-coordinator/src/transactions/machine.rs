@@ -18,7 +18,7 @@ use chronik_wire::types::PartitionIndex;
 use super::agenda::Agenda;
 use super::config::TransactionsConfig;
 use super::markers::Markers;
-use super::request::{TransactionReply, TransactionRequest, end_refused, ended};
+use super::request::{TransactionReply, TransactionRequest, end_error_reply, ended};
 use super::state::{TransactionsState, stored_bytes};
 use super::transaction::{NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
 use super::{limits, query, record};
@@ -145,7 +145,7 @@ impl Transactions {
             }
             TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => {
                 if let Some(request_id) = self.markers.take_waiter(id) {
-                    output.replies.push((request_id, end_refused(ErrorCode::CONCURRENT_TRANSACTIONS)));
+                    output.replies.push((request_id, end_error_reply(ErrorCode::CONCURRENT_TRANSACTIONS)));
                 }
                 false
             }

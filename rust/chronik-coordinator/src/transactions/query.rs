@@ -6,7 +6,7 @@ use chronik_wire::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState as ListedTransaction,
 };
 
-use super::request::{TransactionReply, list_refused};
+use super::request::{TransactionReply, list_error_reply};
 use super::state::TransactionsState;
 use super::transaction::{NO_TIMESTAMP, Partitions, Transaction, TransactionStatus};
 use crate::coordinator::Inputs;
@@ -41,7 +41,7 @@ pub(super) fn list(
         None | Some("") => None,
         Some(text) => match Pattern::new(text) {
             Some(pattern) => Some(pattern),
-            None => return list_refused(ErrorCode::INVALID_REGULAR_EXPRESSION),
+            None => return list_error_reply(ErrorCode::INVALID_REGULAR_EXPRESSION),
         },
     };
     let unknown_state_filters =

@@ -112,14 +112,14 @@ impl TransactionRequest {
     }
 
     /// The reply that says nothing but this error.
-    pub fn refusal(&self, error_code: ErrorCode) -> TransactionReply {
+    pub fn error_reply(&self, error_code: ErrorCode) -> TransactionReply {
         match self {
-            TransactionRequest::InitProducerId { .. } => init_refused(error_code),
+            TransactionRequest::InitProducerId { .. } => init_error_reply(error_code),
             TransactionRequest::AddPartitions { transaction, .. } => {
                 TransactionReply::AddPartitions(add_partitions_result(transaction, |_, _| error_code))
             }
             TransactionRequest::AddOffsets { .. } => add_offsets_reply(error_code),
-            TransactionRequest::EndTxn { .. } => end_refused(error_code),
+            TransactionRequest::EndTxn { .. } => end_error_reply(error_code),
             TransactionRequest::Describe { transactional_id } => {
                 TransactionReply::Describe(DescribedTransaction {
                     error_code,
@@ -127,13 +127,13 @@ impl TransactionRequest {
                     ..Default::default()
                 })
             }
-            TransactionRequest::List(_) => list_refused(error_code),
+            TransactionRequest::List(_) => list_error_reply(error_code),
             TransactionRequest::MarkersWritten { .. } => TransactionReply::MarkersNoted,
         }
     }
 }
 
-pub(crate) fn init_refused(error_code: ErrorCode) -> TransactionReply {
+pub(crate) fn init_error_reply(error_code: ErrorCode) -> TransactionReply {
     TransactionReply::InitProducerId(InitProducerIdResponse {
         error_code,
         producer_id: NO_PRODUCER_ID,
@@ -142,11 +142,11 @@ pub(crate) fn init_refused(error_code: ErrorCode) -> TransactionReply {
     })
 }
 
-pub(crate) fn end_refused(error_code: ErrorCode) -> TransactionReply {
+pub(crate) fn end_error_reply(error_code: ErrorCode) -> TransactionReply {
     TransactionReply::EndTxn(EndTxnResponse { error_code, ..Default::default() })
 }
 
-pub(crate) fn list_refused(error_code: ErrorCode) -> TransactionReply {
+pub(crate) fn list_error_reply(error_code: ErrorCode) -> TransactionReply {
     TransactionReply::List(ListTransactionsResponse { error_code, ..Default::default() })
 }
 

@@ -92,12 +92,12 @@ fn every_status_answers_every_request_as_kafka_does() {
         ];
         for (name, request, expected) in cases {
             let (mut broker, _) = voter_status(row.status, KEEPING);
-            let refused = expected != 0 && name != "init" && name != "init_claim";
+            let rejected = expected != 0 && name != "init" && name != "init_claim";
             let records = broker.records;
             let actual = code(broker.call(request));
             assert_eq!(actual, ErrorCode(expected), "{name} while {:?}", row.status);
             assert!(
-                !refused || broker.records == records,
+                !rejected || broker.records == records,
                 "{name} while {:?}: refused yet on record",
                 row.status
             );

@@ -133,7 +133,7 @@ fn judge_time(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, pause
 }
 
 /// Judges refusals of one partition by what was true at the time.
-pub(super) fn judge_refusals(
+pub(super) fn check_partition_errors(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     key: &KeyEvents,

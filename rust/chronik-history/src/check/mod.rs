@@ -73,7 +73,7 @@ fn judge_key(
     polls::judge(findings, subjects, &gaps, values);
     order::judge(findings, subjects, key, values, &floors);
     replicas::judge(findings, subjects, &gaps, values);
-    codes::judge_refusals(findings, subjects, key, &floors);
+    codes::check_partition_errors(findings, subjects, key, &floors);
     groups::judge(findings, subjects, transactions, key);
     for fetch in subjects.successful_fetches(key) {
         dependencies.take(transactions, values, &fetch);
@@ -99,7 +99,7 @@ fn statistics(history: &History, subjects: &Subjects<'_>) -> Statistics {
                 statistics.records_read +=
                     call.result.as_ref().map_or(0, |result| result.records.len() as u64);
             }
-            Operation::Fetch(_) => statistics.fetches_refused += 1,
+            Operation::Fetch(_) => statistics.fetches_failed += 1,
             Operation::List(_) if event.is_ok() => statistics.ends_listed += 1,
             Operation::Fault(_) => statistics.faults += 1,
             _ => {}

@@ -202,7 +202,7 @@ impl Client {
         };
         match self.fetch(world, place, from, isolation) {
             Fetched::Next(next) => *position = Some(next),
-            Fetched::Refused => {}
+            Fetched::Retry => {}
             Fetched::OutOfRange => *position = None,
         }
     }
@@ -213,10 +213,10 @@ impl Client {
         let minus_one =
             FetchResult { hw: Some(-1), lso: Some(-1), log_start: Some(-1), ..FetchResult::default() };
         let (status, error, result, fetched) = match world.random.below(20) {
-            0 => (Status::Fail, 78, Some(minus_one), Fetched::Refused),
-            1 => (Status::Fail, 6, Some(minus_one), Fetched::Refused),
-            2 => (Status::Info, 0, None, Fetched::Refused),
-            3 => (Status::Ok, 0, Some(FetchResult { preferred: Some(2), ..minus_one }), Fetched::Refused),
+            0 => (Status::Fail, 78, Some(minus_one), Fetched::Retry),
+            1 => (Status::Fail, 6, Some(minus_one), Fetched::Retry),
+            2 => (Status::Info, 0, None, Fetched::Retry),
+            3 => (Status::Ok, 0, Some(FetchResult { preferred: Some(2), ..minus_one }), Fetched::Retry),
             _ => match world.partition(place).read(offset, isolation, RECORDS_MAX) {
                 None => (Status::Fail, 1, Some(minus_one), Fetched::OutOfRange),
                 Some(shown) => {
@@ -308,7 +308,7 @@ impl Client {
             world.now_ns = world.now_ns.max(self.free_ns) + 1_000;
             match self.fetch(world, place, position, isolation) {
                 Fetched::Next(next) => position = next,
-                Fetched::Refused => {}
+                Fetched::Retry => {}
                 Fetched::OutOfRange => return,
             }
         }
@@ -318,6 +318,6 @@ impl Client {
 /// How a fetch ended.
 enum Fetched {
     Next(i64),
-    Refused,
+    Retry,
     OutOfRange,
 }

@@ -113,12 +113,12 @@ fn cited<'a>(history: &'a History, anomalies: &[Anomaly]) -> BTreeMap<u64, &'a E
 /// An anomaly stands where its proof is complete; a wrong error code, which may be disproved much later, where it came.
 fn anomaly<'a>(converter: &Converter<'a>, found: &Anomaly, cited: &BTreeMap<u64, &'a Event>) -> Line<'a> {
     let proof = || found.events.iter().filter_map(|number| cited.get(number));
-    let refusal = proof().find(|event| found.rule == Rule::WrongCode && event.error != 0);
+    let error_response = proof().find(|event| found.rule == Rule::WrongCode && event.error != 0);
     let end_us = |event: &&Event| converter.us(event.returned_ns.unwrap_or(event.invoked_ns));
     // The indented lines are the proof again, with times of another clock.
     let sentences: Vec<&str> = found.explanation.lines().filter(|line| !line.starts_with("  #")).collect();
     Line::Anomaly {
-        at_us: refusal.map(end_us).or(proof().map(end_us).max()).unwrap_or(0),
+        at_us: error_response.map(end_us).or(proof().map(end_us).max()).unwrap_or(0),
         rule: found.rule.name(),
         meaning: found.rule.meaning(),
         text: sentences.join("\n"),

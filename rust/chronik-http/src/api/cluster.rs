@@ -7,7 +7,7 @@ use super::topics::is_internal;
 use crate::leaders::controller;
 use crate::partitions;
 use crate::request::Request;
-use crate::response::Refusal;
+use crate::response::HttpError;
 use crate::visit::Visit;
 
 pub(super) fn overview(visit: &Visit<'_>) -> Value {
@@ -42,7 +42,7 @@ pub(super) fn overview(visit: &Visit<'_>) -> Value {
     })
 }
 
-pub(super) async fn progress(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+pub(super) async fn progress(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
     let mut all = Vec::new();
     for node in visit.live_nodes() {
         match visit.log_dirs(node, Vec::new()).await {

@@ -7,14 +7,14 @@ use serde_json::{Value, json};
 
 use crate::groups::{self, Committed, Group, Member};
 use crate::request::Request;
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 use crate::visit::Visit;
 use crate::{limits, partitions};
 
 /// The leaders of its partitions are the coordinators.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
     let (all, note) = all_groups(visit, &request.search()).await;
     let mut shown = request.part_of(&all)?.to_vec();
     groups::describe(visit, &mut shown).await;
@@ -25,7 +25,7 @@ pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, 
     Ok(json!({ "total": all.len(), "groups": groups.collect::<Value>(), "note": note }))
 }
 
-pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
     let name = request.required("name")?;
     let (mut found, note) = all_groups(visit, &|other| other == name).await;
     if let Some(note) = note.filter(|_| found.is_empty()) {
@@ -34,7 +34,7 @@ pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Val
     groups::describe(visit, &mut found).await;
     let group = found
         .first()
-        .ok_or_else(|| visit.refusal(ErrorCode::GROUP_ID_NOT_FOUND, &format!("group {name}")))?;
+        .ok_or_else(|| visit.http_error(ErrorCode::GROUP_ID_NOT_FOUND, &format!("group {name}")))?;
     let (Some(members), Some(offsets)) = (&group.members, &group.offsets) else {
         let text =
             format!("the coordinator did not describe group {name}; check your ACLs for the group, or retry");
@@ -65,7 +65,7 @@ async fn all_groups(visit: &Visit<'_>, fits: &dyn Fn(&str) -> bool) -> (Vec<Grou
     for node in leaders.into_iter().flatten() {
         match groups::list(visit, node).await {
             Ok(groups) => all.extend(groups.into_iter().filter(|group| fits(&group.name))),
-            Err(refusal) => cause = Some(refusal.text),
+            Err(error) => cause = Some(error.text),
         }
     }
     all.sort_unstable_by(|one, other| one.name.cmp(&other.name));

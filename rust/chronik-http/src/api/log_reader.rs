@@ -10,7 +10,7 @@ use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use chronik_wire::types::NodeId;
 
-use crate::response::Refusal;
+use crate::response::HttpError;
 use crate::visit::Visit;
 use crate::{limits, partitions};
 
@@ -39,13 +39,17 @@ pub(super) struct Reached {
 }
 
 impl<'a> LogReader<'a> {
-    pub(super) fn of(visit: &'a Visit<'a>, topic: &'a str, partition: i64) -> Result<LogReader<'a>, Refusal> {
+    pub(super) fn of(
+        visit: &'a Visit<'a>,
+        topic: &'a str,
+        partition: i64,
+    ) -> Result<LogReader<'a>, HttpError> {
         let count = visit.topic(topic)?.partitions.len();
-        let refused = |code| visit.refusal(code, &format!("partition {partition} of topic {topic}"));
+        let error_for = |code| visit.http_error(code, &format!("partition {partition} of topic {topic}"));
         let partition = i32::try_from(partition).ok().filter(|partition| (*partition as usize) < count);
-        let partition = partition.ok_or_else(|| refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))?;
+        let partition = partition.ok_or_else(|| error_for(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))?;
         let (leader, _) = partitions::leader(visit, topic, partition)
-            .ok_or_else(|| refused(ErrorCode::LEADER_NOT_AVAILABLE))?;
+            .ok_or_else(|| error_for(ErrorCode::LEADER_NOT_AVAILABLE))?;
         Ok(LogReader { visit, topic, partition, leader })
     }
 
@@ -55,12 +59,12 @@ impl<'a> LogReader<'a> {
     }
 
     /// The offsets that there are.
-    pub(super) async fn offsets(&self) -> Result<Range<i64>, Refusal> {
+    pub(super) async fn offsets(&self) -> Result<Range<i64>, HttpError> {
         Ok(self.offset_at(EARLIEST).await?..self.offset_at(LATEST).await?)
     }
 
     /// The first offset at or after a time; negative if there is none.
-    pub(super) async fn offset_at(&self, timestamp: i64) -> Result<i64, Refusal> {
+    pub(super) async fn offset_at(&self, timestamp: i64) -> Result<i64, HttpError> {
         let mut results =
             list_offsets(self.visit, self.leader, self.topic, &[self.partition], timestamp).await?;
         let result = results.remove(&self.partition).unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR));
@@ -68,7 +72,7 @@ impl<'a> LogReader<'a> {
     }
 
     /// Hands over the records at these offsets, until `take` has enough or so many bytes are read as one answer may.
-    pub(super) async fn read(&self, offsets: Range<i64>, take: Take<'_>) -> Result<Reached, Refusal> {
+    pub(super) async fn read(&self, offsets: Range<i64>, take: Take<'_>) -> Result<Reached, HttpError> {
         let mut reached = Reached { next_offset: offsets.start, note: None, bytes: 0 };
         while reached.next_offset < offsets.end {
             let from = reached.next_offset;
@@ -80,7 +84,7 @@ impl<'a> LogReader<'a> {
         Ok(reached)
     }
 
-    pub(super) async fn fetch(&self, fetch_offset: i64) -> Result<Bytes, Refusal> {
+    pub(super) async fn fetch(&self, fetch_offset: i64) -> Result<Bytes, HttpError> {
         let (partition, partition_max_bytes) = (self.partition, limits::FETCH_BYTES);
         let partitions =
             vec![FetchPartition { partition, fetch_offset, partition_max_bytes, ..Default::default() }];
@@ -95,7 +99,7 @@ impl<'a> LogReader<'a> {
         self.check(result.error_code).map(|()| result.records.to_bytes())
     }
 
-    fn check(&self, code: ErrorCode) -> Result<(), Refusal> {
+    fn check(&self, code: ErrorCode) -> Result<(), HttpError> {
         self.visit.check(code, &format!("records of topic {}", self.topic))
     }
 }
@@ -107,7 +111,7 @@ pub(super) async fn list_offsets(
     topic: &str,
     partitions: &[i32],
     timestamp: i64,
-) -> Result<BTreeMap<i32, Result<i64, ErrorCode>>, Refusal> {
+) -> Result<BTreeMap<i32, Result<i64, ErrorCode>>, HttpError> {
     let partition =
         |index: &i32| ListOffsetsPartition { partition_index: *index, timestamp, ..Default::default() };
     let topics = vec![ListOffsetsTopic {

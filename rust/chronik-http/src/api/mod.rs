@@ -12,14 +12,14 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 
 use crate::request::Request;
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 use crate::visit::Visit;
 
 pub(crate) async fn handle_request(
     visit: &Visit<'_>,
     request: &Request,
     reading: &Mutex<()>,
-) -> Result<Value, Refusal> {
+) -> Result<Value, HttpError> {
     match request.path.as_str() {
         "/api/cluster" => Ok(cluster::overview(visit)),
         "/api/progress" => cluster::progress(visit, request).await,

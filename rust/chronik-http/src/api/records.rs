@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 use super::log_reader::LogReader;
 use crate::limits;
 use crate::request::Request;
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 use crate::visit::Visit;
 
 /// The topic in which an external Confluent-compatible schema registry stores its schemas.
 const SCHEMAS_TOPIC: &str = "_schemas";
 
-pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
     let topic = request.required("topic")?;
     let reader = LogReader::of(visit, &topic, request.number("partition")?.unwrap_or(0))?;
     let offsets = reader.offsets().await?;
@@ -74,7 +74,7 @@ fn first(bytes: &[u8], count: usize) -> &[u8] {
 }
 
 /// The Avro schema that records name by this id.
-pub(super) async fn schema(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+pub(super) async fn schema(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
     let id = request.number("id")?.unwrap_or_default();
     let reader = LogReader::of(visit, SCHEMAS_TOPIC, 0)?;
     let mut found = None;

@@ -6,7 +6,7 @@ use chronik_wire::types::NodeId;
 use serde_json::{Value, json};
 
 use crate::request::Request;
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 use crate::visit::Visit;
 
 const QUOTAS_VERSION: i16 = 1;
@@ -16,7 +16,7 @@ const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const GROUP: i8 = 32;
 
-pub(super) async fn quotas(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+pub(super) async fn quotas(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
     let response =
         visit.send_request(visit.id(), QUOTAS_VERSION, &DescribeClientQuotasRequest::default()).await?;
     visit.check(response.error_code, "client quotas")?;
@@ -30,7 +30,7 @@ pub(super) async fn quotas(visit: &Visit<'_>, request: &Request) -> Result<Value
     Ok(json!({ "total": all.len(), "quotas": quotas.collect::<Value>() }))
 }
 
-pub(super) async fn configs(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+pub(super) async fn configs(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
     let (kind, name) = (request.required("kind")?, request.required("name")?);
     let (resource_type, node) = match (kind.as_str(), name.parse()) {
         ("topic", _) => (TOPIC, visit.id()),

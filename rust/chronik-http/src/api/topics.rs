@@ -5,7 +5,7 @@ use chronik_wire::messages::describe_log_dirs::DescribeLogDirsPartition;
 use serde_json::{Value, json};
 
 use crate::request::Request;
-use crate::response::Refusal;
+use crate::response::HttpError;
 use crate::visit::Visit;
 use crate::{limits, partitions};
 
@@ -13,7 +13,7 @@ pub(super) fn is_internal(topic: &Topic) -> bool {
     INTERNAL_TOPICS.contains(&&*topic.name)
 }
 
-pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
     let (fits, with_internal) = (request.search(), request.text("internal").as_deref() == Some("true"));
     let all: Vec<&Topic> =
         visit.topics().filter(|topic| fits(&topic.name) && (with_internal || !is_internal(topic))).collect();
@@ -44,7 +44,7 @@ pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, 
     Ok(json!({ "total": all.len(), "topics": topics.collect::<Value>() }))
 }
 
-pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
     let topic = visit.topic(&request.required("name")?)?;
     let all = partitions::of(visit, topic);
     let shown = request.part_of(&all)?;

@@ -10,7 +10,7 @@ use chronik_wire::messages::{
 use chronik_wire::types::NodeId;
 
 use super::group::Member;
-use crate::response::Refusal;
+use crate::response::HttpError;
 use crate::visit::Visit;
 
 /// The four responses are alike but for how they say what a member was assigned.
@@ -36,7 +36,7 @@ pub(super) async fn of(
     node: NodeId,
     kind: &str,
     group_ids: Vec<String>,
-) -> Result<BTreeMap<String, Vec<Member>>, Refusal> {
+) -> Result<BTreeMap<String, Vec<Member>>, HttpError> {
     let include_authorized_operations = false;
     Ok(match kind {
         "consumer" => {

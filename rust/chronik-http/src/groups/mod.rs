@@ -9,13 +9,13 @@ use chronik_wire::types::NodeId;
 
 pub(crate) use self::group::{Committed, Group, Member, total_lag};
 use crate::partitions;
-use crate::response::Refusal;
+use crate::response::HttpError;
 use crate::visit::Visit;
 
 const LIST_VERSION: i16 = 5;
 
 /// The groups that a node coordinates, by name, without members and offsets.
-pub(crate) async fn list(visit: &Visit<'_>, coordinator: NodeId) -> Result<Vec<Group>, Refusal> {
+pub(crate) async fn list(visit: &Visit<'_>, coordinator: NodeId) -> Result<Vec<Group>, HttpError> {
     let response = visit.send_request(coordinator, LIST_VERSION, &ListGroupsRequest::default()).await?;
     visit.check(response.error_code, "the group list")?;
     let groups = response.groups.into_iter().map(|listed| Group {

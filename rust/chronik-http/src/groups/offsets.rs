@@ -9,7 +9,7 @@ use chronik_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchReques
 use chronik_wire::types::NodeId;
 
 use super::group::Committed;
-use crate::response::Refusal;
+use crate::response::HttpError;
 use crate::visit::Visit;
 
 /// The last version that names topics.
@@ -23,7 +23,7 @@ pub(super) async fn of(
     node: NodeId,
     kind: &str,
     names: Vec<String>,
-) -> Result<BTreeMap<String, Vec<Committed>>, Refusal> {
+) -> Result<BTreeMap<String, Vec<Committed>>, HttpError> {
     let mut found: BTreeMap<String, Vec<Committed>> = BTreeMap::new();
     let committed = |topic: &str, partition, offset, lag: i64| {
         let lag = Some(lag).filter(|lag| *lag >= 0);

@@ -13,12 +13,12 @@ use tokio::time::timeout;
 use self::exposition::Exposition;
 use crate::limits;
 use crate::node::LocalNode;
-use crate::response::{Refusal, Response};
+use crate::response::{HttpError, Response};
 use crate::visit::Visit;
 
-pub(crate) async fn scrape(visit: &Visit<'_>, nodes: &[Box<dyn LocalNode>]) -> Result<Response, Refusal> {
+pub(crate) async fn scrape(visit: &Visit<'_>, nodes: &[Box<dyn LocalNode>]) -> Result<Response, HttpError> {
     if !visit.visibility.authorize_cluster() {
-        return Err(visit.refusal(
+        return Err(visit.http_error(
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
             "metrics, which require DESCRIBE on the cluster",
         ));

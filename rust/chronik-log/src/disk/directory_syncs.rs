@@ -86,8 +86,8 @@ mod tests {
     #[test]
     fn a_file_system_that_cannot_sync_directories_is_known_by_its_answer() {
         // That of processes is one of them.
-        let refused = sync_directory(Path::new("/proc")).unwrap_err();
-        assert!(cannot_sync_directories(&refused), "{refused}");
+        let error = sync_directory(Path::new("/proc")).unwrap_err();
+        assert!(cannot_sync_directories(&error), "{error}");
         assert!(!DirectorySyncs::open(Path::new("/proc")).unwrap().are_possible());
         let folder = tempfile::tempdir().unwrap();
         assert!(DirectorySyncs::open(folder.path()).unwrap().are_possible());

@@ -23,8 +23,8 @@ impl ReadOnlyDisk {
         ReadOnlyDisk { root: root.to_path_buf() }
     }
 
-    fn refuse<T>(&self, action: &'static str, dir: &str, name: &str) -> Result<T, DiskError> {
-        Err(refused(action, &self.root.join(dir).join(name)))
+    fn reject<T>(&self, action: &'static str, dir: &str, name: &str) -> Result<T, DiskError> {
+        Err(read_only_error(action, &self.root.join(dir).join(name)))
     }
 }
 
@@ -38,15 +38,15 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn create_dir(&self, dir: &str) -> Result<(), DiskError> {
-        self.refuse("create directory", dir, "")
+        self.reject("create directory", dir, "")
     }
 
     fn remove_dir(&self, dir: &str) -> Result<(), DiskError> {
-        self.refuse("remove directory", dir, "")
+        self.reject("remove directory", dir, "")
     }
 
     fn create(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
-        self.refuse("create", dir, name)
+        self.reject("create", dir, name)
     }
 
     fn open(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
@@ -57,15 +57,15 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn remove(&self, dir: &str, name: &str) -> Result<(), DiskError> {
-        self.refuse("remove", dir, name)
+        self.reject("remove", dir, name)
     }
 
     fn rename(&self, dir: &str, from: &str, _to: &str) -> Result<(), DiskError> {
-        self.refuse("rename", dir, from)
+        self.reject("rename", dir, from)
     }
 
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
-        self.refuse("sync directory", dir, "")
+        self.reject("sync directory", dir, "")
     }
 
     fn available_bytes(&self) -> Result<Option<u64>, DiskError> {
@@ -87,11 +87,11 @@ impl DiskFile for ReadOnlyFile {
     }
 
     fn append(&self, _pieces: &[Bytes]) -> Result<u64, DiskError> {
-        Err(refused("append to", &self.path))
+        Err(read_only_error("append to", &self.path))
     }
 
     fn write_at(&self, _position: u64, _bytes: &[u8]) -> Result<(), DiskError> {
-        Err(refused("write", &self.path))
+        Err(read_only_error("write", &self.path))
     }
 
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError> {
@@ -99,14 +99,14 @@ impl DiskFile for ReadOnlyFile {
     }
 
     fn truncate(&self, _length: u64) -> Result<(), DiskError> {
-        Err(refused("truncate", &self.path))
+        Err(read_only_error("truncate", &self.path))
     }
 
     fn sync(&self) -> Result<(), DiskError> {
-        Err(refused("sync", &self.path))
+        Err(read_only_error("sync", &self.path))
     }
 }
 
-fn refused(action: &'static str, path: &Path) -> DiskError {
+fn read_only_error(action: &'static str, path: &Path) -> DiskError {
     DiskError::of_system(action, path, io::Error::from(ErrorKind::ReadOnlyFilesystem))
 }

@@ -330,7 +330,7 @@ impl Recovery {
             self.report.unread_segments += 1;
             return Ok(Some(segment));
         }
-        self.report.refused_index_files += 1;
+        self.report.rejected_index_files += 1;
         self.indexed.remove(&first_index);
         self.disk.remove(&self.dir, &name)?;
         Ok(None)

@@ -10,7 +10,7 @@ pub struct RecoveryReport {
     /// Closed segments that were not read, since an index file describes them.
     pub unread_segments: u32,
     /// Index files that were damaged or described something else: their segments were read.
-    pub refused_index_files: u32,
+    pub rejected_index_files: u32,
 }
 
 impl RecoveryReport {

@@ -50,8 +50,8 @@ mod tests {
         let disk = MemDisk::new();
         let mut log = open(&disk).unwrap();
         disk.limit_open_files(Some(0));
-        let refused = log.append(&entries(1..=2, 1));
-        assert!(refused.as_ref().is_err_and(LogError::is_passing), "{refused:?}");
+        let rejected = log.append(&entries(1..=2, 1));
+        assert!(rejected.as_ref().is_err_and(LogError::is_passing), "{rejected:?}");
         disk.limit_open_files(None);
         log.append(&entries(1..=2, 1)).unwrap();
 

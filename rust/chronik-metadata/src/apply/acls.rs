@@ -38,36 +38,36 @@ fn create_one(state: &mut State, acl: &Acl) -> Result<(), ItemError> {
 }
 
 fn check(acl: &Acl) -> Result<(), ItemError> {
-    let refuse = |message: String| Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
+    let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
     if !RESOURCE_TYPES.contains(&acl.resource_type) {
-        return refuse(format!(
+        return reject(format!(
             "Invalid resourceType {}. Expected a value from 2 (TOPIC) to 7 (USER).",
             acl.resource_type
         ));
     }
     if ![LITERAL, PREFIXED].contains(&acl.pattern_type) {
-        return refuse(format!(
+        return reject(format!(
             "Invalid patternType {}. Expected 3 (LITERAL) or 4 (PREFIXED).",
             acl.pattern_type
         ));
     }
     if acl.resource_name.is_empty() {
-        return refuse("Resource name should not be empty. Use \"*\" to match every resource.".to_owned());
+        return reject("Resource name should not be empty. Use \"*\" to match every resource.".to_owned());
     }
     if acl.resource_type == CLUSTER.0 && acl.resource_name != CLUSTER.1 {
-        return refuse(format!(
+        return reject(format!(
             "The only valid name for the CLUSTER resource is {}, not {:?}.",
             CLUSTER.1, acl.resource_name
         ));
     }
     if !OPERATIONS.contains(&acl.operation) {
-        return refuse(format!("Invalid operation {}. Expected a value from 2 to 15.", acl.operation));
+        return reject(format!("Invalid operation {}. Expected a value from 2 to 15.", acl.operation));
     }
     if !PERMISSIONS.contains(&acl.permission) {
-        return refuse(format!("Invalid permissionType {}. Expected 2 (DENY) or 3 (ALLOW).", acl.permission));
+        return reject(format!("Invalid permissionType {}. Expected 2 (DENY) or 3 (ALLOW).", acl.permission));
     }
     if !acl.principal.contains(':') {
-        return refuse(format!(
+        return reject(format!(
             "Could not parse principal from `{}` (no colon is present separating the principal type from the \
              principal name). Use the form User:name.",
             acl.principal

@@ -59,9 +59,9 @@ pub(crate) fn register(state: &mut State, registration: &BrokerRegistration) -> 
 }
 
 fn check_registration(registration: &BrokerRegistration) -> Result<(), ItemError> {
-    let refuse = |message: String| Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
+    let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
     if registration.id.0 < 0 {
-        return refuse(format!("Invalid negative broker ID {}.", registration.id));
+        return reject(format!("Invalid negative broker ID {}.", registration.id));
     }
     check_endpoint(&registration.endpoint)?;
     for other in [&registration.pinned, &registration.peer].into_iter().flatten() {
@@ -69,7 +69,7 @@ fn check_registration(registration: &BrokerRegistration) -> Result<(), ItemError
     }
     match &registration.rack {
         Some(rack) if rack.is_empty() || rack.len() > limits::RACK_BYTES_MAX => {
-            refuse(format!("Rack {rack:?} is empty or longer than {} bytes.", limits::RACK_BYTES_MAX))
+            reject(format!("Rack {rack:?} is empty or longer than {} bytes.", limits::RACK_BYTES_MAX))
         }
         _ => Ok(()),
     }

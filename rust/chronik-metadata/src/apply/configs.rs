@@ -59,16 +59,16 @@ fn alter_one(state: &mut State, change: &ConfigChange, rules: ConfigRules) -> Re
 
 /// Whether a group can have overrides.
 fn check_group(image: &MetaImage, group: &str) -> Result<(), ItemError> {
-    let refuse = |message: String| Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
+    let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
     if group.is_empty() {
-        return refuse("Default group resources are not allowed.".to_owned());
+        return reject("Default group resources are not allowed.".to_owned());
     }
     if group.len() > limits::GROUP_ID_BYTES_MAX {
-        return refuse(format!("The group ID is longer than {} bytes.", limits::GROUP_ID_BYTES_MAX));
+        return reject(format!("The group ID is longer than {} bytes.", limits::GROUP_ID_BYTES_MAX));
     }
     let is_new = image.group_overrides(group).is_empty();
     if is_new && image.configured_groups().len() >= limits::CONFIGURED_GROUPS_MAX {
-        return refuse(format!(
+        return reject(format!(
             "The limit of {} groups with their own configs has been reached. Delete the configs of unused groups.",
             limits::CONFIGURED_GROUPS_MAX
         ));
@@ -111,7 +111,7 @@ pub(crate) fn changed(
 }
 
 fn replaced(configs: &[(String, Option<String>)]) -> Result<Overrides, ItemError> {
-    refuse_repeated(configs.iter().map(|(name, _)| name.as_str()))?;
+    reject_duplicate_keys(configs.iter().map(|(name, _)| name.as_str()))?;
     let mut overrides = Overrides::new();
     for (name, value) in configs {
         overrides.insert(name.clone(), operand(name, value)?.to_owned());
@@ -120,7 +120,7 @@ fn replaced(configs: &[(String, Option<String>)]) -> Result<Overrides, ItemError
 }
 
 fn stepped(current: &Overrides, ops: &[ConfigOp], resource: &ConfigResource) -> Result<Overrides, ItemError> {
-    refuse_repeated(ops.iter().map(|op| op.name.as_str()))?;
+    reject_duplicate_keys(ops.iter().map(|op| op.name.as_str()))?;
     let mut overrides = current.clone();
     for op in ops {
         let key = find_key(resource, &op.name)?;
@@ -185,7 +185,7 @@ fn operand<'a>(name: &str, value: &'a Option<String>) -> Result<&'a str, ItemErr
     })
 }
 
-fn refuse_repeated<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), ItemError> {
+fn reject_duplicate_keys<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), ItemError> {
     match repeated(names).first() {
         Some(name) => Err(ItemError::new(
             ErrorCode::INVALID_REQUEST,

@@ -41,9 +41,9 @@ pub(crate) fn alter(state: &mut State, alter: &AlterQuotas) -> Vec<Result<(), It
     let mut outcomes = Vec::with_capacity(alter.entries.len());
     for (change, entity) in alter.entries.iter().zip(&entities) {
         outcomes.push(match entity {
-            Ok(entity) if twice.contains(entity) => {
-                Err(refusal("Ignoring duplicate entity. Each entity must appear at most once.".to_owned()))
-            }
+            Ok(entity) if twice.contains(entity) => Err(invalid_request_error(
+                "Ignoring duplicate entity. Each entity must appear at most once.".to_owned(),
+            )),
             Ok(entity) => alter_one(state, entity, change),
             Err(error) => Err(error.clone()),
         });
@@ -82,24 +82,28 @@ fn entity(parts: &[(String, Option<String>)]) -> Result<QuotaEntity, ItemError> 
     let mut entity = QuotaEntity::new();
     for (kind, name) in parts {
         let known = EntityKind::from_name(kind).ok_or_else(|| {
-            refusal(format!("Unhandled client quota entity type: {kind}. Expected user, client-id or ip."))
+            invalid_request_error(format!(
+                "Unhandled client quota entity type: {kind}. Expected user, client-id or ip."
+            ))
         })?;
         if name.as_deref() == Some("") {
-            return Err(refusal(format!(
+            return Err(invalid_request_error(format!(
                 "Empty {kind} not supported. Use a null name for the default quota."
             )));
         }
         if entity.insert(known, name.clone()).is_some() {
-            return Err(refusal(format!("Invalid client quota entity, duplicate entity entry {kind}")));
+            return Err(invalid_request_error(format!(
+                "Invalid client quota entity, duplicate entity entry {kind}"
+            )));
         }
     }
     if entity.is_empty() {
-        return Err(refusal(
+        return Err(invalid_request_error(
             "Invalid empty client quota entity. Specify a user, a client-id or an ip.".to_owned(),
         ));
     }
     if entity.contains_key(&EntityKind::Ip) && entity.len() > 1 {
-        return Err(refusal(
+        return Err(invalid_request_error(
             "Invalid quota entity combination, IP entity should not be combined with User or ClientId"
                 .to_owned(),
         ));
@@ -112,7 +116,10 @@ fn rule(entity: &QuotaEntity, name: &str) -> Result<Number, ItemError> {
     let known = rules.iter().find(|(known, _)| *known == name);
     known.map(|(_, number)| *number).ok_or_else(|| {
         let names: Vec<&str> = rules.iter().map(|(name, _)| *name).collect();
-        refusal(format!("Invalid configuration key {name}. Expected one of: {}", names.join(", ")))
+        invalid_request_error(format!(
+            "Invalid configuration key {name}. Expected one of: {}",
+            names.join(", ")
+        ))
     })
 }
 
@@ -126,7 +133,7 @@ fn check(name: &str, number: Number, value: f64) -> Result<(), ItemError> {
     if value > 0.0 && value <= most && whole {
         return Ok(());
     }
-    Err(refusal(if value > most {
+    Err(invalid_request_error(if value > most {
         let kind = match number {
             Number::Int => "an INT",
             Number::Long => "a LONG",
@@ -140,7 +147,7 @@ fn check(name: &str, number: Number, value: f64) -> Result<(), ItemError> {
     }))
 }
 
-fn refusal(message: String) -> ItemError {
+fn invalid_request_error(message: String) -> ItemError {
     ItemError::new(ErrorCode::INVALID_REQUEST, message)
 }
 

@@ -124,9 +124,9 @@ fn check_is_new(state: &State, topic: &NewTopic) -> Result<(), ItemError> {
 }
 
 fn check_configs(topic: &NewTopic) -> Result<BTreeMap<String, String>, ItemError> {
-    let refuse = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
+    let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     if topic.configs.len() > limits::CONFIGS_PER_RESOURCE_MAX {
-        return refuse(format!(
+        return reject(format!(
             "The request sets {} configs, but a topic can have at most {}.",
             topic.configs.len(),
             limits::CONFIGS_PER_RESOURCE_MAX
@@ -135,7 +135,7 @@ fn check_configs(topic: &NewTopic) -> Result<BTreeMap<String, String>, ItemError
     let mut configs = BTreeMap::new();
     for (name, value) in &topic.configs {
         let Some(value) = value else {
-            return refuse(format!("Null value not supported for topic configs: {name}"));
+            return reject(format!("Null value not supported for topic configs: {name}"));
         };
         config_catalogue::check_topic_config(name, value)?;
         configs.insert(name.clone(), value.clone());
@@ -228,18 +228,18 @@ fn check_manual_assignment(state: &State, topic: &NewTopic) -> Result<Vec<Assign
             format!("A manual partition assignment was specified, but {field} was not set to -1."),
         ));
     }
-    let refuse = |message: String| Err(ItemError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+    let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     partition_count(i32::try_from(topic.assignments.len()).unwrap_or(i32::MAX), 1)?;
     let by_index: BTreeMap<_, _> =
         topic.assignments.iter().map(|(index, replicas)| (*index, replicas)).collect();
     if let Some(index) = repeated(topic.assignments.iter().map(|(index, _)| *index)).first() {
-        return refuse(format!("Found multiple manual partition assignments for partition {index}"));
+        return reject(format!("Found multiple manual partition assignments for partition {index}"));
     }
     let width = topic.assignments.first().map_or(0, |(_, replicas)| replicas.len());
     let mut partitions = Vec::with_capacity(by_index.len());
     for (expected, (index, replicas)) in (0..).zip(by_index) {
         if index.0 != expected {
-            return refuse(format!(
+            return reject(format!(
                 "partitions should be a consecutive 0-based integer sequence, but partition {expected} is missing"
             ));
         }
@@ -285,9 +285,9 @@ pub(crate) fn check_replica_list(image: &MetaImage, replicas: &[NodeId]) -> Resu
 }
 
 fn check_cluster_limits(state: &State, partitions: usize) -> Result<(), ItemError> {
-    let refuse = |message: String| Err(ItemError::new(ErrorCode::POLICY_VIOLATION, message));
+    let reject = |message: String| Err(ItemError::new(ErrorCode::POLICY_VIOLATION, message));
     if state.image.topic_count() >= limits::TOPICS_MAX {
-        return refuse(format!(
+        return reject(format!(
             "The cluster has reached its limit of {} topics. Delete unused topics first.",
             limits::TOPICS_MAX
         ));

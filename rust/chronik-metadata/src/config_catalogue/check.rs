@@ -97,14 +97,14 @@ pub fn check_dynamic_broker_config(
     rules: ConfigRules,
 ) -> Result<(), ItemError> {
     let key = controller_broker_key(name).ok_or_else(|| unknown_broker_key(name))?;
-    let refuse = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
+    let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     if key.scope == Scope::ReadOnly || rules < key.live_since {
-        return refuse(format!(
+        return reject(format!(
             "Cannot update these configs dynamically: [{name}]. Set the config when the broker starts."
         ));
     }
     if key.sensitive && !one_broker {
-        return refuse(format!(
+        return reject(format!(
             "Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
         ));
     }

@@ -32,13 +32,13 @@ const LEAST_WHILE_RUNNING: [(&str, i64); 5] = [
 /// # Errors
 /// INVALID_CONFIG.
 pub fn check_new_topic_settings(given: &BTreeMap<&str, &str>) -> Result<(), ItemError> {
-    let refuse = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
+    let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     let number = |name: &str| {
         let text = given.get(name).copied().or_else(|| topic_key(name)?.default)?;
         text.trim().parse::<i64>().ok()
     };
     if given.get("cleanup.policy").is_some_and(|list| list.contains(',') && has_empty_part(list)) {
-        return refuse(
+        return reject(
             "Configuration 'cleanup.policy' values must not be empty. Remove the extra comma.".to_owned(),
         );
     }
@@ -56,7 +56,7 @@ pub fn check_new_topic_settings(given: &BTreeMap<&str, &str>) -> Result<(), Item
         }
     }
     match (number("min.compaction.lag.ms"), number("max.compaction.lag.ms")) {
-        (Some(least), Some(most)) if least > most => refuse(format!(
+        (Some(least), Some(most)) if least > most => reject(format!(
             "conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})"
         )),
         _ => Ok(()),
@@ -112,18 +112,18 @@ impl MetaImage {
 }
 
 fn check_running_broker(name: &str, value: &str) -> Result<(), ItemError> {
-    let refuse = |reason: &str| Err(invalid_value(name, value, reason));
+    let reject = |reason: &str| Err(invalid_value(name, value, reason));
     let number = value.parse::<i64>().ok();
     if name == "log.retention.ms" && number == Some(0) {
-        return refuse("Value must be at least 1, or -1 for unlimited retention");
+        return reject("Value must be at least 1, or -1 for unlimited retention");
     }
     let least = LEAST_WHILE_RUNNING.iter().find(|(key, _)| *key == name).map(|(_, least)| *least);
     if let Some(least) = least.filter(|least| number.is_some_and(|number| number < *least)) {
-        return refuse(&format!("Value must be at least {least} on a running broker"));
+        return reject(&format!("Value must be at least {least} on a running broker"));
     }
     let bounds = name == "max.connections.per.ip.overrides" && !value.is_empty();
     if bounds && value.split(',').any(|part| bound_of_address(part).is_none()) {
-        return refuse("Value must be a list of ADDRESS:CONNECTIONS");
+        return reject("Value must be a list of ADDRESS:CONNECTIONS");
     }
     Ok(())
 }

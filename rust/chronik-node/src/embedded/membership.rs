@@ -152,13 +152,13 @@ fn not_changed(node: NodeId, message: String, code: ErrorCode) -> ClusterError {
 
 fn is_unknown(error: &RemovalError) -> bool {
     let unknown = ErrorCode::BROKER_ID_NOT_REGISTERED;
-    matches!(error, RemovalError::Controller(ControllerError::Refused(refused)) if refused.code == unknown)
+    matches!(error, RemovalError::Controller(ControllerError::Rejected(rejection)) if rejection.code == unknown)
 }
 
 fn not_removed(node: NodeId, error: RemovalError) -> ClusterError {
     match error {
-        RemovalError::Controller(ControllerError::Refused(refused)) => {
-            not_changed(node, refused.message, refused.code)
+        RemovalError::Controller(ControllerError::Rejected(rejection)) => {
+            not_changed(node, rejection.message, rejection.code)
         }
         RemovalError::Controller(error) => not_changed(node, error.to_string(), ErrorCode::REQUEST_TIMED_OUT),
         RemovalError::Own(_) => ClusterError::NoLiveNode,

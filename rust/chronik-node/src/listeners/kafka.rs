@@ -49,7 +49,7 @@ pub(crate) async fn accept(
         match listener.accept().await {
             Ok((stream, address)) => {
                 let place = admission.admit(node, address.ip(), || settings(&shard, node)).await;
-                let place = place.map_err(|refusal| refusal.to_string());
+                let place = place.map_err(|error| error.to_string());
                 let admitted = place.and_then(|place| admit(&shard, node, stream, address, &kind, place));
                 if let Err(reason) = admitted {
                     if let Some(hosted) = shard.hosted(node) {

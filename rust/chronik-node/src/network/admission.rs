@@ -42,7 +42,7 @@ struct ClientsOfNode {
 
 /// Why a client was turned away.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refusal {
+pub(crate) enum ConnectionLimitError {
     /// The process has no room.
     #[error("this process has reached its limit of {max} connections")]
     Process {
@@ -94,7 +94,7 @@ impl Admission {
         node: NodeId,
         address: IpAddr,
         settings: impl Fn() -> ConnectionSettings,
-    ) -> Result<Place, Refusal> {
+    ) -> Result<Place, ConnectionLimitError> {
         loop {
             let freed = self.freed.notified();
             if let Some(place) = self.place(node, address, &settings()) {
@@ -110,7 +110,7 @@ impl Admission {
         node: NodeId,
         address: IpAddr,
         settings: &ConnectionSettings,
-    ) -> Option<Result<Place, Refusal>> {
+    ) -> Option<Result<Place, ConnectionLimitError>> {
         let mut clients = self.clients.lock();
         let clients = clients.entry(node).or_default();
         if clients.open >= settings.most {
@@ -119,11 +119,11 @@ impl Admission {
         let from_there = clients.per_address.get(&address).copied().unwrap_or(0);
         let max = settings.most_from(address);
         if from_there >= max {
-            return Some(Err(Refusal::Address { max }));
+            return Some(Err(ConnectionLimitError::Address { max }));
         }
         if PROCESS_CONNECTIONS.fetch_add(1, Ordering::Relaxed) >= self.process_max {
             PROCESS_CONNECTIONS.fetch_sub(1, Ordering::Relaxed);
-            return Some(Err(Refusal::Process { max: self.process_max }));
+            return Some(Err(ConnectionLimitError::Process { max: self.process_max }));
         }
         clients.open += 1;
         clients.per_address.insert(address, from_there + 1);
@@ -169,10 +169,16 @@ mod tests {
         let settings = settings(usize::MAX, 3);
         let places: Vec<Place> =
             (0..3).map(|_| admission.place(ONE, HERE, &settings).unwrap().unwrap()).collect();
-        assert_eq!(admission.place(ONE, HERE, &settings).unwrap().unwrap_err(), Refusal::Address { max: 3 });
+        assert_eq!(
+            admission.place(ONE, HERE, &settings).unwrap().unwrap_err(),
+            ConnectionLimitError::Address { max: 3 }
+        );
         assert!(admission.place(TWO, HERE, &settings).unwrap().is_ok());
         let other = admission.place(ONE, THERE, &settings).unwrap().unwrap();
-        assert_eq!(admission.place(ONE, THERE, &settings).unwrap().unwrap_err(), Refusal::Address { max: 1 });
+        assert_eq!(
+            admission.place(ONE, THERE, &settings).unwrap().unwrap_err(),
+            ConnectionLimitError::Address { max: 1 }
+        );
         drop((places, other));
         assert!(admission.place(ONE, HERE, &settings).unwrap().is_ok());
         assert!(admission.clients.lock()[&ONE].per_address.is_empty());
@@ -181,8 +187,8 @@ mod tests {
     #[test]
     fn a_process_without_room_refuses_everybody() {
         let admission = Admission::with_process_max(0);
-        let refused = admission.place(ONE, HERE, &settings(9, 9)).unwrap().unwrap_err();
-        assert_eq!(refused, Refusal::Process { max: 0 });
+        let error = admission.place(ONE, HERE, &settings(9, 9)).unwrap().unwrap_err();
+        assert_eq!(error, ConnectionLimitError::Process { max: 0 });
     }
 
     #[tokio::test(start_paused = true)]

@@ -157,8 +157,8 @@ mod tests {
         runtime.block_on(async {
             let first = BoundPort::bind("127.0.0.1", 0).unwrap();
             let address = first.address();
-            let refused = TcpStream::connect(address).unwrap_err();
-            assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
+            let error = TcpStream::connect(address).unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
             let listener = first.listen().unwrap().pop().unwrap();
             let client = TcpStream::connect(address).unwrap();
             let (accepted, _) = listener.accept().await.unwrap();
@@ -202,8 +202,8 @@ mod tests {
             assert_eq!(listeners.len(), 2);
             // Somebody else has one of them: it is not bound by half.
             let taken = [3, 2].map(|last| SocketAddr::from(([127, 0, 0, last], port)));
-            let refused = BoundPort::bind_all(&taken).err().map(|error| error.kind());
-            assert_eq!(refused, Some(io::ErrorKind::AddrInUse));
+            let error_kind = BoundPort::bind_all(&taken).err().map(|error| error.kind());
+            assert_eq!(error_kind, Some(io::ErrorKind::AddrInUse));
             let nowhere = BoundPort::bind_all(&name[..1]).err().map(|error| error.kind());
             assert_eq!(nowhere, Some(io::ErrorKind::AddrNotAvailable));
         });

@@ -19,13 +19,13 @@ pub(super) struct Space {
     /// Clients' records are refused.
     short: bool,
     /// No space could be set aside the last time, and the log has said so.
-    refused: bool,
+    reserve_failed: bool,
 }
 
 impl Space {
     /// Looks at the volume of `folder` for the first time.
     pub(super) fn open(folder: &Path, disk: Arc<dyn Disk>) -> Space {
-        let mut space = Space { folder: folder.to_owned(), disk, short: false, refused: false };
+        let mut space = Space { folder: folder.to_owned(), disk, short: false, reserve_failed: false };
         space.look();
         space
     }
@@ -51,8 +51,8 @@ impl Space {
     }
 
     fn note_reserve(&mut self, reserved: Result<(), DiskError>) {
-        let refused_before = std::mem::replace(&mut self.refused, reserved.is_err());
-        if let (Err(error), false) = (reserved, refused_before) {
+        let failed_before = std::mem::replace(&mut self.reserve_failed, reserved.is_err());
+        if let (Err(error), false) = (reserved, failed_before) {
             tracing::warn!(%error, "cannot reserve the space that is needed to delete topics on a full disk");
         }
     }

@@ -108,10 +108,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("notes");
         fs::write(&path, "mine").unwrap();
-        let refused = |path: &Path| open_data_dir(path).err().unwrap().to_string();
-        assert!(refused(&path).contains("not a directory; move the existing file"));
+        let open_error = |path: &Path| open_data_dir(path).err().unwrap().to_string();
+        assert!(open_error(&path).contains("not a directory; move the existing file"));
         let below = path.join("node-1");
-        assert!(refused(&below).contains(&format!("cannot create {}: Not a directory", below.display())));
+        assert!(open_error(&below).contains(&format!("cannot create {}: Not a directory", below.display())));
     }
 
     #[test]

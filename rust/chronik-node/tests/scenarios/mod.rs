@@ -226,10 +226,10 @@ pub fn a_wiped_node_follows_without_a_vote(carried: Carried) {
     assert!(stat(&cluster, wiped, "fetches_served_as_follower") > served, "another node served it");
 
     let leader = cluster.leader("t", 0).unwrap();
-    let refused = |cluster: &Cluster| stat(cluster, wiped, "votes_refused_unknown_directory");
+    let rejected_votes = |cluster: &Cluster| stat(cluster, wiped, "votes_refused_unknown_directory");
     cluster.kill(other).unwrap();
-    let before = refused(&cluster);
-    eventually("the leader to step down and ask for votes", || refused(&cluster) > before);
+    let before = rejected_votes(&cluster);
+    eventually("the leader to step down and ask for votes", || rejected_votes(&cluster) > before);
     let mut leader_client = Client::to(&cluster, leader);
     let alone = leader_client.produce("t", b"on one member");
     assert!(!matches!(alone, Ok(Ok(_))), "acknowledged by one member of three: {alone:?}");

@@ -149,7 +149,7 @@ impl<W> ReadGate<W> {
 
     /// The asked node refused round `id`: its waiters rest, unless the leader changes first. Returns whether the
     /// id was known.
-    pub(crate) fn on_refusal(&mut self, id: u64, now_ms: u64) -> bool {
+    pub(crate) fn on_rejection(&mut self, id: u64, now_ms: u64) -> bool {
         let known = self.round.as_ref().is_some_and(|round| round.id == id);
         if known {
             self.fail_round();
@@ -289,8 +289,8 @@ mod tests {
         assert_eq!(gate.on_response(1, Index(1), Index(1)), None);
         assert!(gate.wants_round(0), "at once");
         gate.start_round(2, RoundTarget::Remote(NodeId(2)), 0);
-        assert!(gate.on_refusal(2, 50));
-        assert!(!gate.on_refusal(2, 50));
+        assert!(gate.on_rejection(2, 50));
+        assert!(!gate.on_rejection(2, 50));
         assert!(!gate.wants_round(149));
         assert!(gate.wants_round(150), "after a rest");
         gate.start_round(3, RoundTarget::Remote(NodeId(2)), 150);

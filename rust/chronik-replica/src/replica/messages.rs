@@ -11,7 +11,7 @@ use super::Replica;
 use super::learners::notice_lost_entries;
 use super::prefix_transfer::serve_piece;
 use super::raft_member::{Admission, RaftMember};
-use super::read_index::refuse_while_stopped;
+use super::read_index::reject_request_while_stopped;
 use crate::checksum::Checkpoint;
 use crate::config::SyncMode;
 use crate::ids::node_of;
@@ -28,7 +28,7 @@ impl Replica {
         }
         let Replica { member, read_index, prefix, .. } = self;
         if member.is_stopped() {
-            refuse_while_stopped(from, &message, member, &shared.env, &mut shared.outbox);
+            reject_request_while_stopped(from, &message, member, &shared.env, &mut shared.outbox);
             return self.announce_if_diverged(&message, &shared.env, &mut shared.outbox);
         }
         match message {
@@ -143,7 +143,7 @@ impl Replica {
         }
         let lost = match member.admission_of(&mut message, &shared.env) {
             Admission::Step => None,
-            Admission::Refuse => return shared.env.counters.votes_refused_unknown_directory.increment(),
+            Admission::NotEligible => return shared.env.counters.votes_refused_unknown_directory.increment(),
             Admission::Left => return shared.env.counters.votes_refused_left.increment(),
             Admission::Lost(acknowledged) => Some(acknowledged),
         };

@@ -121,7 +121,7 @@ fn count_repairs(opened: &Result<PartitionLog, ReplicaError>, counters: &Replica
             let recovery = log.recovery();
             counters.torn_tails_cut.add(u64::from(recovery.cut_bytes > 0));
             counters.segments_unread.add(u64::from(recovery.unread_segments));
-            counters.index_files_refused.add(u64::from(recovery.refused_index_files));
+            counters.index_files_refused.add(u64::from(recovery.rejected_index_files));
         }
         Err(ReplicaError::Log { source: LogError::Corrupt { .. }, .. }) => {
             counters.damage_refusals.increment()

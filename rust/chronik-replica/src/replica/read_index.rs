@@ -83,7 +83,7 @@ impl ReadIndexExchange {
             env.counters.read_gate_retries.increment();
             tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), term = member.term().0, leader = ?member.leader(), "round failed: role, leader or term changed");
         }
-        self.refuse_all(member.leader(), member, env, outbox);
+        self.reject_all_requests(member.leader(), member, env, outbox);
     }
 
     /// Starts a round if somebody waits for one, and opens a read context if the queue has requests.
@@ -154,7 +154,7 @@ impl ReadIndexExchange {
             RoundTarget::Local => {
                 let request = ReadIndexRequest { origin: ReadIndexOrigin::Local, request_id: id, wait_ms };
                 if self.queue.submit(request).is_err() {
-                    self.gate.on_refusal(id, env.now_ms);
+                    self.gate.on_rejection(id, env.now_ms);
                 }
             }
         }
@@ -176,7 +176,7 @@ impl ReadIndexExchange {
             wait_ms: u64::from(wait_ms).min(limits::READ_INDEX_WAIT_MS_MAX),
         };
         if !member.leads() {
-            return refuse(
+            return reject_request(
                 request,
                 ReadIndexOutcome::NotLeader { hint: member.leader() },
                 member,
@@ -189,7 +189,7 @@ impl ReadIndexExchange {
         }
         match self.queue.submit(request) {
             Ok(()) => member.mark_dirty(queues),
-            Err(request) => refuse(request, ReadIndexOutcome::NotReady, member, env, outbox),
+            Err(request) => reject_request(request, ReadIndexOutcome::NotReady, member, env, outbox),
         }
     }
 
@@ -210,7 +210,7 @@ impl ReadIndexExchange {
                 self.on_round_confirmed(request_id, index, term, member, env, queues);
             }
             ReadIndexOutcome::NotLeader { .. } | ReadIndexOutcome::NotReady => {
-                if self.gate.on_refusal(request_id, env.now_ms) {
+                if self.gate.on_rejection(request_id, env.now_ms) {
                     env.counters.read_gate_retries.increment();
                     tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id = request_id, ?outcome, "round refused");
                 } else {
@@ -288,7 +288,7 @@ impl ReadIndexExchange {
         queues: &mut WorkQueues,
     ) {
         for request in self.queue.on_tick(env.now_ms) {
-            refuse(request, ReadIndexOutcome::NotReady, member, env, outbox);
+            reject_request(request, ReadIndexOutcome::NotReady, member, env, outbox);
         }
         let (expired, lost) = self.gate.on_tick(env.now_ms, member.leader().is_some());
         if lost {
@@ -307,7 +307,7 @@ impl ReadIndexExchange {
     }
 
     /// Leadership is not what it was: everything in the queue is refused.
-    pub(super) fn refuse_all(
+    pub(super) fn reject_all_requests(
         &mut self,
         hint: Option<NodeId>,
         member: &RaftMember,
@@ -315,7 +315,7 @@ impl ReadIndexExchange {
         outbox: &mut Outbox,
     ) {
         for request in self.queue.drop_all() {
-            refuse(request, ReadIndexOutcome::NotLeader { hint }, member, env, outbox);
+            reject_request(request, ReadIndexOutcome::NotLeader { hint }, member, env, outbox);
         }
     }
 }
@@ -338,7 +338,7 @@ pub(super) fn reject(
 }
 
 /// A stopped replica answers barriers with a refusal and nothing else.
-pub(super) fn refuse_while_stopped(
+pub(super) fn reject_request_while_stopped(
     from: NodeId,
     message: &ReplicaMessage,
     member: &RaftMember,
@@ -348,11 +348,11 @@ pub(super) fn refuse_while_stopped(
     if let ReplicaMessage::ReadIndexRequest { request_id, .. } = message {
         let request =
             ReadIndexRequest { origin: ReadIndexOrigin::Remote(from), request_id: *request_id, wait_ms: 0 };
-        refuse(request, ReadIndexOutcome::NotLeader { hint: None }, member, env, outbox);
+        reject_request(request, ReadIndexOutcome::NotLeader { hint: None }, member, env, outbox);
     }
 }
 
-fn refuse(
+fn reject_request(
     request: ReadIndexRequest,
     outcome: ReadIndexOutcome,
     member: &RaftMember,

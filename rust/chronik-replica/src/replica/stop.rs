@@ -68,7 +68,7 @@ impl Replica {
     ) {
         let Replica { member, state, read_index, appends, .. } = self;
         read_index.fail_all(gate, member, env);
-        read_index.refuse_all(hint, member, env, outbox);
+        read_index.reject_all_requests(hint, member, env, outbox);
         appends.fail_all(queued, &state.producers, env);
         self.wake_parked();
     }

@@ -10,20 +10,20 @@ const INVALID_TOKEN: &[u8] = br#"{"status":"invalid_token"}"#;
 /// One login by a token.
 #[derive(Debug, Default)]
 pub(super) struct BearerExchange {
-    refusal: Option<String>,
+    rejection_reason: Option<String>,
     /// Until when the token counts, by the wall clock.
     pub(super) expires_at_ms: Option<i64>,
 }
 
 impl BearerExchange {
     pub(super) fn step(&mut self, message: &[u8], credentials: &dyn Credentials) -> Result<Step, LoginError> {
-        if let Some(reason) = &self.refusal {
+        if let Some(reason) = &self.rejection_reason {
             return Err(LoginError::Token(reason.clone()));
         }
         let (other, token) = parts(message).ok_or(LoginError::Malformed(
             "Authentication failed: invalid OAUTHBEARER client first message",
         ))?;
-        let rules = credentials.token_rules().ok_or(LoginError::Refused)?;
+        let rules = credentials.token_rules().ok_or(LoginError::InvalidCredentials)?;
         match rules.judge(token, credentials.wall_ms()) {
             Ok(bearer) if other.is_empty() || other == bearer.user => {
                 self.expires_at_ms = Some(bearer.expires_at_ms);
@@ -34,7 +34,7 @@ impl BearerExchange {
                  token's principal name",
             )),
             Err(reason) => {
-                self.refusal = Some(reason.clone());
+                self.rejection_reason = Some(reason.clone());
                 Ok(Step::ErrorChallenge(INVALID_TOKEN.to_vec(), LoginError::Token(reason)))
             }
         }

@@ -88,7 +88,7 @@ pub enum LoginError {
     Malformed(&'static str),
     /// The user does not exist, or the password is wrong.
     #[error("Authentication failed: Invalid username or password")]
-    Refused,
+    InvalidCredentials,
     /// The proof is wrong, or the user does not exist.
     #[error("Authentication failed during authentication due to invalid credentials with SASL mechanism {0}")]
     WrongProof(&'static str),

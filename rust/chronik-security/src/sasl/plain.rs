@@ -33,7 +33,7 @@ pub(super) fn check(token: &[u8], credentials: &dyn Credentials) -> Result<Step,
         }),
     };
     if !is_right {
-        return Err(LoginError::Refused);
+        return Err(LoginError::InvalidCredentials);
     }
     Ok(Step::Done { user: user.to_owned(), last: Vec::new() })
 }
@@ -56,9 +56,9 @@ mod tests {
         assert_eq!(login(b"\0alice\0tiger"), done("alice"));
         assert_eq!(login(b"alice\0alice\0tiger"), done("alice"));
         assert_eq!(login(b"\0bob\0lion"), done("bob"));
-        assert_eq!(login(b"\0alice\0lion"), Err(LoginError::Refused));
-        assert_eq!(login(b"\0bob\0tiger"), Err(LoginError::Refused));
-        assert_eq!(login(b"\0carol\0tiger"), Err(LoginError::Refused));
+        assert_eq!(login(b"\0alice\0lion"), Err(LoginError::InvalidCredentials));
+        assert_eq!(login(b"\0bob\0tiger"), Err(LoginError::InvalidCredentials));
+        assert_eq!(login(b"\0carol\0tiger"), Err(LoginError::InvalidCredentials));
         for broken in [&b""[..], b"\0\0x", b"\0alice\0", b"bob\0alice\0tiger", b"\xff\0a\0b", b"a\0b\0c\0d"] {
             assert!(matches!(login(broken), Err(LoginError::Malformed(_))), "{broken:?}");
         }

@@ -297,8 +297,8 @@ mod tests {
             };
             assert!(server_first.starts_with(b"r=clientserver,s=") && server_first.ends_with(b",i=4096"));
             let last = format!("c=biws,r=clientserver,p={}", BASE64.encode([7; 64]));
-            let refused = exchange.step(last.as_bytes(), &users).unwrap_err();
-            assert_eq!(refused, LoginError::WrongProof("SCRAM-SHA-512"));
+            let error = exchange.step(last.as_bytes(), &users).unwrap_err();
+            assert_eq!(error, LoginError::WrongProof("SCRAM-SHA-512"));
         }
     }
 
@@ -338,14 +338,14 @@ mod tests {
     }
 
     #[test]
-    fn malformed_messages_are_refused() {
+    fn malformed_messages_are_rejected() {
         let users = Users::default();
         for first in
             ["", "n,", "y,,n=a,r=b", "n,,n=,r=b", "n,,n=a,r=", "n,,r=b,n=a", "n,a=b,n=a,r=c", "n,,n=a=b,r=c"]
         {
-            let refused =
+            let result =
                 ScramExchange::new(Mechanism::ScramSha256, "x".to_owned()).step(first.as_bytes(), &users);
-            assert!(matches!(refused, Err(LoginError::Malformed(_))), "{first}: {refused:?}");
+            assert!(matches!(result, Err(LoginError::Malformed(_))), "{first}: {result:?}");
         }
         assert_eq!(unescaped("a=2Cb=3Dc"), Some("a,b=c".to_owned()));
     }

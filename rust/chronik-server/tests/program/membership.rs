@@ -95,8 +95,8 @@ fn a_process_joins_takes_over_and_another_one_leaves_for_good() {
         read_at(&cluster, id, &written);
     }
     // What is gone is gone, and its id may be taken by somebody else.
-    let refused = remove(2, &cluster.raft_address(1)).expect_err("it is not there");
-    assert!(refused.contains("Broker ID 2 is not currently registered"), "{refused}");
+    let error = remove(2, &cluster.raft_address(1)).expect_err("it is not there");
+    assert!(error.contains("Broker ID 2 is not currently registered"), "{error}");
     fs::remove_dir_all(cluster.path("data2")).expect("a data directory");
     cluster.join(2, 4);
     cluster.wait_until_whole(4);
@@ -237,8 +237,8 @@ fn a_process_with_the_id_of_another_one_is_not_taken_in() {
     let addresses =
         [cluster.raft_address(1), "--raft-addr".to_owned(), format!("127.0.0.1:{}", raft.number())];
     let second = Process::start(directory.path(), "second", &[&arguments[..], &addresses].concat());
-    let refusal = format!("node 2 is already running at {}", cluster.raft_address(2));
-    wait_for("the refusal", || second.log().contains(&refusal).then_some(()));
+    let rejection = format!("node 2 is already running at {}", cluster.raft_address(2));
+    wait_for("the refusal", || second.log().contains(&rejection).then_some(()));
     assert!(!second.log().contains("is listening"), "{}", second.log());
     assert!(!cluster.log(1).contains("a node that is not yet a member"), "{}", cluster.log(1));
 }

@@ -8,7 +8,7 @@ use super::records::walk_record;
 use super::skim::{Skimmed, skim};
 use super::varint::Cursor;
 use super::{BatchError, BatchView, Compression};
-use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_REFUSED_RECORDS, MAX_STREAMED_BYTES};
+use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_REJECTED_RECORDS, MAX_STREAMED_BYTES};
 use crate::types::Offset;
 
 /// The timestamp of a record that has none.
@@ -47,7 +47,7 @@ pub struct RecordsSummary {
     /// Largest timestamp in milliseconds, -1 if no record has one.
     pub max_timestamp: i64,
     /// The records that break a rule, each by its place in the batch.
-    pub refused: Vec<(i32, Unsuitable)>,
+    pub rejected: Vec<(i32, Unsuitable)>,
 }
 
 /// Looks at every record of a producer's batch: each within its bounds, offsets counting from 0 without a gap, as many
@@ -152,7 +152,7 @@ fn walk(
 ) -> Result<RecordsSummary, BatchError> {
     let header = batch.header();
     let claimed = header.attributes.is_log_append_time();
-    let mut summary = RecordsSummary { max_timestamp: NO_TIMESTAMP, refused: Vec::new() };
+    let mut summary = RecordsSummary { max_timestamp: NO_TIMESTAMP, rejected: Vec::new() };
     // A record between these needs no second look; those of a batch with a broker's timestamps all do.
     let (least, most) = match &rules.timestamps {
         _ if claimed => (i64::MAX, i64::MIN),
@@ -182,9 +182,9 @@ fn walk(
             _ => claimed.then_some(Unsuitable::NotTheBrokers),
         };
         if let Some(unsuitable) = unsuitable
-            && summary.refused.len() < MAX_REFUSED_RECORDS
+            && summary.rejected.len() < MAX_REJECTED_RECORDS
         {
-            summary.refused.push((index, unsuitable));
+            summary.rejected.push((index, unsuitable));
         }
     }
     summary.max_timestamp = max_timestamp;

@@ -77,9 +77,9 @@ proptest! {
         let largest = records.iter().map(|record| record.0).max().unwrap();
         prop_assert_eq!(summary.max_timestamp, largest.max(-1));
         let keyed = RecordRules { keys: true, ..RecordRules::default() };
-        let refused = validate_records(&batch, &keyed).unwrap().refused;
+        let rejected = validate_records(&batch, &keyed).unwrap().rejected;
         let keyless: Vec<_> = (0..).zip(&records).filter(|(_, record)| record.1.is_none()).map(|(at, _)| (at, Unsuitable::NoKey)).collect();
-        prop_assert_eq!(refused, keyless);
+        prop_assert_eq!(rejected, keyless);
         prop_assert_eq!(batch.header().max_timestamp, largest);
         prop_assert_eq!(batch.header().next_offset(), Offset(500 + records.len() as i64));
         prop_assert_eq!(batch.header().last_sequence(), 76 + records.len() as i32);
@@ -219,8 +219,8 @@ fn a_legacy_lz4_frame_is_refused_before_it_takes_memory() {
     let magic = 0x184C_2102_u32.to_le_bytes();
     let legacy = Bytes::from([&magic[..], &24_u32.to_le_bytes(), &[0x0f; 24]].concat());
     let peak = peak_bytes(|| {
-        let refused = Compression::Lz4.decompress(&legacy);
-        assert!(matches!(refused, Err(BatchError::Decompress { .. })), "{refused:?}");
+        let result = Compression::Lz4.decompress(&legacy);
+        assert!(matches!(result, Err(BatchError::Decompress { .. })), "{result:?}");
     });
     assert!(peak < 1_000, "{peak} bytes");
 }
@@ -385,19 +385,19 @@ fn the_rules_of_a_topic_name_the_records_that_break_them() {
     }
     let batch = builder.build().unwrap();
     let view = validate(&batch).unwrap();
-    let refused =
-        |keys, timestamps| validate_records(&view, &RecordRules { keys, timestamps }).unwrap().refused;
+    let rejected =
+        |keys, timestamps| validate_records(&view, &RecordRules { keys, timestamps }).unwrap().rejected;
     // A record without a timestamp is in no bounds and out of none.
     let late = (2, Unsuitable::Timestamp(50));
-    assert_eq!(refused(false, Some(5..=20)), [late]);
-    assert_eq!(refused(true, Some(5..=20)), [(0, Unsuitable::NoKey), late, (3, Unsuitable::NoKey)]);
-    assert_eq!(refused(false, None), []);
+    assert_eq!(rejected(false, Some(5..=20)), [late]);
+    assert_eq!(rejected(true, Some(5..=20)), [(0, Unsuitable::NoKey), late, (3, Unsuitable::NoKey)]);
+    assert_eq!(rejected(false, None), []);
 
     let claimed = resealed(&batch, |header| header[22] |= 8);
     let view = validate(&claimed).unwrap();
     let summary = validate_records(&view, &RecordRules { keys: false, timestamps: None }).unwrap();
-    assert_eq!(summary.refused.len(), 4);
-    assert_eq!(summary.refused[0], (0, Unsuitable::NotTheBrokers));
+    assert_eq!(summary.rejected.len(), 4);
+    assert_eq!(summary.rejected[0], (0, Unsuitable::NotTheBrokers));
 }
 
 #[test]
@@ -428,25 +428,25 @@ fn a_zstd_window_beyond_the_bound_is_refused() {
 
 #[test]
 fn records_are_held_to_their_batch() {
-    let refused = |payload: &[u8], reason: &str| {
+    let expect_rejected = |payload: &[u8], reason: &str| {
         let error = check(&with_payload(Compression::None, payload)).unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
     };
     // length 6: attributes, timestamp delta, offset delta, null key, null value, no headers
     let good = [12, 0, 0, 0, 1, 1, 0];
     check(&with_payload(Compression::None, &good)).unwrap();
-    refused(&[], "it is truncated");
-    refused(&[13, 0, 0, 0, 1, 1, 0], "length is negative");
-    refused(&[14, 0, 0, 0, 1, 1, 0], "past the end of the batch");
-    refused(&[12, 0, 0, 2, 1, 1, 0], "offset is out of sequence");
-    refused(&[12, 0, 0, 0, 3, 1, 0], "length is negative");
-    refused(&[12, 0, 0, 0, 1, 8, 0], "past the end of the record");
-    refused(&[12, 0, 0, 0, 1, 1, 1], "header count is negative");
-    refused(&[12, 0, 0, 0, 1, 1, 2], "it is truncated");
-    refused(&[14, 0, 0, 0, 1, 1, 0, 0], "length does not match");
-    refused(&[16, 0, 0, 0, 1, 1, 2, 1, 1], "header has no key");
-    refused(&[0xff, 0xff, 0xff, 0xff, 0xff, 0], "varint is too long");
-    refused(&[12, 0, 0, 0, 1, 1, 0, 0], "bytes follow");
+    expect_rejected(&[], "it is truncated");
+    expect_rejected(&[13, 0, 0, 0, 1, 1, 0], "length is negative");
+    expect_rejected(&[14, 0, 0, 0, 1, 1, 0], "past the end of the batch");
+    expect_rejected(&[12, 0, 0, 2, 1, 1, 0], "offset is out of sequence");
+    expect_rejected(&[12, 0, 0, 0, 3, 1, 0], "length is negative");
+    expect_rejected(&[12, 0, 0, 0, 1, 8, 0], "past the end of the record");
+    expect_rejected(&[12, 0, 0, 0, 1, 1, 1], "header count is negative");
+    expect_rejected(&[12, 0, 0, 0, 1, 1, 2], "it is truncated");
+    expect_rejected(&[14, 0, 0, 0, 1, 1, 0, 0], "length does not match");
+    expect_rejected(&[16, 0, 0, 0, 1, 1, 2, 1, 1], "header has no key");
+    expect_rejected(&[0xff, 0xff, 0xff, 0xff, 0xff, 0], "varint is too long");
+    expect_rejected(&[12, 0, 0, 0, 1, 1, 0, 0], "bytes follow");
 }
 
 #[test]
@@ -457,7 +457,7 @@ fn a_null_key_and_an_empty_one_differ() {
     assert_eq!((records[0].key.clone(), records[0].value.clone()), (None, Some(Bytes::new())));
     assert_eq!((records[1].key.clone(), records[1].value.clone()), (Some(Bytes::new()), None));
     let keyed = RecordRules { keys: true, ..RecordRules::default() };
-    assert_eq!(validate_records(&view, &keyed).unwrap().refused, [(0, Unsuitable::NoKey)]);
+    assert_eq!(validate_records(&view, &keyed).unwrap().rejected, [(0, Unsuitable::NoKey)]);
 }
 
 #[test]

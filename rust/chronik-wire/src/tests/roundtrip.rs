@@ -31,7 +31,7 @@ proptest! {
 
 #[test]
 fn versions_outside_the_range_are_refused_both_ways() {
-    fn refuse<M: Message>() {
+    fn check_rejected<M: Message>() {
         for version in [M::VERSIONS.start() - 1, M::VERSIONS.end() + 1, i16::MIN, i16::MAX] {
             let error = M::decode(&mut Reader::new(bytes::Bytes::new()), version).unwrap_err();
             assert_eq!(error.kind, DecodeErrorKind::UnsupportedVersion { version });
@@ -39,7 +39,7 @@ fn versions_outside_the_range_are_refused_both_ways() {
             assert_eq!(error, EncodeError::UnsupportedVersion { message: M::NAME, version });
         }
     }
-    for_each_message!(refuse());
+    for_each_message!(check_rejected());
 }
 
 #[test]

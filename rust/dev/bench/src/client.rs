@@ -50,7 +50,7 @@ impl Client {
         // Version 0 is the one layout that every broker answers in.
         let response = client.call(0, &ApiVersionsRequest::default())?;
         if response.error_code != ErrorCode::NONE {
-            return Err(BenchError::Refused { what: "ApiVersions".into(), code: response.error_code });
+            return Err(BenchError::ErrorResponse { what: "ApiVersions".into(), code: response.error_code });
         }
         client.versions = response.api_keys;
         Ok(client)

@@ -29,7 +29,9 @@ pub fn find(client: &mut Client, key: &str, key_type: i8) -> Result<String, Benc
             ErrorCode::COORDINATOR_NOT_AVAILABLE if Instant::now() < deadline => {
                 std::thread::sleep(FIND_PAUSE);
             }
-            code => return Err(BenchError::Refused { what: format!("FindCoordinator of {key}"), code }),
+            code => {
+                return Err(BenchError::ErrorResponse { what: format!("FindCoordinator of {key}"), code });
+            }
         }
     }
 }
@@ -40,6 +42,6 @@ pub fn opens_soon(code: ErrorCode) -> bool {
 }
 
 /// An error for whatever a coordinator refused.
-pub fn refused(what: &str, code: ErrorCode) -> BenchError {
-    BenchError::Refused { what: what.into(), code }
+pub fn response_error(what: &str, code: ErrorCode) -> BenchError {
+    BenchError::ErrorResponse { what: what.into(), code }
 }

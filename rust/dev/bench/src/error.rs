@@ -29,7 +29,7 @@ pub enum BenchError {
     Batch(#[from] chronik_wire::batch::BuildError),
     /// The peer refused.
     #[error("{what} was answered with {code:?}")]
-    Refused {
+    ErrorResponse {
         /// What was asked.
         what: String,
         /// The peer's code.

@@ -11,7 +11,7 @@ use chronik_wire::messages::{
 };
 
 use crate::client::Client;
-use crate::coordinators::refused;
+use crate::coordinators::response_error;
 use crate::error::BenchError;
 
 /// Highest versions used: the last in the old encoding, and for leaving the last with one member.
@@ -72,7 +72,7 @@ impl Member {
                 self.id = response.member_id;
                 Ok(None)
             }
-            code => Err(refused("JoinGroup", code)),
+            code => Err(response_error("JoinGroup", code)),
         }
     }
 
@@ -98,7 +98,7 @@ impl Member {
         let response = client.collect::<SyncGroupRequest>(version)?;
         match response.error_code {
             ErrorCode::NONE => Ok(response.assignment),
-            code => Err(refused("SyncGroup", code)),
+            code => Err(response_error("SyncGroup", code)),
         }
     }
 
@@ -119,7 +119,7 @@ impl Member {
         match client.collect::<HeartbeatRequest>(version)?.error_code {
             ErrorCode::NONE => Ok(true),
             ErrorCode::REBALANCE_IN_PROGRESS => Ok(false),
-            code => Err(refused("Heartbeat", code)),
+            code => Err(response_error("Heartbeat", code)),
         }
     }
 
@@ -133,7 +133,7 @@ impl Member {
         let version = client.version::<LeaveGroupRequest>(LEAVE_VERSION_MAX)?;
         match client.call(version, &request)?.error_code {
             ErrorCode::NONE => Ok(()),
-            code => Err(refused("LeaveGroup", code)),
+            code => Err(response_error("LeaveGroup", code)),
         }
     }
 }

@@ -70,7 +70,7 @@ pub fn create(
     let response = client.call(version, &request)?;
     let code = response.topics.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |topic| topic.error_code);
     if code != ErrorCode::NONE && code != ErrorCode::TOPIC_ALREADY_EXISTS {
-        return Err(BenchError::Refused { what: format!("CreateTopics of {name}"), code });
+        return Err(BenchError::ErrorResponse { what: format!("CreateTopics of {name}"), code });
     }
     wait_for_leaders(client, name)
 }
@@ -86,7 +86,7 @@ pub fn delete(client: &mut Client, name: &str) -> Result<(), BenchError> {
     let response = client.call(version, &request)?;
     match response.responses.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |topic| topic.error_code) {
         ErrorCode::NONE => Ok(()),
-        code => Err(BenchError::Refused { what: format!("DeleteTopics of {name}"), code }),
+        code => Err(BenchError::ErrorResponse { what: format!("DeleteTopics of {name}"), code }),
     }
 }
 

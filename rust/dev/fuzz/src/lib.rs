@@ -23,13 +23,13 @@ pub enum Verdict {
     /// The input was what the part is for, and everything promised about it was checked.
     Accepted,
     /// The input was refused, without harm.
-    Refused,
+    Rejected,
 }
 
 impl Verdict {
     /// [`Verdict::Accepted`] if so.
     fn accepted(accepted: bool) -> Verdict {
-        if accepted { Verdict::Accepted } else { Verdict::Refused }
+        if accepted { Verdict::Accepted } else { Verdict::Rejected }
     }
 }
 

@@ -237,7 +237,7 @@ mutants! {
 
     // Rights.
     /// A request that is refused is answered so and carried out all the same. Caught by: a refused record in the log.
-    RefusedRequestServed = "refused-request-served",
+    RejectedRequestServed = "refused-request-served",
     /// A node that starts judges clients before it knows the cluster's users and rights. Caught by: a user that is
     /// refused though nothing about it has changed.
     JudgedBeforeCatchingUp = "judged-before-catching-up",

@@ -427,7 +427,7 @@ fn sasl_settings() -> Arc<SaslSettings> {
         plain_users: BTreeMap::new(),
         token_rules: None,
         reauthentication_ms: BTreeMap::new(),
-        refusal_delay_ms: 100,
+        failure_delay_ms: 100,
     })
 }
 

@@ -131,8 +131,9 @@ impl Simulation {
         for (name, count) in self.servers.iter().flat_map(|(_, server)| server.counters()) {
             *sum.entry(name).or_default() += count;
         }
-        let refused = self.servers.iter().map(|(_, server)| server.disk.files().refused_opens()).sum();
-        sum.insert("opens_refused".to_owned(), refused);
+        let rejected_opens =
+            self.servers.iter().map(|(_, server)| server.disk.files().rejected_opens()).sum();
+        sum.insert("opens_refused".to_owned(), rejected_opens);
         sum.extend(self.sights.counts());
         sum
     }
@@ -409,7 +410,7 @@ impl Simulation {
                 }
                 let response = match response {
                     Ok(pieces) => Ok(pieces.map(|pieces| Bytes::from(pieces.concat()))),
-                    Err(CloseReason::LoginRefused { response }) => Ok(Some(response.concat().into())),
+                    Err(CloseReason::AuthenticationFailed { response }) => Ok(Some(response.concat().into())),
                     Err(reason) => {
                         board.tell(|| format!("node {id} closes a connection: {reason}"));
                         Err(CallError::Closed)

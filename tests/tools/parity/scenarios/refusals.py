@@ -45,12 +45,12 @@ def only_describe(broker: Broker) -> Any:
 def operations_that_suffice(broker: Broker) -> Any:
     """Each is allowed alone, on all that the requests name and on the cluster."""
     operations = [one for one in Operation if not one.name.endswith("TOKENS")]
-    return _not_refused({one.name: _errors_with_permission(broker, one, *RESOURCES) for one in operations})
+    return _authorized_by_request({one.name: _errors_with_permission(broker, one, *RESOURCES) for one in operations})
 
 
 def resources_that_suffice(broker: Broker) -> Any:
     """Everything is allowed on each alone."""
-    return _not_refused({one.name: _errors_with_permission(broker, Operation.ALL, one) for one in RESOURCES})
+    return _authorized_by_request({one.name: _errors_with_permission(broker, Operation.ALL, one) for one in RESOURCES})
 
 
 def one_topic_of_two(broker: Broker) -> Any:
@@ -97,7 +97,7 @@ def _errors_with_permission(broker: Broker, operation: Operation, *resources: Re
         return {one.name: _said(client, one, _errors) for one in _about_a_topic(broker, stem)}
 
 
-def _not_refused(answers: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
+def _authorized_by_request(answers: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
     """By request, the users who got past the authorizer."""
     return {
         request: " ".join(who for who, said in answers.items() if "AUTHORIZATION_FAILED" not in said[request])

@@ -4,7 +4,7 @@ use chronik_wire::error_response::ErrorResponse;
 use chronik_wire::messages::*;
 
 use crate::authorization::rights::{Allowed, Rights};
-use crate::authorization::screen::{Authorized, Refused, screen};
+use crate::authorization::screen::{Authorized, DeniedItems, screen};
 
 /// The kinds of resources with configuration, by Kafka's numbers.
 const TOPIC_CONFIG: i8 = 2;

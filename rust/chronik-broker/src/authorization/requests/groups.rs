@@ -6,7 +6,7 @@ use chronik_wire::error_response::ErrorResponse;
 use chronik_wire::messages::*;
 
 use crate::authorization::rights::{Allowed, Rights};
-use crate::authorization::screen::{Authorized, Refused, screen};
+use crate::authorization::screen::{Authorized, DeniedItems, screen};
 
 /// The first version with several keys in one request.
 const COORDINATOR_KEYS_FROM: i16 = 4;
@@ -33,7 +33,7 @@ impl Authorized for FindCoordinatorRequest {
         }
     }
 
-    fn take_refused(&mut self, version: i16, rights: &Rights) -> Option<Refused<FindCoordinatorResponse>> {
+    fn take_denied(&mut self, version: i16, rights: &Rights) -> Option<DeniedItems<FindCoordinatorResponse>> {
         let kind = self.key_type;
         let respond = |coordinator_keys, code| {
             let request = FindCoordinatorRequest { coordinator_keys, ..FindCoordinatorRequest::default() };
@@ -42,8 +42,8 @@ impl Authorized for FindCoordinatorRequest {
         screen(&mut self.coordinator_keys, |key| of_coordinator(rights, kind, key), respond, Self::add)
     }
 
-    fn add(response: &mut FindCoordinatorResponse, refused: FindCoordinatorResponse) {
-        response.coordinators.extend(refused.coordinators);
+    fn add(response: &mut FindCoordinatorResponse, denied: FindCoordinatorResponse) {
+        response.coordinators.extend(denied.coordinators);
     }
 }
 

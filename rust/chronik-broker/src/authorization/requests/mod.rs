@@ -7,16 +7,16 @@
 macro_rules! one_by_one {
     ($items:ident => $answers:ident, |$version:ident, $rights:ident, $item:ident| $allowed:expr) => {
         #[allow(clippy::needless_update, reason = "some requests have nothing but their list")]
-        fn take_refused(&mut self, $version: i16, $rights: &Rights) -> Option<Refused<Self::Response>> {
-            let respond = |refused, code| {
-                let request = Self { $items: refused, ..Self::default() };
+        fn take_denied(&mut self, $version: i16, $rights: &Rights) -> Option<DeniedItems<Self::Response>> {
+            let respond = |denied, code| {
+                let request = Self { $items: denied, ..Self::default() };
                 request.error_response($version, code)
             };
             screen(&mut self.$items, |$item| $allowed, respond, Self::add)
         }
 
-        fn add(response: &mut Self::Response, refused: Self::Response) {
-            response.$answers.extend(refused.$answers);
+        fn add(response: &mut Self::Response, denied: Self::Response) {
+            response.$answers.extend(denied.$answers);
         }
     };
 }

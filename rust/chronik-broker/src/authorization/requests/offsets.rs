@@ -5,7 +5,7 @@ use chronik_wire::error_response::{ErrorResponse, TopicName};
 use chronik_wire::messages::*;
 
 use crate::authorization::rights::{Allowed, Rights};
-use crate::authorization::screen::{Authorized, Refused, screen, split};
+use crate::authorization::screen::{Authorized, DeniedItems, screen, split};
 
 /// The first version that names topics by id.
 const COMMIT_BY_ID_FROM: i16 = 10;
@@ -37,14 +37,14 @@ impl Authorized for OffsetFetchRequest {
         if version >= FETCH_GROUPS_FROM { Ok(()) } else { rights.group(&self.group_id) }
     }
 
-    fn take_refused(&mut self, version: i16, rights: &Rights) -> Option<Refused<OffsetFetchResponse>> {
+    fn take_denied(&mut self, version: i16, rights: &Rights) -> Option<DeniedItems<OffsetFetchResponse>> {
         let respond = |groups, code| {
             OffsetFetchRequest { groups, ..OffsetFetchRequest::default() }.error_response(version, code)
         };
         let of_group = |group: &offset_fetch::OffsetFetchRequestGroup| rights.group(&group.group_id);
-        let refused = screen(&mut self.groups, of_group, respond, Self::add);
-        let (mut response, is_all) = match refused {
-            Some(refused) => (refused.response, refused.is_all),
+        let denied = screen(&mut self.groups, of_group, respond, Self::add);
+        let (mut response, is_all) = match denied {
+            Some(denied) => (denied.response, denied.is_all),
             None => (OffsetFetchResponse::default(), false),
         };
         for group in &mut self.groups {
@@ -53,10 +53,10 @@ impl Authorized for OffsetFetchRequest {
                 let name = TopicName::of(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
                 rights.topic_named(&name)
             };
-            let refused = split(topics, of_topic)
-                .into_iter()
-                .flat_map(|(code, topics)| topics.into_iter().map(move |topic| offsets_refused(topic, code)));
-            let topics: Vec<_> = refused.collect();
+            let denied = split(topics, of_topic).into_iter().flat_map(|(code, topics)| {
+                topics.into_iter().map(move |topic| denied_topic_response(topic, code))
+            });
+            let topics: Vec<_> = denied.collect();
             if !topics.is_empty() {
                 let group_id = group.group_id.clone();
                 let error_code = ErrorCode::NONE;
@@ -70,13 +70,13 @@ impl Authorized for OffsetFetchRequest {
             response.topics.extend(request.error_response(1, code).topics);
         }
         let nothing = response.groups.is_empty() && response.topics.is_empty();
-        (!nothing).then_some(Refused { response, code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, is_all })
+        (!nothing).then_some(DeniedItems { response, code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, is_all })
     }
 
     /// A group with some of its topics refused is one group in the answer.
-    fn add(response: &mut OffsetFetchResponse, refused: OffsetFetchResponse) {
-        response.topics.extend(refused.topics);
-        for group in refused.groups {
+    fn add(response: &mut OffsetFetchResponse, denied: OffsetFetchResponse) {
+        response.topics.extend(denied.topics);
+        for group in denied.groups {
             match response.groups.iter_mut().find(|known| known.group_id == group.group_id) {
                 Some(known) if known.error_code == ErrorCode::NONE => known.topics.extend(group.topics),
                 Some(_) => {}
@@ -97,7 +97,7 @@ impl Authorized for OffsetFetchRequest {
 }
 
 /// The answer to a topic whose offsets are not shown.
-fn offsets_refused(
+fn denied_topic_response(
     topic: offset_fetch::OffsetFetchRequestTopics,
     error_code: ErrorCode,
 ) -> offset_fetch::OffsetFetchResponseTopics {
@@ -120,7 +120,7 @@ impl Authorized for OffsetDeleteRequest {
         rights.group(&self.group_id)
     }
 
-    fn take_refused(&mut self, _version: i16, rights: &Rights) -> Option<Refused<OffsetDeleteResponse>> {
+    fn take_denied(&mut self, _version: i16, rights: &Rights) -> Option<DeniedItems<OffsetDeleteResponse>> {
         let respond = |topics: Vec<offset_delete::OffsetDeleteRequestTopic>, error_code| {
             let topic = |topic: offset_delete::OffsetDeleteRequestTopic| {
                 let partitions = topic.partitions.into_iter().map(|partition| {
@@ -138,7 +138,7 @@ impl Authorized for OffsetDeleteRequest {
         screen(&mut self.topics, |topic| rights.topic(&topic.name), respond, Self::add)
     }
 
-    fn add(response: &mut OffsetDeleteResponse, refused: OffsetDeleteResponse) {
-        response.topics.extend(refused.topics);
+    fn add(response: &mut OffsetDeleteResponse, denied: OffsetDeleteResponse) {
+        response.topics.extend(denied.topics);
     }
 }

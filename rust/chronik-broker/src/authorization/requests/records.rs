@@ -6,7 +6,7 @@ use chronik_wire::error_response::{ErrorResponse, TopicName};
 use chronik_wire::messages::*;
 
 use crate::authorization::rights::{Allowed, Rights};
-use crate::authorization::screen::{Authorized, Refused, screen};
+use crate::authorization::screen::{Authorized, DeniedItems, screen};
 
 /// The first version that names topics by id.
 const PRODUCE_BY_ID_FROM: i16 = 13;

@@ -9,7 +9,7 @@ use chronik_wire::messages::describe_share_group_offsets::{
 use chronik_wire::messages::*;
 
 use crate::authorization::rights::{Allowed, Rights};
-use crate::authorization::screen::{Authorized, Refused, screen};
+use crate::authorization::screen::{Authorized, DeniedItems, screen};
 
 /// Reads records for a share group; the topics are checked in the handler, partition by partition.
 macro_rules! of_a_share_member {
@@ -25,10 +25,10 @@ macro_rules! of_a_share_member {
 of_a_share_member! { ShareFetchRequest ShareAcknowledgeRequest }
 
 impl Authorized for DescribeShareGroupOffsetsRequest {
-    fn take_refused(&mut self, version: i16, rights: &Rights) -> Option<Refused<Self::Response>> {
+    fn take_denied(&mut self, version: i16, rights: &Rights) -> Option<DeniedItems<Self::Response>> {
         let respond = |groups, code| Self { groups }.error_response(version, code);
-        let refused = screen(&mut self.groups, |group| rights.group(&group.group_id), respond, Self::add);
-        let mut response = refused.map(|refused| refused.response).unwrap_or_default();
+        let denied = screen(&mut self.groups, |group| rights.group(&group.group_id), respond, Self::add);
+        let mut response = denied.map(|denied| denied.response).unwrap_or_default();
         let code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
         let partition = |partition_index| DescribeShareGroupOffsetsResponsePartition {
             partition_index,
@@ -38,8 +38,8 @@ impl Authorized for DescribeShareGroupOffsetsRequest {
         };
         for group in &mut self.groups {
             let Some(topics) = &mut group.topics else { continue };
-            let refused = topics.extract_if(.., |topic| rights.topic(&topic.topic_name).is_err());
-            let topics = refused.map(|topic| DescribeShareGroupOffsetsResponseTopic {
+            let denied = topics.extract_if(.., |topic| rights.topic(&topic.topic_name).is_err());
+            let topics = denied.map(|topic| DescribeShareGroupOffsetsResponseTopic {
                 topic_name: topic.topic_name,
                 partitions: topic.partitions.into_iter().map(partition).collect(),
                 ..Default::default()
@@ -53,12 +53,16 @@ impl Authorized for DescribeShareGroupOffsetsRequest {
                 });
             }
         }
-        (!response.groups.is_empty()).then_some(Refused { response, code, is_all: self.groups.is_empty() })
+        (!response.groups.is_empty()).then_some(DeniedItems {
+            response,
+            code,
+            is_all: self.groups.is_empty(),
+        })
     }
 
     /// A group with some of its topics refused is one group in the answer.
-    fn add(response: &mut Self::Response, refused: Self::Response) {
-        for group in refused.groups {
+    fn add(response: &mut Self::Response, denied: Self::Response) {
+        for group in denied.groups {
             match response.groups.iter_mut().find(|known| known.group_id == group.group_id) {
                 Some(known) => known.topics.extend(group.topics),
                 None => response.groups.push(group),
@@ -78,11 +82,11 @@ impl Authorized for AlterShareGroupOffsetsRequest {
         rights.group(&self.group_id)
     }
 
-    fn take_refused(
+    fn take_denied(
         &mut self,
         _version: i16,
         rights: &Rights,
-    ) -> Option<Refused<AlterShareGroupOffsetsResponse>> {
+    ) -> Option<DeniedItems<AlterShareGroupOffsetsResponse>> {
         use alter_share_group_offsets::{
             AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsResponsePartition,
             AlterShareGroupOffsetsResponseTopic,
@@ -107,8 +111,8 @@ impl Authorized for AlterShareGroupOffsetsRequest {
         screen(&mut self.topics, |topic| rights.topic(&topic.topic_name), respond, Self::add)
     }
 
-    fn add(response: &mut AlterShareGroupOffsetsResponse, refused: AlterShareGroupOffsetsResponse) {
-        response.responses.extend(refused.responses);
+    fn add(response: &mut AlterShareGroupOffsetsResponse, denied: AlterShareGroupOffsetsResponse) {
+        response.responses.extend(denied.responses);
     }
 }
 
@@ -117,11 +121,11 @@ impl Authorized for DeleteShareGroupOffsetsRequest {
         rights.group(&self.group_id)
     }
 
-    fn take_refused(
+    fn take_denied(
         &mut self,
         _version: i16,
         rights: &Rights,
-    ) -> Option<Refused<DeleteShareGroupOffsetsResponse>> {
+    ) -> Option<DeniedItems<DeleteShareGroupOffsetsResponse>> {
         use delete_share_group_offsets::{
             DeleteShareGroupOffsetsRequestTopic, DeleteShareGroupOffsetsResponseTopic,
         };
@@ -137,7 +141,7 @@ impl Authorized for DeleteShareGroupOffsetsRequest {
         screen(&mut self.topics, |topic| rights.topic(&topic.topic_name), respond, Self::add)
     }
 
-    fn add(response: &mut DeleteShareGroupOffsetsResponse, refused: DeleteShareGroupOffsetsResponse) {
-        response.responses.extend(refused.responses);
+    fn add(response: &mut DeleteShareGroupOffsetsResponse, denied: DeleteShareGroupOffsetsResponse) {
+        response.responses.extend(denied.responses);
     }
 }

@@ -6,7 +6,7 @@ use chronik_wire::error_response::{ErrorResponse, TopicName};
 use chronik_wire::messages::*;
 
 use crate::authorization::rights::Rights;
-use crate::authorization::screen::{Authorized, Refused, screen};
+use crate::authorization::screen::{Authorized, DeniedItems, screen};
 
 impl Authorized for CreateTopicsRequest {
     one_by_one!(topics => topics, |version, rights, topic| rights.create_topic(&topic.name));
@@ -28,7 +28,7 @@ impl Authorized for CreatePartitionsRequest {
 }
 
 impl Authorized for DeleteTopicsRequest {
-    fn take_refused(&mut self, version: i16, rights: &Rights) -> Option<Refused<DeleteTopicsResponse>> {
+    fn take_denied(&mut self, version: i16, rights: &Rights) -> Option<DeniedItems<DeleteTopicsResponse>> {
         if rights.include_cluster(Operation::Delete) {
             return None;
         }
@@ -49,8 +49,8 @@ impl Authorized for DeleteTopicsRequest {
         names.or_else(|| screen(&mut self.topics, stated, by_state, Self::add))
     }
 
-    fn add(response: &mut DeleteTopicsResponse, refused: DeleteTopicsResponse) {
-        response.responses.extend(refused.responses);
+    fn add(response: &mut DeleteTopicsResponse, denied: DeleteTopicsResponse) {
+        response.responses.extend(denied.responses);
     }
 }
 

@@ -6,7 +6,7 @@ use chronik_wire::error_response::ErrorResponse;
 use chronik_wire::messages::*;
 
 use crate::authorization::rights::{Allowed, Rights};
-use crate::authorization::screen::{Authorized, Refused, screen};
+use crate::authorization::screen::{Authorized, DeniedItems, screen};
 
 /// The first version of AddPartitionsToTxn that only brokers send.
 const TRANSACTIONS_FROM: i16 = 4;
@@ -29,20 +29,24 @@ impl Authorized for AddPartitionsToTxnRequest {
     }
 
     /// One that is refused keeps the others out of the transaction as well.
-    fn take_refused(&mut self, version: i16, rights: &Rights) -> Option<Refused<AddPartitionsToTxnResponse>> {
+    fn take_denied(
+        &mut self,
+        version: i16,
+        rights: &Rights,
+    ) -> Option<DeniedItems<AddPartitionsToTxnResponse>> {
         let respond = |v3_and_below_topics, code| {
             let request = AddPartitionsToTxnRequest { v3_and_below_topics, ..Default::default() };
             request.error_response(version, code)
         };
         let topics = &mut self.v3_and_below_topics;
         let allowed = |topic: &add_partitions_to_txn::AddPartitionsToTxnTopic| rights.topic(&topic.name);
-        let mut refused = screen(topics, allowed, respond, Self::add)?;
-        Self::add(&mut refused.response, respond(std::mem::take(topics), ErrorCode::OPERATION_NOT_ATTEMPTED));
-        Some(Refused { is_all: true, ..refused })
+        let mut denied = screen(topics, allowed, respond, Self::add)?;
+        Self::add(&mut denied.response, respond(std::mem::take(topics), ErrorCode::OPERATION_NOT_ATTEMPTED));
+        Some(DeniedItems { is_all: true, ..denied })
     }
 
-    fn add(response: &mut AddPartitionsToTxnResponse, refused: AddPartitionsToTxnResponse) {
-        response.results_by_topic_v3_and_below.extend(refused.results_by_topic_v3_and_below);
+    fn add(response: &mut AddPartitionsToTxnResponse, denied: AddPartitionsToTxnResponse) {
+        response.results_by_topic_v3_and_below.extend(denied.results_by_topic_v3_and_below);
     }
 }
 

@@ -26,7 +26,7 @@ impl ClassicGroup {
 
     /// Asks the members to join the next generation.
     pub(crate) fn prepare_rebalance(&mut self, ctx: &mut Context<'_>) {
-        self.refuse_syncs(ctx, ErrorCode::REBALANCE_IN_PROGRESS);
+        self.reject_parked_syncs(ctx, ErrorCode::REBALANCE_IN_PROGRESS);
         self.unsynced.clear();
         ctx.timers.cancel(&self.name, Timer::Sync);
         let first = self.state == ClassicState::Empty;
@@ -133,7 +133,7 @@ impl ClassicGroup {
     }
 
     /// Refuses the requests of members that wait for their assignment.
-    pub(super) fn refuse_syncs(&mut self, ctx: &mut Context<'_>, error: ErrorCode) {
+    pub(super) fn reject_parked_syncs(&mut self, ctx: &mut Context<'_>, error: ErrorCode) {
         for (_, member) in self.members.all_mut() {
             if let Some(request_id) = member.sync.take() {
                 ctx.reply(request_id, sync_error(error));
@@ -142,13 +142,13 @@ impl ClassicGroup {
     }
 
     /// Refuses the requests of members that wait for the next generation.
-    pub(crate) fn refuse_waiting(&mut self, ctx: &mut Context<'_>, error: ErrorCode) {
+    pub(crate) fn reject_parked_requests(&mut self, ctx: &mut Context<'_>, error: ErrorCode) {
         for (id, member) in self.members.all_mut() {
             if let Some(request_id) = member.join.take() {
                 ctx.reply(request_id, join_error(id, error));
             }
         }
-        self.refuse_syncs(ctx, error);
+        self.reject_parked_syncs(ctx, error);
     }
 
     /// Takes a member out, with an error for whatever it waits for. What follows from that is the caller's.

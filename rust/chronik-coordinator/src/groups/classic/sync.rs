@@ -78,7 +78,7 @@ impl ClassicGroup {
         if too_large(&record) {
             // Kafka fails such an append, and the members try anew with the same result: so they learn why.
             (self.state, self.state_since_ms) = before;
-            self.refuse_syncs(ctx, ErrorCode::UNKNOWN_SERVER_ERROR);
+            self.reject_parked_syncs(ctx, ErrorCode::UNKNOWN_SERVER_ERROR);
             self.prepare_rebalance(ctx);
             return;
         }

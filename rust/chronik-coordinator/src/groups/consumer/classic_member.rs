@@ -72,10 +72,10 @@ fn join_consumers(
     request: JoinRequest,
 ) -> Result<JoinGroupResponse, (String, ErrorCode)> {
     let Some(consumer) = ctx.state.consumer(group) else { return Ok(JoinGroupResponse::default()) };
-    let refused = |error: ErrorCode| (request.member_id.clone(), error);
+    let reject = |error: ErrorCode| (request.member_id.clone(), error);
     let of_consumers = request.protocol_type == CONSUMER;
     if !of_consumers || ctx.config.consumer.migration == MigrationPolicy::Disabled {
-        return Err(refused(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+        return Err(reject(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
     }
     let known = consumer.members.contains_key(request.member_id.as_str());
     if !known && consumer.members.len() >= ctx.config.consumer.members_max {
@@ -87,10 +87,10 @@ fn join_consumers(
     let new = request.member_id.is_empty();
     match &former {
         Some(present) if !new && **present != *request.member_id => {
-            return Err(refused(ErrorCode::FENCED_INSTANCE_ID));
+            return Err(reject(ErrorCode::FENCED_INSTANCE_ID));
         }
         None if !new && request.instance_id.is_some() => {
-            return Err(refused(ErrorCode::UNKNOWN_MEMBER_ID));
+            return Err(reject(ErrorCode::UNKNOWN_MEMBER_ID));
         }
         _ => {}
     }

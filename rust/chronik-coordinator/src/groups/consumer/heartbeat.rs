@@ -35,9 +35,9 @@ pub(super) const LEAVE_STATIC: i32 = -2;
 const MEMBER_ID_FROM: i16 = 1;
 
 /// A refusal with words for whoever reads the client's log.
-pub(super) type Refusal = (ErrorCode, String);
+pub(super) type ConsumerHeartbeatError = (ErrorCode, String);
 
-pub(super) fn refused(error: ErrorCode, message: impl Into<String>) -> Refusal {
+pub(super) fn heartbeat_error(error: ErrorCode, message: impl Into<String>) -> ConsumerHeartbeatError {
     (error, message.into())
 }
 
@@ -62,12 +62,12 @@ pub(crate) fn heartbeat(
     })
 }
 
-fn check(ctx: &Context<'_>, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
-    let invalid = |message: &str| Err(refused(ErrorCode::INVALID_REQUEST, message));
+fn check(ctx: &Context<'_>, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ConsumerHeartbeatError> {
+    let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if !ctx.config.consumer.enabled {
         let message =
             "The version of API is not supported. Add consumer to group.coordinator.rebalance.protocols.";
-        return Err(refused(ErrorCode::UNSUPPORTED_VERSION, message));
+        return Err(heartbeat_error(ErrorCode::UNSUPPORTED_VERSION, message));
     }
     if request.group_id.trim().is_empty() {
         return invalid("GroupId can't be empty.");
@@ -102,7 +102,7 @@ fn check(ctx: &Context<'_>, request: &ConsumerGroupHeartbeatRequest) -> Result<(
     {
         let known = ctx.config.consumer.assignors.join(", ");
         let message = format!("ServerAssignor {name} is not supported. Supported assignors: {known}.");
-        return Err(refused(ErrorCode::UNSUPPORTED_ASSIGNOR, message));
+        return Err(heartbeat_error(ErrorCode::UNSUPPORTED_ASSIGNOR, message));
     }
     let names_bytes: usize = request.subscribed_topic_names.iter().flatten().map(String::len).sum();
     if names_bytes > limits::MEMBER_METADATA_BYTES_MAX {
@@ -111,8 +111,8 @@ fn check(ctx: &Context<'_>, request: &ConsumerGroupHeartbeatRequest) -> Result<(
     Ok(())
 }
 
-fn check_join(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
-    let invalid = |message: &str| Err(refused(ErrorCode::INVALID_REQUEST, message));
+fn check_join(request: &ConsumerGroupHeartbeatRequest) -> Result<(), ConsumerHeartbeatError> {
+    let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if request.rebalance_timeout_ms == -1 {
         return invalid("RebalanceTimeoutMs must be provided in first request.");
     }
@@ -133,7 +133,7 @@ fn join_or_stay(
     classics: &mut Classics,
     request: &ConsumerGroupHeartbeatRequest,
     caller: &Caller,
-) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
+) -> Result<ConsumerGroupHeartbeatResponse, ConsumerHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
     let owned = request.topic_partitions.as_ref().map(|lists| {
@@ -145,7 +145,7 @@ fn join_or_stay(
         let message = format!(
             "SubscribedTopicRegex `{pattern:.200}` is not a valid regular expression, or it is too large."
         );
-        return Err(refused(ErrorCode::INVALID_REGULAR_EXPRESSION, message));
+        return Err(heartbeat_error(ErrorCode::INVALID_REGULAR_EXPRESSION, message));
     }
     let joins = request.member_epoch == JOIN;
     migrate::to_consumer(ctx, classics, &group, joins)?;
@@ -157,11 +157,11 @@ fn join_or_stay(
     let before_assigned = before.map(|member| member.assigned.clone());
     let wanted = wanted(before, request, caller);
     update::update(ctx, &group, &id, wanted, owned.as_ref(), &caller.topics)
-        .map_err(|error| refused(error, "The member must abandon all its partitions and rejoin."))?;
+        .map_err(|error| heartbeat_error(error, "The member must abandon all its partitions and rejoin."))?;
     restart_session(ctx, &group, &id);
     let member = ctx.state.consumer(&group).and_then(|consumer| consumer.members.get(&id));
     let Some(member) = member else {
-        return Err(refused(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
+        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
     };
     let is_full = request.rebalance_timeout_ms != -1
         && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
@@ -192,10 +192,10 @@ fn find_place(
     id: &Arc<str>,
     request: &ConsumerGroupHeartbeatRequest,
     owned: Option<&Partitions>,
-) -> Result<Place, Refusal> {
+) -> Result<Place, ConsumerHeartbeatError> {
     let joins = request.member_epoch == JOIN;
     let consumer = ctx.state.consumer(group);
-    let unknown = || refused(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group));
+    let unknown = || heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group));
     let known = consumer.and_then(|consumer| consumer.members.get(id));
     let holder = request
         .instance_id
@@ -208,14 +208,14 @@ fn find_place(
                     "Static member {id} with instance id {instance_id} cannot join the group because the instance id \
                      is owned by {present} member."
                 );
-                return Err(refused(ErrorCode::UNRELEASED_INSTANCE_ID, message));
+                return Err(heartbeat_error(ErrorCode::UNRELEASED_INSTANCE_ID, message));
             }
             if present == id { Place::Own } else { Place::Of(present.clone()) }
         }
         (Some(instance_id), Some((present, _)), _) if present != id => {
             let message =
                 format!("Static member {id} with instance id {instance_id} was fenced by member {present}.");
-            return Err(refused(ErrorCode::FENCED_INSTANCE_ID, message));
+            return Err(heartbeat_error(ErrorCode::FENCED_INSTANCE_ID, message));
         }
         (Some(_), None, _) if !joins => return Err(unknown()),
         (_, _, Some(_)) => Place::Own,
@@ -228,14 +228,18 @@ fn find_place(
     let members = consumer.map_or(0, |consumer| consumer.members.len());
     if matches!(place, Place::New) && members >= ctx.config.consumer.members_max {
         let message = messages::group_full("consumer", ctx.config.consumer.members_max);
-        return Err(refused(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+        return Err(heartbeat_error(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
     Ok(place)
 }
 
 /// Who may speak with which epoch. The one before is accepted from who has no more than it was given: an answer was
 /// lost.
-fn check_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>) -> Result<(), Refusal> {
+fn check_epoch(
+    member: &Member,
+    epoch: i32,
+    owned: Option<&Partitions>,
+) -> Result<(), ConsumerHeartbeatError> {
     if epoch == member.epoch {
         return Ok(());
     }
@@ -246,7 +250,7 @@ fn check_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>) -> Resul
         return Ok(());
     }
     let message = messages::fenced_epoch("consumer", epoch, member.epoch);
-    Err(refused(ErrorCode::FENCED_MEMBER_EPOCH, message))
+    Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }
 
 /// A static member's next process gets what the former one had, under its new id.

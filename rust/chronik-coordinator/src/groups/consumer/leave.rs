@@ -10,7 +10,7 @@ use chronik_mutants::{Mutant, planted};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
-use super::heartbeat::{LEAVE_STATIC, Refusal, refused};
+use super::heartbeat::{ConsumerHeartbeatError, LEAVE_STATIC, heartbeat_error};
 use super::{cancel_timers, update};
 use crate::groups::classics::Classics;
 use crate::groups::context::Context;
@@ -26,12 +26,12 @@ pub(super) fn leave(
     ctx: &mut Context<'_>,
     classics: &mut Classics,
     request: &ConsumerGroupHeartbeatRequest,
-) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
+) -> Result<ConsumerGroupHeartbeatResponse, ConsumerHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
     let Some(consumer) = ctx.state.consumer(&group) else {
         let message = format!("Consumer group {group} not found.");
-        return Err(refused(ErrorCode::GROUP_ID_NOT_FOUND, message));
+        return Err(heartbeat_error(ErrorCode::GROUP_ID_NOT_FOUND, message));
     };
     let holder = request.instance_id.as_deref().map(|instance_id| consumer.static_member(instance_id));
     let known = match holder {
@@ -40,13 +40,13 @@ pub(super) fn leave(
                 "Static member {id} with instance id {} was fenced by member {present}.",
                 request.instance_id.as_deref().unwrap_or_default()
             );
-            return Err(refused(ErrorCode::FENCED_INSTANCE_ID, message));
+            return Err(heartbeat_error(ErrorCode::FENCED_INSTANCE_ID, message));
         }
         Some(None) => None,
         _ => consumer.members.get(&id),
     };
     let Some(member) = known else {
-        return Err(refused(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
+        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
     };
     if request.member_epoch == LEAVE_STATIC {
         let away = Member {

@@ -25,7 +25,7 @@ use crate::groups::config::GroupsConfig;
 use crate::groups::context::Context;
 use crate::groups::limits;
 use crate::groups::record::GroupRecord;
-use crate::groups::request::{Caller, refused_commit, refused_transactional_commit};
+use crate::groups::request::{Caller, commit_error_response, txn_commit_error_response};
 use crate::groups::state::GroupsState;
 
 /// The first version whose clients know that a group may not exist.
@@ -82,7 +82,7 @@ pub(crate) fn commit(
             if is_full && only_replaces(ctx.state, &request) { Ok(()) } else { Err(error) }
         });
     if let Err(error) = checked {
-        return refused_commit(&request, error);
+        return commit_error_response(&request, error);
     }
     let expire_timestamp = match request.retention_time_ms {
         DEFAULT_RETENTION => -1,
@@ -140,7 +140,7 @@ pub(crate) fn commit_in_transaction(
         .and_then(|()| check_commit(ctx, classics, &group, &committer, partitions))
         .and_then(|()| check_room(ctx.state, &group, count));
     if let Err(error) = checked {
-        return refused_transactional_commit(&request, error);
+        return txn_commit_error_response(&request, error);
     }
     let mut response = TxnOffsetCommitResponse::default();
     for topic in request.topics {

@@ -30,9 +30,9 @@ const JOIN: i32 = 0;
 const LEAVE: i32 = -1;
 
 /// A refusal with words for whoever reads the client's log.
-type Refusal = (ErrorCode, String);
+type ShareHeartbeatError = (ErrorCode, String);
 
-fn refused(error: ErrorCode, message: impl Into<String>) -> Refusal {
+fn heartbeat_error(error: ErrorCode, message: impl Into<String>) -> ShareHeartbeatError {
     (error, message.into())
 }
 
@@ -47,11 +47,11 @@ pub(crate) fn heartbeat(
         LEAVE => leave(ctx, request).map(|response| (response, None)),
         _ => join_or_stay(ctx, classics, request, caller),
     });
-    result.unwrap_or_else(|refusal| (refused_response(refusal), None))
+    result.unwrap_or_else(|error| (error_response(error), None))
 }
 
 /// The answer that only refuses.
-pub(super) fn refused_response((error_code, message): Refusal) -> ShareGroupHeartbeatResponse {
+pub(super) fn error_response((error_code, message): ShareHeartbeatError) -> ShareGroupHeartbeatResponse {
     ShareGroupHeartbeatResponse { error_code, error_message: Some(message), ..Default::default() }
 }
 
@@ -62,8 +62,8 @@ pub(crate) fn on_timer(ctx: &mut Context<'_>, group: &Arc<str>, timer: &Timer) {
     }
 }
 
-fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), Refusal> {
-    let invalid = |message: &str| Err(refused(ErrorCode::INVALID_REQUEST, message));
+fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), ShareHeartbeatError> {
+    let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if request.member_id.is_empty() {
         return invalid("MemberId can't be empty.");
     }
@@ -95,7 +95,7 @@ fn join_or_stay(
     classics: &Classics,
     request: &ShareGroupHeartbeatRequest,
     caller: &Caller,
-) -> Result<(ShareGroupHeartbeatResponse, Option<ShareBeginning>), Refusal> {
+) -> Result<(ShareGroupHeartbeatResponse, Option<ShareBeginning>), ShareHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
     let nobody = ShareGroup::default();
@@ -103,7 +103,7 @@ fn join_or_stay(
     let known = share.members.get(&id);
     if known.is_none() && share.members.len() >= ctx.config.share.members_max {
         let message = messages::group_full("share", ctx.config.share.members_max);
-        return Err(refused(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+        return Err(heartbeat_error(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
     check_epoch(&group, &id, known, request.member_epoch)?;
     let before = known.map(|member| member.assigned.clone());
@@ -134,11 +134,11 @@ fn find_group<'a>(
     classics: &Classics,
     group: &Arc<str>,
     joins: bool,
-) -> Result<Option<&'a ShareGroup>, Refusal> {
+) -> Result<Option<&'a ShareGroup>, ShareHeartbeatError> {
     if let Some(share) = ctx.state.share(group) {
         return Ok(Some(share));
     }
-    let not_found = |message: String| Err(refused(ErrorCode::GROUP_ID_NOT_FOUND, message));
+    let not_found = |message: String| Err(heartbeat_error(ErrorCode::GROUP_ID_NOT_FOUND, message));
     if group_exists(ctx.state, classics, group) {
         return not_found(format!("Group {group} is not a share group."));
     }
@@ -149,20 +149,25 @@ fn find_group<'a>(
     Ok(None)
 }
 
-fn check_epoch(group: &str, id: &Arc<str>, known: Option<&ShareMember>, epoch: i32) -> Result<(), Refusal> {
+fn check_epoch(
+    group: &str,
+    id: &Arc<str>,
+    known: Option<&ShareMember>,
+    epoch: i32,
+) -> Result<(), ShareHeartbeatError> {
     if epoch == JOIN {
         return Ok(());
     }
     let Some(known) = known else {
         let message = messages::unknown_member(id, group);
-        return Err(refused(ErrorCode::UNKNOWN_MEMBER_ID, message));
+        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, message));
     };
     // An answer with the newer epoch may have been lost.
     if epoch == known.epoch || epoch == known.previous_epoch {
         return Ok(());
     }
     let message = messages::fenced_epoch("share", epoch, known.epoch);
-    Err(refused(ErrorCode::FENCED_MEMBER_EPOCH, message))
+    Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }
 
 /// What the member is from now on: what it does not say stays.
@@ -186,12 +191,15 @@ fn write_member(
     group: &Arc<str>,
     id: &Arc<str>,
     wanted: ShareGroupMemberMetadataValue,
-) -> Result<(), Refusal> {
+) -> Result<(), ShareHeartbeatError> {
     let value = Some(wanted);
     let record: GroupRecord =
         ShareGroupRecord::Member { group: group.clone(), member: id.clone(), value }.into();
     if !record.can_be_stored() {
-        return Err(refused(ErrorCode::INVALID_REQUEST, "The member's metadata is too large to be stored."));
+        return Err(heartbeat_error(
+            ErrorCode::INVALID_REQUEST,
+            "The member's metadata is too large to be stored.",
+        ));
     }
     ctx.write(record);
     Ok(())
@@ -202,10 +210,10 @@ pub(super) fn response(
     ctx: &Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
-) -> Result<ShareGroupHeartbeatResponse, Refusal> {
+) -> Result<ShareGroupHeartbeatResponse, ShareHeartbeatError> {
     let member = ctx.state.share(group).and_then(|share| share.members.get(id));
     let Some(member) = member else {
-        return Err(refused(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group)));
+        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group)));
     };
     let topics = member.assigned.topics().map(|(topic_id, partitions)| TopicPartitions {
         topic_id,
@@ -223,14 +231,17 @@ pub(super) fn response(
 fn leave(
     ctx: &mut Context<'_>,
     request: &ShareGroupHeartbeatRequest,
-) -> Result<ShareGroupHeartbeatResponse, Refusal> {
+) -> Result<ShareGroupHeartbeatResponse, ShareHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
     let Some(share) = ctx.state.share(&group) else {
-        return Err(refused(ErrorCode::GROUP_ID_NOT_FOUND, format!("Share group {group} not found.")));
+        return Err(heartbeat_error(
+            ErrorCode::GROUP_ID_NOT_FOUND,
+            format!("Share group {group} not found."),
+        ));
     };
     if !share.members.contains_key(&id) {
-        return Err(refused(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
+        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
     }
     remove(ctx, &group, &id);
     Ok(ShareGroupHeartbeatResponse {

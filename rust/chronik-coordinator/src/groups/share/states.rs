@@ -97,7 +97,7 @@ pub(crate) fn on_begun(ctx: &mut Context<'_>, report: ShareReport) -> ShareGroup
     update::raise_epoch_if_changed(ctx, &group, false);
     update::assign_if_behind(ctx, &group);
     update::reconcile(ctx, &group, &id);
-    heartbeat::response(ctx, &group, &id).unwrap_or_else(heartbeat::refused_response)
+    heartbeat::response(ctx, &group, &id).unwrap_or_else(heartbeat::error_response)
 }
 
 /// States are forgotten.

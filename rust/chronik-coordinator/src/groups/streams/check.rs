@@ -6,15 +6,15 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::StreamsGroupHeartbeatRequest;
 use chronik_wire::messages::streams_common::{Subtopology, Topology};
 
-use super::heartbeat::{JOIN, LEAVE, LEAVE_STATIC, Refusal, refused};
+use super::heartbeat::{JOIN, LEAVE, LEAVE_STATIC, StreamsHeartbeatError, heartbeat_error};
 use crate::groups::limits;
 
 /// Whether a heartbeat makes sense.
 ///
 /// # Errors
 /// Kafka's code, with words for whoever reads the client's log.
-pub(super) fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
-    let invalid = |message: &str| Err(refused(ErrorCode::INVALID_REQUEST, message));
+pub(super) fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), StreamsHeartbeatError> {
+    let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if request.instance_id.is_some() {
         return invalid("Static membership is not yet supported. Leave group.instance.id unset.");
     }
@@ -65,8 +65,8 @@ fn is_too_long(request: &StreamsGroupHeartbeatRequest) -> bool {
         || others.into_iter().any(|bytes| bytes > limits::CLIENT_BYTES_MAX)
 }
 
-fn check_join(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
-    let invalid = |message: &str| Err(refused(ErrorCode::INVALID_REQUEST, message));
+fn check_join(request: &StreamsGroupHeartbeatRequest) -> Result<(), StreamsHeartbeatError> {
+    let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if request.rebalance_timeout_ms == -1 {
         return invalid("RebalanceTimeoutMs must be provided in first request.");
     }
@@ -84,8 +84,8 @@ fn check_join(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
     }
 }
 
-fn check_topology(topology: &Topology) -> Result<(), Refusal> {
-    let invalid = |message: String| Err(refused(ErrorCode::STREAMS_INVALID_TOPOLOGY, message));
+fn check_topology(topology: &Topology) -> Result<(), StreamsHeartbeatError> {
+    let invalid = |message: String| Err(heartbeat_error(ErrorCode::STREAMS_INVALID_TOPOLOGY, message));
     let parts = &topology.subtopologies;
     if topology.epoch < 0 {
         return invalid("The topology epoch must not be negative.".to_owned());
@@ -101,12 +101,12 @@ fn check_topology(topology: &Topology) -> Result<(), Refusal> {
     parts.iter().try_for_each(check_subtopology)
 }
 
-fn check_subtopology(part: &Subtopology) -> Result<(), Refusal> {
+fn check_subtopology(part: &Subtopology) -> Result<(), StreamsHeartbeatError> {
     if !part.source_topic_regex.is_empty() {
         let message = "Regular expressions for source topics are not supported yet. List the topics by name.";
-        return Err(refused(ErrorCode::INVALID_REQUEST, message));
+        return Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     }
-    let invalid = |message: String| Err(refused(ErrorCode::STREAMS_INVALID_TOPOLOGY, message));
+    let invalid = |message: String| Err(heartbeat_error(ErrorCode::STREAMS_INVALID_TOPOLOGY, message));
     if let Some(topic) = part.state_changelog_topics.iter().find(|topic| topic.partitions != 0) {
         let name = &topic.name;
         return invalid(format!(

@@ -36,9 +36,9 @@ pub(super) const LEAVE: i32 = -1;
 pub(super) const LEAVE_STATIC: i32 = -2;
 
 /// A refusal with words for whoever reads the client's log.
-pub(super) type Refusal = (ErrorCode, String);
+pub(super) type StreamsHeartbeatError = (ErrorCode, String);
 
-pub(super) fn refused(error: ErrorCode, message: impl Into<String>) -> Refusal {
+pub(super) fn heartbeat_error(error: ErrorCode, message: impl Into<String>) -> StreamsHeartbeatError {
     (error, message.into())
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn heartbeat(
     let result = if !ctx.config.streams.enabled {
         let message =
             "The version of API is not supported. Add streams to group.coordinator.rebalance.protocols.";
-        Err(refused(ErrorCode::UNSUPPORTED_VERSION, message))
+        Err(heartbeat_error(ErrorCode::UNSUPPORTED_VERSION, message))
     } else {
         check(request).and_then(|()| match request.member_epoch {
             LEAVE => leave::leave(ctx, request).map(Told::Respond),
@@ -85,7 +85,7 @@ fn join_or_stay(
     request: &StreamsGroupHeartbeatRequest,
     creation: Option<&str>,
     caller: &Caller,
-) -> Result<Told, Refusal> {
+) -> Result<Told, StreamsHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
     let joins = request.member_epoch == JOIN;
@@ -106,10 +106,13 @@ fn join_or_stay(
     }
     let records: Vec<GroupRecord> = records.into_iter().map(GroupRecord::Streams).collect();
     if !records.iter().all(GroupRecord::can_be_stored) {
-        return Err(refused(ErrorCode::INVALID_REQUEST, "The member's metadata is too large to be stored."));
+        return Err(heartbeat_error(
+            ErrorCode::INVALID_REQUEST,
+            "The member's metadata is too large to be stored.",
+        ));
     }
     let configured = configure(&topology, &ctx.config.topics)
-        .map_err(|message| refused(ErrorCode::STREAMS_INVALID_TOPOLOGY, message))?;
+        .map_err(|message| heartbeat_error(ErrorCode::STREAMS_INVALID_TOPOLOGY, message))?;
     check_tasks(&configured, request)?;
     if creation.is_none() && configured.problem.is_some() {
         return Ok(Told::Create(configured.missing));
@@ -143,11 +146,11 @@ fn find_group<'a>(
     classics: &Classics,
     group: &Arc<str>,
     joins: bool,
-) -> Result<Option<&'a StreamsGroup>, Refusal> {
+) -> Result<Option<&'a StreamsGroup>, StreamsHeartbeatError> {
     if let Some(streams) = ctx.state.streams(group) {
         return Ok(Some(streams));
     }
-    let not_found = |message: String| Err(refused(ErrorCode::GROUP_ID_NOT_FOUND, message));
+    let not_found = |message: String| Err(heartbeat_error(ErrorCode::GROUP_ID_NOT_FOUND, message));
     if !joins {
         return not_found(format!("Streams group {group} not found. Join it with epoch 0."));
     }
@@ -170,21 +173,21 @@ fn check_place(
     known: Option<&StreamsMember>,
     epoch: i32,
     owned: Option<&Assignment>,
-) -> Result<(), Refusal> {
+) -> Result<(), StreamsHeartbeatError> {
     match known {
         None if epoch != JOIN => {
             let message = messages::unknown_member(id, group);
-            Err(refused(ErrorCode::UNKNOWN_MEMBER_ID, message))
+            Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, message))
         }
         None if streams.members.len() >= ctx.config.streams.members_max => {
             let message = messages::group_full("streams", ctx.config.streams.members_max);
-            Err(refused(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+            Err(heartbeat_error(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
         }
         None => Ok(()),
         // Somebody newer wrote its state: it has to give up everything.
         Some(known) if known.state == MemberState::Unknown && !owned.is_some_and(Assignment::is_empty) => {
             let message = "The streams group member is in an unknown state. The member must abandon all its tasks and rejoin.";
-            Err(refused(ErrorCode::FENCED_MEMBER_EPOCH, message))
+            Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
         }
         Some(known) => {
             let retries = epoch == known.previous_epoch
@@ -194,7 +197,7 @@ fn check_place(
                 return Ok(());
             }
             let message = messages::fenced_epoch("streams", epoch, known.epoch);
-            Err(refused(ErrorCode::FENCED_MEMBER_EPOCH, message))
+            Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
         }
     }
 }
@@ -206,7 +209,10 @@ fn owned(request: &StreamsGroupHeartbeatRequest) -> Option<Assignment> {
 }
 
 /// The group's topology: that of the first who came.
-fn topology_of(streams: &StreamsGroup, request: &StreamsGroupHeartbeatRequest) -> Result<Topology, Refusal> {
+fn topology_of(
+    streams: &StreamsGroup,
+    request: &StreamsGroupHeartbeatRequest,
+) -> Result<Topology, StreamsHeartbeatError> {
     let own = request.topology.clone().map(|mut topology| {
         topology.subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
         topology
@@ -215,13 +221,14 @@ fn topology_of(streams: &StreamsGroup, request: &StreamsGroupHeartbeatRequest) -
         (Some(present), Some(own)) if own.epoch >= present.epoch && own != **present => {
             let message =
                 "Topology updates are not supported yet. Delete the group, or use another application.id.";
-            Err(refused(ErrorCode::INVALID_REQUEST, message))
+            Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message))
         }
         (Some(present), _) => Ok(Topology::clone(present)),
         (None, Some(own)) => Ok(own),
-        (None, None) => {
-            Err(refused(ErrorCode::INVALID_REQUEST, "The group has no topology. The member must rejoin."))
-        }
+        (None, None) => Err(heartbeat_error(
+            ErrorCode::INVALID_REQUEST,
+            "The group has no topology. The member must rejoin.",
+        )),
     }
 }
 
@@ -229,7 +236,7 @@ fn topology_of(streams: &StreamsGroup, request: &StreamsGroupHeartbeatRequest) -
 fn check_tasks(
     configured: &ConfiguredTopology,
     request: &StreamsGroupHeartbeatRequest,
-) -> Result<(), Refusal> {
+) -> Result<(), StreamsHeartbeatError> {
     if configured.problem.is_some() {
         return Ok(());
     }
@@ -245,7 +252,7 @@ fn check_tasks(
                 "Subtopology {} does not exist in the topology, or one of its tasks is invalid.",
                 tasks.subtopology_id
             );
-            Err(refused(ErrorCode::INVALID_REQUEST, message))
+            Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message))
         }
     }
 }
@@ -291,11 +298,11 @@ fn response(
     id: &Arc<str>,
     request: &StreamsGroupHeartbeatRequest,
     knows: Option<&Assignment>,
-) -> Result<StreamsGroupHeartbeatResponse, Refusal> {
+) -> Result<StreamsGroupHeartbeatResponse, StreamsHeartbeatError> {
     let streams = ctx.state.streams(group);
     let Some((streams, member)) = streams.and_then(|streams| Some((streams, streams.members.get(id)?)))
     else {
-        return Err(refused(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group)));
+        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group)));
     };
     let tells = request.member_epoch == JOIN || knows != Some(&member.assigned);
     let soft = ctx.streams.entry(group.clone()).or_default();

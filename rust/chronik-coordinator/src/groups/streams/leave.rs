@@ -5,7 +5,7 @@ use std::sync::Arc;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::heartbeat::{Refusal, refused};
+use super::heartbeat::{StreamsHeartbeatError, heartbeat_error};
 use super::record::StreamsGroupRecord;
 use super::update;
 use crate::groups::context::Context;
@@ -16,14 +16,17 @@ use crate::groups::timers::Timer;
 pub(super) fn leave(
     ctx: &mut Context<'_>,
     request: &StreamsGroupHeartbeatRequest,
-) -> Result<StreamsGroupHeartbeatResponse, Refusal> {
+) -> Result<StreamsGroupHeartbeatResponse, StreamsHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
     let Some(streams) = ctx.state.streams(&group) else {
-        return Err(refused(ErrorCode::GROUP_ID_NOT_FOUND, format!("Streams group {group} not found.")));
+        return Err(heartbeat_error(
+            ErrorCode::GROUP_ID_NOT_FOUND,
+            format!("Streams group {group} not found."),
+        ));
     };
     if !streams.members.contains_key(&id) {
-        return Err(refused(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
+        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
     }
     if request.shutdown_application {
         request_shutdown(ctx, &group, &id);

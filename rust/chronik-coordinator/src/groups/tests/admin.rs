@@ -136,13 +136,15 @@ fn every_call_has_an_answer_that_only_refuses() {
     let mut one = commit(0, 1);
     let partition = one.topics[0].partitions[0].clone();
     one.topics[0].partitions.push(partition);
-    let GroupReply::OffsetCommit(response) = GroupCall::OffsetCommit(one).refusal(error) else {
+    let GroupReply::OffsetCommit(response) = GroupCall::OffsetCommit(one).error_reply(error) else {
         panic!("another answer")
     };
     assert!(response.topics[0].partitions.iter().all(|partition| partition.error_code == error));
     assert_eq!(response.topics[0].partitions.len(), 2);
-    let GroupReply::Join(response) = GroupCall::Join(join()).refusal(error) else { panic!("another answer") };
+    let GroupReply::Join(response) = GroupCall::Join(join()).error_reply(error) else {
+        panic!("another answer")
+    };
     assert_eq!(response.error_code, error);
     let list = GroupCall::List { states_filter: Vec::new(), types_filter: Vec::new() };
-    assert_eq!((list.group_id(), list.refusal(error)), (None, GroupReply::List(Vec::new())));
+    assert_eq!((list.group_id(), list.error_reply(error)), (None, GroupReply::List(Vec::new())));
 }

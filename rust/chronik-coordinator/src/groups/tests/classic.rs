@@ -66,22 +66,28 @@ fn the_protocol_is_the_one_most_members_like_best_of_those_all_support() {
 #[test]
 fn joins_that_cannot_be_are_refused() {
     let mut broker = TestBroker::new();
-    let mut refused = |request: JoinGroupRequest, error: ErrorCode| {
+    let mut assert_error = |request: JoinGroupRequest, error: ErrorCode| {
         assert_eq!(broker.join(request).error_code, error);
     };
-    refused(JoinGroupRequest { group_id: String::new(), ..join() }, ErrorCode::INVALID_GROUP_ID);
-    refused(JoinGroupRequest { session_timeout_ms: 0, ..join() }, ErrorCode::INVALID_SESSION_TIMEOUT);
-    refused(JoinGroupRequest { session_timeout_ms: 1_800_001, ..join() }, ErrorCode::INVALID_SESSION_TIMEOUT);
-    refused(JoinGroupRequest { member_id: "ghost".to_owned(), ..join() }, ErrorCode::UNKNOWN_MEMBER_ID);
-    refused(JoinGroupRequest { protocols: Vec::new(), ..join() }, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    assert_error(JoinGroupRequest { group_id: String::new(), ..join() }, ErrorCode::INVALID_GROUP_ID);
+    assert_error(JoinGroupRequest { session_timeout_ms: 0, ..join() }, ErrorCode::INVALID_SESSION_TIMEOUT);
+    assert_error(
+        JoinGroupRequest { session_timeout_ms: 1_800_001, ..join() },
+        ErrorCode::INVALID_SESSION_TIMEOUT,
+    );
+    assert_error(JoinGroupRequest { member_id: "ghost".to_owned(), ..join() }, ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_error(
+        JoinGroupRequest { protocols: Vec::new(), ..join() },
+        ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
+    );
     let no_type = JoinGroupRequest { protocol_type: String::new(), ..join() };
-    refused(no_type, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    assert_error(no_type, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     let metadata = "x".repeat(limits::MEMBER_METADATA_BYTES_MAX);
     let too_much = JoinGroupRequest { protocols: vec![protocol("range", &metadata)], ..join() };
-    refused(too_much, ErrorCode::INVALID_REQUEST);
+    assert_error(too_much, ErrorCode::INVALID_REQUEST);
     let just_enough = &metadata[..limits::MEMBER_METADATA_BYTES_MAX - "range".len()];
     let request = JoinGroupRequest { protocols: vec![protocol("range", just_enough)], ..join() };
-    refused(request, ErrorCode::MEMBER_ID_REQUIRED);
+    assert_error(request, ErrorCode::MEMBER_ID_REQUIRED);
 }
 
 #[test]
@@ -245,26 +251,32 @@ fn a_lost_join_answer_is_given_again_while_the_leader_assigns() {
 fn syncs_and_heartbeats_of_another_generation_member_or_protocol_are_refused() {
     let mut broker = TestBroker::new();
     let (leader, _) = broker.pair();
-    let mut refused = |request: SyncGroupRequest, error: ErrorCode| {
+    let mut assert_error = |request: SyncGroupRequest, error: ErrorCode| {
         let request_id = broker.send(GroupCall::Sync(request), 5);
         assert_eq!(broker.synced(request_id).error_code, error);
     };
     let right = sync(&leader, &[]);
-    refused(SyncGroupRequest { generation_id: 1, ..right.clone() }, ErrorCode::ILLEGAL_GENERATION);
-    refused(SyncGroupRequest { generation_id: 3, ..right.clone() }, ErrorCode::ILLEGAL_GENERATION);
-    refused(SyncGroupRequest { member_id: "ghost".into(), ..right.clone() }, ErrorCode::UNKNOWN_MEMBER_ID);
-    refused(SyncGroupRequest { group_id: "other".into(), ..right.clone() }, ErrorCode::UNKNOWN_MEMBER_ID);
-    refused(SyncGroupRequest { group_id: String::new(), ..right.clone() }, ErrorCode::INVALID_GROUP_ID);
+    assert_error(SyncGroupRequest { generation_id: 1, ..right.clone() }, ErrorCode::ILLEGAL_GENERATION);
+    assert_error(SyncGroupRequest { generation_id: 3, ..right.clone() }, ErrorCode::ILLEGAL_GENERATION);
+    assert_error(
+        SyncGroupRequest { member_id: "ghost".into(), ..right.clone() },
+        ErrorCode::UNKNOWN_MEMBER_ID,
+    );
+    assert_error(
+        SyncGroupRequest { group_id: "other".into(), ..right.clone() },
+        ErrorCode::UNKNOWN_MEMBER_ID,
+    );
+    assert_error(SyncGroupRequest { group_id: String::new(), ..right.clone() }, ErrorCode::INVALID_GROUP_ID);
     let other = Some("roundrobin".to_owned());
-    refused(
+    assert_error(
         SyncGroupRequest { protocol_name: other.clone(), ..right.clone() },
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
     );
-    refused(
+    assert_error(
         SyncGroupRequest { protocol_type: other, ..right.clone() },
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
     );
-    refused(SyncGroupRequest { protocol_name: None, protocol_type: None, ..right }, ErrorCode::NONE);
+    assert_error(SyncGroupRequest { protocol_name: None, protocol_type: None, ..right }, ErrorCode::NONE);
     assert_eq!(broker.heartbeat(&leader.member_id, 1), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(broker.heartbeat("ghost", 2), ErrorCode::UNKNOWN_MEMBER_ID);
 }

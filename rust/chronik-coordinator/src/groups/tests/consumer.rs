@@ -160,7 +160,7 @@ fn requests_that_make_no_sense_are_refused_with_kafkas_errors() {
     let mut broker = TestBroker::new();
     let a = consumer("a", &["t"]);
     let join = a.heartbeat();
-    let mut refused = |request: ConsumerGroupHeartbeatRequest, error: ErrorCode| {
+    let mut assert_rejected = |request: ConsumerGroupHeartbeatRequest, error: ErrorCode| {
         let response = broker.consumer_heartbeat(request);
         assert_eq!(response.error_code, error);
         assert!(response.error_message.is_some(), "in words too");
@@ -170,30 +170,33 @@ fn requests_that_make_no_sense_are_refused_with_kafkas_errors() {
         change(&mut request);
         request
     };
-    refused(with(|one| one.group_id.clear()), ErrorCode::INVALID_REQUEST);
-    refused(with(|one| one.member_id.clear()), ErrorCode::INVALID_REQUEST);
-    refused(with(|one| one.instance_id = Some(String::new())), ErrorCode::INVALID_REQUEST);
-    refused(with(|one| one.rack_id = Some(String::new())), ErrorCode::INVALID_REQUEST);
-    refused(with(|one| one.rebalance_timeout_ms = -1), ErrorCode::INVALID_REQUEST);
-    refused(with(|one| one.topic_partitions = None), ErrorCode::INVALID_REQUEST);
-    refused(with(|one| one.subscribed_topic_names = None), ErrorCode::INVALID_REQUEST);
-    refused(with(|one| one.member_epoch = -3), ErrorCode::INVALID_REQUEST);
-    refused(with(|one| one.member_epoch = -2), ErrorCode::INVALID_REQUEST);
-    refused(with(|one| one.server_assignor = Some("best".to_owned())), ErrorCode::UNSUPPORTED_ASSIGNOR);
-    refused(
+    assert_rejected(with(|one| one.group_id.clear()), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|one| one.member_id.clear()), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|one| one.instance_id = Some(String::new())), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|one| one.rack_id = Some(String::new())), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|one| one.rebalance_timeout_ms = -1), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|one| one.topic_partitions = None), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|one| one.subscribed_topic_names = None), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|one| one.member_epoch = -3), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|one| one.member_epoch = -2), ErrorCode::INVALID_REQUEST);
+    assert_rejected(
+        with(|one| one.server_assignor = Some("best".to_owned())),
+        ErrorCode::UNSUPPORTED_ASSIGNOR,
+    );
+    assert_rejected(
         with(|one| one.subscribed_topic_regex = Some("(".to_owned())),
         ErrorCode::INVALID_REGULAR_EXPRESSION,
     );
     let long = |one: &mut ConsumerGroupHeartbeatRequest| {
         one.subscribed_topic_regex = Some("x".repeat(crate::limits::PATTERN_BYTES_MAX + 1))
     };
-    refused(with(long), ErrorCode::INVALID_REGULAR_EXPRESSION);
+    assert_rejected(with(long), ErrorCode::INVALID_REGULAR_EXPRESSION);
     let hostile = |one: &mut ConsumerGroupHeartbeatRequest| {
         one.subscribed_topic_regex = Some("((a{100}){100}){100}".to_owned());
     };
-    refused(with(hostile), ErrorCode::INVALID_REGULAR_EXPRESSION);
-    refused(with(|one| one.member_epoch = 1), ErrorCode::GROUP_ID_NOT_FOUND);
-    refused(
+    assert_rejected(with(hostile), ErrorCode::INVALID_REGULAR_EXPRESSION);
+    assert_rejected(with(|one| one.member_epoch = 1), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_rejected(
         with(|one| one.subscribed_topic_names = Some(vec!["x".repeat(1024 * 1024 + 1)])),
         ErrorCode::INVALID_REQUEST,
     );

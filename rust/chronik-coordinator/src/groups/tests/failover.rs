@@ -47,8 +47,8 @@ fn ids_given_out_are_forgotten_and_given_out_anew() {
     let mut broker = TestBroker::new();
     let given = broker.join(join());
     broker.fail_over();
-    let refused = broker.join(JoinGroupRequest { member_id: given.member_id, ..join() });
-    assert_eq!(refused.error_code, ErrorCode::UNKNOWN_MEMBER_ID);
+    let rejected = broker.join(JoinGroupRequest { member_id: given.member_id, ..join() });
+    assert_eq!(rejected.error_code, ErrorCode::UNKNOWN_MEMBER_ID);
     broker.alone();
 }
 

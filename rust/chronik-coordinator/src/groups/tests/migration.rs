@@ -125,12 +125,13 @@ fn the_policy_says_which_way_is_open() {
         let mut broker = TestBroker::with(config(&[("group.consumer.migration.policy", policy)]));
         let mut new = consumer("new", &["t"]);
         new.send_heartbeat(&mut broker);
-        let refused = broker.join(classic(&[]));
+        let first_response = broker.join(classic(&[]));
         if policy == "disabled" {
-            assert_eq!(refused.error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+            assert_eq!(first_response.error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         } else {
-            assert_eq!(refused.error_code, ErrorCode::MEMBER_ID_REQUIRED);
-            let joined = broker.join(JoinGroupRequest { member_id: refused.member_id, ..classic(&[]) });
+            assert_eq!(first_response.error_code, ErrorCode::MEMBER_ID_REQUIRED);
+            let joined =
+                broker.join(JoinGroupRequest { member_id: first_response.member_id, ..classic(&[]) });
             assert_eq!(joined.error_code, ErrorCode::NONE, "{policy}");
         }
         broker.consumer_heartbeat(ConsumerGroupHeartbeatRequest { member_epoch: -1, ..new.heartbeat() });

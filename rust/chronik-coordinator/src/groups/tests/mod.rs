@@ -297,10 +297,11 @@ impl TestBroker {
 
     /// A client's first join: it gets an id and comes again with it.
     pub(super) fn send_first_join(&mut self, join: JoinGroupRequest) -> (Arc<str>, RequestId) {
-        let refused = self.join(join.clone());
-        assert_eq!(refused.error_code, ErrorCode::MEMBER_ID_REQUIRED);
-        let request_id = self.send_join(JoinGroupRequest { member_id: refused.member_id.clone(), ..join });
-        (refused.member_id.into(), request_id)
+        let first_response = self.join(join.clone());
+        assert_eq!(first_response.error_code, ErrorCode::MEMBER_ID_REQUIRED);
+        let request_id =
+            self.send_join(JoinGroupRequest { member_id: first_response.member_id.clone(), ..join });
+        (first_response.member_id.into(), request_id)
     }
 
     pub(super) fn send_sync(

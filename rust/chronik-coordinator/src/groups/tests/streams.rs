@@ -495,11 +495,11 @@ fn an_empty_classic_group_and_a_streams_group_take_each_others_place() {
     let delete = || GroupCall::DeleteGroup { group_id: GROUP.to_owned() };
     assert_eq!(broker.call(delete(), 2), GroupReply::DeleteGroup(ErrorCode::NON_EMPTY_GROUP));
     broker.streams_heartbeat(heartbeat("a", -1));
-    for refused in [
+    for invalid_join in [
         JoinGroupRequest { member_id: "who".into(), ..join() },
         JoinGroupRequest { protocols: Vec::new(), ..join() },
     ] {
-        assert_ne!(joined(broker.call(GroupCall::Join(refused), 2)).0, ErrorCode::NONE);
+        assert_ne!(joined(broker.call(GroupCall::Join(invalid_join), 2)).0, ErrorCode::NONE);
         assert_eq!(listed(&mut broker), ["Empty"], "it makes room for nobody who is refused");
     }
     assert_eq!(joined(broker.call(GroupCall::Join(join()), 2)).0, ErrorCode::NONE);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 
 /// Returns `None` if no partition is left.
 pub(super) fn encode(positions: impl Iterator<Item = (i32, i64)>) -> Option<String> {
@@ -11,7 +11,7 @@ pub(super) fn encode(positions: impl Iterator<Item = (i32, i64)>) -> Option<Stri
     (!entries.is_empty()).then(|| entries.join("_"))
 }
 
-pub(super) fn decode(text: &str) -> Result<BTreeMap<i32, i64>, Refusal> {
+pub(super) fn decode(text: &str) -> Result<BTreeMap<i32, i64>, HttpError> {
     let parse = |entry: &str| {
         let (partition, offset) = entry.split_once('.')?;
         Some((partition.parse().ok()?, offset.parse().ok()?))

@@ -4,7 +4,7 @@ use chronik_wire::batch::Record;
 
 use crate::limits;
 use crate::request::Request;
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 
 /// The length of `\uXXXX`.
 const ESCAPE_BYTES: usize = 6;
@@ -18,7 +18,7 @@ pub(super) struct Filter {
 
 impl Filter {
     /// Reads the query parameters `search` and `in`.
-    pub(super) fn of(request: &Request) -> Result<Filter, Refusal> {
+    pub(super) fn of(request: &Request) -> Result<Filter, HttpError> {
         let (in_key, in_value) = match request.text("in").as_deref() {
             None | Some("") => (true, true),
             Some("key") => (true, false),

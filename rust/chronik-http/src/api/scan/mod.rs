@@ -23,7 +23,7 @@ use self::merge::{Merge, Order};
 use super::log_reader::{EARLIEST, LATEST, LogReader, list_offsets};
 use super::records;
 use crate::request::Request;
-use crate::response::{Refusal, Status};
+use crate::response::{HttpError, Status};
 use crate::visit::Visit;
 use crate::{limits, partitions};
 
@@ -35,7 +35,7 @@ struct Log {
     at_time: Option<i64>,
 }
 
-pub(super) async fn page(visit: &Visit<'_>, request: &Request) -> Result<Value, Refusal> {
+pub(super) async fn page(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
     let topic = visit.topic(&request.required("topic")?)?;
     let (order, filter) = (order(request)?, Filter::of(request)?);
     let resumed = request.text("cursor").filter(|text| !text.is_empty());
@@ -116,7 +116,7 @@ pub(super) async fn page(visit: &Visit<'_>, request: &Request) -> Result<Value, 
     }))
 }
 
-fn order(request: &Request) -> Result<Order, Refusal> {
+fn order(request: &Request) -> Result<Order, HttpError> {
     match request.text("order").as_deref() {
         None | Some("" | "newest") => Ok(Order::NewestFirst),
         Some("oldest") => Ok(Order::OldestFirst),
@@ -127,7 +127,7 @@ fn order(request: &Request) -> Result<Order, Refusal> {
 }
 
 /// The one partition that the request names, or as many as one scan may read, beginning with `start`.
-fn selected_partitions(visit: &Visit<'_>, topic: &Topic, request: &Request) -> Result<Range<i32>, Refusal> {
+fn selected_partitions(visit: &Visit<'_>, topic: &Topic, request: &Request) -> Result<Range<i32>, HttpError> {
     let (first, count) = match request.number("partition")? {
         Some(partition) => (partition, 1),
         None => (request.number("start")?.unwrap_or(0), limits::SCAN_PARTITIONS_MAX as i32),
@@ -137,7 +137,7 @@ fn selected_partitions(visit: &Visit<'_>, topic: &Topic, request: &Request) -> R
         Ok(first) if first < total => Ok(first..total.min(first + count)),
         _ => {
             let what = format!("partition {first} of topic {}", topic.name);
-            Err(visit.refusal(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, &what))
+            Err(visit.http_error(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, &what))
         }
     }
 }
@@ -148,9 +148,9 @@ async fn locate(
     topic: &Topic,
     selected: Range<i32>,
     timestamp: Option<i64>,
-    failures: &mut BTreeMap<i32, Refusal>,
+    failures: &mut BTreeMap<i32, HttpError>,
 ) -> BTreeMap<i32, Log> {
-    let error = |code| visit.refusal(code, &format!("records of topic {}", topic.name));
+    let error = |code| visit.http_error(code, &format!("records of topic {}", topic.name));
     let mut by_leader = BTreeMap::<NodeId, Vec<i32>>::new();
     for partition in partitions::of(visit, topic) {
         let index = partition.key.partition.0;
@@ -169,7 +169,7 @@ async fn locate(
             }
             let response = list_offsets(visit, leader, &topic.name, &led, timestamp).await;
             led.retain(|partition| {
-                let result = response.as_ref().map_err(Refusal::clone).and_then(|results| {
+                let result = response.as_ref().map_err(HttpError::clone).and_then(|results| {
                     results
                         .get(partition)
                         .copied()

@@ -14,12 +14,16 @@ use crate::disk::DiskError;
 pub(super) struct Descriptors {
     open: AtomicU64,
     max: AtomicU64,
-    refusals: AtomicU64,
+    rejected_opens: AtomicU64,
 }
 
 impl Default for Descriptors {
     fn default() -> Self {
-        Descriptors { open: AtomicU64::new(0), max: AtomicU64::new(u64::MAX), refusals: AtomicU64::new(0) }
+        Descriptors {
+            open: AtomicU64::new(0),
+            max: AtomicU64::new(u64::MAX),
+            rejected_opens: AtomicU64::new(0),
+        }
     }
 }
 
@@ -29,8 +33,8 @@ impl Descriptors {
     }
 
     /// How often there was none left.
-    pub(super) fn refusals(&self) -> u64 {
-        self.refusals.load(Ordering::Relaxed)
+    pub(super) fn rejected_opens(&self) -> u64 {
+        self.rejected_opens.load(Ordering::Relaxed)
     }
 
     pub(super) fn open_one(&self) {
@@ -53,7 +57,7 @@ impl Descriptors {
         if self.open.load(Ordering::Relaxed) < self.max.load(Ordering::Relaxed) {
             return Ok(());
         }
-        self.refusals.fetch_add(1, Ordering::Relaxed);
+        self.rejected_opens.fetch_add(1, Ordering::Relaxed);
         let source = io::Error::from_raw_os_error(rustix::io::Errno::MFILE.raw_os_error());
         Err(DiskError::Io { file: path.to_owned(), action, source })
     }
@@ -71,8 +75,8 @@ mod tests {
         let one = disk.create("p", "one").unwrap();
         disk.limit_open_files(Some(2));
         let other = disk.create("p", "other").unwrap();
-        let refused = LogError::from(disk.open("p", "one").unwrap_err());
-        assert!(refused.is_passing(), "{refused}");
+        let error = LogError::from(disk.open("p", "one").unwrap_err());
+        assert!(error.is_passing(), "{error}");
         assert!(disk.create("p", "third").is_err() && disk.list("p").is_err());
         one.append(&["open files work".into()]).unwrap();
         drop(other);
@@ -85,6 +89,6 @@ mod tests {
         assert!(disk.open("p", "one").is_err(), "a file of the last process was not this one's");
         disk.limit_open_files(None);
         drop((again, disk.open("p", "one").unwrap()));
-        assert_eq!(disk.refused_opens(), 5);
+        assert_eq!(disk.rejected_opens(), 5);
     }
 }

@@ -152,8 +152,8 @@ impl MemDisk {
     }
 
     /// How often something could not be opened for want of a descriptor, since the disk was made.
-    pub fn refused_opens(&self) -> u64 {
-        self.shared.device.descriptors.refusals()
+    pub fn rejected_opens(&self) -> u64 {
+        self.shared.device.descriptors.rejected_opens()
     }
 
     /// The next `count` file syncs fail, and those files with them until the node restarts.

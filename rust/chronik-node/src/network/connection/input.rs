@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn absurd_lengths_are_refused() {
+    fn invalid_length_prefixes_are_rejected() {
         for prefix in [*b"GET ", [0x16, 0x03, 0x01, 0x02], [0xff; 4], [0x7f, 0xff, 0xff, 0xff]] {
             let mut input = Input::new(FrameLimits::DEFAULT);
             input.shared.put_slice(&prefix);

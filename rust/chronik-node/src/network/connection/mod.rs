@@ -205,12 +205,13 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             match outcome {
                 Ok(Some(response)) => self.queue_response(response),
                 Ok(None) => {}
-                Err(CloseReason::LoginRefused { response }) => {
+                Err(CloseReason::AuthenticationFailed { response }) => {
                     // A token that is refused without a header is answered by the end alone.
                     if !response.is_empty() {
                         self.queue_response(response);
                     }
-                    self.closing = Some(Ended::Broker(CloseReason::LoginRefused { response: Vec::new() }));
+                    self.closing =
+                        Some(Ended::Broker(CloseReason::AuthenticationFailed { response: Vec::new() }));
                 }
                 Err(reason) => self.closing = Some(Ended::Broker(reason)),
             }

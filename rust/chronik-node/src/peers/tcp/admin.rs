@@ -314,7 +314,7 @@ mod tests {
 
     #[test]
     fn an_absurd_length_is_refused() {
-        let refused = run(AdminResponse::receive(&mut &u32::MAX.to_be_bytes()[..]));
-        assert!(matches!(refused, Err(HelloError::NotAPeer)), "{refused:?}");
+        let result = run(AdminResponse::receive(&mut &u32::MAX.to_be_bytes()[..]));
+        assert!(matches!(result, Err(HelloError::NotAPeer)), "{result:?}");
     }
 }

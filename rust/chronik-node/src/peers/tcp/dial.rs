@@ -194,8 +194,8 @@ mod tests {
             let hole = hole.local_addr().unwrap().as_socket().unwrap();
             let hangs_up = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let there = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let refuses = "127.0.0.1:1".parse().unwrap();
-            let places = [refuses, hole, hangs_up.local_addr().unwrap(), there.local_addr().unwrap()];
+            let closed_port = "127.0.0.1:1".parse().unwrap();
+            let places = [closed_port, hole, hangs_up.local_addr().unwrap(), there.local_addr().unwrap()];
             let hang_up = async { drop(hangs_up.accept().await.unwrap()) };
             let own = own();
             let (called, (), _accepted) =
@@ -208,9 +208,9 @@ mod tests {
                 Hello { cluster_key: 8, ..hello(5) }.send(&mut stream).await.unwrap();
                 stream
             };
-            let (refused, _stream) =
-                tokio::join!(call_one_of("", [places[3], refuses], &own, &UNSECURED), foreign);
-            assert!(matches!(refused, Err(HelloError::ForeignCluster { .. })), "{refused:?}");
+            let (result, _stream) =
+                tokio::join!(call_one_of("", [places[3], closed_port], &own, &UNSECURED), foreign);
+            assert!(matches!(result, Err(HelloError::ForeignCluster { .. })), "{result:?}");
         });
     }
 

@@ -275,8 +275,8 @@ mod tests {
             assert!(node.peers.newcomers.borrow().is_empty());
             // A foreign cluster's node and one of this node's own id are not let in.
             for stranger in [Hello { cluster_key: 8, ..hello(5) }, Hello { from: ME, ..hello(5) }] {
-                let (_, mut refused) = node.meet(stranger).await;
-                assert!(is_closed(&mut refused).await);
+                let (_, mut rejected) = node.meet(stranger).await;
+                assert!(is_closed(&mut rejected).await);
             }
             assert!(node.peers.known.borrow().is_empty());
             node.scope.end().await;

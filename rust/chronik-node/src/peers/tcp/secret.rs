@@ -108,8 +108,8 @@ mod tests {
             }
             let (mut near, mut far) = duplex(1_024);
             hello(5).send(&mut near).await.unwrap();
-            let refused = secret("tiger", true).check(&mut far).await;
-            assert!(matches!(refused, Err(HelloError::Stranger)), "{refused:?}");
+            let result = secret("tiger", true).check(&mut far).await;
+            assert!(matches!(result, Err(HelloError::Stranger)), "{result:?}");
         });
     }
 

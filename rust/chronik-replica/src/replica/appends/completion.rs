@@ -245,7 +245,7 @@ impl AppendWaiter {
     }
 
     /// Answers a batch that was not appended when it came.
-    pub(super) fn refuse(self, error: AppendError, env: &Environment) {
+    pub(super) fn reject(self, error: AppendError, env: &Environment) {
         env.counters.appends_failed.increment();
         self.complete(Err(error));
     }
@@ -257,6 +257,6 @@ impl AppendWaiter {
             AppendError::NotEnoughReplicasAfterAppend => env.counters.appends_short.increment(),
             _ => {}
         }
-        self.refuse(error, env);
+        self.reject(error, env);
     }
 }

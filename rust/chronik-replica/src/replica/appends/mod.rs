@@ -188,7 +188,7 @@ impl Appends {
             }
             Err(error) => {
                 self.expect_again(&batch, applied, env.now_ms);
-                waiting.refuse(error, env);
+                waiting.reject(error, env);
             }
         }
         receiver
@@ -218,7 +218,7 @@ impl Appends {
         if let Some(ProducerEffect::Records(records)) = batch::fields(batch).map(|fields| fields.effect)
             && self.is_unknown(records.producer, applied)
         {
-            self.awaited.refused(&records, now_ms);
+            self.awaited.on_rejected(&records, now_ms);
         }
     }
 

@@ -41,7 +41,7 @@ enum AppendDecision {
     /// It ends a transaction that has ended.
     Ended,
     /// It is not appended.
-    Refused(AppendError),
+    Rejected(AppendError),
 }
 
 /// What a turn proposes, in log order.
@@ -103,7 +103,7 @@ impl Appends {
         if waiting.acks == Acks::All && by.in_sync < by.required {
             self.expect_again(&batch, &by.state.producers, by.env.now_ms);
             let (in_sync, required) = (by.in_sync, by.required);
-            waiting.refuse(AppendError::NotEnoughReplicas { in_sync, required }, by.env);
+            waiting.reject(AppendError::NotEnoughReplicas { in_sync, required }, by.env);
             return None;
         }
         let base_offset = self.next_offset;
@@ -114,8 +114,8 @@ impl Appends {
                 return None;
             }
             AppendDecision::Ended => return Some(confirm_end(waiting, index, by)),
-            AppendDecision::Refused(error) => {
-                waiting.refuse(error, by.env);
+            AppendDecision::Rejected(error) => {
+                waiting.reject(error, by.env);
                 return None;
             }
         }
@@ -171,7 +171,7 @@ impl Appends {
                 self.check_marker(marker, bumps_epoch, place.1, by)
             }
             // Markers are made here, from what a coordinator says, and come from nowhere else.
-            (ProducerEffect::End(_), _) => AppendDecision::Refused(AppendError::InvalidBatch),
+            (ProducerEffect::End(_), _) => AppendDecision::Rejected(AppendError::InvalidBatch),
         }
     }
 
@@ -193,7 +193,7 @@ impl Appends {
             if let AppendCondition::Verified { guard, .. } = condition
                 && !self.is_verified((batch.producer, batch.epoch), guard, applied)
             {
-                return AppendDecision::Refused(AppendError::Unverified { producer: batch.producer });
+                return AppendDecision::Rejected(AppendError::Unverified { producer: batch.producer });
             }
             if !self.has_room_for(batch, by.state) {
                 if by.env.should_log_limit() {
@@ -205,7 +205,7 @@ impl Appends {
                          transactions; end open ones, or delete old records"
                     );
                 }
-                return AppendDecision::Refused(AppendError::Overloaded(by.member.key()));
+                return AppendDecision::Rejected(AppendError::Overloaded(by.member.key()));
             }
             self.verifications.end(batch.producer);
         }
@@ -258,11 +258,11 @@ impl Appends {
             MarkerVerdict::Ended => AppendDecision::Ended,
             MarkerVerdict::Fenced(current) => {
                 let epoch = marker.epoch;
-                AppendDecision::Refused(AppendError::InvalidProducerEpoch { producer, epoch, current })
+                AppendDecision::Rejected(AppendError::InvalidProducerEpoch { producer, epoch, current })
             }
             MarkerVerdict::CoordinatorFenced(current) => {
                 let epoch = marker.coordinator_epoch;
-                AppendDecision::Refused(AppendError::CoordinatorFenced { producer, epoch, current })
+                AppendDecision::Rejected(AppendError::CoordinatorFenced { producer, epoch, current })
             }
         }
     }
@@ -279,7 +279,7 @@ fn confirm_end(mut waiting: AppendWaiter, index: Index, by: &Placing<'_>) -> (En
 
 fn object(objection: Objection, batch: &ProducerBatch) -> AppendDecision {
     let (producer, epoch) = (batch.producer, batch.epoch);
-    AppendDecision::Refused(match objection {
+    AppendDecision::Rejected(match objection {
         Objection::Duplicate(original) => return AppendDecision::Repeats(original),
         Objection::OutOfOrder(last) => {
             let first = batch.numbers.map_or(-1, |numbers| numbers.first);

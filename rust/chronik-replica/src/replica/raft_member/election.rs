@@ -61,7 +61,7 @@ pub(in crate::replica) enum Admission {
     /// Raft may see it.
     Step,
     /// It asks for a promise this node must not make.
-    Refuse,
+    NotEligible,
     /// Its sender left the group, or never belonged to it.
     Left,
     /// It proves that this log lost entries up to this index, which it had acknowledged.
@@ -319,9 +319,9 @@ impl RaftMember {
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote | MessageType::MsgTimeoutNow
                 if learner =>
             {
-                Admission::Refuse
+                Admission::NotEligible
             }
-            MessageType::MsgTimeoutNow if !self.may_campaign(env) => Admission::Refuse,
+            MessageType::MsgTimeoutNow if !self.may_campaign(env) => Admission::NotEligible,
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote if self.has_left_group(message) => {
                 Admission::Left
             }

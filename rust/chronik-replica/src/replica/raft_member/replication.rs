@@ -133,7 +133,7 @@ impl RaftMember {
             queues.catch_up.on_read(self.key, follower, env.now_ms);
         } else if wanted {
             env.counters.catch_up_waits.increment();
-            queues.catch_up.on_refused(self.key, follower);
+            queues.catch_up.on_read_denied(self.key, follower);
         }
         wanted
     }

@@ -8,7 +8,7 @@ use chronik_wire::messages::consumer_group_heartbeat::TopicPartitions;
 
 use super::{Settings, median};
 use crate::client::Client;
-use crate::coordinators::{self, GROUP, refused};
+use crate::coordinators::{self, GROUP, response_error};
 use crate::error::BenchError;
 use crate::latencies::Spread;
 use crate::machine::CpuClock;
@@ -149,7 +149,7 @@ impl Member {
                     self.owes_word |= self.epoch == JOINING;
                     self.post()?;
                 }
-                code => return Err(refused("ConsumerGroupHeartbeat", code)),
+                code => return Err(response_error("ConsumerGroupHeartbeat", code)),
             }
         };
         self.epoch = response.member_epoch;

@@ -12,7 +12,7 @@ use chronik_wire::messages::{ListGroupsRequest, OffsetCommitRequest};
 use super::{Settings, median};
 use crate::child::Server;
 use crate::client::Client;
-use crate::coordinators::{self, GROUP, refused};
+use crate::coordinators::{self, GROUP, response_error};
 use crate::error::BenchError;
 use crate::latencies::Spread;
 use crate::machine::CpuClock;
@@ -179,7 +179,7 @@ fn join_until_named(member: &mut Member, client: &mut Client) -> Result<(), Benc
             Ok(Some(_)) => {
                 return Err(BenchError::Unexpected("a member joined without having been named".into()));
             }
-            Err(BenchError::Refused { code, .. })
+            Err(BenchError::ErrorResponse { code, .. })
                 if coordinators::opens_soon(code) && Instant::now() < deadline =>
             {
                 std::thread::sleep(Duration::from_millis(1));
@@ -270,10 +270,10 @@ fn form(client: &mut Client, members: &mut [Member]) -> Result<(), BenchError> {
     for _ in members.iter() {
         let response = client.collect::<OffsetCommitRequest>(version)?;
         let codes = response.topics.iter().flat_map(|topic| &topic.partitions);
-        if let Some(refusal) =
+        if let Some(error_code) =
             codes.map(|partition| partition.error_code).find(|code| *code != ErrorCode::NONE)
         {
-            return Err(refused("OffsetCommit", refusal));
+            return Err(response_error("OffsetCommit", error_code));
         }
     }
     Ok(())
@@ -302,7 +302,7 @@ fn listed(server: &Server) -> Result<usize, BenchError> {
         let version = client.version::<ListGroupsRequest>(LIST_VERSION_MAX)?;
         let response = client.call(version, &ListGroupsRequest::default())?;
         if response.error_code != ErrorCode::NONE {
-            return Err(refused("ListGroups", response.error_code));
+            return Err(response_error("ListGroups", response.error_code));
         }
         count += response.groups.iter().filter(|group| group.group_id.starts_with("group-")).count();
     }

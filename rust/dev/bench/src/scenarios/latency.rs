@@ -241,7 +241,7 @@ fn consume(
     let partition = response.responses.iter().flat_map(|topic| &topic.partitions).next();
     let Some(partition) = partition else { return Ok(None) };
     if partition.error_code != ErrorCode::NONE {
-        return Err(BenchError::Refused { what: "a long poll".into(), code: partition.error_code });
+        return Err(BenchError::ErrorResponse { what: "a long poll".into(), code: partition.error_code });
     }
     if partition.records.is_empty() {
         return Ok(None);

@@ -125,7 +125,7 @@ fn limit_nodes(admin: &mut Client) -> Result<(), BenchError> {
     let response = admin.call(admin.version::<AlterClientQuotasRequest>(0)?, &request)?;
     match response.entries.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |entry| entry.error_code) {
         ErrorCode::NONE => Ok(()),
-        code => Err(BenchError::Refused { what: "AlterClientQuotas".into(), code }),
+        code => Err(BenchError::ErrorResponse { what: "AlterClientQuotas".into(), code }),
     }
 }
 
@@ -215,7 +215,7 @@ impl Readers {
             let part = response.responses.first().and_then(|topic| topic.partitions.first());
             let part = part.ok_or_else(|| BenchError::Unexpected("an answer without a partition".into()))?;
             if part.error_code != ErrorCode::NONE {
-                return Err(BenchError::Refused { what: "Fetch".into(), code: part.error_code });
+                return Err(BenchError::ErrorResponse { what: "Fetch".into(), code: part.error_code });
             }
             if part.preferred_read_replica >= 0 {
                 client = Client::connect(self.address(part.preferred_read_replica)?)?;

@@ -83,7 +83,7 @@ fn look_up(client: &mut Client, timestamp: i64, expected: i64) -> Result<(), Ben
             "timestamp {timestamp} is at offset {expected}, and was found at {}",
             found.offset
         ))),
-        code => Err(BenchError::Refused { what: "ListOffsets".into(), code }),
+        code => Err(BenchError::ErrorResponse { what: "ListOffsets".into(), code }),
     }
 }
 

@@ -14,7 +14,7 @@ use chronik_wire::messages::{
 use super::{Settings, median};
 use crate::child::Server;
 use crate::client::Client;
-use crate::coordinators::{self, TRANSACTION, refused};
+use crate::coordinators::{self, TRANSACTION, response_error};
 use crate::error::BenchError;
 use crate::latencies::{Latencies, Spread};
 use crate::machine::CpuClock;
@@ -130,7 +130,7 @@ impl Producer {
                 code if coordinators::opens_soon(code) && Instant::now() < deadline => {
                     std::thread::sleep(Duration::from_millis(1));
                 }
-                code => return Err(refused("InitProducerId", code)),
+                code => return Err(response_error("InitProducerId", code)),
             }
         }
     }
@@ -209,7 +209,7 @@ impl Producer {
 fn one(what: &str, mut codes: impl Iterator<Item = ErrorCode>) -> Result<(), BenchError> {
     match codes.next() {
         Some(ErrorCode::NONE) => Ok(()),
-        Some(code) => Err(refused(what, code)),
+        Some(code) => Err(response_error(what, code)),
         None => Err(BenchError::Unexpected(format!("an answer to {what} says nothing"))),
     }
 }

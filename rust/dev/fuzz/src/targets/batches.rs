@@ -5,7 +5,7 @@ use chronik_wire::batch::{
     BatchBuilder, BatchError, BatchLimits, BatchView, Compression, HEADER_BYTES, MAGIC, OVERHEAD_BYTES,
     RecordRules, Unsuitable, into_unique, split_batches, stamp, validate_produced, validate_records,
 };
-use chronik_wire::limits::MAX_REFUSED_RECORDS;
+use chronik_wire::limits::MAX_REJECTED_RECORDS;
 use chronik_wire::types::{LeaderEpoch, Offset};
 use kafka_protocol::records::RecordBatchDecoder;
 
@@ -32,7 +32,7 @@ pub fn run(data: &[u8]) -> Verdict {
         assert!(split <= bytes.len(), "more came out than there is");
     });
     let Ok(batch) = within("a batch", allowed, || validate_produced(&bytes, &BatchLimits::default())) else {
-        return Verdict::Refused;
+        return Verdict::Rejected;
     };
     assert_eq!(bytes.get(MAGIC_AT).copied(), Some(MAGIC as u8), "formats 0 and 1 are refused");
     assert_eq!(batch.bytes(), &bytes);
@@ -54,7 +54,7 @@ fn stamped(batch: &BatchView) {
 fn records(batch: &BatchView) -> Verdict {
     let walked = batch.records().map(|records| records.collect::<Vec<_>>());
     let rules = RecordRules { keys: true, ..RecordRules::default() };
-    let Ok(summary) = validate_records(batch, &rules) else { return Verdict::Refused };
+    let Ok(summary) = validate_records(batch, &rules) else { return Verdict::Rejected };
     let walked = match walked {
         // Who holds the plain bytes in memory has a lower bound than who reads them once.
         Err(BatchError::Bomb { .. }) => return Verdict::Accepted,
@@ -69,8 +69,8 @@ fn records(batch: &BatchView) -> Verdict {
         keyless += usize::from(record.key.is_none());
     }
     assert_eq!(
-        summary.refused.iter().filter(|(_, why)| *why == Unsuitable::NoKey).count(),
-        keyless.min(MAX_REFUSED_RECORDS)
+        summary.rejected.iter().filter(|(_, why)| *why == Unsuitable::NoKey).count(),
+        keyless.min(MAX_REJECTED_RECORDS)
     );
     if batch.header().attributes.compression() == Ok(Compression::None) {
         // The other implementation wants header keys in UTF-8 and may refuse. If it reads, it reads as many.

@@ -15,7 +15,7 @@ pub fn run(data: &[u8]) -> Verdict {
     let bytes = Bytes::copy_from_slice(input.rest());
     // Decoding is bounded by 16 times the input; what is decoded is encoded once more.
     let canonical = bounded(body.name, 2 * bytes.len(), || (body.canonical)(bytes.clone(), version));
-    let Some(canonical) = canonical else { return Verdict::Refused };
+    let Some(canonical) = canonical else { return Verdict::Rejected };
     let again = (body.canonical)(canonical.clone(), version).expect("what we write we read");
     assert_eq!(again, canonical, "{} version {version}", body.name);
     if let Some(theirs) = (body.through_theirs)(&canonical, version) {

@@ -28,7 +28,7 @@ pub fn run(data: &[u8]) -> Verdict {
     }
     let compressed = Bytes::copy_from_slice(bytes);
     let plain = within(codec.name(), memory_allowed(bytes.len()), || codec.decompress(&compressed));
-    let Ok(plain) = plain else { return Verdict::Refused };
+    let Ok(plain) = plain else { return Verdict::Rejected };
     let allowed = MAX_DECOMPRESSED_BYTES.max(bytes.len());
     assert!(plain.len() <= allowed, "{codec} gave {} bytes for {}", plain.len(), bytes.len());
     Verdict::Accepted

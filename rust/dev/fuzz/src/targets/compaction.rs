@@ -49,7 +49,7 @@ pub fn run(data: &[u8]) -> Verdict {
         PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)).expect("an empty disk opens");
     let written = write(&mut input, &mut log);
     if written.ends.is_empty() {
-        return Verdict::Refused;
+        return Verdict::Rejected;
     }
     let end = |share: u8| written.ends[usize::from(share) % written.ends.len()];
     let early = CompactionPlan { up_to: end(first), tombstones_below: Offset(0), file_bytes: 400 };
@@ -63,7 +63,7 @@ pub fn run(data: &[u8]) -> Verdict {
         Ok(()) => {}
         Err(error) => {
             assert!(damaged && matches!(error, LogError::Corrupt { .. }), "not: {error}");
-            return Verdict::Refused;
+            return Verdict::Rejected;
         }
     }
     check(&log, late, &written);

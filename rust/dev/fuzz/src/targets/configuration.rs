@@ -54,7 +54,7 @@ pub fn run(data: &[u8]) -> Verdict {
     }
     let Some(settings) = settings else {
         assert!(!mistakes.is_empty());
-        return Verdict::Refused;
+        return Verdict::Rejected;
     };
     assert_eq!(Settings::resolve(&inputs).0.as_ref(), Some(&settings), "the same inputs give other settings");
     assert!(table(&settings).lines().count() > 10);

@@ -13,7 +13,7 @@ pub fn run(data: &[u8]) -> Verdict {
         let rules = PrincipalRules::read(&text);
         return Verdict::accepted(rules.is_ok_and(|rules| rules.map("CN=Jürgen,OU=a\\=b,O=Acme").is_ok()));
     }
-    let Some(name) = DistinguishedName::from_der(data) else { return Verdict::Refused };
+    let Some(name) = DistinguishedName::from_der(data) else { return Verdict::Rejected };
     let text = name.to_string();
     let (mut separators, mut chars) = (String::new(), text.chars());
     while let Some(c) = chars.next() {

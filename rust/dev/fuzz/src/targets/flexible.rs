@@ -29,9 +29,9 @@ struct Additions<'a> {
 /// The first byte chooses an API, the second a flexible version of it; the rest says what its sender adds.
 pub fn run(data: &[u8]) -> Verdict {
     let mut input = Input::new(data);
-    let Some(api) = input.one_of(ApiKey::ALL) else { return Verdict::Refused };
+    let Some(api) = input.one_of(ApiKey::ALL) else { return Verdict::Rejected };
     let flexible: Vec<i16> = api.layouts().filter(|version| *version >= api.flexible_from()).collect();
-    let Some(version) = input.one_of(&flexible) else { return Verdict::Refused };
+    let Some(version) = input.one_of(&flexible) else { return Verdict::Rejected };
     let too_many = input.byte() == 0xff;
     let additions = Additions {
         header_tags: tags(&mut input),
@@ -84,7 +84,7 @@ fn check<R: Request>(version: i16, additions: &Additions<'_>) -> Verdict {
         let header = match RequestHeader::read(&mut reader) {
             Err(HeaderError::Malformed(error)) if additions.too_many => {
                 assert!(matches!(error.kind, DecodeErrorKind::TooManyTaggedFields { .. }), "{error}");
-                return Verdict::Refused;
+                return Verdict::Rejected;
             }
             header => header.expect("tagged fields that nobody knows are skipped"),
         };

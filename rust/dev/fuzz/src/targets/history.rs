@@ -75,7 +75,7 @@ pub fn run(data: &[u8]) -> Verdict {
 
 fn read(data: &[u8]) -> Verdict {
     let allowed = FLOOR_BYTES + BYTES_PER_BYTE * data.len();
-    let Ok(history) = within("a history", allowed, || History::read(data)) else { return Verdict::Refused };
+    let Ok(history) = within("a history", allowed, || History::read(data)) else { return Verdict::Rejected };
     let mut written = Vec::new();
     history.write(&mut written).expect("memory takes all");
     let again = History::read(written.as_slice()).expect("what we write we read");

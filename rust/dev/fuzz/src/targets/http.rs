@@ -26,7 +26,7 @@ pub fn run(data: &[u8]) -> Verdict {
         plain_users: [("alice".to_owned(), Secret::new("tiger"))].into(),
         token_rules: None,
         reauthentication_ms: BTreeMap::new(),
-        refusal_delay_ms: 0,
+        failure_delay_ms: 0,
     };
     let nodes =
         move || vec![Box::new(WithoutShard(Arc::clone(&state), Histogram::default())) as Box<dyn LocalNode>];
@@ -36,7 +36,7 @@ pub fn run(data: &[u8]) -> Verdict {
     let mut stream = tokio::io::join(data, &mut response);
     runtime.expect("a runtime").block_on(site.serve(&mut stream, [127, 0, 0, 1].into(), None));
     if response.is_empty() {
-        return Verdict::Refused;
+        return Verdict::Rejected;
     }
     let (request, response) = (String::from_utf8_lossy(data), String::from_utf8_lossy(&response));
     let (head, body) = response.split_once("\r\n\r\n").expect("a complete head");

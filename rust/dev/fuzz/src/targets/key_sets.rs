@@ -8,7 +8,7 @@ use crate::Verdict;
 
 /// Reads the input as a key set, and verifies tokens with it.
 pub fn run(data: &[u8]) -> Verdict {
-    let Ok(keys) = KeySet::read(&String::from_utf8_lossy(data)) else { return Verdict::Refused };
+    let Ok(keys) = KeySet::read(&String::from_utf8_lossy(data)) else { return Verdict::Rejected };
     let config = [("sasl.enabled.mechanisms", "OAUTHBEARER"), (KEY_SET_URL, "the input")];
     let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let settings = SaslSettings::read(&config, "X", &|_| Ok(Arc::new(keys.clone()))).expect("valid settings");

@@ -17,7 +17,7 @@ const PASSWORD: &str = "tiger";
 
 /// The first byte chooses the mechanism, and the messages follow.
 pub fn run(data: &[u8]) -> Verdict {
-    let Some((choice, messages)) = data.split_first() else { return Verdict::Refused };
+    let Some((choice, messages)) = data.split_first() else { return Verdict::Rejected };
     let mechanism = Mechanism::ALL[usize::from(*choice) % Mechanism::ALL.len()];
     let users = users();
     let mut exchange = Exchange::new(mechanism, "nonce".to_owned());
@@ -32,11 +32,11 @@ pub fn run(data: &[u8]) -> Verdict {
             }
             Err(error) => {
                 assert!(!error.to_string().contains(PASSWORD));
-                return Verdict::Refused;
+                return Verdict::Rejected;
             }
         }
     }
-    Verdict::Refused
+    Verdict::Rejected
 }
 
 /// A login by each mechanism: whole where that is one message.

@@ -19,7 +19,7 @@ pub fn run(data: &[u8]) -> Verdict {
     let bytes = Bytes::copy_from_slice(data);
     let allowed = FLOOR_BYTES + BYTES_PER_BYTE * bytes.len();
     let Ok(message) = within("a peer message", allowed, || PeerMessage::decode(bytes)) else {
-        return Verdict::Refused;
+        return Verdict::Rejected;
     };
     let written = Bytes::from(message.encode().concat());
     let again = PeerMessage::decode(written.clone()).expect("what we write we read");

@@ -32,8 +32,8 @@ pub fn run(data: &[u8]) -> Verdict {
             Verdict::accepted(accepted)
         }
         Err(error) => {
-            refusal(error);
-            Verdict::Refused
+            check_header_error(error);
+            Verdict::Rejected
         }
     }
 }
@@ -65,7 +65,7 @@ fn typed_body<R: Request>(header: &RequestHeader, reader: Reader, frame_bytes: u
 }
 
 /// An unknown version of ApiVersions has an answer that every client can read (KIP-511).
-fn refusal(error: HeaderError) {
+fn check_header_error(error: HeaderError) {
     match error {
         HeaderError::UnsupportedVersion { api: ApiKey::ApiVersions, version, correlation_id } => {
             assert!(!ApiKey::ApiVersions.layouts().contains(&version));

@@ -48,7 +48,7 @@ pub fn run(data: &[u8]) -> Verdict {
         }
         Err(error) => {
             assert!(error.to_string().contains(&*path.to_string_lossy()), "{error}");
-            Verdict::Refused
+            Verdict::Rejected
         }
     }
 }

@@ -46,7 +46,7 @@ fn blob(bytes: &[u8]) -> Verdict {
             assert_eq!(snapshot.encode(), bytes);
             Verdict::Accepted
         }
-        Err(_) => Verdict::Refused,
+        Err(_) => Verdict::Rejected,
     }
 }
 
@@ -83,9 +83,9 @@ fn start(mut input: Input<'_>) -> Verdict {
         }
         Err(error) => {
             // A panic inside would have become a specification that cannot work.
-            let refused = matches!(error, ReplicaError::Snapshot { .. } | ReplicaError::Machine { .. });
-            assert!(refused, "a snapshot that is none is refused as that, not: {error}");
-            Verdict::Refused
+            let is_expected = matches!(error, ReplicaError::Snapshot { .. } | ReplicaError::Machine { .. });
+            assert!(is_expected, "a snapshot that is none is refused as that, not: {error}");
+            Verdict::Rejected
         }
     }
 }

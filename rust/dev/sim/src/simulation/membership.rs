@@ -63,7 +63,7 @@ enum Attempt {
     None,
     UnderWay { until_us: u64 },
     Accepted,
-    Refused,
+    Rejected,
 }
 
 /// A change under way.
@@ -227,7 +227,7 @@ impl Changes {
 
     /// One look at one change; false if it is done.
     fn advance(&self, change: &mut Change, servers: &mut Servers, image: &MetaImage) -> bool {
-        if change.attempt.get() == Attempt::Refused && change.wish.ends_when_rejected() {
+        if change.attempt.get() == Attempt::Rejected && change.wish.ends_when_rejected() {
             // The metadata has changed since the change was asked for: a topic was deleted, a node left. Only the
             // removal of a node goes on: an attempt whose answer was lost may have done it.
             if !change.empty {
@@ -380,7 +380,7 @@ impl Changes {
             let action = action(broker.node().view(|view| view.live()));
             async move {
                 match broker.controller_call(action, deadline_ms).await {
-                    Ok(reply) if is_refused(&reply.body) => Attempt::Refused,
+                    Ok(reply) if is_rejected(&reply.body) => Attempt::Rejected,
                     Ok(_) => Attempt::Accepted,
                     Err(_) => Attempt::None,
                 }
@@ -411,7 +411,7 @@ impl Changes {
     }
 }
 
-fn is_refused(reply: &chronik_metadata::ReplyBody) -> bool {
+fn is_rejected(reply: &chronik_metadata::ReplyBody) -> bool {
     use chronik_metadata::ReplyBody;
     match reply {
         ReplyBody::ReassignmentsAltered(outcomes) => outcomes.iter().any(Result::is_err),

@@ -105,7 +105,7 @@ impl Server {
             let host = node.host.borrow();
             host.keys().filter_map(|key| host.replica(key)).all(|replica| replica.stop_reason().is_none())
         };
-        self.disk.files().refused_opens() > 0 && self.running.as_ref().is_some_and(is_whole)
+        self.disk.files().rejected_opens() > 0 && self.running.as_ref().is_some_and(is_whole)
     }
 
     /// Whether it found corruption or a rollback on a disk that never failed.

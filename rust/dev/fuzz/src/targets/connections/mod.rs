@@ -54,7 +54,7 @@ pub fn run(data: &[u8]) -> Verdict {
         let end = runtime.block_on(serve_client(script, class, |frame| served.execute(frame)));
         expected.check(&end, &served.started.borrow(), &written.borrow());
     });
-    Verdict::accepted(expected.refused.is_none() && !expected.responses.is_empty())
+    Verdict::accepted(expected.frame_error.is_none() && !expected.responses.is_empty())
 }
 
 /// The bytes of a client: small and large frames, raw bytes, and lengths that promise more than comes.
@@ -90,7 +90,7 @@ struct Expected {
     /// The answers, framed, up to the first frame that closes.
     responses: Vec<u8>,
     closes: bool,
-    refused: Option<FrameError>,
+    frame_error: Option<FrameError>,
     /// Half a frame is left at the end.
     partial: bool,
 }
@@ -102,7 +102,7 @@ impl Expected {
             frames: Vec::new(),
             responses: Vec::new(),
             closes: false,
-            refused: None,
+            frame_error: None,
             partial: false,
         };
         loop {
@@ -110,7 +110,7 @@ impl Expected {
                 Ok(Some(frame)) => expected.take(frame),
                 Ok(None) => break,
                 Err(error) => {
-                    expected.refused = Some(error);
+                    expected.frame_error = Some(error);
                     break;
                 }
             }
@@ -130,14 +130,14 @@ impl Expected {
 
     /// Bytes of answers after which the client hangs up; `None` if it waits for the other side to do so.
     fn disconnect_after_bytes(&self) -> Option<usize> {
-        let hangs_up = !self.closes && !self.partial && self.refused.is_none();
+        let hangs_up = !self.closes && !self.partial && self.frame_error.is_none();
         hangs_up.then_some(self.responses.len())
     }
 
     fn check(&self, end: &str, started: &[Bytes], written: &[u8]) {
         assert!(self.frames.starts_with(started), "requests started that nobody sent, or in another order");
         assert!(self.responses.starts_with(written), "answers that nobody asked for, or in another order");
-        if let Some(error) = self.refused {
+        if let Some(error) = self.frame_error {
             // Whether a request that closes was answered before the bad length was seen depends on the pace.
             assert!(end == error.to_string() || self.closes, "{end}, not {error}");
             return;

@@ -67,7 +67,7 @@ pub fn run(data: &[u8]) -> Verdict {
             let expected = matches!(error, LogError::Corrupt { .. });
             assert!(expected, "a damaged log says that it is corrupt, not: {error}");
             assert!(damaged.any(), "a power cut alone does not spoil a log: {error}");
-            Verdict::Refused
+            Verdict::Rejected
         }
     }
 }

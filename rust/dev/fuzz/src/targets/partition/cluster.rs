@@ -452,7 +452,7 @@ fn outcome(result: Result<chronik_replica::Appended, AppendError>) -> Outcome {
         Ok(appended) => Outcome::At(appended.base_offset.0),
         Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => Outcome::Unknown,
         Err(AppendError::InvalidBatch) => panic!("a batch of ours was called invalid"),
-        Err(_) => Outcome::Refused,
+        Err(_) => Outcome::Rejected,
     }
 }
 

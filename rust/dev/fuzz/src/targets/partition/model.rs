@@ -25,7 +25,7 @@ pub(super) enum Outcome {
     /// It may have been appended.
     Unknown,
     /// This attempt appended nothing.
-    Refused,
+    Rejected,
 }
 
 /// Stands for the batch of a record that ends a transaction.
@@ -61,7 +61,7 @@ pub(super) struct Read {
 struct Sent {
     batch: Batch,
     attempts: u32,
-    refused: u32,
+    rejections: u32,
     offset: Option<i64>,
 }
 
@@ -102,7 +102,7 @@ impl Model {
     }
 
     fn remember(&mut self, batch: Batch) -> Batch {
-        self.sent.push(Sent { batch, attempts: 1, refused: 0, offset: None });
+        self.sent.push(Sent { batch, attempts: 1, rejections: 0, offset: None });
         batch
     }
 
@@ -124,7 +124,7 @@ impl Model {
                 sent.offset = Some(offset);
                 self.known.end = self.known.end.max(offset + sent.batch.count as i64);
             }
-            Outcome::Refused => sent.refused += 1,
+            Outcome::Rejected => sent.rejections += 1,
             Outcome::Unknown => {}
         }
     }
@@ -189,7 +189,7 @@ impl Model {
                 at += 1;
                 continue;
             }
-            let Sent { batch, attempts, refused, offset: known } = &self.sent[*number as usize];
+            let Sent { batch, attempts, rejections, offset: known } = &self.sent[*number as usize];
             let run = content[at..].iter().take_while(|(_, other)| other == number).count();
             if at == 0 && run < batch.count {
                 // The log start lies within the first batch.
@@ -197,7 +197,7 @@ impl Model {
                 continue;
             }
             assert_eq!(run, batch.count, "batch {number} at {offset} is not whole, or there twice");
-            assert!(refused < attempts, "batch {number} was refused and is at {offset}");
+            assert!(rejections < attempts, "batch {number} was refused and is at {offset}");
             assert!(
                 known.is_none_or(|known| known == *offset),
                 "batch {number} is at {offset}, not {known:?}"

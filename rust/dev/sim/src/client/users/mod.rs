@@ -47,18 +47,18 @@ pub(super) struct Writes {
     guarded: Place,
     /// No user may write here. What gets there all the same is garbage to the checker.
     forbidden: Place,
-    refused: RefCell<BTreeSet<Text>>,
+    rejected: RefCell<BTreeSet<Text>>,
     stored: RefCell<BTreeSet<Text>>,
 }
 
 impl Writes {
     pub(super) fn new(guarded: Place, forbidden: Place) -> Rc<Writes> {
-        Rc::new(Writes { guarded, forbidden, refused: RefCell::default(), stored: RefCell::default() })
+        Rc::new(Writes { guarded, forbidden, rejected: RefCell::default(), stored: RefCell::default() })
     }
 
     /// Either may be seen first, the refusal or the record.
     fn judge(&self, client: &Client, value: &Text) {
-        if self.refused.borrow().contains(value) && self.stored.borrow().contains(value) {
+        if self.rejected.borrow().contains(value) && self.stored.borrow().contains(value) {
             client.complain(&format!("{value} was refused and is in the log"));
         }
     }
@@ -134,18 +134,18 @@ impl Session<'_> {
         both.topic_data.extend(request(&writes.forbidden).topic_data);
         for topic in self.send_request(PRODUCE_VERSION_BEFORE_IDS, &both).await?.responses {
             let code = topic.partition_responses[0].error_code;
-            let is_refused = code == ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+            let is_rejected = code == ErrorCode::TOPIC_AUTHORIZATION_FAILED;
             let is_wrong = match (topic.name == GUARDED, user) {
-                (true, User::Steady) => is_refused,
+                (true, User::Steady) => is_rejected,
                 (true, User::Changing) => false,
-                _ => !is_refused,
+                _ => !is_rejected,
             };
             if is_wrong {
                 client.complain(&format!("node {node} answers {user:?} with {code} for {}", topic.name));
             }
-            if is_refused && topic.name == GUARDED {
+            if is_rejected && topic.name == GUARDED {
                 client.crowd.seen.saw("writes_refused");
-                writes.refused.borrow_mut().insert(value.clone());
+                writes.rejected.borrow_mut().insert(value.clone());
                 writes.judge(client, &value);
             }
         }
