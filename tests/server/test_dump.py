@@ -93,9 +93,9 @@ def test_data_is_shown_beside_the_node_and_after_it(tmp_path):
 
     (directory,) = (line.split()[-1] for line in dump(data).splitlines() if line.startswith("orders "))
     (segment,) = (data / directory).glob("*.log")
-    damaged = bytearray(before[segment])
-    damaged[-1] ^= 1
-    segment.write_bytes(damaged)
+    corrupt = bytearray(before[segment])
+    corrupt[-1] ^= 1
+    segment.write_bytes(corrupt)
     text = dump(data, code=1)
     assert f"{directory}/{segment.name} is corrupt at byte " in text
     assert ("__consumer_offsets", 0) in rows(text)

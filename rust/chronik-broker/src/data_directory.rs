@@ -18,7 +18,7 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use crate::cluster::node_membership::NodeMembership;
 use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
-use crate::partitions::damaged_replicas::REPLICAS_MIN;
+use crate::partitions::corrupt_replicas::REPLICAS_MIN;
 use crate::partitions::reconcile::{directory_of, partition_of};
 use crate::stored::metadata_on;
 

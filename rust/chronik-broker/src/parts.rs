@@ -18,7 +18,7 @@ use crate::metadata::lookup::TopicLookup;
 use crate::metadata::topic_configs::TopicConfigs;
 use crate::node_state::NodeState;
 use crate::partitions::Partitions;
-use crate::partitions::damaged_replicas::DamagedReplicas;
+use crate::partitions::corrupt_replicas::CorruptReplicas;
 use crate::partitions::reassignment_reports::ReassignmentReports;
 use crate::produce::producer_ids::ProducerIds;
 use crate::produce::verification::TransactionVerifier;
@@ -71,7 +71,7 @@ pub(crate) struct BrokerParts {
     /// Tells the controller how reassignments come along.
     pub(crate) reassignment_reports: Rc<ReassignmentReports>,
     /// Has damaged replicas replaced.
-    pub(crate) damaged_replicas: Rc<DamagedReplicas>,
+    pub(crate) damaged_replicas: Rc<CorruptReplicas>,
 }
 
 impl BrokerParts {
@@ -123,7 +123,7 @@ impl BrokerParts {
         ));
         let own_coordinators =
             Rc::new(Coordinators::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers)));
-        let damaged_replicas = DamagedReplicas::new(context.clone(), Rc::clone(&controller));
+        let damaged_replicas = CorruptReplicas::new(context.clone(), Rc::clone(&controller));
         BrokerParts {
             lookup: TopicLookup::new(Arc::clone(&node.metadata), Rc::clone(&controller)),
             topic_configs: TopicConfigs::default(),

@@ -133,7 +133,7 @@ fn a_node_stops_at_a_command_that_it_cannot_decode_and_again_after_a_restart() {
         assert_eq!(node.gates.replicas_stopped.get(), 1);
         assert_eq!(node.broker.node().image().offset, offset);
         assert!(node.broker.node().undecodable.error().is_some());
-        assert!(node.host.borrow_mut().take_damaged().is_empty(), "it is not corruption");
+        assert!(node.host.borrow_mut().take_corrupt_replicas().is_empty(), "it is not corruption");
         cluster.restart_with(ONE, Level::LATEST);
     }
 }
@@ -151,7 +151,7 @@ fn a_coordinator_stops_at_a_record_of_an_unknown_kind() {
         let error = node.broker.node().undecodable.error().unwrap().to_string();
         assert!(error.contains("cannot decode the coordinator batch at offset 0"), "{error}");
         assert!(node.host.borrow().replica(partition).unwrap().stop_reason().is_some());
-        assert!(node.host.borrow_mut().take_damaged().is_empty(), "it is not corruption");
+        assert!(node.host.borrow_mut().take_corrupt_replicas().is_empty(), "it is not corruption");
         cluster.restart_with(ONE, Level::LATEST);
     }
 }

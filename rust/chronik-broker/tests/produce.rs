@@ -66,12 +66,12 @@ fn what_is_malformed_or_too_large_is_refused_and_nothing_is_appended() {
     let (mut cluster, leader, _) = cluster(&[("max.message.bytes", "200")]);
     let large = cluster.produce(leader, "t", one(&"x".repeat(300)));
     assert_eq!(large.error_code, ErrorCode::MESSAGE_TOO_LARGE);
-    let mut damaged = produce_request("t", 0, one("v"), -1, 1_000);
-    let records = damaged.topic_data[0].partition_data[0].records.take().expect("records");
+    let mut corrupt = produce_request("t", 0, one("v"), -1, 1_000);
+    let records = corrupt.topic_data[0].partition_data[0].records.take().expect("records");
     let mut bytes = records.to_vec();
     *bytes.last_mut().expect("bytes") ^= 1;
-    damaged.topic_data[0].partition_data[0].records = Some(bytes.into());
-    let response = cluster.call(leader, PRODUCE_VERSION, &damaged);
+    corrupt.topic_data[0].partition_data[0].records = Some(bytes.into());
+    let response = cluster.call(leader, PRODUCE_VERSION, &corrupt);
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::CORRUPT_MESSAGE);
     let two = [one("a").build().expect("builds"), one("b").build().expect("builds")].concat();
     let mut request = produce_request("t", 0, one("v"), -1, 1_000);

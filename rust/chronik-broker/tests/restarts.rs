@@ -137,7 +137,7 @@ fn a_node_that_lost_its_metadata_deletes_nothing() {
     let node = NodeId(3);
     let orphan = kill_and_leave_an_orphan(&mut cluster);
     cluster.disk_of_dead(node).remove_dir(&directory(PartitionKey::META)).expect("removed");
-    assert!(cluster.start_error(node).is_damage());
+    assert!(cluster.start_error(node).is_corruption());
     let there = directories(cluster.disk_of_dead(node));
     assert!(there.contains(&orphan), "{there:?}");
 }
@@ -160,13 +160,13 @@ fn kill_and_break(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
 }
 
 /// A bit of what the replica of `t` at node 3 has written is not as it was.
-fn damage(disk: &MemDisk, scope: FileScope) {
+fn corrupt_segment(disk: &MemDisk, scope: FileScope) {
     assert!(disk.flip_random_bit(1, &scope.ending(".log")).is_some(), "there is a segment to damage");
 }
 
 #[test]
 fn a_node_with_damaged_data_refuses_that_partition_and_serves_the_others() {
-    let mut cluster = kill_and_break(damage);
+    let mut cluster = kill_and_break(corrupt_segment);
     let node = NodeId(3);
     // Alone it can do nothing about it.
     cluster.isolate(node);
@@ -184,7 +184,7 @@ fn a_node_with_damaged_data_refuses_that_partition_and_serves_the_others() {
 
 #[test]
 fn a_damaged_replica_is_replaced_by_a_new_one_that_votes() {
-    let mut cluster = restart_with(damage);
+    let mut cluster = restart_with(corrupt_segment);
     let (node, key) = (NodeId(3), cluster.key("t", 0));
     let offset = cluster.send("t", "w");
     cluster.wait_for("the new replica to be in sync", |cluster| {
@@ -267,7 +267,7 @@ fn damage_that_a_start_passes_over_is_found_later_and_repaired() {
 
 #[test]
 fn a_damaged_replica_that_the_others_cannot_do_without_is_left_as_it_is() {
-    let mut cluster = kill_and_break(damage);
+    let mut cluster = kill_and_break(corrupt_segment);
     let node = NodeId(3);
     // Of the two that are well one is gone: nobody leads the partition.
     cluster.kill(NodeId(1));

@@ -230,7 +230,7 @@ fn load(disk: &dyn Disk) -> Result<Record, LogError> {
         }
         match decode(bytes) {
             Ok(record) => return Ok(record),
-            Err(damage) => reason = damage.to_string(),
+            Err(error) => reason = error.to_string(),
         }
     }
     Err(LogError::corrupt(format!("{DIR}/{FILE}"), 0, reason))

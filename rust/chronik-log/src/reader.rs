@@ -15,7 +15,7 @@ use crate::segment_header::SegmentId;
 #[derive(Debug)]
 pub(crate) enum ReadFault {
     /// The bytes are no valid entry.
-    Damaged(&'static str),
+    Corrupt(&'static str),
     /// The disk failed.
     Disk(DiskError),
 }
@@ -23,7 +23,7 @@ pub(crate) enum ReadFault {
 impl From<DiskError> for ReadFault {
     fn from(error: DiskError) -> Self {
         match error {
-            DiskError::PastEnd { .. } => ReadFault::Damaged("file ends inside an entry"),
+            DiskError::PastEnd { .. } => ReadFault::Corrupt("file ends inside an entry"),
             other => ReadFault::Disk(other),
         }
     }
@@ -56,13 +56,13 @@ impl SegmentReader {
             return Ok(None);
         }
         let bytes = self.take(position, ENTRY_HEADER_BYTES)?;
-        EntryHeader::decode(self.id.place(position), &bytes).map(Some).map_err(ReadFault::Damaged)
+        EntryHeader::decode(self.id.place(position), &bytes).map(Some).map_err(ReadFault::Corrupt)
     }
 
     /// The verified payload of the entry at `position`.
     pub(crate) fn data(&mut self, position: u64, header: &EntryHeader) -> Result<Bytes, ReadFault> {
         let data = self.take(position + ENTRY_HEADER_BYTES as u64, header.data_length as usize)?;
-        header.verify(&data).map_err(ReadFault::Damaged)?;
+        header.verify(&data).map_err(ReadFault::Corrupt)?;
         Ok(data)
     }
 
@@ -72,7 +72,7 @@ impl SegmentReader {
             return Ok(Bytes::new());
         }
         if position + length as u64 > self.end {
-            return Err(ReadFault::Damaged("file ends inside an entry"));
+            return Err(ReadFault::Corrupt("file ends inside an entry"));
         }
         let from = position.checked_sub(self.buffer_start).and_then(|from| usize::try_from(from).ok());
         if let Some(from) = from

@@ -197,7 +197,7 @@ fn check(
         let position = checked.position;
         whole = checked.read_next(summary).map_err(|fault| match fault {
             ReadFault::Disk(error) => error.into(),
-            ReadFault::Damaged(reason) => LogError::corrupt(format!("{dir}/{name}"), position, reason),
+            ReadFault::Corrupt(reason) => LogError::corrupt(format!("{dir}/{name}"), position, reason),
         })?;
     }
     Ok((checked.position - before, whole.then_some(SegmentDone::Checked)))
@@ -208,8 +208,8 @@ impl Checked {
     fn read_next(&mut self, summary: &SegmentSummary) -> Result<bool, ReadFault> {
         if self.position == 0 {
             let header = SegmentHeader::decode(&self.reader.take(0, SEGMENT_HEADER_BYTES)?);
-            if header.map_err(ReadFault::Damaged)? != summary.header {
-                return Err(ReadFault::Damaged("header belongs to a different segment"));
+            if header.map_err(ReadFault::Corrupt)? != summary.header {
+                return Err(ReadFault::Corrupt("header belongs to a different segment"));
             }
             self.position = SEGMENT_HEADER_BYTES as u64;
             return Ok(false);
@@ -223,11 +223,11 @@ impl Checked {
             return if ends {
                 Ok(true)
             } else {
-                Err(ReadFault::Damaged("segment ends with an unexpected entry"))
+                Err(ReadFault::Corrupt("segment ends with an unexpected entry"))
             };
         };
         if (header.index, header.base_offset) != (next_index, end_offset) || header.term < term {
-            return Err(ReadFault::Damaged("entry is not contiguous with the previous entry"));
+            return Err(ReadFault::Corrupt("entry is not contiguous with the previous entry"));
         }
         self.reader.data(self.position, &header)?;
         self.position += header.stored_bytes();

@@ -142,15 +142,15 @@ pub(crate) fn store(disk: &dyn Disk, dir: &str, snapshot: &Snapshot, writer: Wri
 pub(crate) fn load(disk: &dyn Disk, dir: &str, index: Index) -> Result<Snapshot, LogError> {
     let name = file_name(index);
     let file = disk.open(dir, &name)?;
-    let damaged = |reason: &str| LogError::corrupt(format!("{dir}/{name}"), 0, reason);
+    let corrupt = |reason: &str| LogError::corrupt(format!("{dir}/{name}"), 0, reason);
     if file.len() > SNAPSHOT_BYTES_MAX {
-        return Err(damaged("snapshot exceeds the maximum size"));
+        return Err(corrupt("snapshot exceeds the maximum size"));
     }
-    let length = usize::try_from(file.len()).map_err(|_| damaged("snapshot is too large"))?;
+    let length = usize::try_from(file.len()).map_err(|_| corrupt("snapshot is too large"))?;
     let snapshot = Snapshot::decode(&file.read_at(0, length, length)?);
-    let snapshot = snapshot.map_err(|error| damaged(&error.to_string()))?;
+    let snapshot = snapshot.map_err(|error| corrupt(&error.to_string()))?;
     if snapshot.index != index {
-        return Err(damaged("snapshot index does not match the file name"));
+        return Err(corrupt("snapshot index does not match the file name"));
     }
     Ok(snapshot)
 }

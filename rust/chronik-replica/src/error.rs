@@ -112,7 +112,7 @@ impl ReplicaError {
     }
 
     /// Whether what the replica had written is damaged: it will never open again, and its peers have what it held.
-    pub fn is_damage(&self) -> bool {
+    pub fn is_corruption(&self) -> bool {
         match self {
             ReplicaError::Log { source, .. } => source.corrupt_file().is_some(),
             ReplicaError::Snapshot { .. } => true,

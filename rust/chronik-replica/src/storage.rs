@@ -137,7 +137,7 @@ impl Storage for LogStorage {
         // Whoever waits for the disk learns what is wrong with it.
         let waits = !context.can_async() || misses >= limits::COLD_READ_TRIES_MAX;
         let (read, cold) = if waits { (read(), None) } else { at_hand(read) };
-        if cold.is_some() && planted(Mutant::SlowReadIsDamage) {
+        if cold.is_some() && planted(Mutant::SlowReadIsCorruption) {
             self.note(read.expect_err("what is not at hand was not read"));
             return Ok(Vec::new());
         }

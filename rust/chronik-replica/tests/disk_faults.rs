@@ -130,7 +130,7 @@ impl Run {
     }
 
     /// Something happens to the disk of the victim; another node becomes the victim only when the last one is well.
-    fn harm(&mut self) {
+    fn inject_fault(&mut self) {
         let node = match self.victim {
             Some(node) => node,
             None => 1 + self.world.random(3) as i32,
@@ -139,7 +139,7 @@ impl Run {
         match self.world.random(30) {
             5..8 => self.world.node(node).disk.cut_power_after(self.seed % 7),
             8..16 => self.rot(node),
-            0 if self.corrupt_node.is_none() => self.restart_damaged(node),
+            0 if self.corrupt_node.is_none() => self.restart_with_corruption(node),
             1..5 => self.restart(node),
             kind => {
                 let fault = FAULTS[kind as usize % FAULTS.len()];
@@ -174,7 +174,7 @@ impl Run {
     }
 
     /// Bits rot while the node is down.
-    fn restart_damaged(&mut self, node: i32) {
+    fn restart_with_corruption(&mut self, node: i32) {
         self.world.crash(node, UnsyncedPolicy::Drop);
         let seed = self.world.random(1_000);
         let scope = FileScope::everywhere().ending(".log");
@@ -190,9 +190,9 @@ impl Run {
         for _ in 0..2 {
             let spec = self.world.spec(KEY, TopicSettings::default());
             let opened = self.world.host(node).create_replica(spec);
-            let is_damaged =
+            let is_corrupt =
                 matches!(opened, Err(ReplicaError::Log { source: LogError::Corrupt { .. }, .. }));
-            self.corrupt_node = is_damaged.then_some(node);
+            self.corrupt_node = is_corrupt.then_some(node);
             if opened.is_ok() {
                 return;
             }
@@ -274,7 +274,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, usize) {
     let mut run = Run::new(seed, sync);
     for step in 0..400 {
         if step % 8 == 7 {
-            run.harm();
+            run.inject_fault();
         }
         run.clients();
         run.world.tick();

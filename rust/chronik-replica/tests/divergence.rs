@@ -55,7 +55,7 @@ fn assert_only_node_1_diverges(world: &mut World) {
     world.until("node 1 stops", |world| stopped(world) == [1]);
     assert!(replica(world, 1).stop_reason().unwrap().contains("differs from that of the majority"));
     assert_eq!(world.sum(|counters| &counters.replicas_diverged), 1);
-    assert_eq!(world.host(1).take_damaged(), [KEY]);
+    assert_eq!(world.host(1).take_corrupt_replicas(), [KEY]);
     let leader = leader(world);
     world.produce(leader, batch(&["after"])).unwrap();
     world.ticks(50);

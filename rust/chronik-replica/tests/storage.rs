@@ -834,7 +834,7 @@ fn the_scenarios_above_kill_their_bugs() {
     killed(Mutant::VoteForgotten, nobody_votes_twice_in_a_term_though_it_crashed_in_between);
     killed(Mutant::CommittedNotApplied, a_reader_waits_for_what_is_committed_and_not_yet_persisted_here);
     killed(Mutant::TailTakenForCommitted, what_was_never_committed_is_not_visible_after_a_restart);
-    killed(Mutant::DamageTruncated, a_torn_tail_is_cut_and_damage_before_it_refused);
+    killed(Mutant::CorruptionTruncated, a_torn_tail_is_cut_and_damage_before_it_refused);
     killed(Mutant::ProducersNotSaved, a_snapshot_knows_the_producers_of_dropped_records);
     killed(Mutant::ProducersNotReplayed, a_restarted_replica_restores_and_replays_and_knows_its_producers);
     killed(Mutant::LogStartMovedAlone, a_follower_behind_the_log_start_catches_up_by_snapshot);

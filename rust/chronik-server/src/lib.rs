@@ -162,7 +162,7 @@ fn show_data(request: &dump::Request, flags: &BTreeMap<&'static str, String>) ->
     let mut out = BufWriter::new(std::io::stdout().lock());
     match dump::dump(request, &path, &mut out) {
         Ok(Outcome::Whole) => EXIT_OK,
-        Ok(Outcome::Damaged(places)) => {
+        Ok(Outcome::Corrupt(places)) => {
             output::complain(format_args!(
                 "chronik-server: found corrupt data; see the output for each location ({places} in total)"
             ));

@@ -38,10 +38,10 @@ pub(crate) enum ServeError {
         flag: &'static str,
     },
     /// Data of the node itself is damaged, without which it cannot ask its peers for the rest.
-    #[error("the node did not start: {damage}; {remedy}")]
-    Damaged {
+    #[error("the node did not start: {corruption}; {remedy}")]
+    Corrupt {
         /// What is damaged.
-        damage: String,
+        corruption: String,
         /// What to do.
         remedy: &'static str,
     },
@@ -171,14 +171,14 @@ fn start_error(error: NodeError, settings: &Settings) -> ServeError {
             }
         }
         NodeError::Start { problem, .. } => match problem.strip_suffix(REMEDY_OF_A_PARTITION) {
-            Some(damage) => {
+            Some(corruption) => {
                 let has_peers = !settings.peers.is_empty() || !settings.join.value.is_empty();
                 let remedy = if has_peers {
                     "restart it with an empty data directory and --join"
                 } else {
                     "no other node has its data; restore the data directory from a backup"
                 };
-                ServeError::Damaged { damage: damage.to_owned(), remedy }
+                ServeError::Corrupt { corruption: corruption.to_owned(), remedy }
             }
             None => ServeError::Start(error),
         },

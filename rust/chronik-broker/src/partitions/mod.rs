@@ -1,7 +1,7 @@
 //! The partitions of this node, brought in line with the metadata: replicas that come, move, go and are damaged.
 
 pub(crate) mod blocking;
-pub(crate) mod damaged_replicas;
+pub(crate) mod corrupt_replicas;
 pub(crate) mod local_replicas;
 mod opening;
 mod orphaned_data;
@@ -25,7 +25,7 @@ use crate::partitions::local_replicas::LocalReplicas;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 use crate::undecodable::Undecodable;
-use damaged_replicas::DamagedReplicas;
+use corrupt_replicas::CorruptReplicas;
 
 /// What one shard does about its partitions.
 pub(crate) struct Partitions {
@@ -40,7 +40,7 @@ pub(crate) struct Partitions {
     runtime: Rc<dyn Runtime>,
     shard: usize,
     coordinators: Rc<Coordinators>,
-    damaged_replicas: Rc<DamagedReplicas>,
+    corrupt_replicas: Rc<CorruptReplicas>,
     /// Directories of replicas that are gone, until the same pass over the image removes them.
     unwanted: RefCell<Vec<String>>,
 }
@@ -50,7 +50,7 @@ impl Partitions {
         context: ShardContext,
         shard: usize,
         coordinators: Rc<Coordinators>,
-        damaged_replicas: Rc<DamagedReplicas>,
+        corrupt_replicas: Rc<CorruptReplicas>,
     ) -> Rc<Partitions> {
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(Partitions {
@@ -65,7 +65,7 @@ impl Partitions {
             runtime,
             shard,
             coordinators,
-            damaged_replicas,
+            corrupt_replicas,
             unwanted: RefCell::default(),
         })
     }

@@ -89,8 +89,8 @@ impl Partitions {
         if let Err(error) = &created {
             tracing::error!(node = self.config.node.0, topic = %topic.name, partition = key.partition.0, %error,
                 "cannot open replica; this node does not serve the partition");
-            if error.is_damage() {
-                self.damaged_replicas.note(key, generation);
+            if error.is_corruption() {
+                self.corrupt_replicas.note(key, generation);
             }
         }
         if let Some(target) = target {

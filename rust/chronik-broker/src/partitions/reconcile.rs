@@ -123,7 +123,7 @@ impl Partitions {
             // What is not open by now belongs to no topic any more.
             self.long_work.note_opened(self.shard, u64::MAX);
         }
-        self.damaged_replicas.replace();
+        self.corrupt_replicas.replace();
         self.replicas.wake_io_layer();
     }
 

@@ -373,14 +373,14 @@ mod tests {
         for kind in [4_u8, 9, 18, 200] {
             assert_eq!(GroupRecord::decode(&record(&[0, kind, 1, 2], Some(b"?"))), Ok(None));
         }
-        for damaged in [
+        for corrupt in [
             record(b"", None),
             record(b"\0\x01\0\x05g", None),
             record(b"\0\x02\0\x01g", Some(b"\0\x09")),
             record(b"\0\x02\0\x01g", Some(b"\0\x03\0")),
             record(b"\0\x02\0\x01g!", None),
         ] {
-            assert!(GroupRecord::decode(&damaged).is_err(), "{damaged:?}");
+            assert!(GroupRecord::decode(&corrupt).is_err(), "{corrupt:?}");
         }
     }
 }

@@ -126,7 +126,7 @@ impl Incoming {
                 let is_last = self.at + 1 == self.manifest.files.len();
                 Ok(Some(segment).filter(|segment| !is_last || segment.end_offset == self.manifest.up_to))
             }
-            Err((_, ReadFault::Damaged(_))) => Ok(None),
+            Err((_, ReadFault::Corrupt(_))) => Ok(None),
             Err((_, ReadFault::Disk(error))) => Err(error.into()),
         }
     }

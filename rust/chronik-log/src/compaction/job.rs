@@ -354,7 +354,7 @@ impl Reading {
         let position = self.position.max(SEGMENT_HEADER_BYTES as u64);
         let fault = |fault| match fault {
             ReadFault::Disk(error) => error.into(),
-            ReadFault::Damaged(reason) => LogError::corrupt(path(), position, reason),
+            ReadFault::Corrupt(reason) => LogError::corrupt(path(), position, reason),
         };
         let reader = match &mut self.reader {
             Some(reader) => reader,

@@ -75,12 +75,12 @@ impl Manifest {
 
     /// Reads the manifest of a partition's directory, which has one.
     pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<Manifest, LogError> {
-        let damaged = |reason: &str| LogError::corrupt(format!("{dir}/{MANIFEST_FILE}"), 0, reason);
+        let corrupt = |reason: &str| LogError::corrupt(format!("{dir}/{MANIFEST_FILE}"), 0, reason);
         let file = disk.open(dir, MANIFEST_FILE)?;
         let length = usize::try_from(file.len()).ok().filter(|_| file.len() <= MANIFEST_BYTES_MAX);
-        let length = length.ok_or_else(|| damaged("manifest exceeds the maximum size"))?;
+        let length = length.ok_or_else(|| corrupt("manifest exceeds the maximum size"))?;
         let decoded = Manifest::decode(&file.read_at(0, length, length)?);
-        decoded.map_err(|error| damaged(&error.to_string()))
+        decoded.map_err(|error| corrupt(&error.to_string()))
     }
 
     /// Names and places of its files, in the order of their offsets.

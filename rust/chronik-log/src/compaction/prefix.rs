@@ -105,7 +105,7 @@ impl Prefix {
             };
             let segment = scanned.map_err(|(position, fault)| match fault {
                 ReadFault::Disk(error) => error.into(),
-                ReadFault::Damaged(reason) => LogError::corrupt(path(), position, reason),
+                ReadFault::Corrupt(reason) => LogError::corrupt(path(), position, reason),
             })?;
             end_offset = segment.end_offset;
             let mut read = PrefixFile { mark: *mark, segment };
@@ -193,7 +193,7 @@ impl PrefixCheck {
     /// Reads on for `bytes`; how many it read, and whether that was all.
     pub(crate) fn step(&mut self, disk: &dyn Disk, dir: &str, bytes: u64) -> Result<(u64, bool), LogError> {
         let file = disk.open(dir, &self.name)?;
-        let damaged =
+        let corrupt =
             |position, reason: &str| Err(LogError::corrupt(format!("{dir}/{}", self.name), position, reason));
         let before = self.position;
         while self.position < self.mark.size_bytes && self.position - before < bytes {
@@ -201,7 +201,7 @@ impl PrefixCheck {
             let wanted = rest.min(SCAN_WINDOW_BYTES);
             let read = match file.read_at(self.position, wanted, wanted) {
                 Err(DiskError::PastEnd { .. }) => {
-                    return damaged(file.len(), "compacted file has an unexpected length");
+                    return corrupt(file.len(), "compacted file has an unexpected length");
                 }
                 read => read?,
             };
@@ -210,7 +210,7 @@ impl PrefixCheck {
         }
         let is_whole = self.position == self.mark.size_bytes;
         if is_whole && self.crc != self.mark.crc {
-            return damaged(0, "compacted file has a CRC mismatch");
+            return corrupt(0, "compacted file has a CRC mismatch");
         }
         Ok((self.position - before, is_whole))
     }
@@ -235,11 +235,11 @@ pub(super) fn scan(
     interval: u32,
 ) -> Result<Segment, (u64, ReadFault)> {
     let mut reader = SegmentReader::new(file, id, mark.size_bytes, SCAN_WINDOW_BYTES);
-    let damaged = |position, reason| (position, ReadFault::Damaged(reason));
+    let corrupt = |position, reason| (position, ReadFault::Corrupt(reason));
     let header = reader.take(0, SEGMENT_HEADER_BYTES).map_err(|fault| (0, fault))?;
-    let header = SegmentHeader::decode(&header).map_err(|reason| damaged(0, reason))?;
+    let header = SegmentHeader::decode(&header).map_err(|reason| corrupt(0, reason))?;
     if header != file_header(id, mark.base_offset) || mark.base_offset < begins_after {
-        return Err(damaged(0, "header belongs to a different file"));
+        return Err(corrupt(0, "header belongs to a different file"));
     }
     let mut segment = Segment::new(mark.first_index, mark.base_offset);
     loop {
@@ -247,7 +247,7 @@ pub(super) fn scan(
         let fault = |fault| (position, fault);
         let Some(header) = reader.header(position).map_err(fault)? else { break };
         if !follows(&segment, &header) {
-            return Err(damaged(position, "batch is not contiguous with the previous batch"));
+            return Err(corrupt(position, "batch is not contiguous with the previous batch"));
         }
         reader.data(position, &header).map_err(fault)?;
         segment.note_compacted(&header, interval);

@@ -108,7 +108,7 @@ impl StoredEntries {
         self.position = self.file.len();
         let reason = match fault {
             ReadFault::Disk(error) => return Err(error.into()),
-            ReadFault::Damaged(reason) => reason,
+            ReadFault::Corrupt(reason) => reason,
         };
         match self.next_entry(from)? {
             Some(next) => self.position = next,

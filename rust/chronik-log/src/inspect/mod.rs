@@ -42,7 +42,7 @@ pub struct LogFiles {
     newest: Option<StoredSegment>,
     snapshots: Vec<Index>,
     size_bytes: u64,
-    damage: Vec<LogError>,
+    corruptions: Vec<LogError>,
 }
 
 /// A file of entries.
@@ -64,12 +64,12 @@ impl LogFiles {
     /// Looks at the directory of a partition, or a copy of one.
     ///
     /// # Errors
-    /// The disk fails. Damage is no error, see [`damage`](Self::damage).
+    /// The disk fails. Damage is no error, see [`corruptions`](Self::corruptions).
     pub fn open(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
         // A node that writes, rolls or drops a segment between two reads is no damage: then another look finds none.
         for _ in 1..INSPECTIONS_MAX {
             if let Ok(files) = look(disk, dir)
-                && files.damage.is_empty()
+                && files.corruptions.is_empty()
             {
                 return Ok(files);
             }
@@ -106,7 +106,7 @@ impl LogFiles {
             newest: None,
             snapshots: Vec::new(),
             size_bytes: 0,
-            damage: Vec::new(),
+            corruptions: Vec::new(),
         }
     }
 
@@ -155,13 +155,13 @@ impl LogFiles {
     }
 
     /// What is damaged, as far as it was read.
-    pub fn damage(&self) -> &[LogError] {
-        &self.damage
+    pub fn corruptions(&self) -> &[LogError] {
+        &self.corruptions
     }
 
     /// The damage, without the files.
-    pub fn into_damage(self) -> Vec<LogError> {
-        self.damage
+    pub fn into_corruptions(self) -> Vec<LogError> {
+        self.corruptions
     }
 
     /// Describes segment `at`, which is less than [`segment_count`](Self::segment_count); `None` if it was removed
@@ -193,13 +193,13 @@ impl LogFiles {
             0 => newest.base_offset,
             _ => segment::base_offset(&*self.disk, &self.dir, &self.files[0])?.unwrap_or(self.first_offset),
         };
-        self.damage.append(&mut newest.damage);
+        self.corruptions.append(&mut newest.corruptions);
         let last_index = newest.last_entry.map_or(newest.first_index.prev(), |(index, _)| index);
         let synced = self.state.map_or(Index::ZERO, |state| state.synced_through);
         if synced > last_index && !newest.is_compacted {
             let reason = format!("log ends at entry {last_index}, but was synced through entry {synced}");
             let path = format!("{}/{}", self.dir, newest.name);
-            self.damage.push(LogError::corrupt(path, newest.size_bytes - newest.torn_bytes, reason));
+            self.corruptions.push(LogError::corrupt(path, newest.size_bytes - newest.torn_bytes, reason));
         }
         self.newest = Some(newest);
         Ok(())
@@ -249,7 +249,7 @@ impl LogFiles {
         if !matches!(error, LogError::Corrupt { .. }) {
             return Err(error);
         }
-        self.damage.push(error);
+        self.corruptions.push(error);
         Ok(())
     }
 }
@@ -264,7 +264,7 @@ fn look(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
     let names = Names::read(&**disk, dir)?;
     if !names.has_state && !names.segments.is_empty() {
         let reason = "segments without a state file";
-        files.damage.push(LogError::corrupt(format!("{dir}/{STATE_FILE}"), 0, reason));
+        files.corruptions.push(LogError::corrupt(format!("{dir}/{STATE_FILE}"), 0, reason));
     }
     files.find_files(&names)?;
     for name in disk.list(dir)? {

@@ -42,7 +42,7 @@ pub struct StoredSegment {
     /// Bytes behind the last whole entry that were not written to the end.
     pub torn_bytes: u64,
     /// What is damaged, as far as it was read.
-    pub damage: Vec<LogError>,
+    pub corruptions: Vec<LogError>,
 }
 
 /// Whether the index file of a segment describes it.
@@ -78,7 +78,7 @@ pub(super) fn describe(
         max_timestamp_ms: None,
         index: IndexCheck::None,
         torn_bytes: 0,
-        damage: Vec::new(),
+        corruptions: Vec::new(),
     };
     if file.has_index {
         match agreeing_index(disk, dir, file, &*opened)? {
@@ -91,7 +91,7 @@ pub(super) fn describe(
                 segment.index = IndexCheck::Differs;
                 let path = format!("{dir}/{}", file.index_name());
                 let reason = "index file does not describe its segment";
-                segment.damage.push(LogError::corrupt(path, 0, reason));
+                segment.corruptions.push(LogError::corrupt(path, 0, reason));
             }
         }
     }
@@ -122,7 +122,7 @@ fn agreeing_index(
 fn header_of(reader: &mut SegmentReader) -> Result<Result<SegmentHeader, &'static str>, LogError> {
     match reader.take(0, SEGMENT_HEADER_BYTES) {
         Ok(bytes) => Ok(SegmentHeader::decode(&bytes)),
-        Err(ReadFault::Damaged(reason)) => Ok(Err(reason)),
+        Err(ReadFault::Corrupt(reason)) => Ok(Err(reason)),
         Err(ReadFault::Disk(error)) => Err(error.into()),
     }
 }
@@ -148,12 +148,12 @@ impl StoredSegment {
         let size_bytes = self.size_bytes;
         let window_bytes = SEGMENT_HEADER_BYTES + ENTRY_HEADER_BYTES;
         let mut reader = SegmentReader::new(Arc::clone(opened), file.id, size_bytes, window_bytes);
-        let damaged =
+        let corrupt =
             |position, reason: &str| LogError::corrupt(format!("{dir}/{}", file.name), position, reason);
         match header_of(&mut reader)? {
             Ok(header) => self.base_offset = header.base_offset,
             Err(_) if is_last && tear::explains(&**opened, 0, SEGMENT_HEADER_BYTES as u64)? => {}
-            Err(reason) => self.damage.push(damaged(0, reason)),
+            Err(reason) => self.corruptions.push(corrupt(0, reason)),
         }
         self.end_offset = self.base_offset;
         let mut end = size_bytes;
@@ -162,9 +162,9 @@ impl StoredSegment {
             match reader.data(at, &last) {
                 Err(ReadFault::Disk(error)) => return Err(error.into()),
                 // A power cut may leave a header without all that belongs to it.
-                Err(ReadFault::Damaged(_)) if is_last && is_torn(&**opened, file.id, at)? => end = at,
-                Err(ReadFault::Damaged(reason)) => {
-                    self.damage.push(damaged(at, reason));
+                Err(ReadFault::Corrupt(_)) if is_last && is_torn(&**opened, file.id, at)? => end = at,
+                Err(ReadFault::Corrupt(reason)) => {
+                    self.corruptions.push(corrupt(at, reason));
                     break Some((at, last));
                 }
                 Ok(_) => break Some((at, last)),
@@ -175,7 +175,7 @@ impl StoredSegment {
             if is_last && is_torn(&**opened, file.id, ends_at)? {
                 self.torn_bytes = size_bytes - ends_at;
             } else {
-                self.damage.push(damaged(ends_at, "no entry starts at this position"));
+                self.corruptions.push(corrupt(ends_at, "no entry starts at this position"));
             }
         }
         if let Some((_, last)) = last {

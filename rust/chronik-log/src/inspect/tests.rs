@@ -41,16 +41,16 @@ fn look(disk: &MemDisk) -> LogFiles {
 
 /// What reading everything from an offset on gives.
 fn read(files: &LogFiles, from: i64) -> (Vec<Entry>, Vec<LogError>) {
-    let (mut entries, mut damage) = (Vec::new(), Vec::new());
+    let (mut entries, mut errors) = (Vec::new(), Vec::new());
     for at in 0..files.segment_count() {
         for found in files.entries(at, Offset(from)).unwrap().unwrap() {
             match found {
                 Ok(found) => entries.push(found.entry),
-                Err(error) => damage.push(error),
+                Err(error) => errors.push(error),
             }
         }
     }
-    (entries, damage)
+    (entries, errors)
 }
 
 fn place(error: &LogError) -> (&str, u64) {
@@ -66,7 +66,7 @@ fn a_look_says_what_the_log_says_and_changes_nothing() {
     let log = written(&disk, 30);
     let (names, bytes) = (disk.list(DIR).unwrap(), disk.used_bytes());
     let files = look(&disk);
-    assert!(files.damage().is_empty(), "{:?}", files.damage());
+    assert!(files.corruptions().is_empty(), "{:?}", files.corruptions());
     assert_eq!((files.log_start(), files.log_end()), (log.log_start(), log.log_end()));
     assert_eq!((files.last_term(), files.hard_state().unwrap().term), (Some(Term(3)), Term(4)));
     assert_eq!(files.segment_count(), log.segments().len());
@@ -80,8 +80,8 @@ fn a_look_says_what_the_log_says_and_changes_nothing() {
         assert_eq!((found.size_bytes, found.max_timestamp_ms), (known.size_bytes, known.max_timestamp_ms));
         assert_eq!(found.index, IndexCheck::Agrees);
     }
-    let (entries, damage) = read(&files, 0);
-    assert!(damage.is_empty() && entries.len() == 31);
+    let (entries, errors) = read(&files, 0);
+    assert!(errors.is_empty() && entries.len() == 31);
     assert_eq!(read(&files, 33).0.first().map(|entry| entry.base_offset), Some(Offset(32)));
     assert_eq!((disk.list(DIR).unwrap(), disk.used_bytes()), (names, bytes));
 }
@@ -121,14 +121,14 @@ fn damage_is_named_and_what_is_around_it_is_read() {
     // In the magic, in a field and in the payload of its header.
     for byte in [0, 20, 100] {
         assert!(disk.flip_bit(DIR, &name, at.position + byte, 1));
-        let (entries, damage) = read(&look(&disk), 0);
-        assert_eq!(damage.iter().map(place).collect::<Vec<_>>(), [(&*format!("{DIR}/{name}"), at.position)]);
+        let (entries, errors) = read(&look(&disk), 0);
+        assert_eq!(errors.iter().map(place).collect::<Vec<_>>(), [(&*format!("{DIR}/{name}"), at.position)]);
         let others: Vec<_> = all.iter().filter(|entry| entry.index != at.entry.index).cloned().collect();
         assert_eq!(entries, others, "byte {byte}");
         disk.flip_bit(DIR, &name, at.position + byte, 1);
     }
     assert!(disk.flip_bit(DIR, "state", 20, 1));
-    assert_eq!(look(&disk).damage().iter().map(place).collect::<Vec<_>>(), [("p/state", 0)]);
+    assert_eq!(look(&disk).corruptions().iter().map(place).collect::<Vec<_>>(), [("p/state", 0)]);
     assert_eq!(look(&disk).log_end(), Offset(60), "the segments are looked at all the same");
 }
 
@@ -140,7 +140,7 @@ fn an_index_file_of_another_segment_is_named() {
     assert!(disk.flip_bit(DIR, &index, 50, 1));
     let segment = look(&disk).segment(0).unwrap().unwrap();
     assert_eq!(segment.index, IndexCheck::Differs);
-    assert_eq!(segment.damage.iter().map(place).collect::<Vec<_>>(), [(&*format!("{DIR}/{index}"), 0)]);
+    assert_eq!(segment.corruptions.iter().map(place).collect::<Vec<_>>(), [(&*format!("{DIR}/{index}"), 0)]);
     assert!(segment.end_offset > segment.base_offset, "its end is read from the segment");
 }
 
@@ -158,10 +158,10 @@ fn a_torn_tail_is_the_end_unless_it_was_synced() {
         let last = disk.open(DIR, &name).unwrap();
         last.truncate(last.len() - missing).unwrap();
         let files = look(&disk);
-        assert!(files.damage().is_empty(), "{missing}: {:?}", files.damage());
+        assert!(files.corruptions().is_empty(), "{missing}: {:?}", files.corruptions());
         assert_eq!(files.log_end(), Offset(60), "{missing}");
-        let (entries, damage) = read(&files, 0);
-        assert!(damage.is_empty() && entries.len() == 31);
+        let (entries, errors) = read(&files, 0);
+        assert!(errors.is_empty() && entries.len() == 31);
         log = {
             drop(log);
             disk.crash(UnsyncedPolicy::Keep);
@@ -173,7 +173,7 @@ fn a_torn_tail_is_the_end_unless_it_was_synced() {
     drop(log);
     let last = disk.open(DIR, &name).unwrap();
     last.truncate(last.len() - 700).unwrap();
-    let reasons: Vec<_> = look(&disk).damage().iter().map(ToString::to_string).collect();
+    let reasons: Vec<_> = look(&disk).corruptions().iter().map(ToString::to_string).collect();
     assert!(reasons.iter().any(|reason| reason.contains("synced through")), "{reasons:?}");
 }
 

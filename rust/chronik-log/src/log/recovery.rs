@@ -74,7 +74,7 @@ impl PartitionLog {
 }
 
 /// Where the entries end that can be used, and why.
-struct Damage {
+struct InvalidData {
     segment_at: usize,
     position: u64,
     reason: &'static str,
@@ -112,8 +112,8 @@ fn recover(
     recovery.check_start()?;
     recovery.list_segments(&names);
     recovery.known_synced = recovery.known_synced.max(last_segment.required_index(state.generation));
-    if let Some(damage) = recovery.scan()? {
-        recovery.judge(damage)?;
+    if let Some(invalid) = recovery.scan()? {
+        recovery.judge(invalid)?;
     }
     recovery.check_complete()?;
     if names.segments.iter().any(|(generation, first_index)| !state.has_segment(*generation, *first_index)) {
@@ -143,8 +143,8 @@ pub(super) fn intact_run(
 ) -> Result<IntactRun, LogError> {
     let mut recovery = Recovery::begin(Arc::clone(disk), dir, Arc::default(), state)?;
     recovery.list_segments(&Names::read(&**disk, dir)?);
-    if let Some(damage) = recovery.scan()?.filter(|_| cut) {
-        recovery.cut(damage.segment_at, damage.position)?;
+    if let Some(invalid) = recovery.scan()?.filter(|_| cut) {
+        recovery.cut(invalid.segment_at, invalid.position)?;
     }
     Ok(IntactRun {
         last_index: recovery.next_index.prev(),
@@ -346,22 +346,23 @@ impl Recovery {
     }
 
     /// Reads all segments up to the first damage.
-    fn scan(&mut self) -> Result<Option<Damage>, LogError> {
+    fn scan(&mut self) -> Result<Option<InvalidData>, LogError> {
         for segment_at in 0..self.files.len() {
-            if let Some(damage) = self.scan_segment(segment_at)? {
-                return Ok(Some(damage));
+            if let Some(invalid) = self.scan_segment(segment_at)? {
+                return Ok(Some(invalid));
             }
         }
         Ok(None)
     }
 
     /// Reads one segment, up to the first damage.
-    fn scan_segment(&mut self, segment_at: usize) -> Result<Option<Damage>, LogError> {
+    fn scan_segment(&mut self, segment_at: usize) -> Result<Option<InvalidData>, LogError> {
         let first_index = self.files[segment_at];
-        let damaged =
-            |position, reason, may_be_torn| Ok(Some(Damage { segment_at, position, reason, may_be_torn }));
+        let invalid_at = |position, reason, may_be_torn| {
+            Ok(Some(InvalidData { segment_at, position, reason, may_be_torn }))
+        };
         if first_index != self.next_index {
-            return damaged(0, "segment is not contiguous with the previous segment", true);
+            return invalid_at(0, "segment is not contiguous with the previous segment", true);
         }
         let file = self.open_file(first_index)?;
         let mut reader =
@@ -371,20 +372,24 @@ impl Recovery {
             None => {
                 let header = match reader.take(0, SEGMENT_HEADER_BYTES) {
                     Ok(bytes) => SegmentHeader::decode(&bytes),
-                    Err(fault) => Err(self.damage_of(fault)?),
+                    Err(fault) => Err(self.invalid_data_reason(fault)?),
                 };
                 match header {
                     Err(reason) => {
-                        return damaged(0, reason, tear::explains(&*file, 0, SEGMENT_HEADER_BYTES as u64)?);
+                        return invalid_at(
+                            0,
+                            reason,
+                            tear::explains(&*file, 0, SEGMENT_HEADER_BYTES as u64)?,
+                        );
                     }
                     Ok(header) if header != self.expected_header(first_index) => {
-                        return damaged(0, "header belongs to a different segment", false);
+                        return invalid_at(0, "header belongs to a different segment", false);
                     }
                     Ok(_) => Segment::new(first_index, self.end_offset).behind(self.segments.last()),
                 }
             }
         };
-        let mut damage = None;
+        let mut invalid = None;
         loop {
             let position = segment.size_bytes;
             match self.scan_entry(&mut reader, position) {
@@ -401,21 +406,21 @@ impl Recovery {
                     self.doubtful_from = self.doubtful_from.max(clear.next());
                 }
                 Err(fault) => {
-                    let reason = self.damage_of(fault)?;
+                    let reason = self.invalid_data_reason(fault)?;
                     let stored_bytes = match reader.header(position) {
                         Ok(Some(header)) => header.stored_bytes(),
                         _ => ENTRY_HEADER_BYTES as u64,
                     };
-                    damage = damaged(position, reason, tear::explains(&*file, position, stored_bytes)?)?;
+                    invalid = invalid_at(position, reason, tear::explains(&*file, position, stored_bytes)?)?;
                     break;
                 }
             }
         }
-        if segment.next_index == first_index && damage.is_none() {
-            damage = damaged(segment.size_bytes, "segment has no entries", true)?;
+        if segment.next_index == first_index && invalid.is_none() {
+            invalid = invalid_at(segment.size_bytes, "segment has no entries", true)?;
         }
         self.segments.push(segment);
-        Ok(damage)
+        Ok(invalid)
     }
 
     /// The next entry, if it is whole and follows the one before.
@@ -430,29 +435,29 @@ impl Recovery {
             && header.term >= self.last_term
             && header.synced_through < header.index;
         if !follows {
-            return Err(ReadFault::Damaged("entry is not contiguous with the previous entry"));
+            return Err(ReadFault::Corrupt("entry is not contiguous with the previous entry"));
         }
         reader.data(position, &header)?;
         Ok(Some(header))
     }
 
-    fn damage_of(&self, fault: ReadFault) -> Result<&'static str, LogError> {
+    fn invalid_data_reason(&self, fault: ReadFault) -> Result<&'static str, LogError> {
         match fault {
-            ReadFault::Damaged(reason) => Ok(reason),
+            ReadFault::Corrupt(reason) => Ok(reason),
             ReadFault::Disk(error) => Err(error.into()),
         }
     }
 
     /// Cuts the log before the damage, unless the entry that belongs there may have been synced once.
-    fn judge(&mut self, damage: Damage) -> Result<(), LogError> {
-        let Damage { segment_at, position, reason, may_be_torn } = damage;
+    fn judge(&mut self, invalid: InvalidData) -> Result<(), LogError> {
+        let InvalidData { segment_at, position, reason, may_be_torn } = invalid;
         for at in segment_at..self.files.len() {
             let from = if at == segment_at { position } else { 0 };
             let proof = self.proof_in(self.files[at], from)?;
             self.known_synced = self.known_synced.max(proof);
         }
         let lost = self.next_index;
-        if planted(Mutant::DamageTruncated) {
+        if planted(Mutant::CorruptionTruncated) {
             self.known_synced = lost.prev();
             return self.cut(segment_at, position);
         }

@@ -343,8 +343,8 @@ fn a_bit_that_flips_under_an_open_log_is_found_by_the_read() {
     let whole = log.read(Offset(0), Offset(3), 1, true).unwrap();
     // Past the segment header, the no-op's header and the batch entry's header.
     disk.flip_bit(DIR, name, 48 + 64 + 64 + 70, 0);
-    let damaged = log.read(Offset(0), Offset(3), 1, true);
-    assert!(matches!(damaged, Err(LogError::Corrupt { .. })), "{whole:?} became {damaged:?}");
+    let corrupted = log.read(Offset(0), Offset(3), 1, true);
+    assert!(matches!(corrupted, Err(LogError::Corrupt { .. })), "{whole:?} became {corrupted:?}");
     assert!(matches!(log.entries(Index(2), Index(3), 9), Err(LogError::Corrupt { .. })));
 }
 
@@ -616,13 +616,13 @@ fn a_log_is_destroyed_with_its_directory() {
 
 #[test]
 fn later_entries_prove_what_was_synced_when_the_state_file_does_not() {
-    for (damaged, synced_before) in [(3, true), (5, true), (6, false)] {
+    for (corrupted, synced_before) in [(3, true), (5, true), (6, false)] {
         let disk = MemDisk::new();
         let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::default()).unwrap();
-        let mut position_of_damaged = 0;
+        let mut corrupted_position = 0;
         for index in 1..=8 {
-            if index == damaged {
-                position_of_damaged = log.size_bytes();
+            if index == corrupted {
+                corrupted_position = log.size_bytes();
             }
             log.append(&entries(index..=index, 1)).unwrap();
             if index == 5 {
@@ -632,13 +632,13 @@ fn later_entries_prove_what_was_synced_when_the_state_file_does_not() {
         disk.kill();
         // The sector in which the entry begins is lost from there on, as a power cut before its sync leaves it.
         let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
-        let lost = crate::limits::SECTOR_BYTES - position_of_damaged % crate::limits::SECTOR_BYTES;
+        let lost = crate::limits::SECTOR_BYTES - corrupted_position % crate::limits::SECTOR_BYTES;
         let file = crate::Disk::open(&disk, DIR, name).unwrap();
-        file.write_at(position_of_damaged, &vec![0; usize::try_from(lost).unwrap()]).unwrap();
+        file.write_at(corrupted_position, &vec![0; usize::try_from(lost).unwrap()]).unwrap();
         match PartitionLog::open(Arc::new(disk), DIR, Arc::default()) {
             Err(LogError::Corrupt { .. }) if synced_before => {}
             Ok(log) if !synced_before => assert_eq!(log.last_index(), Index(5)),
-            other => panic!("damage to entry {damaged} gave {other:?}"),
+            other => panic!("damage to entry {corrupted} gave {other:?}"),
         }
     }
 }
@@ -695,7 +695,7 @@ fn the_scenarios_above_kill_their_bugs() {
         (Mutant::SegmentNamesNotSynced, segments_begun_after_the_first_sync_survive_a_power_cut),
         (Mutant::TermsNotTruncated, terms_follow_a_suffix_that_is_replaced_twice),
         (Mutant::CacheNotTruncated, a_conflicting_suffix_is_replaced),
-        (Mutant::DamageTruncated, a_flipped_bit_in_a_synced_entry_is_never_cut_away),
+        (Mutant::CorruptionTruncated, a_flipped_bit_in_a_synced_entry_is_never_cut_away),
         (Mutant::PayloadsUnverified, a_bit_that_flips_under_an_open_log_is_found_by_the_read),
     ];
     for (mutant, scenario) in scenarios {

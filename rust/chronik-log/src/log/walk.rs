@@ -64,7 +64,7 @@ pub(super) trait EntryFiles {
     fn read_error(&self, at: usize, position: u64, fault: ReadFault, dir: &LogDir) -> LogError {
         match fault {
             ReadFault::Disk(error) => error.into(),
-            ReadFault::Damaged(reason) => LogError::corrupt(dir.path_of(&self.name(at)), position, reason),
+            ReadFault::Corrupt(reason) => LogError::corrupt(dir.path_of(&self.name(at)), position, reason),
         }
     }
 

@@ -282,12 +282,12 @@ pub(crate) fn replace(
 ) -> Result<ReplyBody, ItemError> {
     let registered = state.image.brokers.get(&broker).map(|broker| broker.directory);
     let Some(directory) = registered else { return Err(not_registered(broker)) };
-    for damaged in replicas {
-        let Some(topic) = state.image.topic_by_id(damaged.topic).cloned() else { continue };
-        let Some(mut assignment) = topic.partition(damaged.partition).cloned() else { continue };
+    for corrupt in replicas {
+        let Some(topic) = state.image.topic_by_id(corrupt.topic).cloned() else { continue };
+        let Some(mut assignment) = topic.partition(corrupt.partition).cloned() else { continue };
         let admitted = assignment.member(broker).is_some_and(|member| member.directory == directory);
-        if admitted && assignment.replace(broker, damaged.generation, &state.image.brokers) {
-            put(&mut state.image, &topic, [(PartitionKey::new(topic.id, damaged.partition), assignment)]);
+        if admitted && assignment.replace(broker, corrupt.generation, &state.image.brokers) {
+            put(&mut state.image, &topic, [(PartitionKey::new(topic.id, corrupt.partition), assignment)]);
         }
     }
     Ok(ReplyBody::Done)

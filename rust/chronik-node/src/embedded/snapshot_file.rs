@@ -29,7 +29,7 @@ const _: () = assert!(limits::NODES_MAX * BLOCK_BYTES < 1 << WINDOW_LOG);
 const FRAME_HEADER_BYTES_MAX: u64 = 18;
 
 /// Why the content is none of a snapshot.
-type Damage = Box<dyn std::error::Error + Send + Sync>;
+type FormatError = Box<dyn std::error::Error + Send + Sync>;
 
 impl Snapshot {
     /// Writes it to a file, which is there whole or not at all.
@@ -93,7 +93,7 @@ fn write(snapshot: &Snapshot, path: &Path) -> io::Result<()> {
 }
 
 /// Decompresses the content, after checking the size that the frame declares.
-fn unpack(file: File) -> Result<Bytes, Damage> {
+fn unpack(file: File) -> Result<Bytes, FormatError> {
     let mut header = Vec::new();
     (&file).take(FRAME_HEADER_BYTES_MAX).read_to_end(&mut header)?;
     let declared = zstd::zstd_safe::get_frame_content_size(&header).ok().flatten();
@@ -120,11 +120,11 @@ enum TooLarge {
     ForMemory(u64),
 }
 
-fn check_size(bytes: u64) -> Result<(), Damage> {
+fn check_size(bytes: u64) -> Result<(), FormatError> {
     if bytes > limits::SNAPSHOT_FILE_BYTES_MAX { Err(TooLarge::ForFormat(bytes).into()) } else { Ok(()) }
 }
 
-fn encode(snapshot: &Snapshot) -> Result<Writer, Damage> {
+fn encode(snapshot: &Snapshot) -> Result<Writer, FormatError> {
     let mut out = Writer::new();
     out.put_i32(snapshot.initial_members.0);
     out.put_unsigned_varint(snapshot.initial_members.1 as u32);
@@ -166,7 +166,7 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, Damage> {
     check_size(out.len() as u64).map(|()| out)
 }
 
-fn decode(content: Bytes) -> Result<Snapshot, Damage> {
+fn decode(content: Bytes) -> Result<Snapshot, FormatError> {
     let mut reader = Reader::new(content);
     let reader = &mut reader;
     let initial_members = (reader.read_i32()?, reader.read_bounded(limits::NODES_MAX)?);
@@ -211,7 +211,7 @@ fn put_text(out: &mut Writer, text: &str) {
     out.put_slice(text.as_bytes());
 }
 
-fn text(reader: &mut Reader) -> Result<String, Damage> {
+fn text(reader: &mut Reader) -> Result<String, FormatError> {
     let length = reader.read_bounded(reader.remaining())?;
     Ok(reader.take_string(length)?)
 }

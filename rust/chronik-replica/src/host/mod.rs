@@ -243,7 +243,7 @@ impl Host {
         TurnOutput { messages: self.replicas.shared.end_turn(), sync, cold_reads }
     }
 
-    /// Whether [`Host::take_leader_changes`], [`Host::take_arrivals`] or [`Host::take_damaged`] would return anything.
+    /// Whether [`Host::take_leader_changes`], [`Host::take_arrivals`] or [`Host::take_corrupt_replicas`] would return anything.
     pub fn has_reports(&self) -> bool {
         self.replicas.shared.outbox.has_reports()
     }
@@ -259,7 +259,7 @@ impl Host {
     }
 
     /// Replicas that have stopped since the last call because their data is damaged.
-    pub fn take_damaged(&mut self) -> Vec<PartitionKey> {
-        std::mem::take(&mut self.replicas.shared.outbox.damaged)
+    pub fn take_corrupt_replicas(&mut self) -> Vec<PartitionKey> {
+        std::mem::take(&mut self.replicas.shared.outbox.corrupt_replicas)
     }
 }

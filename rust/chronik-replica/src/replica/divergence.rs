@@ -373,7 +373,7 @@ impl Replica {
         self.stop(reason, shared);
         // Without the marker, the replacement would delete the directory.
         if marked.is_ok() {
-            shared.outbox.damaged.push(self.key());
+            shared.outbox.corrupt_replicas.push(self.key());
             shared.queues.mark_dirty(self.key());
         }
     }

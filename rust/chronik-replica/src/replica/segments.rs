@@ -104,14 +104,14 @@ impl Replica {
     pub(super) fn stop_after(&mut self, failure: &str, error: &LogError, shared: &mut Shared) {
         let reason = format!("{failure}: {error}");
         if error.corrupt_file().is_some() {
-            self.stop_damaged(&reason, shared);
+            self.stop_corrupt(&reason, shared);
         } else {
             self.stop(reason, shared);
         }
     }
 
     /// Stops for good, since what was promised cannot be read. The next opening reads all of it again.
-    pub(super) fn stop_damaged(&mut self, error: &impl Display, shared: &mut Shared) {
+    pub(super) fn stop_corrupt(&mut self, error: &impl Display, shared: &mut Shared) {
         if self.member.is_stopped() {
             return;
         }
@@ -126,7 +126,7 @@ impl Replica {
             );
         }
         self.stop(error.to_string(), shared);
-        shared.outbox.damaged.push(self.key());
+        shared.outbox.corrupt_replicas.push(self.key());
         // The broker collects corrupt replicas after a turn.
         shared.queues.mark_dirty(self.key());
     }

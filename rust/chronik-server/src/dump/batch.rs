@@ -36,7 +36,7 @@ impl Dump<'_> {
                         let said = describe_entry(&entry).unwrap_or_else(|error| error.to_string());
                         writeln!(self.out, "  entry {}  term {}  {said}", entry.index, entry.term)?;
                     }
-                    Err(fault) => self.name_damage(&fault)?,
+                    Err(fault) => self.report_corruption(&fault)?,
                 }
             }
         }
@@ -57,7 +57,7 @@ impl Dump<'_> {
         };
         let batch = match BatchView::parse(stored.entry.data.clone()) {
             Ok(batch) => batch,
-            Err(error) => return self.name_damage(&unreadable(error)),
+            Err(error) => return self.report_corruption(&unreadable(error)),
         };
         writeln!(self.out, "  {}", described(&batch, stored.position))?;
         if !self.request.records {
@@ -66,7 +66,7 @@ impl Dump<'_> {
         }
         let records = match batch.records() {
             Ok(records) => records,
-            Err(error) => return self.name_damage(&unreadable(error)),
+            Err(error) => return self.report_corruption(&unreadable(error)),
         };
         let end = EndTransaction::read(&batch);
         for record in records {
@@ -83,7 +83,7 @@ impl Dump<'_> {
                     };
                     writeln!(self.out, "    {}  {}  {said}", record.offset, text::time(record.timestamp))?;
                 }
-                Err(error) => self.name_damage(&unreadable(error))?,
+                Err(error) => self.report_corruption(&unreadable(error))?,
             }
         }
         Ok(())

@@ -86,7 +86,7 @@ pub(crate) enum Outcome {
     /// All bytes that were read are whole.
     Whole,
     /// So many places cannot be read; the output names them.
-    Damaged(u64),
+    Corrupt(u64),
 }
 
 /// Why there is nothing to show, or not to the end.
@@ -106,12 +106,12 @@ pub(crate) enum DumpError {
 /// Writes what the request asks for about the files at `path`. An output that is closed early, as by `head`, is no
 /// error.
 pub(crate) fn dump(request: &Request, path: &Path, out: &mut dyn Write) -> Result<Outcome, DumpError> {
-    let mut dump = Dump { request, out, damaged: 0, named: BTreeSet::new() };
+    let mut dump = Dump { request, out, error_count: 0, named: BTreeSet::new() };
     match dump.show(path).and_then(|()| Ok(dump.out.flush()?)) {
         Err(DumpError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => Ok(Outcome::Whole),
         Err(error) => Err(error),
-        Ok(()) if dump.damaged == 0 => Ok(Outcome::Whole),
-        Ok(()) => Ok(Outcome::Damaged(dump.damaged)),
+        Ok(()) if dump.error_count == 0 => Ok(Outcome::Whole),
+        Ok(()) => Ok(Outcome::Corrupt(dump.error_count)),
     }
 }
 
@@ -119,7 +119,7 @@ pub(crate) fn dump(request: &Request, path: &Path, out: &mut dyn Write) -> Resul
 struct Dump<'a> {
     request: &'a Request,
     out: &'a mut dyn Write,
-    damaged: u64,
+    error_count: u64,
     /// What was named already: the end of a log is looked at first, and read with the other batches.
     named: BTreeSet<String>,
 }
@@ -177,12 +177,12 @@ impl Dump<'_> {
     }
 
     /// Names damage, or another fault of one file, and counts it. Once.
-    fn name_damage(&mut self, fault: &LogError) -> Result<(), DumpError> {
+    fn report_corruption(&mut self, fault: &LogError) -> Result<(), DumpError> {
         let said = fault.to_string();
         if self.named.contains(&said) {
             return Ok(());
         }
-        self.damaged += 1;
+        self.error_count += 1;
         writeln!(self.out, "{said}")?;
         if self.named.len() < NAMED_MAX {
             self.named.insert(said);

@@ -40,7 +40,7 @@ impl Dump<'_> {
             }
             Ok(None) => writeln!(self.out, "unknown node (no identity file) of {}\n", cluster(&image))?,
             Err(error @ LogError::UnsupportedLevel { .. }) => return Err(error.into()),
-            Err(error) => self.name_damage(&error)?,
+            Err(error) => self.report_corruption(&error)?,
         }
         let replicas = replicas(disk, &image)?;
         let mut rows = Vec::new();
@@ -51,14 +51,14 @@ impl Dump<'_> {
                     size_bytes += files.size_bytes();
                     segments += files.segment_count();
                     rows.push(row(replica, &files));
-                    faults.extend(files.into_damage());
+                    faults.extend(files.into_corruptions());
                 }
                 Err(error) => faults.push(error),
             }
         }
         write!(self.out, "{}", text::aligned(&COLUMNS, &rows))?;
         for fault in &faults {
-            self.name_damage(fault)?;
+            self.report_corruption(fault)?;
         }
         let topics: BTreeSet<_> = replicas.iter().map(|replica| &replica.topic).collect();
         let size = text::size(size_bytes);

@@ -30,8 +30,8 @@ impl Dump<'_> {
             write!(self.out, ", term {}, committed through entry {}", state.term, state.commit)?;
         }
         writeln!(self.out, ", directory {dir}")?;
-        for fault in files.damage() {
-            self.name_damage(fault)?;
+        for fault in files.corruptions() {
+            self.report_corruption(fault)?;
         }
         let mut rows = Vec::new();
         let mut faults = Vec::new();
@@ -40,13 +40,13 @@ impl Dump<'_> {
             if let Some(mut segment) = files.segment(at)? {
                 // The end of the log was looked at before.
                 let is_last = at + 1 == files.segment_count();
-                faults.extend(segment.damage.drain(..).filter(|_| !is_last));
+                faults.extend(segment.corruptions.drain(..).filter(|_| !is_last));
                 rows.push(row(&segment));
             }
         }
         write!(self.out, "{}", text::aligned(&COLUMNS, &rows))?;
         for fault in &faults {
-            self.name_damage(fault)?;
+            self.report_corruption(fault)?;
         }
         for index in files.snapshots() {
             match files.snapshot(*index) {
@@ -57,7 +57,7 @@ impl Dump<'_> {
                     snapshot.next_offset,
                     text::size(snapshot.machine.len() as u64)
                 )?,
-                Err(fault @ LogError::Corrupt { .. }) => self.name_damage(&fault)?,
+                Err(fault @ LogError::Corrupt { .. }) => self.report_corruption(&fault)?,
                 // Gone since, or replaced.
                 Err(_) => {}
             }

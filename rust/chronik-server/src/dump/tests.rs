@@ -170,13 +170,13 @@ fn damage_is_named_and_the_rest_is_shown() {
     for request in [Request::default(), of_orders()] {
         let (text, outcome) = shown(&request, folder.path());
         assert_eq!(text.matches(&format!("{ORDERS}/{name} is corrupt at byte ")).count(), 1, "{text}");
-        assert_eq!(outcome, Outcome::Damaged(1), "{text}");
+        assert_eq!(outcome, Outcome::Corrupt(1), "{text}");
     }
     bytes[last] ^= 1;
     bytes[48 + 64 + 70] ^= 1;
     fs::write(&path, &bytes).unwrap();
     let (text, outcome) = shown(&of_orders(), folder.path());
-    assert_eq!(outcome, Outcome::Damaged(1), "{text}");
+    assert_eq!(outcome, Outcome::Corrupt(1), "{text}");
     assert!(text.contains(&format!("{ORDERS}/{name} is corrupt at byte 48: ")), "{text}");
     assert!(text.contains("xxx") && !text.contains("customer"));
     assert_eq!(fs::read(&path).unwrap(), bytes, "it is only looked at");

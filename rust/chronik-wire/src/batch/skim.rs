@@ -138,8 +138,8 @@ mod tests {
                 timestamps.into_iter().map(|timestamp| (timestamp, key.clone(), value.clone())).collect();
             let mut plain = plain(&records);
             // What is damaged must not be read as something else.
-            for damaged in [false, true] {
-                if damaged {
+            for corrupt in [false, true] {
+                if corrupt {
                     let place = place.index(plain.len().min(40));
                     plain[place] = byte;
                 }

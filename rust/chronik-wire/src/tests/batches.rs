@@ -117,13 +117,13 @@ proptest! {
         records in plain_records(), codec in codecs(), at in any::<prop::sample::Index>(), flip in 1u8..,
     ) {
         let batch = built(BatchBuilder::new().compression(codec), &records);
-        let mut damaged = batch.to_vec();
-        let at = at.index(damaged.len());
-        damaged[at] ^= flip;
-        let damaged = Bytes::from(damaged);
+        let mut corrupt = batch.to_vec();
+        let at = at.index(corrupt.len());
+        corrupt[at] ^= flip;
+        let corrupt = Bytes::from(corrupt);
         // The leader epoch is outside the checksum: it is the broker's to write. So is the offset, which must be 0.
         let unchecked = (12..16).contains(&at);
-        prop_assert_eq!(validate(&damaged).is_ok(), unchecked, "byte {}", at);
+        prop_assert_eq!(validate(&corrupt).is_ok(), unchecked, "byte {}", at);
         // The same damage under a checksum that fits reaches the decoders.
         let sealed = resealed(&batch, |bytes| bytes[at] ^= flip);
         if let Ok(view) = BatchView::parse(sealed) {

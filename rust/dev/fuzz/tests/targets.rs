@@ -20,7 +20,7 @@ fn kept(target: &Target) -> Vec<(String, Vec<u8>)> {
 
 /// One way to spoil an input.
 #[derive(Clone, Debug)]
-enum Damage {
+enum Mutation {
     Set { at: u16, byte: u8 },
     Number { at: u16, number: u32 },
     Insert { at: u16, bytes: Vec<u8> },
@@ -29,7 +29,7 @@ enum Damage {
     Cut { at: u16 },
 }
 
-fn damage() -> impl Strategy<Value = Damage> {
+fn any_mutation() -> impl Strategy<Value = Mutation> {
     let number = prop_oneof![
         prop::sample::select(vec![
             0,
@@ -45,47 +45,47 @@ fn damage() -> impl Strategy<Value = Damage> {
         any::<u32>(),
     ];
     prop_oneof![
-        4 => (any::<u16>(), any::<u8>()).prop_map(|(at, byte)| Damage::Set { at, byte }),
-        2 => (any::<u16>(), number).prop_map(|(at, number)| Damage::Number { at, number }),
+        4 => (any::<u16>(), any::<u8>()).prop_map(|(at, byte)| Mutation::Set { at, byte }),
+        2 => (any::<u16>(), number).prop_map(|(at, number)| Mutation::Number { at, number }),
         2 => (any::<u16>(), prop::collection::vec(any::<u8>(), 1..20))
-            .prop_map(|(at, bytes)| Damage::Insert { at, bytes }),
-        1 => (any::<u16>(), 1..32_u8).prop_map(|(at, count)| Damage::Remove { at, count }),
-        1 => (any::<u16>(), 1..32_u8).prop_map(|(at, count)| Damage::Repeat { at, count }),
-        1 => any::<u16>().prop_map(|at| Damage::Cut { at }),
+            .prop_map(|(at, bytes)| Mutation::Insert { at, bytes }),
+        1 => (any::<u16>(), 1..32_u8).prop_map(|(at, count)| Mutation::Remove { at, count }),
+        1 => (any::<u16>(), 1..32_u8).prop_map(|(at, count)| Mutation::Repeat { at, count }),
+        1 => any::<u16>().prop_map(|at| Mutation::Cut { at }),
     ]
 }
 
-fn spoil(input: &mut Vec<u8>, damage: &Damage) {
+fn spoil(input: &mut Vec<u8>, mutation: &Mutation) {
     let place = |at: u16, length: usize| usize::from(at) % (length + 1);
-    match damage {
-        Damage::Set { at, byte } => {
+    match mutation {
+        Mutation::Set { at, byte } => {
             let at = place(*at, input.len());
             if let Some(target) = input.get_mut(at) {
                 *target = *byte;
             }
         }
-        Damage::Number { at, number } => {
+        Mutation::Number { at, number } => {
             let at = place(*at, input.len());
             for (target, byte) in input[at..].iter_mut().zip(number.to_be_bytes()) {
                 *target = byte;
             }
         }
-        Damage::Insert { at, bytes } => {
+        Mutation::Insert { at, bytes } => {
             let at = place(*at, input.len());
             input.splice(at..at, bytes.iter().copied());
         }
-        Damage::Remove { at, count } => {
+        Mutation::Remove { at, count } => {
             let at = place(*at, input.len());
             let end = input.len().min(at + usize::from(*count));
             input.drain(at..end);
         }
-        Damage::Repeat { at, count } => {
+        Mutation::Repeat { at, count } => {
             let at = place(*at, input.len());
             let end = input.len().min(at + usize::from(*count));
             let repeated = input[at..end].to_vec();
             input.splice(at..at, repeated);
         }
-        Damage::Cut { at } => input.truncate(place(*at, input.len())),
+        Mutation::Cut { at } => input.truncate(place(*at, input.len())),
     }
 }
 
@@ -106,13 +106,13 @@ fn exercise(name: &str, cases: u32) {
     let defaults = Config::default();
     let cases = if std::env::var_os("PROPTEST_CASES").is_some() { defaults.cases } else { cases };
     let config = || Config { cases, failure_persistence: None, ..Config::default() };
-    let damaged = (prop::sample::select(known), prop::collection::vec(damage(), 1..6));
+    let mutated_inputs = (prop::sample::select(known), prop::collection::vec(any_mutation(), 1..6));
     let run = |input: &[u8]| {
         (target.run)(input);
         Ok(())
     };
-    let spoiled = TestRunner::new(config()).run(&damaged, |(mut input, damages)| {
-        damages.iter().for_each(|damage| spoil(&mut input, damage));
+    let spoiled = TestRunner::new(config()).run(&mutated_inputs, |(mut input, mutations)| {
+        mutations.iter().for_each(|mutation| spoil(&mut input, mutation));
         run(&input)
     });
     spoiled.unwrap();

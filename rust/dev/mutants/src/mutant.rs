@@ -93,7 +93,7 @@ mutants! {
     /// lost-write, refused recovery.
     SegmentNamesNotSynced = "segment-names-not-synced",
     /// Recovery cuts the log before any damage, also before entries that were synced. Caught by: lost-write.
-    DamageTruncated = "damage-truncated",
+    CorruptionTruncated = "damage-truncated",
     /// Recovery takes the whole log for committed. Caught by: phantom, inconsistent-offset.
     TailTakenForCommitted = "tail-taken-for-committed",
     /// Records read from a file are not compared with their checksum. Caught by: garbage.
@@ -109,7 +109,7 @@ mutants! {
     IndexFileForgetsTerms = "index-file-forgets-terms",
     /// Entries that a slow disk does not have at hand are taken for damaged. Caught by: a replica that stops on a sound
     /// disk.
-    SlowReadIsDamage = "slow-read-is-damage",
+    SlowReadIsCorruption = "slow-read-is-damage",
     /// Each log bounds its recent entries, and nobody their sum. Caught by: a node above its budget.
     TailsUnbounded = "tails-unbounded",
     /// What only a missing descriptor prevented stops a replica for good. Caught by: a replica that stops on a sound

@@ -242,10 +242,10 @@ impl Schedule {
     fn check_dead(&mut self) {
         let until_us = self.simulation.board.now_us() + LIVENESS_US;
         self.simulation.run_until(until_us, |simulation| {
-            simulation.servers.dead().iter().all(|(_, damaged, _)| *damaged)
+            simulation.servers.dead().iter().all(|(_, is_corrupt, _)| *is_corrupt)
         });
-        for (node, damaged, reason) in self.simulation.servers.dead() {
-            if !damaged {
+        for (node, is_corrupt, reason) in self.simulation.servers.dead() {
+            if !is_corrupt {
                 let text = format!("node {node} cannot start on an undamaged disk: {reason}");
                 self.findings.push(Finding::new("liveness", text));
             }

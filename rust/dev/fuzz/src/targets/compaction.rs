@@ -57,12 +57,12 @@ pub fn run(data: &[u8]) -> Verdict {
     let late = CompactionPlan { up_to: late_end, tombstones_below: early.up_to, file_bytes: 400 };
     compact(&mut log, early, &written).expect("an undamaged log can be compacted");
     check(&log, early, &written);
-    let damaged = damage(&mut input, &disk);
+    let corrupted = maybe_corrupt_file(&mut input, &disk);
     match compact(&mut log, late, &written) {
-        Ok(()) if damaged => return Verdict::Accepted,
+        Ok(()) if corrupted => return Verdict::Accepted,
         Ok(()) => {}
         Err(error) => {
-            assert!(damaged && matches!(error, LogError::Corrupt { .. }), "not: {error}");
+            assert!(corrupted && matches!(error, LogError::Corrupt { .. }), "not: {error}");
             return Verdict::Rejected;
         }
     }
@@ -152,7 +152,7 @@ fn snapshot(log: &PartitionLog, index: Index) -> Snapshot {
     }
 }
 
-fn damage(input: &mut Input<'_>, disk: &MemDisk) -> bool {
+fn maybe_corrupt_file(input: &mut Input<'_>, disk: &MemDisk) -> bool {
     if input.byte() & 1 == 0 {
         return false;
     }
@@ -210,13 +210,13 @@ fn check(log: &PartitionLog, plan: CompactionPlan, written: &Written) {
 /// Logs of every codec and shape, sound, spoilt and damaged.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
-    for (shape, damage) in [(0_u8, 0_u8), (8, 0), (0x80, 0), (0x40, 0), (0x18, 1), (0x90, 1)] {
+    for (shape, corrupt) in [(0_u8, 0_u8), (8, 0), (0x80, 0), (0x40, 0), (0x18, 1), (0x90, 1)] {
         let mut seed = vec![10, 9, 19, 23];
         for position in 0..23_u8 {
             seed.push(shape.wrapping_add(position % 5));
             seed.extend((0..12).map(|byte| position.wrapping_mul(31).wrapping_add(byte)));
         }
-        seed.extend([damage, 1, 0, 100, 3]);
+        seed.extend([corrupt, 1, 0, 100, 3]);
         seeds.push(seed);
     }
     seeds

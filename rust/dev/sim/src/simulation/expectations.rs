@@ -35,7 +35,7 @@ impl Expectation {
     /// Whether the cluster is healthy enough for an expectation: all nodes run, and every group can lose a voter.
     pub(super) fn can_hold(servers: &Servers) -> bool {
         let is_redundant = groups(servers).all(|(_, voters)| voters.len() >= VOTERS_MIN);
-        servers.dead().is_empty() && !servers.is_anybody_damaged() && is_redundant
+        servers.dead().is_empty() && !servers.is_any_disk_corrupt() && is_redundant
     }
 
     /// Returns a violation that is evident now.

@@ -156,7 +156,7 @@ impl Changes {
             || !is_there
             || !known
             || self.under_way.iter().any(leaving)
-            || servers.is_anybody_damaged()
+            || servers.is_any_disk_corrupt()
         {
             return false;
         }
@@ -182,7 +182,7 @@ impl Changes {
         let turn = place % target.len().max(1);
         target.rotate_left(turn);
         target.truncate(factor);
-        let moves = target.len() == factor && !servers.is_anybody_damaged();
+        let moves = target.len() == factor && !servers.is_any_disk_corrupt();
         moves && self.wish(Wish::Moved(key, target))
     }
 
@@ -274,7 +274,7 @@ impl Changes {
                     && servers.is_settled(PartitionKey::META)
                     && partitions.all(|(key, ..)| servers.is_settled(key))
                 {
-                    servers.change(&[id], |server| server.disk.set_damaged(false));
+                    servers.change(&[id], |server| server.disk.set_corrupt(false));
                     self.sights.saw("disks_readmitted");
                     self.board.tell(|| format!("node {id} is admitted again"));
                     return false;
@@ -361,7 +361,7 @@ impl Changes {
         if !image.has_vote(id) {
             self.attempt(&change.attempt, servers, |_| Action::ReadmitBroker { id });
         } else if servers.votes_everywhere(image, id) {
-            servers.change(&[id], |server| server.disk.set_damaged(false));
+            servers.change(&[id], |server| server.disk.set_corrupt(false));
             self.sights.saw("disks_repaired");
             self.board.tell(|| format!("node {id} is repaired"));
             return false;

@@ -49,7 +49,7 @@ impl NodeDisk {
     }
 
     /// Whether it lost or damaged synced bytes.
-    pub(super) fn is_damaged(&self) -> bool {
+    pub(super) fn is_corrupt(&self) -> bool {
         self.integrity != Integrity::Intact
     }
 
@@ -57,8 +57,8 @@ impl NodeDisk {
         self.integrity
     }
 
-    pub(super) fn set_damaged(&mut self, damaged: bool) {
-        self.integrity = if damaged { Integrity::Lost } else { Integrity::Intact };
+    pub(super) fn set_corrupt(&mut self, is_corrupt: bool) {
+        self.integrity = if is_corrupt { Integrity::Lost } else { Integrity::Intact };
     }
 
     /// An operator has removed data.
@@ -117,9 +117,9 @@ impl NodeDisk {
         self.files.available_bytes().ok().flatten().is_some_and(|bytes| bytes < DISK_RESERVE_BYTES)
     }
 
-    /// Synced bytes go or change while the node is down. `harm` returns whether any did.
-    pub(super) fn damage(&mut self, harm: impl FnOnce(&MemDisk) -> bool) {
-        if harm(&self.files) {
+    /// Synced bytes go or change while the node is down. `modify` returns whether any did.
+    pub(super) fn corrupt(&mut self, modify: impl FnOnce(&MemDisk) -> bool) {
+        if modify(&self.files) {
             self.integrity = Integrity::Lost;
             self.failed = true;
         }

@@ -38,7 +38,7 @@ impl Servers {
 
     /// Nodes that run, and whose disk was never damaged.
     fn healthy(&self) -> Vec<NodeId> {
-        let healthy = self.iter().filter(|(_, server)| server.node().is_some() && !server.disk.is_damaged());
+        let healthy = self.iter().filter(|(_, server)| server.node().is_some() && !server.disk.is_corrupt());
         healthy.map(|(id, _)| id).collect()
     }
 
@@ -60,7 +60,7 @@ impl Servers {
     /// Nodes that are down: whether their disk was damaged, and why they could not start.
     pub(crate) fn dead(&self) -> Vec<(NodeId, bool, String)> {
         let dead = self.iter().filter(|(_, server)| server.node().is_none() && !server.has_left());
-        dead.map(|(id, server)| (id, server.disk.is_damaged(), server.death())).collect()
+        dead.map(|(id, server)| (id, server.disk.is_corrupt(), server.death())).collect()
     }
 
     /// Nodes that found damage on a disk that never failed: they have spoilt it themselves, or take something sound for
@@ -88,7 +88,7 @@ impl Servers {
     /// wants it. Groups shrink when a node leaves and no other one is there to take its replicas.
     pub(super) fn can_be_missed(&self, id: NodeId) -> bool {
         let is_sound = |node: &NodeId| {
-            let sound = |server: &Server| !server.disk.is_damaged() && !server.has_left();
+            let sound = |server: &Server| !server.disk.is_corrupt() && !server.has_left();
             *node != id && self.get(*node).is_some_and(sound)
         };
         let min_insync = if self.plan().has_strict_writes() { self.plan().min_insync } else { 1 };
@@ -111,8 +111,8 @@ impl Servers {
     }
 
     /// Whether a disk has lost or damaged what was synced to it.
-    pub(crate) fn is_anybody_damaged(&self) -> bool {
-        self.iter().any(|(_, server)| server.disk.is_damaged())
+    pub(crate) fn is_any_disk_corrupt(&self) -> bool {
+        self.iter().any(|(_, server)| server.disk.is_corrupt())
     }
 
     /// Whether a disk is wiped or corrupt, and may stay so.

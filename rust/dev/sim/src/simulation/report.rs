@@ -24,10 +24,10 @@ pub(super) fn everybody_at(servers: &Servers, key: PartitionKey) -> String {
     let running = servers.iter().filter_map(|(id, server)| Some((id, server, server.node()?)));
     let told = running.map(|(id, server, node)| {
         let host = node.host.borrow();
-        let damaged = server.disk.is_damaged();
+        let corrupt = server.disk.is_corrupt();
         let Some(replica) = host.replica(key) else { return format!("node {id} has none") };
         format!(
-            "node {id} ({:?}, leads: {}, asleep: {}, damaged: {damaged}) knows {:?}",
+            "node {id} ({:?}, leads: {}, asleep: {}, damaged: {corrupt}) knows {:?}",
             replica.term(),
             replica.leads(),
             replica.is_hibernating(),

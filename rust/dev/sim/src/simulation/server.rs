@@ -170,7 +170,7 @@ impl Server {
                 self.dead = Some(error.to_string());
                 // The process ends, and its supervisor starts it again.
                 self.disk.files().kill();
-                if !self.disk.is_damaged() && !std::mem::replace(&mut self.restart_entered, true) {
+                if !self.disk.is_corrupt() && !std::mem::replace(&mut self.restart_entered, true) {
                     board.after(RESTART_US, Event::Restart(id));
                 }
             }

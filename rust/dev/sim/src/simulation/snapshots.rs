@@ -29,7 +29,7 @@ pub(crate) struct Snapshot {
 struct Kept {
     disk: DiskImage,
     ran: bool,
-    damaged: bool,
+    is_corrupt: bool,
 }
 
 impl Snapshot {
@@ -37,7 +37,7 @@ impl Snapshot {
     pub(super) fn take(servers: &Servers) -> Snapshot {
         let kept = servers.iter().map(|(id, server)| {
             let (disk, ran) = (server.disk.files().image(), server.node().is_some());
-            (id, Kept { disk, ran, damaged: server.disk.is_damaged() })
+            (id, Kept { disk, ran, is_corrupt: server.disk.is_corrupt() })
         });
         Snapshot { servers: kept.collect(), auditor: servers.auditor.clone() }
     }
@@ -58,7 +58,7 @@ impl Snapshot {
         for (id, kept) in &self.servers {
             servers.change(&[*id], |server| {
                 server.disk.files().load(&kept.disk);
-                server.disk.set_damaged(kept.damaged);
+                server.disk.set_corrupt(kept.is_corrupt);
             });
         }
         for (id, _) in self.servers.iter().filter(|(_, kept)| kept.ran) {

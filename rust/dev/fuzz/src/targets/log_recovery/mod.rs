@@ -1,7 +1,7 @@
 //! Opening a log whose files were damaged: a prefix of what was written and all that was synced, or "corrupt". Never
 //! more than was written, never a panic, and what opens can be written to and opened again.
 
-mod damage;
+mod corruption;
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use chronik_log::{
 };
 use chronik_wire::batch::BatchBuilder;
 
-use self::damage::Damaged;
+use self::corruption::Corruption;
 use crate::Verdict;
 use crate::input::Input;
 
@@ -21,7 +21,7 @@ const DIR: &str = "topic-0";
 /// Most entries one input writes.
 const ENTRIES_MAX: usize = 24;
 /// Most times one input damages a file.
-const DAMAGES_MAX: usize = 4;
+const CORRUPTIONS_MAX: usize = 4;
 
 /// What was written before the damage.
 struct Written {
@@ -56,17 +56,17 @@ pub fn run(data: &[u8]) -> Verdict {
         2 => disk.crash(UnsyncedPolicy::Keep),
         _ => disk.crash(UnsyncedPolicy::Torn { seed: input.u64() }),
     }
-    let mut damaged = Damaged::default();
-    for _ in 0..input.below(DAMAGES_MAX + 1) {
-        damage::apply(&mut input, &disk, DIR, &mut damaged);
+    let mut corrupted = Corruption::default();
+    for _ in 0..input.below(CORRUPTIONS_MAX + 1) {
+        corruption::apply(&mut input, &disk, DIR, &mut corrupted);
     }
     look(&disk);
     match PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)) {
-        Ok(log) => opened(log, &disk, &config, &written, &damaged),
+        Ok(log) => opened(log, &disk, &config, &written, &corrupted),
         Err(error) => {
             let expected = matches!(error, LogError::Corrupt { .. });
             assert!(expected, "a damaged log says that it is corrupt, not: {error}");
-            assert!(damaged.any(), "a power cut alone does not spoil a log: {error}");
+            assert!(corrupted.any(), "a power cut alone does not spoil a log: {error}");
             Verdict::Rejected
         }
     }
@@ -169,12 +169,12 @@ fn opened(
     disk: &MemDisk,
     config: &Arc<LogConfig>,
     written: &Written,
-    damaged: &Damaged,
+    corrupted: &Corruption,
 ) -> Verdict {
     let (first, last) = (log.first_index(), log.last_index());
     let entries = log.entries(first, last.next(), u64::MAX);
     let records = log.read(log.log_start(), log.log_end(), usize::MAX, true);
-    if damaged.forged {
+    if corrupted.forged {
         // Headers with a checksum of their own may say anything; they only must not hurt.
         return Verdict::Accepted;
     }
@@ -184,10 +184,10 @@ fn opened(
     for entry in &entries {
         assert_eq!(Some(entry), written.entries.get(entry.index.0 as usize - 1));
     }
-    if !damaged.state {
+    if !corrupted.state {
         assert!(last >= written.known, "entries up to {} were synced, {last} are left", written.known);
     }
-    if !damaged.any() {
+    if !corrupted.any() {
         assert!(last >= written.synced, "entries up to {} were synced, {last} are left", written.synced);
         assert!(log.log_start() <= written.log_start);
     }
@@ -210,7 +210,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     }
     let mut seeds =
         vec![log.clone(), [&log[..], &[1, 0]].concat(), [&log[..], &[3, 0, 0, 0, 0, 0, 0, 0, 9, 0]].concat()];
-    for kind in 0..damage::KINDS as u8 {
+    for kind in 0..corruption::KINDS as u8 {
         for file in 0..4 {
             seeds.push([&log[..], &[2, 1, kind, file, 0, 100, 3, 3, 3]].concat());
         }

@@ -27,13 +27,13 @@ pub(super) fn fault_of(operation: DiskOperation) -> DiskFault {
 }
 
 pub(super) fn flip_bit(servers: &mut Servers, victims: &[NodeId], random: &SharedRandom) -> bool {
-    damage(servers, victims, |disk| {
+    corrupt_disk(servers, victims, |disk| {
         disk.flip_random_bit(random.next_u64(), &FileScope::everywhere()).is_some()
     })
 }
 
 pub(super) fn wipe(servers: &mut Servers, victims: &[NodeId]) -> bool {
-    let wiped = damage(servers, victims, |disk| {
+    let wiped = corrupt_disk(servers, victims, |disk| {
         disk.wipe();
         true
     });
@@ -42,14 +42,14 @@ pub(super) fn wipe(servers: &mut Servers, victims: &[NodeId]) -> bool {
 }
 
 /// Damages the disk of a node, if every group then still has a majority of sound disks.
-fn damage(servers: &mut Servers, victims: &[NodeId], harm: impl FnOnce(&MemDisk) -> bool) -> bool {
+fn corrupt_disk(servers: &mut Servers, victims: &[NodeId], corrupt: impl FnOnce(&MemDisk) -> bool) -> bool {
     let Some(id) = victims.first().copied() else { return false };
-    let is_damaged = servers.get(id).is_some_and(|server| server.disk.is_damaged());
-    if !(is_damaged || servers.can_be_missed(id)) || !servers.stop(id, UnsyncedPolicy::Keep) {
+    let is_corrupt = servers.get(id).is_some_and(|server| server.disk.is_corrupt());
+    if !(is_corrupt || servers.can_be_missed(id)) || !servers.stop(id, UnsyncedPolicy::Keep) {
         return false;
     }
     if let Some(server) = servers.get_mut(id) {
-        server.disk.damage(harm);
+        server.disk.corrupt(corrupt);
     }
     true
 }

@@ -11,7 +11,7 @@ use crate::switchboard::Switchboard;
 
 /// Whether a node can lose data now without breaking the guarantees, and is expected to notice it.
 pub(super) fn may_lose_data(servers: &Servers, id: NodeId) -> bool {
-    let is_intact = servers.get(id).is_some_and(|server| !server.disk.is_damaged());
+    let is_intact = servers.get(id).is_some_and(|server| !server.disk.is_corrupt());
     let is_protected =
         servers.node(id).is_some_and(|node| node.broker.node().membership.level() >= Level::V2);
     is_intact && is_protected && servers.can_be_missed(id)

@@ -32,7 +32,7 @@ pub(crate) const REPLICAS_MIN: usize = 3;
 
 /// A replica that could not be opened.
 #[derive(Debug, Clone, Copy)]
-struct Damaged {
+struct PendingReplacement {
     /// Which member it was.
     generation: u32,
     /// The leadership that was seen last, and since when.
@@ -40,7 +40,7 @@ struct Damaged {
 }
 
 /// Damaged replicas of one shard, and whether somebody sees to them.
-pub(crate) struct DamagedReplicas {
+pub(crate) struct CorruptReplicas {
     config: Arc<BrokerConfig>,
     counters: Arc<BrokerCounters>,
     metadata: Arc<MetadataState>,
@@ -49,15 +49,15 @@ pub(crate) struct DamagedReplicas {
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
-    due: RefCell<BTreeMap<PartitionKey, Damaged>>,
+    due: RefCell<BTreeMap<PartitionKey, PendingReplacement>>,
     task: SingleTask,
 }
 
-impl DamagedReplicas {
-    pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<DamagedReplicas> {
+impl CorruptReplicas {
+    pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<CorruptReplicas> {
         let ShardContext { node, hosts, runtime } = context;
         let (due, task) = (RefCell::default(), SingleTask::default());
-        Rc::new(DamagedReplicas {
+        Rc::new(CorruptReplicas {
             config: Arc::clone(&node.config),
             counters: Arc::clone(&node.counters),
             metadata: Arc::clone(&node.metadata),
@@ -73,7 +73,7 @@ impl DamagedReplicas {
 
     /// A replica could not be opened because its data is damaged.
     pub(crate) fn note(&self, key: PartitionKey, generation: u32) {
-        let known = self.due.borrow_mut().insert(key, Damaged { generation, led: None });
+        let known = self.due.borrow_mut().insert(key, PendingReplacement { generation, led: None });
         if known.is_none() {
             self.report_if_irreplaceable(key);
         }
@@ -107,7 +107,7 @@ impl DamagedReplicas {
     /// Has the replicas replaced that have stopped because of corruption since the last call.
     pub(crate) fn collect(self: &Rc<Self>) {
         let mut host = self.hosts.own().borrow_mut();
-        for key in host.take_damaged() {
+        for key in host.take_corrupt_replicas() {
             if let Some(replica) = host.replica(key) {
                 self.note(key, replica.member().generation);
             }
@@ -128,8 +128,9 @@ impl DamagedReplicas {
         loop {
             view_changes.borrow_and_update();
             let image = self.metadata.image();
-            let is_member =
-                |key: &PartitionKey, damaged: &mut Damaged| self.is_member(&image, *key, damaged.generation);
+            let is_member = |key: &PartitionKey, replacement: &mut PendingReplacement| {
+                self.is_member(&image, *key, replacement.generation)
+            };
             self.due.borrow_mut().retain(is_member);
             if self.due.borrow().is_empty() {
                 return;
@@ -170,24 +171,24 @@ impl DamagedReplicas {
         let now_ms = self.runtime.now_ms();
         let patience_ms = limits::REPAIR_PATIENCE_TIMEOUTS * self.config.peer_timeout_ms;
         let mut due = self.due.borrow_mut();
-        for (key, damaged) in due.iter_mut() {
+        for (key, replacement) in due.iter_mut() {
             let leader = self.view.with(|view| view.leader(*key)).filter(|(leader, _)| *leader != own);
-            damaged.led = leader.map(|(_, epoch)| match damaged.led {
+            replacement.led = leader.map(|(_, epoch)| match replacement.led {
                 Some((known, since_ms)) if known == epoch => (epoch, since_ms),
                 _ => (epoch, now_ms),
             });
         }
-        let ready = |(key, damaged): &(&PartitionKey, &Damaged)| {
+        let ready = |(key, replacement): &(&PartitionKey, &PendingReplacement)| {
             let several =
                 image.assignment(**key).is_some_and(|known| known.target_members().count() >= REPLICAS_MIN);
-            several && damaged.led.is_some_and(|(_, since_ms)| now_ms >= since_ms + patience_ms)
+            several && replacement.led.is_some_and(|(_, since_ms)| now_ms >= since_ms + patience_ms)
         };
         let ready = due.iter().filter(ready).take(limits::REPAIRS_PER_COMMAND_MAX);
         ready
-            .map(|(key, damaged)| DamagedReplica {
+            .map(|(key, replacement)| DamagedReplica {
                 topic: key.topic,
                 partition: key.partition,
-                generation: damaged.generation,
+                generation: replacement.generation,
             })
             .collect()
     }

@@ -19,7 +19,7 @@ const SEGMENT_HEADER_BYTES: usize = 48;
 
 /// Which promises the damage has voided.
 #[derive(Debug, Default)]
-pub(super) struct Damaged {
+pub(super) struct Corruption {
     segment: bool,
     /// The state file or a snapshot, which say how much was synced and where the log begins.
     pub(super) state: bool,
@@ -27,7 +27,7 @@ pub(super) struct Damaged {
     pub(super) forged: bool,
 }
 
-impl Damaged {
+impl Corruption {
     /// Whether anything was damaged.
     pub(super) fn any(&self) -> bool {
         self.segment || self.state
@@ -35,7 +35,7 @@ impl Damaged {
 }
 
 /// Damages one file in one way, as the input says.
-pub(super) fn apply(input: &mut Input<'_>, disk: &MemDisk, dir: &str, damaged: &mut Damaged) {
+pub(super) fn apply(input: &mut Input<'_>, disk: &MemDisk, dir: &str, corruption: &mut Corruption) {
     let kind = input.below(KINDS);
     let names = disk.list(dir).unwrap_or_default();
     let victim = input.below(names.len());
@@ -58,7 +58,7 @@ pub(super) fn apply(input: &mut Input<'_>, disk: &MemDisk, dir: &str, damaged: &
             bytes.splice(at..at, input.take(count).iter().copied());
         }
         4 => {
-            mark(damaged, name);
+            mark(corruption, name);
             // A file that is listed can be removed.
             let _ = disk.remove(dir, name);
             return;
@@ -66,7 +66,7 @@ pub(super) fn apply(input: &mut Input<'_>, disk: &MemDisk, dir: &str, damaged: &
         5 => {
             let other = &names[(victim + 1) % names.len()];
             let other_bytes = content(disk, dir, other);
-            mark(damaged, other);
+            mark(corruption, other);
             replace(disk, dir, other, bytes);
             bytes = other_bytes;
         }
@@ -74,16 +74,16 @@ pub(super) fn apply(input: &mut Input<'_>, disk: &MemDisk, dir: &str, damaged: &
             for (target, byte) in bytes[at..].iter_mut().zip(input.take(1 + usize::from(kind == 7) * 7)) {
                 *target = *byte;
             }
-            damaged.forged = true;
+            corruption.forged = true;
             seal(name, &mut bytes);
         }
     }
-    mark(damaged, name);
+    mark(corruption, name);
     replace(disk, dir, name, bytes);
 }
 
-fn mark(damaged: &mut Damaged, name: &str) {
-    if name.ends_with(".log") { damaged.segment = true } else { damaged.state = true }
+fn mark(corruption: &mut Corruption, name: &str) {
+    if name.ends_with(".log") { corruption.segment = true } else { corruption.state = true }
 }
 
 fn content(disk: &MemDisk, dir: &str, name: &str) -> Vec<u8> {

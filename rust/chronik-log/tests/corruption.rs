@@ -16,7 +16,7 @@ const SYNCED: u64 = 12;
 const WRITTEN: u64 = 18;
 
 #[derive(Clone, Debug)]
-enum Damage {
+enum Corruption {
     FlipBits { at: Vec<(u16, u8)> },
     Cut { at: u16 },
     Zero { at: u16, length: u16 },
@@ -25,15 +25,15 @@ enum Damage {
     SwapWithNext,
 }
 
-fn damage() -> impl Strategy<Value = Damage> {
+fn any_corruption() -> impl Strategy<Value = Corruption> {
     prop_oneof![
-        prop::collection::vec((any::<u16>(), 0..8_u8), 1..4).prop_map(|at| Damage::FlipBits { at }),
-        any::<u16>().prop_map(|at| Damage::Cut { at }),
-        (any::<u16>(), 1..600_u16).prop_map(|(at, length)| Damage::Zero { at, length }),
+        prop::collection::vec((any::<u16>(), 0..8_u8), 1..4).prop_map(|at| Corruption::FlipBits { at }),
+        any::<u16>().prop_map(|at| Corruption::Cut { at }),
+        (any::<u16>(), 1..600_u16).prop_map(|(at, length)| Corruption::Zero { at, length }),
         (any::<u16>(), prop::collection::vec(any::<u8>(), 1..80))
-            .prop_map(|(at, garbage)| Damage::Insert { at, garbage }),
-        Just(Damage::Remove),
-        Just(Damage::SwapWithNext),
+            .prop_map(|(at, garbage)| Corruption::Insert { at, garbage }),
+        Just(Corruption::Remove),
+        Just(Corruption::SwapWithNext),
     ]
 }
 
@@ -67,29 +67,29 @@ fn replace(disk: &MemDisk, name: &str, bytes: Vec<u8>) {
     file.append(&[Bytes::from(bytes)]).unwrap();
 }
 
-fn apply(disk: &MemDisk, names: &[String], victim: usize, damage: &Damage) {
+fn apply(disk: &MemDisk, names: &[String], victim: usize, corruption: &Corruption) {
     let name = &names[victim];
     let mut bytes = content(disk, name);
     let place = |at: u16| usize::from(at) % bytes.len();
-    match damage {
-        Damage::FlipBits { at } => {
+    match corruption {
+        Corruption::FlipBits { at } => {
             for (at, bit) in at {
                 let place = usize::from(*at) % bytes.len();
                 bytes[place] ^= 1 << bit;
             }
         }
-        Damage::Cut { at } => bytes.truncate(place(*at)),
-        Damage::Zero { at, length } => {
+        Corruption::Cut { at } => bytes.truncate(place(*at)),
+        Corruption::Zero { at, length } => {
             let start = place(*at);
             let end = (start + usize::from(*length)).min(bytes.len());
             bytes[start..end].fill(0);
         }
-        Damage::Insert { at, garbage } => {
+        Corruption::Insert { at, garbage } => {
             let start = place(*at);
             bytes.splice(start..start, garbage.iter().copied());
         }
-        Damage::Remove => return disk.remove("topic-0", name).unwrap(),
-        Damage::SwapWithNext => {
+        Corruption::Remove => return disk.remove("topic-0", name).unwrap(),
+        Corruption::SwapWithNext => {
             let other = &names[(victim + 1) % names.len()];
             let other_bytes = content(disk, other);
             replace(disk, other, bytes);
@@ -105,7 +105,7 @@ proptest! {
     #[test]
     fn a_damaged_log_opens_with_all_that_was_synced_or_refuses(
         victim in any::<prop::sample::Index>(),
-        damages in prop::collection::vec(damage(), 1..3),
+        corruptions in prop::collection::vec(any_corruption(), 1..3),
     ) {
         let disk = MemDisk::new();
         let entries = written(&disk);
@@ -113,9 +113,9 @@ proptest! {
         names.retain(|name| name.ends_with(".log"));
         prop_assert!(names.len() > 3);
         let victim = victim.index(names.len());
-        for damage in &damages {
+        for corruption in &corruptions {
             if disk.list("topic-0").unwrap().contains(&names[victim]) && !content(&disk, &names[victim]).is_empty() {
-                apply(&disk, &names, victim, damage);
+                apply(&disk, &names, victim, corruption);
             }
         }
         match PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()) {
@@ -193,7 +193,7 @@ fn a_misdirected_read_answers_the_truth_or_says_that_it_is_damaged() {
     let entries = written(&disk);
     let mut log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()).unwrap();
     log.clear_tail();
-    let (mut damaged, mut served) = (0, 0);
+    let (mut rejected, mut served) = (0, 0);
     for round in 0..50 {
         for entry in &entries[..WRITTEN as usize - 1] {
             misdirect_next_read(&disk);
@@ -211,13 +211,13 @@ fn a_misdirected_read_answers_the_truth_or_says_that_it_is_damaged() {
                     assert_eq!(found.batches, std::slice::from_ref(&entry.data), "round {round}");
                 }
                 Err(error) => {
-                    damaged += 1;
+                    rejected += 1;
                     assert!(matches!(error, LogError::Corrupt { .. }), "{error}");
                 }
             }
         }
     }
-    assert!(damaged > 100, "only {damaged} reads met the fault, {served} did not");
+    assert!(rejected > 100, "only {rejected} reads met the fault, {served} did not");
     assert_eq!(log.entries(Index(1), Index(WRITTEN + 1), u64::MAX).unwrap(), entries);
 }
 
