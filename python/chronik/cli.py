@@ -57,13 +57,13 @@ def _complain(text: str) -> None:
 
 
 def _main(args: Sequence[str] | None) -> int:
-    words = sys.argv[1:] if args is None else list(args)
-    if words[:1] == ["server"]:
+    argv = sys.argv[1:] if args is None else list(args)
+    if argv[:1] == ["server"]:
         # The server parses its own options, which argparse would reject.
-        return _run_server(words[1:])
+        return _run_server(argv[1:])
     _prepare_streams()
     try:
-        return _run(words)
+        return _run(argv)
     except KeyboardInterrupt:
         return 130
     except ChronikError as error:
@@ -81,7 +81,7 @@ def _prepare_streams() -> None:
         sys.stdout.reconfigure(errors="backslashreplace")
 
 
-def _run(words: list[str]) -> int:
+def _run(argv: list[str]) -> int:
     # `chronik-server` starts without these.
     from ._cli import arguments, completion
     from ._cli.properties import load_settings
@@ -90,9 +90,9 @@ def _run(words: list[str]) -> int:
     from ._kafka.client.brokers import Brokers
 
     parser = arguments.parser()
-    if words[:1] == [completion.COMMAND]:
-        return completion.complete(parser, " ".join(words[1:]))
-    options = arguments.parse(parser, words)
+    if argv[:1] == [completion.COMMAND]:
+        return completion.complete(parser, " ".join(argv[1:]))
+    options = arguments.parse(parser, argv)
     if "run" in options:
         with contextlib.closing(Brokers(load_settings(options))) as brokers:
             options.run(brokers, options)
@@ -119,7 +119,7 @@ def server() -> int:
     return _run_server(sys.argv[1:])
 
 
-def _run_server(words: list[str]) -> int:
+def _run_server(argv: list[str]) -> int:
     # The server handles SIGINT and SIGTERM itself; Python's handler would only note them until the call returns.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
-    return _chronik.run_server(words)
+    return _chronik.run_server(argv)

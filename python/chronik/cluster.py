@@ -210,8 +210,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         engine, ignored = self._runtime.start(self._opened, lambda info: Node(self, info))
         initial_topics.create(self._initial_topics, self.create_topic)
         self._runtime.begin_timeline()
-        for tell in _on_start:
-            tell(self)
+        for callback in _on_start:
+            callback(self)
         for text in (*ignored, *engine.warnings()):
             warnings.warn(text, ChronikWarning, stacklevel=3)
         if not self._runtime.options.read_gate:

@@ -117,10 +117,10 @@ def test_a_history_tells_what_was_done_to_the_cluster(chronik_cluster, chronik_t
         third.kill()
     chronik_cluster.isolate(first)
     chronik_cluster.recover()
-    told = [event["args"]["text"] for event in events(history, tmp_path) if event["op"] == "fault"]
-    assert told[:2] == ["cut from node 1 to node 2", "kill of node 3"]
-    assert "restart of node 3" in told
-    assert "isolation of node 1" not in told
+    fault_texts = [event["args"]["text"] for event in events(history, tmp_path) if event["op"] == "fault"]
+    assert fault_texts[:2] == ["cut from node 1 to node 2", "kill of node 3"]
+    assert "restart of node 3" in fault_texts
+    assert "isolation of node 1" not in fault_texts
 
 
 def test_a_saved_history_is_judged_as_it_was(tmp_path):

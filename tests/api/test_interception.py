@@ -117,11 +117,11 @@ def test_it_outlives_a_restart_and_ends_with_a_reset() -> None:
     ],
 )
 def test_what_could_never_strike_is_refused(
-    chronik_cluster: chronik.Cluster, options: dict[str, object], says: str
+    chronik_cluster: chronik.Cluster, options: dict[str, object], message: str
 ) -> None:
     with pytest.raises(chronik.InvalidValueError) as raised:
         chronik_cluster.intercept(**options)  # type: ignore[arg-type]
-    assert says in str(raised.value)
+    assert message in str(raised.value)
 
 
 def test_the_asynchronous_twin() -> None:

@@ -43,8 +43,8 @@ def test_a_wrong_option_is_named_before_anything_starts(options, kind, named):
     with pytest.raises(kind) as caught:
         chronik.Cluster(**options)
     assert isinstance(caught.value, chronik.ChronikError)
-    for word in named:
-        assert word in str(caught.value)
+    for fragment in named:
+        assert fragment in str(caught.value)
 
 
 @pytest.mark.parametrize(
@@ -58,8 +58,8 @@ def test_a_wrong_option_is_named_before_anything_starts(options, kind, named):
 def test_wrong_kafka_configuration_is_named(config, named):
     with pytest.raises(chronik.InvalidValueError) as caught:
         chronik.Cluster(1, config=config).start()
-    for word in named:
-        assert word in str(caught.value)
+    for fragment in named:
+        assert fragment in str(caught.value)
 
 
 def test_kafka_configuration_without_effect_is_accepted_with_a_warning():
@@ -144,8 +144,8 @@ def test_a_wrong_call_says_what_is_wrong(chronik_cluster, call, kind, named):
     with pytest.raises(chronik.ChronikError) as caught:
         call(chronik_cluster)
     assert isinstance(caught.value, kind)
-    for word in named:
-        assert word in str(caught.value)
+    for fragment in named:
+        assert fragment in str(caught.value)
 
 
 def test_a_topic_that_exists_is_refused_by_its_class(chronik_cluster, topic):

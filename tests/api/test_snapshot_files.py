@@ -238,9 +238,9 @@ def test_a_declared_size_above_the_limit_is_rejected_before_decompression(tmp_pa
         (lambda whole: whole.replace(HEAD, HEAD[:-1] + b"\x07"), "has version 7.*upgrade chronik"),
     ],
 )
-def test_what_is_no_whole_snapshot_is_refused_with_the_cause(saved, spoil, said):
+def test_what_is_no_whole_snapshot_is_refused_with_the_cause(saved, spoil, message):
     saved.write_bytes(spoil(saved.read_bytes()))
-    with pytest.raises(chronik.InvalidValueError, match=f"orders.chronik .*{said}"):
+    with pytest.raises(chronik.InvalidValueError, match=f"orders.chronik .*{message}"):
         chronik.Cluster.open(saved)
 
 

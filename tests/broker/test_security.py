@@ -64,13 +64,13 @@ def test_every_client_logs_in_by_every_mechanism(cluster, client, mechanism, use
 
 def connection_error(settings):
     """What librdkafka says to a client that is not let in."""
-    said = []
-    producer = confluent_kafka.Producer(settings | {"error_cb": said.append, "log_level": 0})
+    errors = []
+    producer = confluent_kafka.Producer(settings | {"error_cb": errors.append, "log_level": 0})
     deadline = time.monotonic() + TIMEOUT
     while time.monotonic() < deadline:
         producer.poll(0.05)
-        if said:
-            return str(said[0])
+        if errors:
+            return str(errors[0])
     pytest.fail("the client was not told that it is refused")
 
 
@@ -190,8 +190,8 @@ def test_rights_begin_and_end_while_clients_run():
         ),
     ],
 )
-def test_mistakes_say_what_to_write(options, says):
-    with pytest.raises((chronik.InvalidValueError, chronik.InvalidTypeError), match=says):
+def test_mistakes_say_what_to_write(options, message):
+    with pytest.raises((chronik.InvalidValueError, chronik.InvalidTypeError), match=message):
         chronik.Cluster(1, **options).start()
 
 

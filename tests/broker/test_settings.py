@@ -49,11 +49,11 @@ def test_clients_are_told_the_addresses_of_the_listener_they_came_through():
     with chronik.Cluster(2, config=listeners) as cluster:
         cluster.create_topic("orders", partitions=4)
         with Connection(f"127.0.0.1:{port + 1}") as connection:
-            told = {(broker.host, broker.port) for broker in connection.metadata().brokers}
-        assert told == {("localhost", port), ("localhost", port + 1)}
+            advertised = {(broker.host, broker.port) for broker in connection.metadata().brokers}
+        assert advertised == {("localhost", port), ("localhost", port + 1)}
         with Connection(cluster.node(1).bootstrap_servers) as connection:
-            told = {f"{broker.host}:{broker.port}" for broker in connection.metadata().brokers}
-        assert told == {node.bootstrap_servers for node in cluster.nodes}
+            advertised = {f"{broker.host}:{broker.port}" for broker in connection.metadata().brokers}
+        assert advertised == {node.bootstrap_servers for node in cluster.nodes}
         cluster.node(2).kill()
         cluster.node(2).restart()
         with KafkaProducer(bootstrap_servers=f"localhost:{port}") as producer:
@@ -85,10 +85,10 @@ def test_each_server_lists_its_listeners_in_any_order(tmp_path: Path):
             running.callback(process.terminate)
         for group in (network, host):
             for port in group:
-                wait_for(lambda port=port, group=group: ports_told_at(port) == set(group), 30)
+                wait_for(lambda port=port, group=group: advertised_ports(port) == set(group), 30)
 
 
-def ports_told_at(port: int) -> set[int]:
+def advertised_ports(port: int) -> set[int]:
     try:
         with Connection(f"127.0.0.1:{port}", timeout=5) as connection:
             return {broker.port for broker in connection.metadata().brokers}

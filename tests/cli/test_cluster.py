@@ -7,7 +7,7 @@ import re
 from chronik._cli import cluster as command
 from chronik._cli.work import read_storage
 from chronik.testing import Connection, wait_for
-from tests.support.cli import data, run, running, wait_for_text, words_of
+from tests.support.cli import command_arguments, data, run, running, wait_for_text
 
 
 def test_watching_shows_a_node_go_down_and_its_partitions(chronik_cluster, topic, tmp_path):
@@ -15,7 +15,7 @@ def test_watching_shows_a_node_go_down_and_its_partitions(chronik_cluster, topic
     state = data(at, "cluster")
     assert (state["controller"], state["voters"]) == (at.controller().id, [1, 2, 3])
     assert [(node["state"], node["rack"]) for node in state["nodes"]] == [("up", node.rack) for node in at.nodes]
-    with running(words_of(at, "cluster --watch"), output):
+    with running(command_arguments(at, "cluster --watch"), output):
         wait_for_text(output, "all in sync")
         at.node(1).kill()
         wait_for_text(output, "1  down")

@@ -128,10 +128,10 @@ def test_the_oldest_versions_of_requests_do(chronik_cluster, monkeypatch):
         ("cluster --nodes 2", 2, "--nodes"),
     ],
 )
-def test_a_mistake_is_told_in_one_line(chronik_cluster, line, code, said):
+def test_a_mistake_is_told_in_one_line(chronik_cluster, line, code, message):
     chronik_cluster.create_topic("orders")
-    (told,) = run(chronik_cluster, line, code=code).errors.splitlines()
-    assert said in told
+    (error,) = run(chronik_cluster, line, code=code).errors.splitlines()
+    assert message in error
 
 
 def test_a_dead_bootstrap_server_is_named_or_passed_over(chronik_cluster):

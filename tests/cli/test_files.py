@@ -76,10 +76,10 @@ def test_what_spreadsheets_save_loads(chronik_cluster, how, content):
     ],
     ids=lambda value: "" if isinstance(value, bytes) else value,
 )
-def test_a_bad_file_is_refused_whole(chronik_cluster, tmp_path, monkeypatch, name, how, content, said):
+def test_a_bad_file_is_refused_whole(chronik_cluster, tmp_path, monkeypatch, name, how, content, message):
     monkeypatch.setattr(limits, "RECORD_BYTES_MAX", 500)
     (tmp_path / name).write_bytes(content)
-    assert f"{name}, {said}" in run(chronik_cluster, f"produce t {how}", tmp_path / name, code=1).errors
+    assert f"{name}, {message}" in run(chronik_cluster, f"produce t {how}", tmp_path / name, code=1).errors
     assert data(chronik_cluster, "topics") == []
 
 

@@ -15,7 +15,7 @@ from chronik._kafka.client.brokers import Brokers
 from chronik._kafka.client.consumer import Consumer
 from chronik.errors import AddressError
 from chronik.testing import Connection
-from tests.support.cli import data, run, running, wait_for_text, words_of
+from tests.support.cli import command_arguments, data, run, running, wait_for_text
 
 HUNDRED = b"".join(b"%d\n" % number for number in range(100))
 
@@ -90,8 +90,8 @@ def test_a_producer_that_gives_up_says_what_is_uncertain(chronik_cluster, topic)
 def test_a_silent_pipe_is_written_and_followed_through_a_failure(chronik_cluster, topic, tmp_path):
     at, written, read = chronik_cluster, tmp_path / "written", tmp_path / "read"
     with (
-        running(words_of(at, f"produce {topic} -K :"), written) as producer,
-        running(words_of(at, f"consume {topic} --follow"), read) as consumer,
+        running(command_arguments(at, f"produce {topic} -K :"), written) as producer,
+        running(command_arguments(at, f"consume {topic} --follow"), read) as consumer,
     ):
         producer.stdin.write(b"k:one\n")
         wait_for_text(read, "one\n")

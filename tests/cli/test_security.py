@@ -25,10 +25,10 @@ def attempt(folder: Path, properties: dict[str, str], line: str = "topics create
     done = subprocess.run(
         [*CHRONIK, *line.split()], env=environment, capture_output=True, text=True, timeout=60, check=False
     )
-    said = done.stdout + done.stderr
-    assert "hunter2" not in said
-    assert "Traceback" not in said
-    return said
+    output = done.stdout + done.stderr
+    assert "hunter2" not in output
+    assert "Traceback" not in output
+    return output
 
 
 @WITH_LOGIN
@@ -81,7 +81,7 @@ def test_a_client_certificate_logs_in_and_missing_rights_are_named(chronik_clust
         ("-X security.protocol=SSL -X ssl.key.pem=hunter2", "is not PEM"),
     ],
 )
-def test_a_mistyped_secret_is_not_repeated(chronik_cluster, words, said):
+def test_a_mistyped_secret_is_not_repeated(chronik_cluster, words, message):
     errors = run(chronik_cluster, f"topics {words}", code=2).errors
-    assert said in errors
+    assert message in errors
     assert "hunter2" not in errors

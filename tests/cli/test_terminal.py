@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from chronik.testing import wait_for
-from tests.support.cli import CHRONIK, ENVIRONMENT, data, run, words_of
+from tests.support.cli import CHRONIK, ENVIRONMENT, command_arguments, data, run
 
 pytestmark = pytest.mark.chronik(nodes=1)
 
@@ -76,7 +76,7 @@ def terminal(command: list[str], columns: int = 80, **variables: str) -> Iterato
 def test_a_list_fits_a_terminal_and_is_whole_in_a_pipe(chronik_cluster):
     name = f"orders-{'x' * 200}-v2"
     chronik_cluster.create_topic(name)
-    with terminal(CHRONIK + words_of(chronik_cluster, "topics"), columns=50) as screen:
+    with terminal(CHRONIK + command_arguments(chronik_cluster, "topics"), columns=50) as screen:
         lines = screen.until("(1 more column with --json)").splitlines()
     assert max(map(len, lines)) == 50
     assert lines[1].startswith("orders-x...xxxxx-v2")
@@ -87,7 +87,7 @@ def test_a_list_fits_a_terminal_and_is_whole_in_a_pipe(chronik_cluster):
 def test_no_control_character_of_a_record_reaches_a_terminal(chronik_cluster, how):
     odd = "\x1b[2J\x07\x7f\x9b\u202e"
     run(chronik_cluster, "produce t --format raw -k", odd, "-H", f"h={odd}", input=f"{odd}over".encode())
-    with terminal(CHRONIK + words_of(chronik_cluster, f"consume t {how}")) as screen:
+    with terminal(CHRONIK + command_arguments(chronik_cluster, f"consume t {how}")) as screen:
         shown = screen.until("over")
     assert shown.replace("\r\n", "").isprintable()
     assert "1b[2J" in shown
@@ -96,17 +96,17 @@ def test_no_control_character_of_a_record_reaches_a_terminal(chronik_cluster, ho
 
 def test_deleting_asks_first(chronik_cluster):
     chronik_cluster.create_topic("t")
-    for typed, said, left in (("\n", "nothing was deleted", 1), ("y\n", "deleted topic t", 0)):
-        with terminal(CHRONIK + words_of(chronik_cluster, "topics delete t")) as screen:
+    for typed, expected, left in (("\n", "nothing was deleted", 1), ("y\n", "deleted topic t", 0)):
+        with terminal(CHRONIK + command_arguments(chronik_cluster, "topics delete t")) as screen:
             screen.until("[y/N]")
             screen.type(typed)
-            screen.until(said)
+            screen.until(expected)
         assert len(data(chronik_cluster, "topics")) == left
 
 
 def test_a_slow_load_shows_a_bar(chronik_cluster, tmp_path):
     (tmp_path / "lines").write_text("a\nb\n")
-    command = CHRONIK + words_of(chronik_cluster, "produce t", tmp_path / "lines")
+    command = CHRONIK + command_arguments(chronik_cluster, "produce t", tmp_path / "lines")
     with chronik_cluster.intercept(api="Produce", delay=0.6), terminal(command) as screen:
         assert "####] 100% 2 records" in screen.until("wrote 2 records")
 
@@ -129,11 +129,11 @@ def test_tab_completes_commands_options_names_and_files(chronik_cluster, tmp_pat
     flag, setup = SHELLS[shell]
     variables = {"CHRONIK_BOOTSTRAP_SERVER": chronik_cluster.bootstrap_servers, "HOME": str(tmp_path), "TERM": "dumb"}
     with terminal([shell, flag], 200, **variables) as screen:
-        for line, said in (
+        for line, expected in (
             (f"cd; {setup}; printf 'set%s' up", "setup"),
             ("chronik prod\tord\tinp\t", "wrote 1 record to orders"),
             ("chronik consume orders --verb\t--from=yest\t--at ra\t", "value   a"),
             ("chronik groups describe app:\t", "group app:a b;c (classic)"),
         ):
             screen.type(f"{line}\n")
-            screen.until(said)
+            screen.until(expected)

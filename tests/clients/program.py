@@ -49,7 +49,7 @@ class Program:
 
     def __init__(self, command: list[str], job: str, **arguments: object) -> None:
         self._name = f"{command[-1]} {job}"
-        self._said: queue.Queue[Event] = queue.Queue()
+        self._pending_events: queue.Queue[Event] = queue.Queue()
         self.events: list[Event] = []
         self._errors: str | None = None
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 (closed with the program)
@@ -87,8 +87,8 @@ class Program:
             if holds():
                 return
             if time.monotonic() > deadline:
-                told = "\n".join(program._story() for program in programs)
-                raise AssertionError(f"waited {seconds:.0f} s for {what}\n{told}")
+                diagnostics = "\n".join(program._story() for program in programs)
+                raise AssertionError(f"waited {seconds:.0f} s for {what}\n{diagnostics}")
             time.sleep(0.005)
 
     def finish(self, seconds: float = JOB_SECONDS) -> list[Event]:
@@ -107,7 +107,7 @@ class Program:
 
     def named(self, event: str) -> list[Event]:
         """The events of one name, of those taken so far."""
-        return [said for said in self.events if said["event"] == event]
+        return [reported for reported in self.events if reported["event"] == event]
 
     @property
     def partitions(self) -> list[int]:
@@ -124,13 +124,13 @@ class Program:
         assert self._process.stdout is not None
         for line in self._process.stdout:
             try:
-                self._said.put(json.loads(line))
+                self._pending_events.put(json.loads(line))
             except json.JSONDecodeError:
-                self._said.put({"event": "noise", "line": line})
+                self._pending_events.put({"event": "noise", "line": line})
 
     def _take(self) -> None:
-        while not self._said.empty():
-            self.events.append(self._said.get())
+        while not self._pending_events.empty():
+            self.events.append(self._pending_events.get())
 
     def _read_errors(self) -> str:
         self._stderr.seek(0)

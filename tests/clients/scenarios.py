@@ -341,7 +341,7 @@ class Shared:
         """Waits until the members together have accepted everything, and it counts; nothing twice."""
 
         def accepted() -> list[str]:
-            return [said["value"] for member in members for said in member.named("record") if said["accepted"]]
+            return [event["value"] for member in members for event in member.named("record") if event["accepted"]]
 
         def are_accepted() -> bool:
             return len(accepted()) >= len(self._written) and all(
@@ -353,15 +353,15 @@ class Shared:
 
     def released(self, *members: Program) -> list[Event]:
         """What the members have said of records that they gave back."""
-        return [said for member in members for said in member.named("record") if not said["accepted"]]
+        return [event for member in members for event in member.named("record") if not event["accepted"]]
 
     def came_again(self, *members: Program) -> None:
         """Every record that was given back was given back at its first delivery, and accepted at a later one."""
-        records = [said for member in members for said in member.named("record")]
-        accepted = {said["value"]: said["deliveries"] for said in records if said["accepted"]}
-        for said in self.released(*members):
-            assert said["deliveries"] == 1, said
-            assert accepted[said["value"]] > 1, said
+        records = [event for member in members for event in member.named("record")]
+        accepted = {event["value"]: event["deliveries"] for event in records if event["accepted"]}
+        for event in self.released(*members):
+            assert event["deliveries"] == 1, event
+            assert accepted[event["value"]] > 1, event
 
 
 def is_shared(first: Program, second: Program) -> bool:

@@ -405,8 +405,8 @@ def test_every_row_of_the_promise_table_names_tests_that_exist():
 
 def test_the_server_page_has_every_flag_and_variable():
     used = help_of("chronik-server").partition("Accepted for old configurations")[0]
-    told = set(inline_code((DOCS / "server.md").read_text()))
-    assert set(re.findall(r"--[a-z][\w-]*|\bCHRONIK_\w+|RUST_LOG", used)) - {"--help", "--version"} <= told
+    documented = set(inline_code((DOCS / "server.md").read_text()))
+    assert set(re.findall(r"--[a-z][\w-]*|\bCHRONIK_\w+|RUST_LOG", used)) - {"--help", "--version"} <= documented
 
 
 def test_quoted_log_lines_are_in_the_sources():

@@ -173,7 +173,7 @@ def test_each_mistake_is_one_line(authority, tmp_path):
     old = authority.store("old", convert=f"ec -aes256 -passout pass:{PASSWORD}")
     plain = {"listeners": "SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms": "PLAIN"}
     users = f'PlainLoginModule required user_alice="{PASSWORD}" user_bob="";'
-    for config, says in [
+    for config, message in [
         (listener(tmp_path / "missing.pem"), "missing.pem: No such file"),
         (listener(authority.certificate), "contains no private key"),
         (listener(mismatched), "does not match the certificate"),
@@ -185,7 +185,7 @@ def test_each_mistake_is_one_line(authority, tmp_path):
         ({"chronik.raft.ssl.keystore.location": store}, "set both"),
         ({"chronik.raft.ssl.required": "true"}, "chronik.raft.ssl.keystore.location is not set"),
     ]:
-        assert says in check(config)
+        assert message in check(config)
 
 
 # The keys of tokens.
@@ -258,9 +258,9 @@ def test_keys_come_only_from_an_issuer_that_the_machine_trusts(authority, tmp_pa
         }
         assert "UnknownIssuer" in check(config)
         assert check(config, SSL_CERT_FILE=authority.certificate) == ""
-        for provider.key_set, says in [
+        for provider.key_set, message in [
             ("", "503"),
             ("<html>", "not a valid JSON Web Key Set"),
             (" " * (2 << 20), "limit"),
         ]:
-            assert says in check(config, SSL_CERT_FILE=authority.certificate)
+            assert message in check(config, SSL_CERT_FILE=authority.certificate)

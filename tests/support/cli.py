@@ -38,7 +38,7 @@ class Done(NamedTuple):
         return [json.loads(line) for line in self.output.splitlines()]
 
 
-def words_of(at: Any, line: str, *more: object) -> list[str]:
+def command_arguments(at: Any, line: str, *more: object) -> list[str]:
     """The words of a command for a cluster, a node or an address."""
     return [*line.split(), *map(str, more), "-b", getattr(at, "bootstrap_servers", at)]
 
@@ -51,7 +51,7 @@ def run(at: Any, line: str, *more: object, input: bytes = b"", code: int = 0) ->
         stack.enter_context(mock.patch.multiple(sys, stdin=stdin, stdout=stdout, stderr=stderr))
         stack.enter_context(mock.patch.dict(os.environ, CHRONIK_COMMAND_CONFIG=""))
         try:
-            ended = cli.main(words_of(at, line, *more))
+            ended = cli.main(command_arguments(at, line, *more))
         except SystemExit as exit:
             ended = exit.code
         stdout.seek(0)

@@ -102,8 +102,8 @@ def test_replicas_that_move_and_catch_up_tell_how_far_they_are(capfd):
         connection.ask("AlterPartitionReassignments", 0, timeout_ms=2000, topics=[move])
 
         def work():
-            told = connection.ask("DescribeLogDirs", 4, topics=[], include_progress=True)["progress"]
-            return {(one["kind"], one["topic"], one["node"]) for one in told if one["done"] < one["total"]}
+            progress = connection.ask("DescribeLogDirs", 4, topics=[], include_progress=True)["progress"]
+            return {(one["kind"], one["topic"], one["node"]) for one in progress if one["done"] < one["total"]}
 
         wait_for(lambda: work() == {("moving", "moved", 3), ("catching_up", "behind", 3)}, 30)
         assert connection.ask("DescribeLogDirs", 4, topics=[])["progress"] == []

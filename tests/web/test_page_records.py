@@ -259,13 +259,13 @@ def test_hostile_avro_ends_at_a_bound(producer, show):
         (PRICE | {"scale": 10**9}, b"\2\7", '"0x07"'),
     ]
     values = {container("bytes", [bytes(1_100_000)], codec): "more than 1 MiB" for codec in ("deflate", "snappy")}
-    for schema_id, (schema, data, told) in enumerate(cases, 1):
+    for schema_id, (schema, data, expected_text) in enumerate(cases, 1):
         register(producer, schema_id, schema)
-        values[with_id(schema_id, data)] = told
+        values[with_id(schema_id, data)] = expected_text
     page = show(*values)
-    for offset, told in enumerate(values.values()):
+    for offset, expected_text in enumerate(values.values()):
         record = opened(page, offset)
-        expect(record).to_contain_text(told)
+        expect(record).to_contain_text(expected_text)
         record.locator("summary").press("Enter")
 
 

@@ -78,7 +78,7 @@ def spot(page: Page, lane: str, ms: float, track: str = "") -> tuple[float, floa
     return box["x"] + MARGIN_PX + (box["width"] - 2 * MARGIN_PX) * ms / END_MS, row.bounding_box()["y"] + 5
 
 
-def says(page: Page, selector: str, *texts: str) -> None:
+def expect_text(page: Page, selector: str, *texts: str) -> None:
     expect(page.locator(selector)).to_be_visible()
     for text in texts:
         expect(page.locator(selector)).to_contain_text(text)
@@ -100,11 +100,11 @@ def test_everything_is_in_its_lane_at_its_time_and_tells_its_story(show):
         ("shop", 410): ["NOT_LEADER_OR_FOLLOWER", "after 5.0 msdelayed by the test", "leader node 1", "faultcut"],
     }.items():
         page.mouse.move(*spot(page, *place))
-        says(page, "#tip", *texts)
+        expect_text(page, "#tip", *texts)
     page.mouse.move(*spot(page, "shop", 700))
     expect(page.locator("#tip")).to_be_hidden()
     page.click("#findings button")
-    says(page, "#story", "assert 1 == 2", "test_shop.py:7")
+    expect_text(page, "#story", "assert 1 == 2", "test_shop.py:7")
 
 
 def lanes(page: Page) -> list[str]:
@@ -128,7 +128,7 @@ def test_a_topic_has_its_own_writes_reads_and_errors(show):
     assert lanes(page) == ["bills", "orders", "orders.dlq", "biller", "shop", "node 1"]
     for topic, tracks in {"bills": ["errors"], "orders": ["writes", "reads", "errors"]}.items():
         expect(page.locator(f'.lane[title="{topic}"] small')).to_have_text(tracks)
-    says(page, '.lane[title="orders.dlq"]', "no activity")
+    expect_text(page, '.lane[title="orders.dlq"]', "no activity")
     for place, text in {
         ("orders", 110, "writes"): "orders/0records 3",
         ("orders", 510, "reads"): "Fetch orders/0",
@@ -136,7 +136,7 @@ def test_a_topic_has_its_own_writes_reads_and_errors(show):
         ("bills", 110, "errors"): "Produce bills/1: MESSAGE_TOO_LARGE",
     }.items():
         page.mouse.move(*spot(page, *place))
-        says(page, "#tip", text)
+        expect_text(page, "#tip", text)
 
 
 def test_errors_of_different_topics_are_listed_separately(show):
@@ -155,14 +155,14 @@ def test_topics_groups_and_clients_are_on_the_first_screen(show, page, more_topi
     if more_topics == 500:
         assert "491 other topics" in lanes(page)
         page.select_option("#topic", "a-499")
-        says(page, '.lane[title="a-499"]', "writes")
+        expect_text(page, '.lane[title="a-499"]', "writes")
 
 
 def test_a_delay_ends_with_the_next_one_of_its_link(show):
     changes = [(100, "delay of 5 ms", [1, 2]), (200, "loss of 0", [1, 2]), (400, "delay of 0 ms", [2, 1])]
     page = show([event("fault", ms, text=text, nodes=nodes, lasts=ms == 100) for ms, text, nodes in changes])
     page.click("#list >> text=delay of 5 ms")
-    says(page, "#story", "for 300.0 ms")
+    expect_text(page, "#story", "for 300.0 ms")
 
 
 def test_filters(show):
@@ -172,9 +172,9 @@ def test_filters(show):
         ("group", "billing", "2 requests", "audit"),
         ("client", "shop", "2 requests", "biller"),
     ]:
-        says(page, "#lanes", gone)
+        expect_text(page, "#lanes", gone)
         page.select_option(f"#{name}", value)
-        says(page, "#shown", shown)
+        expect_text(page, "#shown", shown)
         expect(page.locator("#lanes")).not_to_contain_text(gone)
         page.select_option(f"#{name}", "")
     page.fill("#search", "PEER")
@@ -202,7 +202,7 @@ def test_zoom_by_keys_and_pointer(show):
         page.keyboard.press(key)
         shows(begin, end)
     page.keyboard.press("ArrowUp")
-    says(page, "#story", "JoinGroup billing")
+    expect_text(page, "#story", "JoinGroup billing")
     left, middle = spot(page, "shop", 250), spot(page, "shop", 500)
     y = page.locator("#overview").bounding_box()["y"] + 10
     drag((left[0], y), (middle[0], y))
@@ -213,7 +213,7 @@ def test_zoom_by_keys_and_pointer(show):
     page.mouse.move(*middle)
     page.keyboard.down("Control")
     page.mouse.wheel(0, -100)
-    says(page, "#range", "0.16", "0.83")
+    expect_text(page, "#range", "0.16", "0.83")
 
 
 def test_dark_light_and_a_phone(show):
@@ -231,7 +231,7 @@ def test_dark_light_and_a_phone(show):
     page.evaluate(PAINTED)
     width = page.locator("#canvas").bounding_box()["width"] - 2 * MARGIN_PX
     page.mouse.click(x + MARGIN_PX + width * 0.41, page.locator('.lane[title="shop"]').bounding_box()["y"] + 12)
-    says(page, "#story", "NOT_LEADER_OR_FOLLOWER")
+    expect_text(page, "#story", "NOT_LEADER_OR_FOLLOWER")
 
 
 def test_names_stay_text_and_nothing_is_loaded(show, page):
@@ -241,7 +241,7 @@ def test_names_stay_text_and_nothing_is_loaded(show, page):
     show([request(1, name, "Produce", name, group=name, error=name), event("failure", 2, text=name)], title=name)
     page.locator("#list button").first.click()
     for selector in ("#title", "#findings", "#lanes", "#story", "#list", "#topic", "#group", "#client"):
-        says(page, selector, name)
+        expect_text(page, selector, name)
     assert page.locator("em").count() == 0
     assert loaded == [page.url]
 
@@ -250,29 +250,29 @@ def test_a_large_run_is_summed_up_and_says_what_it_leaves_out(show):
     events = [leader(0, 1 + number % 2, 1, f"topic-{number // 5}", number % 5) for number in range(5000)]
     events += [request(number / 25, f"client-{number % 250}", "Fetch", "topic-1") for number in range(20_000)]
     page = show(events, requests_left_out=1234, extra="{torn")
-    says(page, "#left-out", "1,234 older requests", "50 lanes", "1 unreadable line")
+    expect_text(page, "#left-out", "1,234 older requests", "50 lanes", "1 unreadable line")
     page.mouse.click(*spot(page, "node 1", 500, "leader of"))
-    says(page, "#story", "node 1 leads 2,500 partitions", "2,450 more")
+    expect_text(page, "#story", "node 1 leads 2,500 partitions", "2,450 more")
     assert page.locator("body *").count() < 4000
     page.mouse.move(*spot(page, "client-199", 500))
-    says(page, "#tip", "client-199")
+    expect_text(page, "#tip", "client-199")
     page.select_option("#client", "client-249")
-    says(page, "#lanes", "client-249")
+    expect_text(page, "#lanes", "client-249")
 
 
 def test_an_empty_run(show):
     page = show([])
     page.keyboard.press("ArrowDown")
-    says(page, "#summary", "0 requests")
+    expect_text(page, "#summary", "0 requests")
 
 
 def test_an_anomaly_comes_with_its_proof(show):
     history = History.load(ROOT / "rust/chronik-history/corpus/bad/stale-read-deposed-leader.jsonl")
     page = show([request(7.5, "reader", "Fetch", "t", connection=77)], histories=[history])
-    says(page, "#findings", "stale-read")
-    says(page, "#story", "0.008000 s", "Expected", "writer at node 2")
+    expect_text(page, "#findings", "stale-read")
+    expect_text(page, "#story", "0.008000 s", "Expected", "writer at node 2")
     page.click("#story >> text=reader at node 1")
-    says(page, "#story", 'response[0="a"], HW 1', "connection77")
+    expect_text(page, "#story", 'response[0="a"], HW 1', "connection77")
 
 
 def test_the_page_of_a_real_cluster(page, tmp_path):
@@ -286,8 +286,8 @@ def test_the_page_of_a_real_cluster(page, tmp_path):
             connection.ask("Metadata", 4, topics=topics, allow_auto_topic_creation=False)
         cluster.mark("order paid")
     page.goto(cluster.timeline(tmp_path / "new" / "page.html").as_uri())
-    says(page, "#list", f"node {new.id} becomes leader of orders/0", "NOT_LEADER_OR_FOLLOWER", "order paid")
-    says(page, "#list", "Metadata ordrs: UNKNOWN_TOPIC_OR_PARTITION")
-    says(page, "#lanes", "shop", "ordrs")
+    expect_text(page, "#list", f"node {new.id} becomes leader of orders/0", "NOT_LEADER_OR_FOLLOWER", "order paid")
+    expect_text(page, "#list", "Metadata ordrs: UNKNOWN_TOPIC_OR_PARTITION")
+    expect_text(page, "#lanes", "shop", "ordrs")
     with pytest.raises(chronik.SystemRefusedError, match="cannot write the timeline"):
         cluster.timeline(tmp_path)

@@ -17,7 +17,7 @@ from .._kafka.client.offsets import BEGINNING, END, Offsets, resolve
 from .._kafka.protocol.batch import Record
 from ..errors import ChronikError
 from . import limits
-from .terminal import Progress, counted, is_file, json_line, note, say, size
+from .terminal import Progress, counted, is_file, json_line, note, print_lines, size
 
 # In the order of Kafka's numbers.
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
@@ -108,9 +108,9 @@ class _Printer:
             sys.stdout.buffer.writelines(map(json_line, fields))
         elif options.verbose or (self._is_terminal and not (options.quiet or options.key_separator)):
             for record in served.records:
-                say(*_described(served.partition, replica, record))
+                print_lines(*_described(served.partition, replica, record))
         elif self._is_terminal:
-            say(*(_shown(self._plain(record)) for record in served.records))
+            print_lines(*(_shown(self._plain(record)) for record in served.records))
         else:
             sys.stdout.buffer.writelines(self._plain(record) + b"\n" for record in served.records)
 

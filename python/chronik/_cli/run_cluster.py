@@ -15,7 +15,7 @@ from .._cluster import launch
 from .._cluster.base import runtime_of
 from ..errors import AddressError, ChronikWarning
 from .failures import UsageError
-from .terminal import note, say
+from .terminal import note, print_lines
 
 if TYPE_CHECKING:
     from ..cluster import Cluster
@@ -39,13 +39,15 @@ def run_cluster(options: Namespace) -> None:
     signal.signal(signal.SIGTERM, lambda *_: ended.set())
     cluster = Cluster(**given) if options.open is None else Cluster.open(options.open, **given)
     with started(cluster, "--ports"):
-        say(f"bootstrap servers: {cluster.bootstrap_servers}")
+        print_lines(f"bootstrap servers: {cluster.bootstrap_servers}")
         for node in cluster.nodes:
-            say(f"node {node.id}: {node.bootstrap_servers}, pinned at {node.pinned_bootstrap_servers}, {node.rack}")
+            print_lines(
+                f"node {node.id}: {node.bootstrap_servers}, pinned at {node.pinned_bootstrap_servers}, {node.rack}"
+            )
         if options.http:
-            say(f"web UI: {cluster.http_url}")
+            print_lines(f"web UI: {cluster.http_url}")
         with contextlib.suppress(KeyboardInterrupt):
-            say("Press Ctrl-C to stop the cluster.")
+            print_lines("Press Ctrl-C to stop the cluster.")
             sys.stdout.flush()
             ended.wait()
 

@@ -27,7 +27,7 @@ def printable(text: str) -> str:
     return "".join(letter if letter.isprintable() else ascii(letter)[1:-1] for letter in text)
 
 
-def say(*lines: str) -> None:
+def print_lines(*lines: str) -> None:
     """Prints results."""
     sys.stdout.writelines(f"{printable(line)}\n" for line in lines)
 
@@ -49,7 +49,7 @@ def report(as_json: bool, value: object, lines: Iterable[str]) -> None:
     if as_json:
         sys.stdout.buffer.write(json_line(value))
     else:
-        say(*lines)
+        print_lines(*lines)
 
 
 def confirm(prompt: str) -> bool:

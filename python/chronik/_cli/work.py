@@ -44,18 +44,18 @@ def read_storage(brokers: Brokers, node: int) -> Storage:
         for partition in topic["partitions"]
         if not partition["is_future_key"]
     }
-    told = response.get("progress") or ()
-    return Storage(sizes, [one if one["topic"] else one | {"topic": None, "partition": None} for one in told])
+    reported = response.get("progress") or ()
+    return Storage(sizes, [one if one["topic"] else one | {"topic": None, "partition": None} for one in reported])
 
 
 def all_work(brokers: Brokers, storages: dict[int, Storage], troubled: list[FieldDict]) -> list[FieldDict]:
     """Returns the reported tasks, and for other out-of-sync replicas their size relative to the leader's."""
     work = [one for storage in storages.values() for one in storage.work]
-    told = {(one["topic"], one["partition"]) for one in work}
+    reported = {(one["topic"], one["partition"]) for one in work}
     behind = [
         (node, (row["topic"], row["partition"]), row["leader"])
         for row in troubled
-        if (row["topic"], row["partition"]) not in told and row["leader"] in storages
+        if (row["topic"], row["partition"]) not in reported and row["leader"] in storages
         for node in row["replicas"]
         if node in storages and node not in row["in_sync"]
     ]

@@ -99,11 +99,11 @@ def name_or_number(argument: str, value: object) -> str:
 
 def choice(argument: str, value: object, allowed: Sequence[str]) -> str:
     """One of a few words."""
-    words = " or ".join(repr(word) for word in allowed)
+    expected = " or ".join(repr(word) for word in allowed)
     if not isinstance(value, str):
-        raise InvalidTypeError(f"{argument}={value!r} is not a str; expected {words}")
+        raise InvalidTypeError(f"{argument}={value!r} is not a str; expected {expected}")
     if value not in allowed:
-        raise InvalidValueError(f"{argument}={value!r} is unknown; expected {words}{did_you_mean(value, allowed)}")
+        raise InvalidValueError(f"{argument}={value!r} is unknown; expected {expected}{did_you_mean(value, allowed)}")
     return value
 
 

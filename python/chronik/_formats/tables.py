@@ -19,9 +19,9 @@ def read_rows(
 ) -> Iterator[tuple[int, dict[str, str]]]:
     """Each row by the names of the columns, with the number of its first line. Cells stay the text they are."""
     number, first = next(lines)
-    if told := re.fullmatch(r'"?sep=(.)"?\s*', first):
+    if declared := re.fullmatch(r'"?sep=(.)"?\s*', first):
         # Excel's way to name the delimiter.
-        number, delimiter = number + 1, delimiter or told[1]
+        number, delimiter = number + 1, delimiter or declared[1]
     else:
         lines = itertools.chain([(number, first)], lines)
     used = delimiter or _delimiter(number, first)

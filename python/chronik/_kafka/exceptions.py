@@ -37,8 +37,8 @@ def check(code: int, doing: str, message: str | None = None) -> None:
 
 def kafka_error(code: int, doing: str, message: str | None = None) -> KafkaError:
     """The error for a code of a broker."""
-    said = f" ({message.rstrip('.')})" if message else ""
-    return KafkaError(f"{doing}: {_chronik.error_name(code)}{said}", code)
+    detail = f" ({message.rstrip('.')})" if message else ""
+    return KafkaError(f"{doing}: {_chronik.error_name(code)}{detail}", code)
 
 
 def name_of(error: BaseException) -> str:

@@ -423,11 +423,12 @@ fn settings_of_the_authorizer_count() {
     enter(&mut open, (Describe, Cluster), "", ALLOW);
     assert!(!is_denied(&mut open, &InitProducerIdRequest::default()));
     assert!(reads(&mut cluster(&[("super.users", "User:root;User:mallory")])));
-    let told = |cluster: &TestCluster| cluster.node(NODE).broker.node().access.describe();
+    let description = |cluster: &TestCluster| cluster.node(NODE).broker.node().access.describe();
     assert!(
-        told(&open).is_some_and(|text| text.starts_with("ACLs (2 defined) apply to authenticated clients"))
+        description(&open)
+            .is_some_and(|text| text.starts_with("ACLs (2 defined) apply to authenticated clients"))
     );
-    assert_eq!(told(&cluster(&[])), None);
+    assert_eq!(description(&cluster(&[])), None);
 }
 
 #[test]

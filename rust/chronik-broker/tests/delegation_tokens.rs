@@ -11,7 +11,7 @@ use chronik_wire::types::NodeId;
 use ring::{digest, hmac};
 
 use crate::harness::{Options, TestCluster, connection};
-use crate::logins::{choose, client, is_served, say, settings};
+use crate::logins::{choose, client, is_served, sasl_authenticate, settings};
 
 fn cluster() -> TestCluster {
     let config = [
@@ -53,7 +53,8 @@ fn log_in(cluster: &mut TestCluster, token: &CreateDelegationTokenResponse) -> O
     let bearer = client(settings());
     choose(cluster, &bearer, "SCRAM-SHA-256").expect("SCRAM");
     let first = format!("n={},r=nonce,tokenauth=true", token.token_id);
-    let challenge = say(cluster, &bearer, format!("n,,{first}").as_bytes()).expect("SCRAM").auth_bytes;
+    let challenge =
+        sasl_authenticate(cluster, &bearer, format!("n,,{first}").as_bytes()).expect("SCRAM").auth_bytes;
     let challenge = std::str::from_utf8(&challenge).expect("SCRAM");
     let fields: Vec<&str> = challenge.split(',').map(|field| &field[2..]).collect();
     let (salt, iterations) = (BASE64.decode(fields[1]).expect("SCRAM"), fields[2].parse().expect("SCRAM"));
@@ -64,7 +65,9 @@ fn log_in(cluster: &mut TestCluster, token: &CreateDelegationTokenResponse) -> O
         sign(digest::digest(&digest::SHA256, key.as_ref()).as_ref(), &format!("{first},{challenge},{last}"));
     let proof: Vec<u8> =
         key.as_ref().iter().zip(signature.as_ref()).map(|(one, other)| one ^ other).collect();
-    say(cluster, &bearer, format!("{last},p={}", BASE64.encode(proof)).as_bytes()).ok().map(|_| bearer)
+    sasl_authenticate(cluster, &bearer, format!("{last},p={}", BASE64.encode(proof)).as_bytes())
+        .ok()
+        .map(|_| bearer)
 }
 
 #[test]

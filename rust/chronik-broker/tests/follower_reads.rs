@@ -321,17 +321,17 @@ fn an_epoch_of_the_past_is_fenced_and_one_of_the_future_unknown() {
     let offset = cluster.send("t", "v");
     let epoch =
         cluster.node(leader).broker.node().view(|view| view.leader(cluster.key("t", 0))).expect("leader").1.0;
-    for (said, code) in [
+    for (client_epoch, code) in [
         (epoch - 1, ErrorCode::FENCED_LEADER_EPOCH),
         (epoch, ErrorCode::NONE),
         (epoch + 1, ErrorCode::UNKNOWN_LEADER_EPOCH),
     ] {
         let mut request = fetch_request("t", offset, 0);
-        request.topics[0].partitions[0].current_leader_epoch = said;
+        request.topics[0].partitions[0].current_leader_epoch = client_epoch;
         assert_eq!(
             cluster.fetch_version(followers[0], FETCH_VERSION, request).error_code,
             code,
-            "epoch {said}"
+            "epoch {client_epoch}"
         );
     }
     let counters = cluster.node(followers[0]).counted();

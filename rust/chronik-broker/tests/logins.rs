@@ -41,7 +41,7 @@ pub(crate) fn choose(
     cluster.run(response).map(|response| response.expect("an answer").error_code)
 }
 
-pub(crate) fn say(
+pub(crate) fn sasl_authenticate(
     cluster: &mut TestCluster,
     client: &Connection,
     token: &[u8],
@@ -70,7 +70,7 @@ fn nothing_but_the_login_is_served_before_it() {
     assert_eq!(choose(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::NONE));
     assert!(!is_served(&mut cluster, &client));
     assert_eq!(
-        say(&mut cluster, &client, b"\0alice\0tiger").map(|response| response.error_code),
+        sasl_authenticate(&mut cluster, &client, b"\0alice\0tiger").map(|response| response.error_code),
         Ok(ErrorCode::NONE)
     );
     assert!(client.is_logged_in() && is_served(&mut cluster, &client));
@@ -84,7 +84,8 @@ fn a_refusal_is_slow_says_so_and_ends_the_connection() {
     let stranger = client(settings());
     choose(&mut cluster, &stranger, "PLAIN").unwrap();
     let began_ms = cluster.now_ms();
-    let Err(CloseReason::AuthenticationFailed { response }) = say(&mut cluster, &stranger, b"\0alice\0lion")
+    let Err(CloseReason::AuthenticationFailed { response }) =
+        sasl_authenticate(&mut cluster, &stranger, b"\0alice\0lion")
     else {
         panic!()
     };
@@ -148,11 +149,11 @@ fn credentials_set_at_one_node_count_at_every_other() {
     assert_eq!((described[0].user.as_str(), described[0].credential_infos[0].iterations), ("bob", 4_096));
     let bob = client(settings());
     choose(&mut cluster, &bob, "PLAIN").unwrap();
-    assert!(say(&mut cluster, &bob, b"\0bob\0lion").is_ok());
+    assert!(sasl_authenticate(&mut cluster, &bob, b"\0bob\0lion").is_ok());
     assert_eq!(alter(&mut cluster, vec![], vec![deletion()]), [ErrorCode::NONE]);
     let late = client(settings());
     choose(&mut cluster, &late, "PLAIN").unwrap();
-    assert!(say(&mut cluster, &late, b"\0bob\0lion").is_err());
+    assert!(sasl_authenticate(&mut cluster, &late, b"\0bob\0lion").is_err());
 }
 
 #[test]
@@ -195,16 +196,19 @@ fn a_login_that_has_run_out_is_repeated_by_the_same_user() {
         SaslSettings { reauthentication_ms: [(Mechanism::Plain, 1_000)].into(), plain_users, ..settings() };
     let client = client(brief);
     choose(&mut cluster, &client, "PLAIN").unwrap();
-    assert_eq!(say(&mut cluster, &client, b"\0alice\0tiger").unwrap().session_lifetime_ms, 1_000);
+    assert_eq!(
+        sasl_authenticate(&mut cluster, &client, b"\0alice\0tiger").unwrap().session_lifetime_ms,
+        1_000
+    );
     assert!(is_served(&mut cluster, &client));
     cluster.pass_ms(1_000);
     assert!(!is_served(&mut cluster, &client));
     choose(&mut cluster, &client, "PLAIN").unwrap();
-    say(&mut cluster, &client, b"\0alice\0tiger").unwrap();
+    sasl_authenticate(&mut cluster, &client, b"\0alice\0tiger").unwrap();
     assert!(is_served(&mut cluster, &client));
     choose(&mut cluster, &client, "PLAIN").unwrap();
     assert!(matches!(
-        say(&mut cluster, &client, b"\0carol\0bear"),
+        sasl_authenticate(&mut cluster, &client, b"\0carol\0bear"),
         Err(CloseReason::AuthenticationFailed { .. })
     ));
 }

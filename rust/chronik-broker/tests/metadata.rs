@@ -315,9 +315,9 @@ fn operations_are_listed_only_when_asked_for() {
         include_topic_authorized_operations: true,
         ..named(&["t"], false)
     };
-    let told = cluster.call(NodeId(1), 8, &request);
-    assert!(told.cluster_authorized_operations > 0);
-    assert!(only(told).topic_authorized_operations > 0);
+    let with_operations = cluster.call(NodeId(1), 8, &request);
+    assert!(with_operations.cluster_authorized_operations > 0);
+    assert!(only(with_operations).topic_authorized_operations > 0);
 }
 
 #[test]

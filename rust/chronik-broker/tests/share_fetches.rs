@@ -79,15 +79,15 @@ impl Member {
 }
 
 /// First and last offset and what is said of those in between.
-type Said = (i64, i64, Vec<i8>);
+type AckRange = (i64, i64, Vec<i8>);
 
-fn batches(said: &[Said]) -> Vec<AcknowledgementBatch> {
-    let batch = |(first_offset, last_offset, types): &Said| AcknowledgementBatch {
+fn batches(acks: &[AckRange]) -> Vec<AcknowledgementBatch> {
+    let batch = |(first_offset, last_offset, types): &AckRange| AcknowledgementBatch {
         first_offset: *first_offset,
         last_offset: *last_offset,
         acknowledge_types: types.clone(),
     };
-    said.iter().map(batch).collect()
+    acks.iter().map(batch).collect()
 }
 
 fn values(data: &PartitionData) -> Vec<(i64, String, i16)> {
@@ -119,13 +119,13 @@ impl TestCluster {
         assert!(altered.iter().all(|(_, result)| result.is_ok()), "{altered:?}");
     }
 
-    fn acknowledge_request(&self, member: &Member, epoch: i32, said: &[Said]) -> ShareAcknowledgeRequest {
-        let partition = AcknowledgePartition { partition_index: 0, acknowledgement_batches: batches(said) };
+    fn acknowledge_request(&self, member: &Member, epoch: i32, acks: &[AckRange]) -> ShareAcknowledgeRequest {
+        let partition = AcknowledgePartition { partition_index: 0, acknowledgement_batches: batches(acks) };
         ShareAcknowledgeRequest {
             group_id: Some(GROUP.to_owned()),
             member_id: Some(member.name.clone()),
             share_session_epoch: epoch,
-            is_renew_ack: said.iter().any(|(_, _, types)| types.contains(&RENEW)),
+            is_renew_ack: acks.iter().any(|(_, _, types)| types.contains(&RENEW)),
             topics: vec![AcknowledgeTopic {
                 topic_id: self.key_of("t", 0).topic,
                 partitions: vec![partition],
@@ -159,9 +159,9 @@ impl TestCluster {
         panic!("no leader in time");
     }
 
-    fn share_request(&self, member: &mut Member, said: &[Said], wait_ms: i32) -> ShareFetchRequest {
+    fn share_request(&self, member: &mut Member, acks: &[AckRange], wait_ms: i32) -> ShareFetchRequest {
         let epoch = member.next_epoch();
-        let partition = FetchPartition { partition_index: 0, acknowledgement_batches: batches(said) };
+        let partition = FetchPartition { partition_index: 0, acknowledgement_batches: batches(acks) };
         let topic = FetchTopic { topic_id: self.key_of("t", 0).topic, partitions: vec![partition] };
         ShareFetchRequest {
             group_id: Some(GROUP.to_owned()),
@@ -172,7 +172,7 @@ impl TestCluster {
             max_bytes: 1 << 20,
             max_records: 500,
             batch_size: 500,
-            topics: if epoch == 0 || !said.is_empty() { vec![topic] } else { Vec::new() },
+            topics: if epoch == 0 || !acks.is_empty() { vec![topic] } else { Vec::new() },
             ..ShareFetchRequest::default()
         }
     }
@@ -192,10 +192,10 @@ impl TestCluster {
         &mut self,
         node: NodeId,
         member: &mut Member,
-        said: &[Said],
+        acks: &[AckRange],
         wait_ms: i32,
     ) -> PartitionData {
-        let request = self.share_request(member, said, wait_ms);
+        let request = self.share_request(member, acks, wait_ms);
         let pending = self.start_share_fetch(node, member, &request);
         let response = self.run(pending);
         assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
@@ -203,9 +203,9 @@ impl TestCluster {
         topics.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default()
     }
 
-    fn share_fetch(&mut self, member: &mut Member, said: &[Said], wait_ms: i32) -> PartitionData {
+    fn share_fetch(&mut self, member: &mut Member, acks: &[AckRange], wait_ms: i32) -> PartitionData {
         let leader = self.share_leader();
-        self.share_fetch_at(leader, member, said, wait_ms)
+        self.share_fetch_at(leader, member, acks, wait_ms)
     }
 
     fn share_acknowledge(
@@ -213,18 +213,18 @@ impl TestCluster {
         node: NodeId,
         member: &mut Member,
         epoch: i32,
-        said: &[Said],
+        acks: &[AckRange],
     ) -> ShareAcknowledgeResponse {
-        let request = self.acknowledge_request(member, epoch, said);
+        let request = self.acknowledge_request(member, epoch, acks);
         let pending = self.start_request_on(&member.connection, node, VERSION, &request);
         self.run(pending).expect("open").expect("answered")
     }
 
     /// Says something of records at the leader; the partition's code.
-    fn say(&mut self, member: &mut Member, said: &[Said]) -> ErrorCode {
+    fn acknowledge(&mut self, member: &mut Member, acks: &[AckRange]) -> ErrorCode {
         let leader = self.share_leader();
         let epoch = member.next_epoch();
-        let response = self.share_acknowledge(leader, member, epoch, said);
+        let response = self.share_acknowledge(leader, member, epoch, acks);
         assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
         response.responses[0].partitions[0].error_code
     }
@@ -287,9 +287,9 @@ fn members_share_a_partition_and_what_is_accepted_never_comes_again() {
     // Said on the way, and with a request of its own.
     let result = cluster.share_fetch(&mut one, &[(0, 1, vec![ACCEPT]), (2, 2, vec![REJECT])], 0);
     assert_eq!((result.acknowledge_error_code, result.acquired_records.len()), (ErrorCode::NONE, 0));
-    assert_eq!(cluster.say(&mut two, &[(3, 3, vec![ACCEPT])]), ErrorCode::NONE);
+    assert_eq!(cluster.acknowledge(&mut two, &[(3, 3, vec![ACCEPT])]), ErrorCode::NONE);
     assert_eq!(
-        cluster.say(&mut two, &[(3, 3, vec![ACCEPT])]),
+        cluster.acknowledge(&mut two, &[(3, 3, vec![ACCEPT])]),
         ErrorCode::NONE,
         "of what is done nobody minds"
     );
@@ -312,7 +312,7 @@ fn a_released_record_goes_to_another_member_with_a_higher_count_and_wakes_it() {
     let saying = cluster.acknowledge_request(&one, epoch, &[(0, 1, vec![RELEASE, ACCEPT])]);
     let saying = cluster.start_request_on(&one.connection, leader, VERSION, &saying);
     let started_ms = cluster.now_ms();
-    let (response, said) = cluster.run(async {
+    let (response, ack_response) = cluster.run(async {
         tokio::join!(waiting, async {
             // The other one waits by then.
             for _ in 0..20 {
@@ -321,7 +321,7 @@ fn a_released_record_goes_to_another_member_with_a_higher_count_and_wakes_it() {
             saying.await.expect("open").expect("answered")
         })
     });
-    assert_eq!(said.responses[0].partitions[0].error_code, ErrorCode::NONE);
+    assert_eq!(ack_response.responses[0].partitions[0].error_code, ErrorCode::NONE);
     assert!(cluster.now_ms() - started_ms < LOCK_MS, "woken, not by the clock");
     assert_eq!(values(&response.responses[0].partitions[0]), [(0, "a".to_owned(), 2)]);
     assert!(cluster.counter("share_fetches_parked") >= 1);
@@ -339,14 +339,14 @@ fn a_lock_runs_out_by_the_clock_unless_it_is_renewed() {
     assert_eq!(response.acquisition_lock_timeout_ms, LOCK_MS as i32);
     assert_eq!(offsets(&response.responses[0].partitions[0]), [0, 1]);
     cluster.pass_ms(LOCK_MS / 2);
-    assert_eq!(cluster.say(&mut one, &[(0, 0, vec![RENEW])]), ErrorCode::NONE);
+    assert_eq!(cluster.acknowledge(&mut one, &[(0, 0, vec![RENEW])]), ErrorCode::NONE);
     // Whoever waits is woken when the time of the other record is over.
     let result = cluster.share_fetch(&mut two, &[], 10_000);
     assert_eq!(values(&result), [(1, "b".to_owned(), 2)]);
     assert_eq!(cluster.counter("share_locks_expired"), 1);
-    let late = cluster.say(&mut one, &[(1, 1, vec![ACCEPT])]);
+    let late = cluster.acknowledge(&mut one, &[(1, 1, vec![ACCEPT])]);
     assert_eq!(late, ErrorCode::INVALID_RECORD_STATE);
-    assert_eq!(cluster.say(&mut one, &[(0, 0, vec![ACCEPT])]), ErrorCode::NONE);
+    assert_eq!(cluster.acknowledge(&mut one, &[(0, 0, vec![ACCEPT])]), ErrorCode::NONE);
 }
 
 #[test]
@@ -431,9 +431,9 @@ fn requests_of_the_wrong_epoch_do_nothing() {
         };
         assert_eq!(cluster.call(leader, VERSION, &request).error_code, ErrorCode::INVALID_REQUEST);
     }
-    assert_eq!(cluster.say(&mut one, &[(0, 0, vec![9])]), ErrorCode::INVALID_REQUEST);
-    assert_eq!(cluster.say(&mut one, &[(0, 5, vec![ACCEPT])]), ErrorCode::INVALID_REQUEST);
-    assert_eq!(cluster.say(&mut one, &[(0, 0, vec![ACCEPT])]), ErrorCode::NONE);
+    assert_eq!(cluster.acknowledge(&mut one, &[(0, 0, vec![9])]), ErrorCode::INVALID_REQUEST);
+    assert_eq!(cluster.acknowledge(&mut one, &[(0, 5, vec![ACCEPT])]), ErrorCode::INVALID_REQUEST);
+    assert_eq!(cluster.acknowledge(&mut one, &[(0, 0, vec![ACCEPT])]), ErrorCode::NONE);
 }
 
 #[test]
@@ -522,7 +522,7 @@ fn what_was_accepted_survives_the_leader_and_what_was_not_comes_again() {
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
     assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2, 3]);
     assert_eq!(
-        cluster.say(&mut one, &[(0, 0, vec![ACCEPT]), (2, 2, vec![ACCEPT]), (3, 3, vec![RELEASE])]),
+        cluster.acknowledge(&mut one, &[(0, 0, vec![ACCEPT]), (2, 2, vec![ACCEPT]), (3, 3, vec![RELEASE])]),
         ErrorCode::NONE
     );
     let leader = cluster.share_leader();
@@ -547,7 +547,7 @@ fn a_coordinator_that_dies_costs_nothing_that_was_said() {
     cluster.send_all(&["a", "b", "c"]);
     let mut one = Member::new("one");
     assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
-    assert_eq!(cluster.say(&mut one, &[(0, 0, vec![ACCEPT])]), ErrorCode::NONE);
+    assert_eq!(cluster.acknowledge(&mut one, &[(0, 0, vec![ACCEPT])]), ErrorCode::NONE);
     let (leader, coordinator) = (cluster.share_leader(), cluster.share_coordinator());
     if leader == coordinator {
         let key = cluster.key("t", 0);
@@ -559,7 +559,10 @@ fn a_coordinator_that_dies_costs_nothing_that_was_said() {
     }
     cluster.kill(coordinator);
     // Said while nobody has the state: it waits for the next coordinator.
-    assert_eq!(cluster.say(&mut one, &[(1, 1, vec![ACCEPT]), (2, 2, vec![RELEASE])]), ErrorCode::NONE);
+    assert_eq!(
+        cluster.acknowledge(&mut one, &[(1, 1, vec![ACCEPT]), (2, 2, vec![RELEASE])]),
+        ErrorCode::NONE
+    );
     let mut two = Member::new("two");
     assert_eq!(
         values(&cluster.share_fetch(&mut two, &[], 1_000))
@@ -579,7 +582,7 @@ fn without_a_coordinator_nothing_counts_and_the_member_keeps_its_records() {
     assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0]);
     let leader = cluster.share_leader();
     cluster.isolate(leader);
-    let code = cluster.say_at(leader, &mut one, &[(0, 0, vec![ACCEPT])]);
+    let code = cluster.acknowledge_at(leader, &mut one, &[(0, 0, vec![ACCEPT])]);
     assert_ne!(code, ErrorCode::NONE, "nobody has written it down");
     cluster.recover();
     cluster.pass_ms(2_000);
@@ -590,7 +593,7 @@ fn without_a_coordinator_nothing_counts_and_the_member_keeps_its_records() {
         let at = cluster.share_leader();
         if at == leader {
             // Still with its member, who gives it back.
-            cluster.say_at(leader, &mut one, &[(0, 0, vec![RELEASE])]);
+            cluster.acknowledge_at(leader, &mut one, &[(0, 0, vec![RELEASE])]);
         }
         two.reconnect();
         seen.extend(offsets(&cluster.share_fetch_at(at, &mut two, &[], 500)));
@@ -602,9 +605,9 @@ fn without_a_coordinator_nothing_counts_and_the_member_keeps_its_records() {
 }
 
 impl TestCluster {
-    fn say_at(&mut self, node: NodeId, member: &mut Member, said: &[Said]) -> ErrorCode {
+    fn acknowledge_at(&mut self, node: NodeId, member: &mut Member, acks: &[AckRange]) -> ErrorCode {
         let epoch = member.next_epoch();
-        let response = self.share_acknowledge(node, member, epoch, said);
+        let response = self.share_acknowledge(node, member, epoch, acks);
         response.responses.first().map_or(response.error_code, |topic| topic.partitions[0].error_code)
     }
 }
@@ -646,7 +649,7 @@ fn committed_readers_get_neither_markers_nor_what_was_aborted() {
         seen.extend(values(&cluster.share_fetch(&mut one, &[], 100)));
     }
     assert_eq!(seen, [(1, "committed".to_owned(), 1), (4, "plain".to_owned(), 1)]);
-    assert_eq!(cluster.say(&mut one, &[(1, 1, vec![ACCEPT]), (4, 4, vec![ACCEPT])]), ErrorCode::NONE);
+    assert_eq!(cluster.acknowledge(&mut one, &[(1, 1, vec![ACCEPT]), (4, 4, vec![ACCEPT])]), ErrorCode::NONE);
     // Nobody waits for the records between: the group is at the end.
     let mut two = Member::new("two");
     cluster.send_all(&["next"]);
@@ -668,7 +671,7 @@ fn the_log_start_moves_the_group_on() {
     });
     cluster.send_all(&["d"]);
     assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [3]);
-    assert_eq!(cluster.say(&mut one, &[(0, 3, vec![ACCEPT])]), ErrorCode::NONE);
+    assert_eq!(cluster.acknowledge(&mut one, &[(0, 3, vec![ACCEPT])]), ErrorCode::NONE);
     let mut two = Member::new("two");
     assert_eq!(offsets(&cluster.share_fetch(&mut two, &[], 100)), Vec::<i64>::new());
 }

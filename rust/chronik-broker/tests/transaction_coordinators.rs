@@ -370,12 +370,12 @@ fn offsets_that_were_verified_before_the_transaction_ended_are_not_written_after
         cluster.finally((TRANSACTION, ID), |cluster, node| (cluster.call(node, 3, &add).error_code, ()));
     assert_eq!(added.0, ErrorCode::NONE);
     // The transaction's coordinator agrees, and while its word is under way the marker is written.
-    let is_word =
+    let is_verification_reply =
         |message: &PeerMessage| matches!(message, PeerMessage::Node(NodeMessage::ForwardReply { .. }));
     cluster.hold(transactions, groups);
     let mut commit = Box::pin(cluster.start_request(groups, false, 3, &offset_commit(&producer, &group)));
-    while cluster.held(transactions, groups, is_word) == 0 {
-        cluster.release_before(transactions, groups, is_word);
+    while cluster.held(transactions, groups, is_verification_reply) == 0 {
+        cluster.release_before(transactions, groups, is_verification_reply);
         let polled = commit.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         assert!(polled.is_pending(), "it waits for the word");
         cluster.pass_ms(1);

@@ -315,8 +315,8 @@ fn a_session_tells_of_a_moved_last_stable_offset() {
     let session = session_fetch(&mut cluster, 0, 0, 1).session_id;
     assert!(session_fetch(&mut cluster, session, 1, 1).responses.is_empty(), "nothing has changed");
     end(&mut cluster, leader, marker(1, false));
-    let news = session_fetch(&mut cluster, session, 2, 1);
-    let data = &news.responses[0].partitions[0];
+    let update = session_fetch(&mut cluster, session, 2, 1);
+    let data = &update.responses[0].partitions[0];
     assert_eq!((data.last_stable_offset, committed(data).len()), (2, 0));
     let header = BatchHeader::parse(&data.records.to_bytes()).expect("the marker");
     assert!(header.attributes.is_control());

@@ -36,10 +36,10 @@ mod tests {
     fn records_are_described_by_the_decoder_of_their_topic() {
         let value = Some(OffsetCommitValue { offset: 7, ..Default::default() });
         let offset = GroupRecord::Offset { group: "g".into(), topic: "t".into(), partition: 3, value };
-        let said = describe_record("__consumer_offsets", &offset.encode()).unwrap().unwrap();
+        let description = describe_record("__consumer_offsets", &offset.encode()).unwrap().unwrap();
         assert!(
-            said.starts_with("Offset { group: \"g\", topic: \"t\", partition: 3, value: Some("),
-            "{said}"
+            description.starts_with("Offset { group: \"g\", topic: \"t\", partition: 3, value: Some("),
+            "{description}"
         );
         let forgotten = transaction_record::encode_tombstone("till");
         assert_eq!(describe_record("__transaction_state", &forgotten).unwrap().unwrap(), "\"till\": None");

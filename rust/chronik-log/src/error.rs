@@ -37,7 +37,7 @@ pub enum LogError {
         log_end: Offset,
     },
     /// The disk has no room. Nothing was appended; a conflicting suffix may already be cut.
-    #[error("{}", .shortage.told(.file))]
+    #[error("{}", .shortage.message(.file))]
     DiskFull {
         /// The file that could not grow.
         file: String,

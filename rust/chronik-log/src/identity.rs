@@ -410,10 +410,10 @@ mod tests {
         let disk = MemDisk::new();
         open(&disk, 7);
         let open_error = |disk: &MemDisk| open_as(disk, 8, NodeId(1)).unwrap_err().to_string();
-        let told = "the disk belongs to node 7, but this is node 1; start it as node 7, or give node 1 an empty disk";
-        assert_eq!(open_error(&disk), told);
+        let expected = "the disk belongs to node 7, but this is node 1; start it as node 7, or give node 1 an empty disk";
+        assert_eq!(open_error(&disk), expected);
         open(&disk, 8).set_members(members(3), LEVEL_1).unwrap();
-        assert_eq!(open_error(&disk), told, "also where it joined a cluster");
+        assert_eq!(open_error(&disk), expected, "also where it joined a cluster");
     }
 
     #[test]

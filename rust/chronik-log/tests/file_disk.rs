@@ -132,7 +132,7 @@ fn a_removed_file_is_whole_for_those_who_still_read_it() {
 }
 
 #[test]
-fn names_are_told_apart() {
+fn files_and_directories_are_created_renamed_listed_and_removed() {
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
     assert!(disk.list("p").unwrap().is_empty());
@@ -214,16 +214,16 @@ fn a_file_that_may_not_grow_refuses_the_append_and_keeps_the_log_whole() {
         return append_until_disk_full(Path::new(&root));
     }
     let name = "a_file_that_may_not_grow_refuses_the_append_and_keeps_the_log_whole";
-    let told = run_limited(name, "-f 64");
-    assert!(told.contains("refused after"), "the limit was never reached: {told}");
+    let stdout = run_limited(name, "-f 64");
+    assert!(stdout.contains("refused after"), "the limit was never reached: {stdout}");
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 fn a_directory_is_synced_while_no_descriptor_is_left() {
     let Some(root) = std::env::var_os(LIMITED_ROOT) else {
-        let told = run_limited("a_directory_is_synced_while_no_descriptor_is_left", "-n 64");
-        return assert!(told.contains("synced beside"), "the test did not run: {told}");
+        let stdout = run_limited("a_directory_is_synced_while_no_descriptor_is_left", "-n 64");
+        return assert!(stdout.contains("synced beside"), "the test did not run: {stdout}");
     };
     let disk = FileDisk::open(Path::new(&root)).unwrap();
     disk.create_dir("p").unwrap();
@@ -258,9 +258,9 @@ fn run_limited(test: &str, limit: &str) -> String {
         .env(LIMITED_ROOT, root.path())
         .output()
         .unwrap();
-    let told = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{told}{}", String::from_utf8_lossy(&output.stderr));
-    told.into_owned()
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{stdout}{}", String::from_utf8_lossy(&output.stderr));
+    stdout.into_owned()
 }
 
 #[cfg(target_os = "linux")]

@@ -320,15 +320,15 @@ fn commands_replies_and_snapshots_keep_their_bytes() {
     let endpoints = [("INSIDE".to_owned(), Endpoint { host: "localhost".into(), port: 7 })].into();
     let named = Action::NameListeners(BrokerListeners { id: NodeId(1), endpoints });
     let actions = [Action::RegisterBroker(broker(1)), named, create(vec![topic("a", 5)])];
-    let mut told = Vec::new();
+    let mut encodings = Vec::new();
     for (offset, action) in (0..).zip(actions) {
         let command = Command { id: id(offset as u64), action };
         let reply = controller.apply(&command, Offset(offset));
-        told.extend([command.encode().unwrap(), reply.encode().unwrap()]);
+        encodings.extend([command.encode().unwrap(), reply.encode().unwrap()]);
     }
-    told.push(controller.snapshot());
+    encodings.push(controller.snapshot());
     let hash = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-    let hash = told.concat().iter().fold(0xcbf2_9ce4_8422_2325, hash);
+    let hash = encodings.concat().iter().fold(0xcbf2_9ce4_8422_2325, hash);
     assert_eq!(hash, 0x949e_2d99_0046_129a);
 }
 

@@ -196,7 +196,7 @@ pub(crate) fn start_broker(shard: &Shard, node: NodeId) {
         let _scope = hosted.scope.log_scope();
         hosted.broker.start();
         if shard.index() == 0 {
-            hosted.scope.spawn(progress::tell_forever(Rc::clone(&hosted.broker)));
+            hosted.scope.spawn(progress::log_progress_periodically(Rc::clone(&hosted.broker)));
         }
         shard.port().wake();
     }

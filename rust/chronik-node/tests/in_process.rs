@@ -86,26 +86,34 @@ fn advancing_the_clock_expires_old_records() {
 #[test]
 fn invalid_calls_fail_with_descriptive_errors() {
     let cluster = support::with_topic(|_| {});
-    let said = |result: Result<(), chronik_node::ClusterError>| result.unwrap_err().to_string();
+    let error_message = |result: Result<(), chronik_node::ClusterError>| result.unwrap_err().to_string();
     let (stranger, node) = (chronik_node::NodeId(9), cluster.followers("t", 0).unwrap()[0]);
-    assert!(said(cluster.kill(stranger)).contains("node 9 does not exist; the cluster has nodes 1, 2, 3"));
-    assert!(said(cluster.restart(node)).contains("is already running"));
-    assert!(said(cluster.cut(node, node, false)).contains("pass two different nodes"));
-    assert!(said(cluster.drop_ratio(node, cluster.leader("t", 0).unwrap(), 1.5)).contains("ratio is 1.5"));
-    assert!(said(cluster.create_topic("t", None, None, &Default::default())).contains("already exists"));
-    assert!(said(cluster.delete_topic("nothing")).contains("topic \"nothing\" does not exist"));
-    assert!(said(cluster.leader("t", 7).map(|_| ())).contains("no partition 7"));
+    assert!(
+        error_message(cluster.kill(stranger))
+            .contains("node 9 does not exist; the cluster has nodes 1, 2, 3")
+    );
+    assert!(error_message(cluster.restart(node)).contains("is already running"));
+    assert!(error_message(cluster.cut(node, node, false)).contains("pass two different nodes"));
+    assert!(
+        error_message(cluster.drop_ratio(node, cluster.leader("t", 0).unwrap(), 1.5))
+            .contains("ratio is 1.5")
+    );
+    assert!(
+        error_message(cluster.create_topic("t", None, None, &Default::default())).contains("already exists")
+    );
+    assert!(error_message(cluster.delete_topic("nothing")).contains("topic \"nothing\" does not exist"));
+    assert!(error_message(cluster.leader("t", 7).map(|_| ())).contains("no partition 7"));
     cluster.freeze(node).unwrap();
-    assert!(said(cluster.transfer_leader("t", 0, node)).contains("is frozen"));
+    assert!(error_message(cluster.transfer_leader("t", 0, node)).contains("is frozen"));
     cluster.kill(node).unwrap();
-    assert!(said(cluster.transfer_leader("t", 0, node)).contains("is not running"));
-    assert!(said(cluster.freeze(node)).contains("is not running"));
+    assert!(error_message(cluster.transfer_leader("t", 0, node)).contains("is not running"));
+    assert!(error_message(cluster.freeze(node)).contains("is not running"));
     for other in cluster.node_ids().into_iter().filter(|other| *other != node) {
         cluster.kill(other).unwrap();
     }
-    assert!(said(cluster.delete_topic("t")).contains("all nodes are stopped or frozen"));
+    assert!(error_message(cluster.delete_topic("t")).contains("all nodes are stopped or frozen"));
     cluster.stop().unwrap();
-    assert!(said(cluster.recover()).contains("is stopped"));
+    assert!(error_message(cluster.recover()).contains("is stopped"));
 }
 
 /// As after a removal whose last answer was lost: the controller has forgotten the node, the cluster still has it.

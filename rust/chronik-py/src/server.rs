@@ -11,6 +11,6 @@ use crate::error::Failure;
 /// Runs `chronik-server` with these arguments, the program's name left out, until it ends; the exit code.
 #[pyfunction]
 pub(crate) fn run_server(py: Python<'_>, args: Vec<String>) -> PyResult<i32> {
-    let words = once("chronik-server".to_owned()).chain(args).map(OsString::from);
-    crossing::glance(py, move || Ok::<_, Failure>(chronik_server::run(words)))
+    let argv = once("chronik-server".to_owned()).chain(args).map(OsString::from);
+    crossing::glance(py, move || Ok::<_, Failure>(chronik_server::run(argv)))
 }

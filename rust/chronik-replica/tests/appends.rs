@@ -97,8 +97,8 @@ fn too_few_members_in_sync_refuses_before_the_append() {
     assert_eq!(rejected, Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
     let mut weaker = appended(&mut world, Acks::Leader);
     assert_eq!(world.wait(&mut weaker), ok(2), "nothing was appended in between, and acks=1 does not ask");
-    let news = world.host(1).take_leader_changes().pop().unwrap();
-    assert_eq!(news.isr, [NodeId(1), NodeId(2)], "the smaller set was announced");
+    let change = world.host(1).take_leader_changes().pop().unwrap();
+    assert_eq!(change.isr, [NodeId(1), NodeId(2)], "the smaller set was announced");
     world.recover();
     world.until("node 3 is back in sync", |world| world.view(1).in_sync.len() == 3);
     assert_eq!(world.produce(1, batch(&["d"])), ok(3));

@@ -45,8 +45,8 @@ fn brings_first_entry(flight: &Flight) -> bool {
 fn followers_that_lost_their_disk_are_fed_a_few_at_a_time() {
     let mut world = written();
     world.restart_wiped(3, VoterStatus::Learner);
-    world.tell_down(3, true);
-    world.tell_up(3);
+    world.notify_peer_down(3, true);
+    world.notify_peer_up(3);
     world.hold = Some(Box::new(|flight| flight.to == NodeId(3) && brings_first_entry(flight)));
     world.until("somebody waits", |world| world.sum(|counters| &counters.catch_up_waits) > 0);
     for leader in [1, 2] {
@@ -112,7 +112,7 @@ fn come_back(world: &mut World, status: VoterStatus) {
         VoterStatus::Voter => world.restart(3),
         VoterStatus::Learner => world.restart_wiped(3, status),
     }
-    world.tell_up(3);
+    world.notify_peer_up(3);
 }
 
 fn entries_of(flight: &Flight) -> &[Entry] {
@@ -174,7 +174,7 @@ fn followers_that_are_fed_from_the_disk_share_one_window() {
     keys.iter().for_each(|key| world.create_all(*key, TopicSettings::default()));
     world.until("both lead", |world| keys.iter().all(|key| world.confirmed_leader(*key) == Some(NodeId(1))));
     world.kill(3);
-    world.tell_down(3, true);
+    world.notify_peer_down(3, true);
     for key in keys.repeat(window) {
         let mut response = world.host(1).append(key, large_batch(), Acks::All, LATE);
         world.wait(&mut response).unwrap();

@@ -249,7 +249,7 @@ fn a_leader_that_falls_during_the_transfer_is_followed_by_one_that_sends_the_sam
     world.hold = Some(Box::new(|flight| matches!(flight.message, ReplicaMessage::PrefixPiece { .. })));
     world.until("a piece is on its way", |world| !world.held.is_empty());
     world.crash(1, UnsyncedPolicy::Drop);
-    world.tell_down(1, true);
+    world.notify_peer_down(1, true);
     world.held.clear();
     world.hold = None;
     world.until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
@@ -444,6 +444,6 @@ mod mutants {
         killed(Mutant::NewestValueDropped, the_group_decides_and_every_member_compacts_to_the_same_bytes);
         killed(Mutant::CompactionDisplaced, retention_by_size_in_the_same_check_does_not_stop_compaction);
         killed(Mutant::EmptyMarkerServed, an_expired_marker_at_the_end_is_served_as_an_empty_data_batch);
-        killed(Mutant::CompactedAbortsTold, aborted_records_go_and_committed_ones_stay);
+        killed(Mutant::CompactedAbortsReported, aborted_records_go_and_committed_ones_stay);
     }
 }

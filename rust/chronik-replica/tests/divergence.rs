@@ -69,10 +69,10 @@ fn assert_only_node_1_diverges(world: &mut World) {
 #[test]
 fn an_idle_follower_with_other_records_at_the_same_index_and_term_stops_and_keeps_them() {
     let mut world = split(&[&["b"]], &[&["c"]]);
-    world.tell_down(1, true);
+    world.notify_peer_down(1, true);
     world.until("the group hibernates", |world| replica(world, 2).is_hibernating());
     world.restart(1);
-    world.tell_up(1);
+    world.notify_peer_up(1);
     assert_only_node_1_diverges(&mut world);
     world.crash(1, UnsyncedPolicy::Drop);
     let disk = world.node(1).disk.clone();
@@ -85,7 +85,7 @@ fn a_follower_serves_no_read_of_records_that_differ() {
     let mut world = split(&[&["b"]], &[&["c"]]);
     world.hold = Some(Box::new(|flight| matches!(flight.message, ReplicaMessage::Checksum { .. })));
     world.restart(1);
-    world.tell_up(1);
+    world.notify_peer_up(1);
     assert_eq!(world.pass(1).unwrap_err().kind, GateErrorKind::Stopped);
 }
 
@@ -102,7 +102,7 @@ fn logs_of_any_length_and_shape_are_found_to_differ() {
                     commit_with(&mut world, [2, 3], &[]);
                 }
                 world.restart(1);
-                world.tell_up(1);
+                world.notify_peer_up(1);
                 assert_only_node_1_diverges(&mut world);
             }
         }
@@ -140,7 +140,7 @@ fn a_rollback_that_is_found_after_the_split_does_not_block_the_majority() {
     let mut world = split(&[&["b"]], &[&["c"]]);
     world.host(3).suspend_votes();
     world.restart(1);
-    world.tell_up(1);
+    world.notify_peer_up(1);
     world.until("node 3 votes again", |world| !replica(world, 3).is_suspended());
     assert_only_node_1_diverges(&mut world);
 }

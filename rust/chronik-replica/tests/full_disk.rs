@@ -104,7 +104,7 @@ fn leadership_stays_while_a_majority_is_full_and_moves_when_that_ends() {
 fn a_member_that_is_down_does_not_count_as_having_space() {
     let mut world = world();
     world.crash(3, UnsyncedPolicy::Drop);
-    world.tell_down(3, true);
+    world.notify_peer_down(3, true);
     fill(&mut world, 1);
     world.ticks(100);
     assert_eq!(world.sum(|counters| &counters.leader_transfers), 0);
@@ -154,7 +154,7 @@ fn a_full_member_leaves_an_election_to_a_member_with_space() {
         let mut world = world();
         fill(&mut world, full);
         world.crash(1, UnsyncedPolicy::Drop);
-        world.tell_down(1, is_certain);
+        world.notify_peer_down(1, is_certain);
         assert_eq!(leader_other_than(&mut world, 1), 5 - full);
     }
 }
@@ -167,10 +167,10 @@ fn a_full_member_is_elected_if_no_other_can_be() {
     fill(&mut world, 2);
     world.crash(1, UnsyncedPolicy::Drop);
     world.recover();
-    world.tell_down(1, true);
+    world.notify_peer_down(1, true);
     assert_eq!(leader_other_than(&mut world, 1), 2, "only node 2 has every committed record");
     world.restart(1);
-    world.tell_up(1);
+    world.notify_peer_up(1);
     leader_other_than(&mut world, 2);
 }
 

@@ -189,7 +189,7 @@ fn a_certain_death_is_followed_by_an_election_in_a_few_ticks() {
         world.create_all(key, TopicSettings::default());
         let leader = world.confirmed_leader(key).unwrap();
         world.crash(leader.0, UnsyncedPolicy::Drop);
-        world.tell_down(leader.0, true);
+        world.notify_peer_down(leader.0, true);
         let ticks = world.until("another leader", |world| {
             world.confirmed_leader(key).is_some_and(|other| other != leader)
         });

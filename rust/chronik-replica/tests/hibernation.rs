@@ -97,13 +97,13 @@ fn a_member_that_calls_and_cannot_be_called_is_not_in_sync() {
 fn a_new_leader_does_not_count_on_who_is_down() {
     let mut world = World::elected();
     world.crash(3, UnsyncedPolicy::Drop);
-    world.tell_down(3, true);
+    world.notify_peer_down(3, true);
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
     world.until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
     assert_eq!(world.view(2).in_sync, [NodeId(1), NodeId(2)]);
     world.produce(2, batch(&["a"])).unwrap();
     world.restart(3);
-    world.tell_up(3);
+    world.notify_peer_up(3);
     world.until("it is back", |world| world.view(2).in_sync.len() == 3);
     assert_eq!(world.values(3), ["a"]);
 }
@@ -139,7 +139,7 @@ fn a_sleeping_group_whose_leader_died_elects_when_told_or_asked() {
     for node in [2, 3] {
         world.host(node).set_settings(KEY, impatient());
     }
-    world.tell_down(1, false);
+    world.notify_peer_down(1, false);
     world.until("another leader", |world| world.confirmed_leader(KEY).is_some());
     world.until("two of three sleep", all_hibernate);
 
@@ -156,7 +156,7 @@ fn a_leader_without_a_majority_does_not_sleep_on() {
     // The replica of node 3 is of no use any more, though the node is there.
     world.isolate(3);
     world.crash(2, UnsyncedPolicy::Keep);
-    world.tell_down(2, false);
+    world.notify_peer_down(2, false);
     world.until("nobody leads", |world| world.confirmed_leader(KEY).is_none());
 }
 
@@ -174,10 +174,10 @@ fn a_member_that_was_silent_for_a_moment_wakes_nobody_later() {
 fn a_member_whose_node_is_silent_is_not_in_sync() {
     let mut world = hibernating_world();
     world.crash(3, UnsyncedPolicy::Keep);
-    world.tell_down(3, false);
+    world.notify_peer_down(3, false);
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
     world.restart(3);
-    world.tell_up(3);
+    world.notify_peer_up(3);
     world.until("it is back", |world| world.view(1).in_sync.len() == 3);
 }
 
@@ -188,9 +188,9 @@ fn groups_led_by_a_node_that_comes_back_without_its_disk_elect() {
         let mut world = hibernating_world();
         world.restart_wiped(1, VoterStatus::Learner);
         if noticed {
-            world.tell_down(1, false);
+            world.notify_peer_down(1, false);
         }
-        world.tell_up(1);
+        world.notify_peer_up(1);
         let others = |world: &World| world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1));
         world.until("one of the others leads", others);
         world.until("it has the record again", |world| world.view(1).high_watermark == Offset(1));
@@ -214,7 +214,7 @@ fn a_group_in_use_is_not_kept_waiting_by_thousands_that_sleep() {
         host.keys().filter(|key| !host.replica(*key).unwrap().is_hibernating()).count()
     };
     world.crash(1, UnsyncedPolicy::Keep);
-    world.tell_down(1, true);
+    world.notify_peer_down(1, true);
     assert_eq!(awake(&world), 1 + limits::SLEEPERS_TOLD_PER_TICK_MAX);
     world.until("the group in use has a leader", |world| world.confirmed_leader(KEY).is_some());
     let leaderless =
@@ -229,12 +229,12 @@ fn a_group_sleeps_while_a_minority_is_down_and_looks_after_it_later() {
     let mut world = World::new(3);
     world.create_all(KEY, impatient());
     world.crash(3, UnsyncedPolicy::Drop);
-    world.tell_down(3, false);
+    world.notify_peer_down(3, false);
     world.produce(1, batch(&["a"])).unwrap();
     world.until("two of three sleep", all_hibernate);
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)], "the in-sync set noticed before");
     world.restart(3);
-    world.tell_up(3);
+    world.notify_peer_up(3);
     world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
     world.until("all sleep", all_hibernate);
     assert_eq!(world.view(1).in_sync.len(), 3);

@@ -53,7 +53,7 @@ fn a_group_that_is_written_to_replaces_its_leader_as_fast_as_if_it_were_alone() 
 fn idle_groups_whose_leader_is_down_wait_no_longer_than_others() {
     let mut world = awake(GROUPS);
     world.crash(1, UnsyncedPolicy::Drop);
-    world.tell_down(1, false);
+    world.notify_peer_down(1, false);
     world.ticks(2 * ELECTION_TICKS + 4);
     let leaderless = (0..GROUPS).filter(|at| world.confirmed_leader(key(*at)).is_none()).count();
     // Two candidates of one group may tie.

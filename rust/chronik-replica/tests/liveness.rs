@@ -28,12 +28,12 @@ fn world_with_a_slow_returner() -> World {
     world.produce(1, batch(&["a"])).unwrap();
     all_hibernate(&mut world);
     world.crash(3, UnsyncedPolicy::Drop);
-    world.tell_down(3, true);
+    world.notify_peer_down(3, true);
     world.until("the leader hibernates", |world| is_hibernating(world, 1));
     assert_eq!(announced_isr(&mut world), Some(2));
     world.hold = Some(Box::new(|flight| flight.from == NodeId(3)));
     world.restart(3);
-    world.tell_up(3);
+    world.notify_peer_up(3);
     world.until("the leader hibernates again", |world| is_hibernating(world, 1));
     assert!(!world.held.is_empty());
     world

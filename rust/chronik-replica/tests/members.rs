@@ -191,10 +191,10 @@ fn a_crash_at_any_step_delays_the_change_and_loses_nothing() {
             world.want(&[(1, 0), (4, 1), (5, 2)]);
             world.ticks(at);
             world.crash(victim, UnsyncedPolicy::Drop);
-            world.tell_down(victim, at % 2 == 0);
+            world.notify_peer_down(victim, at % 2 == 0);
             world.ticks(at * 3);
             world.restart(victim);
-            world.tell_up(victim);
+            world.notify_peer_up(victim);
             arrives(&mut world);
             produce_some(&mut world, 1);
             let leader = world.confirmed_leader(KEY).unwrap().0;

@@ -157,9 +157,10 @@ fn epochs_of_producers_and_coordinators_fence() {
     let newer = world.end(1, EndMarker { coordinator_epoch: 6, ..ending(8, 3, true) }).unwrap();
     assert!(!newer.duplicate);
     let known = world.host(1).producers(KEY).unwrap();
-    let told = |producer: &ProducerState| (producer.epoch, producer.coordinator_epoch, producer.open_since);
-    let told: Vec<_> = known.iter().map(told).collect();
-    assert_eq!(told, [(2, Some(5), Some(Offset(2))), (3, Some(6), None)]);
+    let summary =
+        |producer: &ProducerState| (producer.epoch, producer.coordinator_epoch, producer.open_since);
+    let summary: Vec<_> = known.iter().map(summary).collect();
+    assert_eq!(summary, [(2, Some(5), Some(Offset(2))), (3, Some(6), None)]);
 }
 
 /// Killed by `aborted-list-lost`.
@@ -169,14 +170,14 @@ fn transactions_survive_a_change_of_leader() {
     world.end(1, ending(1, 0, false)).unwrap();
     world.produce(1, transactional(2, 0, 0, "open")).unwrap();
     world.crash(1, UnsyncedPolicy::Drop);
-    world.tell_down(1, true);
+    world.notify_peer_down(1, true);
     world.until("another leader", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
     assert_eq!(world.view(leader).last_stable_offset, Offset(2));
     world.produce(leader, transactional(2, 0, 1, "going on")).unwrap();
     world.end(leader, ending(2, 0, true)).unwrap();
     world.restart(1);
-    world.tell_up(1);
+    world.notify_peer_up(1);
     assert_eq!(seen(&mut world), vec![["open", "going on"]; 3]);
 }
 

@@ -41,7 +41,7 @@ fn a_wiped_voter_elects_who_lacks_an_acknowledged_record() {
 #[test]
 fn a_wiped_node_elects_nobody_and_the_record_is_there_when_its_holder_returns() {
     let mut world = only_node_1_holds_the_record(VoterStatus::Learner);
-    world.tell_down(1, true);
+    world.notify_peer_down(1, true);
     world.ticks(200);
     assert_eq!(world.confirmed_leader(KEY), None);
     assert!(world.counters(2).campaigns.get() > 0, "nobody asked for a vote");

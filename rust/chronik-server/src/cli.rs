@@ -255,11 +255,11 @@ mod tests {
 
     #[test]
     fn obsolete_commands_are_recognized() {
-        let said = |line: &str| parsed(line).unwrap_err().to_string();
-        assert_eq!(said("chronik-server version"), said("chronik-server --version"));
+        let message = |line: &str| parsed(line).unwrap_err().to_string();
+        assert_eq!(message("chronik-server version"), message("chronik-server --version"));
         for line in ["cluster", "cluster status --config node1.toml", "cluster remove-node 4 --force"] {
-            let said = said(&format!("chronik-server {line}"));
-            assert!(said.contains("'remove' to remove one"), "{said}");
+            let message = message(&format!("chronik-server {line}"));
+            assert!(message.contains("'remove' to remove one"), "{message}");
         }
     }
 

@@ -38,7 +38,7 @@ pub(crate) fn run(settings: &Settings, raise: bool) -> Result<(), Box<dyn Error>
         let nodes = client.nodes()?;
         format!("{}\n{}\n", node_table(&nodes), summary(&nodes))
     };
-    Ok(output::say(&report)?)
+    Ok(output::write_stdout(&report)?)
 }
 
 fn node_table(nodes: &[NodeRelease]) -> String {

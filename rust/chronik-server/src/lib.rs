@@ -69,7 +69,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     }
     // Whoever runs health checks knows two answers; Docker reserves the 2.
     let exit_wrong = if invocation.action == Action::Health { EXIT_FAILED } else { EXIT_USAGE };
-    let Some((settings, mut findings)) = resolve_or_say(&invocation.flags) else { return exit_wrong };
+    let Some((settings, mut findings)) = resolve_or_report(&invocation.flags) else { return exit_wrong };
     if invocation.action == Action::Health && !invocation.check {
         return report_health(&settings);
     }
@@ -98,12 +98,12 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
             return exit_wrong;
         }
     };
-    let shown = output::say(&table::table(&settings));
+    let shown = output::write_stdout(&table::table(&settings));
     if let Some(summary) = summary {
         for finding in findings.warnings.iter().chain(&findings.notes) {
             output::complain(finding);
         }
-        return match shown.and_then(|()| output::say(&format!("\n{summary}"))) {
+        return match shown.and_then(|()| output::write_stdout(&format!("\n{summary}"))) {
             Ok(()) => EXIT_OK,
             Err(error) => {
                 output::complain(format_args!(
@@ -140,7 +140,7 @@ fn report_health(settings: &Settings) -> i32 {
     match health::check(settings) {
         Ok(()) => {
             // The exit code is the answer; the line is for people.
-            let _ = output::say(&format!("node {} is ready\n", settings.node_id.value));
+            let _ = output::write_stdout(&format!("node {} is ready\n", settings.node_id.value));
             EXIT_OK
         }
         Err(error) => {
@@ -154,7 +154,7 @@ fn report_health(settings: &Settings) -> i32 {
 fn show_data(request: &dump::Request, flags: &BTreeMap<&'static str, String>) -> i32 {
     let path = match &request.path {
         Some(path) => path.clone(),
-        None => match resolve_or_say(flags) {
+        None => match resolve_or_report(flags) {
             Some((settings, _)) => settings.data_dir.value,
             None => return EXIT_USAGE,
         },
@@ -176,7 +176,7 @@ fn show_data(request: &dump::Request, flags: &BTreeMap<&'static str, String>) ->
 }
 
 /// The settings, or `None` after the user was told what is wrong with them.
-fn resolve_or_say(flags: &BTreeMap<&'static str, String>) -> Option<(Settings, Findings)> {
+fn resolve_or_report(flags: &BTreeMap<&'static str, String>) -> Option<(Settings, Findings)> {
     match resolve(flags) {
         Ok((Some(settings), findings)) => return Some((settings, findings)),
         Ok((None, findings)) => output::complain(settings::mistake_lines(&findings).trim_end()),

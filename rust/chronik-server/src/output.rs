@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Write};
 
 /// Writes to standard output. A reader that has gone away has read enough; any other failure is an error, or a full
 /// disk would leave half a table that looks whole.
-pub(crate) fn say(text: &str) -> io::Result<()> {
+pub(crate) fn write_stdout(text: &str) -> io::Result<()> {
     let mut output = io::stdout().lock();
     match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error),

@@ -243,7 +243,7 @@ async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
             if !out_of_reach.is_empty() {
                 return Err(out_of_reach);
             }
-            if !node.tell_opening() {
+            if !node.log_loading_progress() {
                 tracing::info!("node {} is still waiting for enough peers", node.node());
             }
         }

@@ -32,11 +32,11 @@ pub fn table(settings: &Settings) -> String {
     let (value, from) = shown(&settings.kafka);
     row("kafka listener", value, from);
     let advertised = &settings.advertised.value;
-    let told = match advertised.port {
+    let advertised_text = match advertised.port {
         Some(port) => HostPort { host: advertised.host.clone(), port }.to_string(),
         None => format!("{}, port of the listener", advertised.host),
     };
-    row("advertised", told, &settings.advertised.source);
+    row("advertised", advertised_text, &settings.advertised.source);
     if let Some((value, from)) = settings.pinned_port.as_ref().map(shown) {
         row("pinned port", value, from);
     }

@@ -17,7 +17,7 @@ def say(event: str, **fields: Any) -> None:
     print(json.dumps({"event": event, **fields}), flush=True)
 
 
-def say_record(record: Any) -> None:
+def report_record(record: Any) -> None:
     """A record of kafka-python or aiokafka."""
     say("record", partition=record.partition, offset=record.offset, value=record.value.decode())
 

@@ -51,7 +51,7 @@ class AuthenticationFailureHandler(logging.Handler):
     """kafka-python and aiokafka tell only their log that a login was refused."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        if any(words in record.getMessage() for words in ("AuthenticationFailed", "socket disconnected")):
+        if any(marker in record.getMessage() for marker in ("AuthenticationFailed", "socket disconnected")):
             give_up(record.getMessage())
 
 

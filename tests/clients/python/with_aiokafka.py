@@ -9,7 +9,7 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, ConsumerRebalanceListen
 from aiokafka.abc import AbstractTokenProvider
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
-from speech import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, arguments, input_ended, say, say_record
+from speech import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, arguments, input_ended, report_record, say
 from users import each_login, keywords
 
 
@@ -37,7 +37,7 @@ async def read(
     async with consumer:
         consumer.assign([TopicPartition(topic, 0)])
         for _ in range(int(count)):
-            say_record(await consumer.getone())
+            report_record(await consumer.getone())
 
 
 async def member(bootstrap: str, topic: str, group: str) -> None:
@@ -48,7 +48,7 @@ async def member(bootstrap: str, topic: str, group: str) -> None:
             polled = await consumer.getmany(timeout_ms=MEMBER_POLL_MS)
             for records in polled.values():
                 for record in records:
-                    say_record(record)
+                    report_record(record)
             if polled:
                 await consumer.commit()
                 say("committed")

@@ -56,7 +56,7 @@ def read(
     consumer.assign([TopicPartition(topic, 0, 0)])
     left = int(count)
     while left > 0:
-        left -= len(say_all(poll(consumer)))
+        left -= len(report_records(poll(consumer)))
     consumer.close()
 
 
@@ -68,7 +68,7 @@ def poll(consumer: Consumer) -> list[Message]:
     return polled
 
 
-def say_all(messages: list[Message]) -> list[Message]:
+def report_records(messages: list[Message]) -> list[Message]:
     for message in messages:
         say("record", partition=message.partition(), offset=message.offset(), value=message.value().decode())
     return messages
@@ -80,7 +80,7 @@ def member(bootstrap: str, topic: str, group: str) -> None:
     consumer.subscribe([topic])
     assigned: list[int] | None = None
     while not ended.is_set():
-        if say_all(poll(consumer)):
+        if report_records(poll(consumer)):
             consumer.commit(asynchronous=False)
             say("committed")
         now_assigned = sorted(partition.partition for partition in consumer.assignment())

@@ -14,7 +14,7 @@ from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTopic
 from kafka.consumer.subscription_state import ConsumerRebalanceListener
 from kafka.structs import OffsetAndMetadata
-from speech import HEARTBEAT_MS, TRANSACTIONS, arguments, input_ended, say, say_record
+from speech import HEARTBEAT_MS, TRANSACTIONS, arguments, input_ended, report_record, say
 from users import each_login, keywords
 
 IS_OLD = kafka.__version__.startswith("2.")
@@ -48,7 +48,7 @@ def read(
     )
     consumer.assign([TopicPartition(topic, 0)])
     for _ in range(int(count)):
-        say_record(next(consumer))
+        report_record(next(consumer))
     consumer.close()
 
 
@@ -60,7 +60,7 @@ def member(bootstrap: str, topic: str, group: str) -> None:
         polled = consumer.poll(timeout_ms=JOINING_POLL_MS)
         for records in polled.values():
             for record in records:
-                say_record(record)
+                report_record(record)
         if polled:
             consumer.commit()
             say("committed")

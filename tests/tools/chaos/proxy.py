@@ -118,16 +118,16 @@ def obey(links: dict[str, Link], command: dict[str, Any]) -> None:
 async def main() -> None:
     links = {name: Link(destination) for name, destination in json.loads(sys.argv[1])}
     ports = {name: await link.listen() for name, link in links.items()}
-    say(ports)
+    print_json(ports)
     commands = asyncio.StreamReader()
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(commands), sys.stdin)
     while line := await commands.readline():
         obey(links, json.loads(line))
-        say("done")
+        print_json("done")
 
 
-def say(what: object) -> None:
+def print_json(what: object) -> None:
     sys.stdout.write(json.dumps(what) + "\n")
     sys.stdout.flush()
 

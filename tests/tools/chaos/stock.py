@@ -75,7 +75,7 @@ class Stock:
         """What is not as it was written."""
         ends: dict[tuple[str, int], int] = {}
 
-        def all_told() -> bool:
+        def fetch_end_offsets() -> bool:
             # Leaders moved a moment ago, and a client that does not know it yet is told so: the next one asks again.
             admin = AdminClient(settings_for(bootstrap_servers))
             left = {TopicPartition(*place): OffsetSpec.latest() for place in self._acknowledged if place not in ends}
@@ -86,7 +86,7 @@ class Stock:
                         ends[place.topic, place.partition] = end
             return len(ends) == len(self._acknowledged)
 
-        wait_for(all_told, END_OFFSETS_SECONDS, "the ends of all partitions")
+        wait_for(fetch_end_offsets, END_OFFSETS_SECONDS, "the ends of all partitions")
         problems = [
             f"{topic}/{partition} ends at {ends[topic, partition]}, and {count} records were acknowledged"
             for (topic, partition), count in self._acknowledged.items()

@@ -28,7 +28,7 @@ ABILITIES = (
     Ability("certificate", ("Certified",)),
 )
 # How a client comes to the follower.
-WORDS = {"Racks": "by rack", "Pinned": "by address"}
+PASSED_LABELS = {"Racks": "by rack", "Pinned": "by address"}
 
 
 @dataclass
@@ -44,7 +44,7 @@ class ClientResult:
         for name in ability.classes:
             if name in self.outcomes:
                 outcome = self.outcomes[name]
-                return WORDS.get(name, "yes") if outcome == PASSED else outcome.upper()
+                return PASSED_LABELS.get(name, "yes") if outcome == PASSED else outcome.upper()
         return ""
 
 

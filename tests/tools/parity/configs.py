@@ -8,7 +8,7 @@ from typing import Any
 from kafka.protocol.admin import AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest
 
 from .broker import Broker, code
-from .told import told
+from .normalize import normalize
 
 TOPIC, BROKER, LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32
 SET, DELETE, APPEND, SUBTRACT = range(4)
@@ -49,4 +49,4 @@ def tried(broker: Broker, kind: int, name: str, values: Mapping[str, Sequence[st
 def shown(broker: Broker, kind: int, name: str, *keys: str) -> Any:
     """What a resource tells of some of its keys, with all changes made."""
     broker.settle()
-    return told(describe(broker, kind, name, keys or None)).get("configs", {})
+    return normalize(describe(broker, kind, name, keys or None)).get("configs", {})

@@ -40,9 +40,11 @@ def scram(
     digest = HASHES[mechanism]
 
     def final(challenge: bytes) -> bytes:
-        said = dict(part.split("=", 1) for part in challenge.decode().split(","))
-        key = hmac.digest(salted(mechanism, password, b64decode(said["s"]), int(said["i"])), b"Client Key", digest)
-        text = f"c={b64encode(header.encode()).decode()},r={nonce.format(said['r'])}"
+        attributes = dict(part.split("=", 1) for part in challenge.decode().split(","))
+        key = hmac.digest(
+            salted(mechanism, password, b64decode(attributes["s"]), int(attributes["i"])), b"Client Key", digest
+        )
+        text = f"c={b64encode(header.encode()).decode()},r={nonce.format(attributes['r'])}"
         signature = hmac.digest(
             hashlib.new(digest, key).digest(), f"{first},{challenge.decode()},{text}".encode(), digest
         )
@@ -65,42 +67,42 @@ def bearer(jwt: str, *, header: str = "n,,", scheme: str = "Bearer", extensions:
 
 def log_in(client: Broker, mechanism: str | None, *tokens: Token, version: int = 2) -> list[str]:
     """What is said to the handshake, if there is a mechanism, and to each token, up to the first error."""
-    said, challenge, left = [], b"", list(tokens)
+    statuses, challenge, left = [], b"", list(tokens)
     try:
         if mechanism is not None:
-            said.append(code(client.ask(SaslHandshakeRequest, 1, mechanism=mechanism)))
-            if said != ["NONE"]:
-                return said
+            statuses.append(code(client.ask(SaslHandshakeRequest, 1, mechanism=mechanism)))
+            if statuses != ["NONE"]:
+                return statuses
         while left:
             token = left.pop(0)
             response = client.ask(SaslAuthenticateRequest, version, auth_bytes=_made(token, challenge))
             challenge = bytes(response.auth_bytes or b"")
-            said.append(code(response))
+            statuses.append(code(response))
             if response.error_code:
                 break
             if response.session_lifetime_ms:
-                said.append(f"for {round(response.session_lifetime_ms / HOUR_MS)} h")
+                statuses.append(f"for {round(response.session_lifetime_ms / HOUR_MS)} h")
             if mechanism == BEARER and challenge:
                 # The refusal is a challenge, which the client has to acknowledge.
-                said.append(json.loads(challenge)["status"])
+                statuses.append(json.loads(challenge)["status"])
                 left = [b"\x01"]
     except ConnectionError:
-        said.append("closed")
-    return said
+        statuses.append("closed")
+    return statuses
 
 
 def log_in_bare(client: Broker, mechanism: str, *tokens: Token) -> list[str]:
     """The same as before KIP-152, with tokens that have a length and no header."""
-    said, challenge = [], b""
+    statuses, challenge = [], b""
     try:
-        said.append(code(client.ask(SaslHandshakeRequest, 0, mechanism=mechanism)))
+        statuses.append(code(client.ask(SaslHandshakeRequest, 0, mechanism=mechanism)))
         for token in tokens:
             made = _made(token, challenge)
             challenge = client.exchange(struct.pack(">i", len(made)) + made)
-            said.append("answered")
+            statuses.append("answered")
     except ConnectionError:
-        said.append("closed")
-    return said
+        statuses.append("closed")
+    return statuses
 
 
 def is_served(client: Broker) -> bool:
@@ -111,9 +113,9 @@ def is_served(client: Broker) -> bool:
         return False
 
 
-def outcome(client: Broker, said: list[str]) -> dict[str, Any]:
+def outcome(client: Broker, statuses: list[str]) -> dict[str, Any]:
     """Two values, so that a refusal that is said otherwise on purpose still has to be one."""
-    return {"said": ", ".join(said), "served": is_served(client)}
+    return {"said": ", ".join(statuses), "served": is_served(client)}
 
 
 def attempt(address: str, mechanism: str | None, *tokens: Token, version: int = 2) -> dict[str, Any]:

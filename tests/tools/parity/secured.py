@@ -75,8 +75,8 @@ class Session(Broker):
         self.user, self._mechanism, self._tokens = user, mechanism, tokens
 
     def connected(self) -> None:
-        said = log_in(self, self._mechanism, *self._tokens)
-        assert all(one.startswith(("NONE", "for ")) for one in said), f"{self.user} is not let in: {said}"
+        statuses = log_in(self, self._mechanism, *self._tokens)
+        assert all(one.startswith(("NONE", "for ")) for one in statuses), f"{self.user} is not let in: {statuses}"
 
 
 def credential(name: str, password: str = PASSWORD, mechanism: str = SHA_256, iterations: int = 4096) -> dict[str, Any]:

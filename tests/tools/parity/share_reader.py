@@ -9,8 +9,8 @@ from .broker import Broker
 from .configs import GROUP, SET, alter
 from .members import Member
 from .messages import ShareAcknowledgeRequest, ShareFetchRequest
+from .normalize import reply
 from .partition import plain, produce
-from .told import reply
 
 # The first offset, the last, and what becomes of each record or of all.
 Acknowledged = tuple[int, int, Sequence[int]]

@@ -12,9 +12,9 @@ from .messages import (
     ExpireDelegationTokenRequest,
     RenewDelegationTokenRequest,
 )
+from .normalize import normalize
 from .partition import now
 from .sasl import HOUR_MS, SHA_256, Token, scram
-from .told import told
 
 
 def principals(*names: str, kind: str = "User") -> list[dict[str, str]]:
@@ -38,7 +38,7 @@ def describe(client: Broker, token_id: str, owners: list[dict[str, str]] | None 
     """The error, or what is listed of one token."""
     response = client.ask(DescribeDelegationTokenRequest, version, owners=owners)
     if response.error_code:
-        return told(response)
+        return normalize(response)
     return next((shown(one) for one in response.tokens if one.token_id == token_id), "not listed")
 
 
@@ -60,12 +60,12 @@ def login(token: Any, mechanism: str = SHA_256, extensions: str = ",tokenauth=tr
 def shown(part: Any) -> Any:
     """An answer or a token of a list; of what is random, only the length. Kafka says "no time" by 0 and by -1."""
     times = {name: getattr(part, name) for name in part.fields if "timestamp" in name}
-    found = told(part, "hmac", "token_id", "renewers", *times)
+    found = normalize(part, "hmac", "token_id", "renewers", *times)
     if not isinstance(found, dict):
         found = {"error_code": found}
     found |= {name: f"in {round((at - now()) / HOUR_MS)} h" for name, at in times.items() if at > 0}
     if "hmac" in part.fields:
         found["lengths_of_id_and_hmac"] = [len(part.token_id), len(part.hmac)]
     if "renewers" in part.fields:
-        found["renewers"] = [told(one) for one in part.renewers]
+        found["renewers"] = [normalize(one) for one in part.renewers]
     return found

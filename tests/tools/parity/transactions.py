@@ -33,17 +33,17 @@ class Transaction:
     def add(self, topic: str, partition: int = 0, **of: Any) -> str:
         """The first answer that is not about a transaction before, which may still be ending."""
         fields = self._identity(of) | {"topics": [{"name": topic, "partitions": [partition]}]}
-        said = BUSY
+        error = BUSY
 
         def is_clear() -> bool:
-            nonlocal said
+            nonlocal error
             request = {f"v3_and_below_{name}": value for name, value in fields.items()}
             response = self.broker.ask(AddPartitionsToTxnRequest, 3, **request)
-            said = code(response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code)
-            return said != BUSY
+            error = code(response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code)
+            return error != BUSY
 
         wait_for(is_clear, READY_SECONDS, f"the end of a transaction of {self.name}")
-        return said
+        return error
 
     def send(self, topic: str, timestamp: int | None = None, *, version: int = 11, **header: int) -> str:
         """Writes a record without naming the partition before."""

@@ -120,7 +120,7 @@ impl Configs {
             let change = wish?;
             let outcome = outcomes.next().unwrap_or_else(|| Err(no_outcome()));
             if let (Ok(()), ConfigResource::Topic(topic)) = (&outcome, &change.resource) {
-                tell_without_effect(topic, change.change.names());
+                warn_of_ineffective_configs(topic, change.change.names());
             }
             outcome.map_err(|error| match &change.resource {
                 ConfigResource::Broker(_) => of_broker(error),
@@ -169,7 +169,7 @@ fn is_known(resource: &ConfigResource, name: &str) -> bool {
 }
 
 /// Says in the log which of a topic's settings are kept and change nothing.
-pub(crate) fn tell_without_effect<'a>(topic: &str, names: impl Iterator<Item = &'a str>) {
+pub(crate) fn warn_of_ineffective_configs<'a>(topic: &str, names: impl Iterator<Item = &'a str>) {
     let idle = config_catalogue::topic_keys_without_effect(names).join(", ");
     if !idle.is_empty() {
         tracing::warn!(topic, settings = idle, "topic settings are stored but have no effect");

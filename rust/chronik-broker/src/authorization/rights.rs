@@ -171,10 +171,10 @@ impl Rights {
     /// The deletion of a topic. Who may only describe it is told if it is not there.
     pub(crate) fn delete_topic(&self, name: &str) -> Allowed {
         let is_missing = self.0.as_ref().is_some_and(|limited| limited.image.topic(name).is_none());
-        let told = |code| {
+        let to_error_code = |code| {
             if is_missing && self.see_topic(name) { ErrorCode::UNKNOWN_TOPIC_OR_PARTITION } else { code }
         };
-        self.topic(name).map_err(told)
+        self.topic(name).map_err(to_error_code)
     }
 
     /// The use of a producer id without a transaction: allowed for the cluster, or to whoever may write somewhere.

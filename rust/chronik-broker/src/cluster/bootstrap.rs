@@ -43,11 +43,11 @@ enum Stage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Progress {
     /// Everybody should hear the list.
-    Tell,
+    BroadcastMembers,
     /// Everybody should hear the list, and this node may vote.
     Join,
     /// The sender should hear it again.
-    TellAgain,
+    ResendMembers,
     /// This node may vote; the others know.
     Vote,
     /// This node's disk is not the one the cluster knows.
@@ -195,7 +195,7 @@ impl Bootstrap {
         match self.stage {
             Stage::New if !members.is_empty() => self.hear_list(members, levels.stored),
             Stage::New => self.hear_new(from, incarnation, directory, levels.support.max),
-            Stage::Initiator if members.is_empty() => Ok(Progress::TellAgain),
+            Stage::Initiator if members.is_empty() => Ok(Progress::ResendMembers),
             Stage::Initiator => {
                 // A disk that is not on the list votes for nobody.
                 if members.get(&from) == Some(&directory) {
@@ -240,7 +240,7 @@ impl Bootstrap {
         }
         self.write_new_cluster()?;
         self.stage = Stage::Initiator;
-        Ok(Progress::Tell)
+        Ok(Progress::BroadcastMembers)
     }
 
     fn write_new_cluster(&mut self) -> Result<(), LogError> {
@@ -274,7 +274,7 @@ mod tests {
     }
 
     /// `to` hears what `from` says, in answer to a question of `incarnation`.
-    fn tell(to: &mut Bootstrap, from: &Bootstrap, incarnation: u64) -> Progress {
+    fn deliver_status(to: &mut Bootstrap, from: &Bootstrap, incarnation: u64) -> Progress {
         let (directory, members) = from.statement().unwrap();
         to.on_statement(from.node, incarnation, directory, &members, LevelReport::RELEASE_0_1).unwrap()
     }
@@ -289,25 +289,25 @@ mod tests {
     fn all_nodes_bootstrap_a_cluster_and_remember_it() {
         let (disks, [mut one, mut two, mut three]) = three();
         assert_eq!(one.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
-        assert_eq!(tell(&mut one, &two, 10), Progress::Wait);
+        assert_eq!(deliver_status(&mut one, &two, 10), Progress::Wait);
         assert_eq!(one.missing(), [node(3)]);
-        assert_eq!(tell(&mut one, &three, 10), Progress::Tell);
+        assert_eq!(deliver_status(&mut one, &three, 10), Progress::BroadcastMembers);
         assert_eq!(one.statement().unwrap().1.len(), 3);
         assert!(!one.is_member(), "its first election would fail");
-        assert_eq!(tell(&mut two, &one, 0), Progress::Join);
-        assert_eq!(tell(&mut one, &two, 0), Progress::Vote);
+        assert_eq!(deliver_status(&mut two, &one, 0), Progress::Join);
+        assert_eq!(deliver_status(&mut one, &two, 0), Progress::Vote);
         assert!(one.is_member() && two.is_member() && !three.is_member());
         // The third missed it and hears it from any member, even after all have been restarted.
         let again = start(2, 11, &disks[1], 999);
         assert!(again.is_member() && start(1, 11, &disks[0], 999).is_member());
-        assert_eq!(tell(&mut three, &again, 0), Progress::Join);
+        assert_eq!(deliver_status(&mut three, &again, 0), Progress::Join);
     }
 
     #[test]
     fn a_majority_of_new_disks_bootstraps_nothing() {
         let (_, [mut one, two, _]) = three();
-        assert_eq!(tell(&mut one, &two, 10), Progress::Wait);
-        assert_eq!(tell(&mut one, &two, 10), Progress::Wait);
+        assert_eq!(deliver_status(&mut one, &two, 10), Progress::Wait);
+        assert_eq!(deliver_status(&mut one, &two, 10), Progress::Wait);
         assert!(!one.is_member() && one.nodes_to_query(BTreeSet::new()).len() == 2);
     }
 
@@ -315,11 +315,15 @@ mod tests {
     fn only_the_designated_node_bootstraps_and_only_in_its_present_incarnation() {
         let (_, [mut one, mut two, three]) = three();
         for other in [&one, &three] {
-            assert_eq!(tell(&mut two, other, 10), Progress::Wait);
+            assert_eq!(deliver_status(&mut two, other, 10), Progress::Wait);
         }
         assert!(two.missing().len() == 2, "nobody counts answers but the designated node");
         for other in [&two, &three] {
-            assert_eq!(tell(&mut one, other, 9), Progress::Wait, "an answer to an earlier incarnation");
+            assert_eq!(
+                deliver_status(&mut one, other, 9),
+                Progress::Wait,
+                "an answer to an earlier incarnation"
+            );
         }
         assert_eq!(one.missing().len(), 2);
     }
@@ -328,66 +332,66 @@ mod tests {
     fn a_wiped_node_is_no_member_whoever_it_is() {
         for wiped in 1..=3 {
             let (disks, [mut one, mut two, mut three]) = three();
-            tell(&mut one, &two, 10);
-            tell(&mut one, &three, 10);
-            tell(&mut two, &one, 0);
-            tell(&mut three, &one, 0);
+            deliver_status(&mut one, &two, 10);
+            deliver_status(&mut one, &three, 10);
+            deliver_status(&mut two, &one, 0);
+            deliver_status(&mut three, &one, 0);
             let empty = MemDisk::new();
             let mut wiped = start(wiped, 20, &empty, 500);
             let member =
                 if wiped.node == node(2) { start(3, 20, &disks[2], 0) } else { start(2, 20, &disks[1], 0) };
             let known = DirectoryId(100 + wiped.node.0 as u128);
-            assert_eq!(tell(&mut wiped, &member, 20), Progress::Excluded(Some(known)));
+            assert_eq!(deliver_status(&mut wiped, &member, 20), Progress::Excluded(Some(known)));
             assert!(!wiped.is_member() && wiped.nodes_to_query([node(4)].into()).is_empty());
             // It remembers that, and its word is as good as a member's.
             let id = wiped.node;
             let again = start(id.0, 21, &empty, 999);
             assert!(again.is_settled() && !again.is_member());
             let mut wiped_too = start(if id == node(1) { 2 } else { 1 }, 30, &MemDisk::new(), 600);
-            assert!(matches!(tell(&mut wiped_too, &again, 30), Progress::Excluded(Some(_))));
+            assert!(matches!(deliver_status(&mut wiped_too, &again, 30), Progress::Excluded(Some(_))));
         }
     }
 
     #[test]
     fn a_node_that_came_later_knows_the_cluster_when_the_initial_members_have_left() {
         let (_, [mut one, two, three]) = three();
-        tell(&mut one, &two, 10);
-        tell(&mut one, &three, 10);
+        deliver_status(&mut one, &two, 10);
+        deliver_status(&mut one, &three, 10);
         let disk = MemDisk::new();
         let mut four = start(4, 20, &disk, 400);
-        assert_eq!(tell(&mut four, &one, 20), Progress::Excluded(None));
+        assert_eq!(deliver_status(&mut four, &one, 20), Progress::Excluded(None));
         let four = start(4, 21, &disk, 999);
         assert!(four.is_settled() && !four.is_member());
         let mut five = start(5, 20, &MemDisk::new(), 500);
         assert_eq!(five.nodes_to_query([node(4), node(5)].into()), [1, 2, 3, 4].map(NodeId));
-        assert_eq!(tell(&mut five, &four, 20), Progress::Excluded(None));
+        assert_eq!(deliver_status(&mut five, &four, 20), Progress::Excluded(None));
     }
 
     #[test]
     fn an_initiator_that_died_before_it_told_anybody_tells_later() {
         let (disks, [mut one, mut two, three]) = three();
-        tell(&mut one, &two, 10);
-        assert_eq!(tell(&mut one, &three, 10), Progress::Tell);
+        deliver_status(&mut one, &two, 10);
+        assert_eq!(deliver_status(&mut one, &three, 10), Progress::BroadcastMembers);
         let one = start(1, 11, &disks[0], 0);
         assert!(one.is_member());
-        assert_eq!(tell(&mut two, &one, 10), Progress::Join);
+        assert_eq!(deliver_status(&mut two, &one, 10), Progress::Join);
     }
 
     #[test]
     fn a_full_disk_delays_the_bootstrap() {
         let (disks, [mut one, mut two, three]) = three();
         disks[0].set_quota(Some(0));
-        tell(&mut one, &two, 10);
+        deliver_status(&mut one, &two, 10);
         let (directory, members) = three.statement().unwrap();
         assert!(one.on_statement(node(3), 10, directory, &members, LevelReport::RELEASE_0_1).is_err());
         assert!(one.statement().unwrap().1.is_empty());
         disks[0].set_quota(None);
-        assert_eq!(tell(&mut one, &three, 10), Progress::Tell);
+        assert_eq!(deliver_status(&mut one, &three, 10), Progress::BroadcastMembers);
         // The initial member keeps asking until it knows that a majority has the list.
         assert_eq!(one.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
-        assert_eq!(tell(&mut one, &two, 10), Progress::TellAgain);
-        tell(&mut two, &one, 0);
-        assert_eq!(tell(&mut one, &two, 10), Progress::Vote);
+        assert_eq!(deliver_status(&mut one, &two, 10), Progress::ResendMembers);
+        deliver_status(&mut two, &one, 0);
+        assert_eq!(deliver_status(&mut one, &two, 10), Progress::Vote);
     }
 
     #[test]

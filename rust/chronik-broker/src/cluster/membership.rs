@@ -88,14 +88,14 @@ impl Cluster {
         self.view.notify();
         match heard {
             Ok(Progress::Wait) => {}
-            Ok(Progress::Tell) => {
+            Ok(Progress::BroadcastMembers) => {
                 let nodes: Vec<String> = self.config.voters.iter().map(|voter| voter.0.to_string()).collect();
                 tracing::info!(node, "bootstrapped a new cluster with nodes {}", nodes.join(", "));
-                self.tell_everybody();
+                self.broadcast_disk_status();
             }
-            Ok(Progress::TellAgain) => self.on_voter_status_request(from, UNASKED),
+            Ok(Progress::ResendMembers) => self.on_voter_status_request(from, UNASKED),
             Ok(Progress::Join) => {
-                self.tell_everybody();
+                self.broadcast_disk_status();
                 self.vote();
             }
             Ok(Progress::Vote) => self.vote(),
@@ -149,7 +149,7 @@ impl Cluster {
         self.hosts.each(|host| host.set_voter_status(VoterStatus::Voter));
     }
 
-    fn tell_everybody(&self) {
+    fn broadcast_disk_status(&self) {
         for peer in self.others() {
             self.on_voter_status_request(peer, UNASKED);
         }

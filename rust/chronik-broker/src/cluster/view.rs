@@ -119,10 +119,10 @@ impl ClusterView {
     /// The peer is known to be gone, or known to have come back. True if that is news.
     pub fn set_alive(&mut self, peer: NodeId, alive: bool, now_ms: u64) -> bool {
         let entry = self.peers.entry(peer).or_default();
-        let news = entry.alive != alive;
+        let changed = entry.alive != alive;
         entry.alive = alive;
         entry.heard_at_ms = now_ms;
-        news
+        changed
     }
 
     /// Peers that have been silent for longer than `timeout_ms` and were alive until now.
@@ -205,18 +205,18 @@ impl ClusterView {
         to_version: u64,
         changes: &[LeaderChange],
     ) -> bool {
-        let mut news = false;
+        let mut changed = false;
         for change in changes {
-            news |= self.merge(change);
+            changed |= self.merge(change);
         }
         let entry = self.peers.entry(peer).or_default();
         if from_version <= entry.version + 1 && to_version > entry.version {
             entry.version = to_version;
-        } else if news {
+        } else if changed {
             // A late announcement may have replaced a newer ISR. The next heartbeat then requests the current state.
             entry.version = entry.version.min(to_version);
         }
-        news
+        changed
     }
 
     /// Everything this node leads, for a peer that has missed some of it.

@@ -306,11 +306,11 @@ fn aborted_among(
 ) -> Result<Vec<AbortedTransaction>, ReadError> {
     let end = batches.last().and_then(|last| BatchHeader::parse(last).ok()).map(|last| last.next_offset());
     let aborted = end.map_or(Ok(Vec::new()), |end| host.aborted_transactions(key, from, end))?;
-    let told = |aborted: chronik_replica::AbortedTransaction| AbortedTransaction {
+    let to_wire = |aborted: chronik_replica::AbortedTransaction| AbortedTransaction {
         producer_id: aborted.producer,
         first_offset: aborted.first_offset.0,
     };
-    Ok(aborted.into_iter().map(told).collect())
+    Ok(aborted.into_iter().map(to_wire).collect())
 }
 
 /// Where the client's log and this one part (KIP-595), if the client's last epoch ended here before its position.

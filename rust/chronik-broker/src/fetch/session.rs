@@ -42,7 +42,7 @@ pub(crate) enum PlanKind {
 
 /// The figures that a client was last told about a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Told {
+struct SentOffsets {
     high_watermark: i64,
     last_stable_offset: i64,
     log_start: i64,
@@ -51,7 +51,7 @@ struct Told {
 #[derive(Debug)]
 struct Cached {
     wanted: FetchPartition,
-    told: Option<Told>,
+    last_sent: Option<SentOffsets>,
 }
 
 #[derive(Debug)]
@@ -115,8 +115,8 @@ impl SessionCache {
         for (topic, wanted) in named {
             let key = (topic, wanted.partition);
             // Reading on from another place is no reason to be told the same figures again.
-            let told = session.partitions.get(&key).and_then(|cached| cached.told);
-            session.partitions.insert(key, Cached { wanted, told });
+            let last_sent = session.partitions.get(&key).and_then(|cached| cached.last_sent);
+            session.partitions.insert(key, Cached { wanted, last_sent });
         }
         if session.partitions.is_empty() {
             self.sessions.remove(&request.session_id);
@@ -135,7 +135,12 @@ impl SessionCache {
     }
 
     /// Whether a result has to be in the answer; remembers what the client is told.
-    pub(crate) fn tell(&mut self, kind: PlanKind, topic: &TopicName, result: &PartitionData) -> bool {
+    pub(crate) fn record_result(
+        &mut self,
+        kind: PlanKind,
+        topic: &TopicName,
+        result: &PartitionData,
+    ) -> bool {
         let (id, incremental) = match kind {
             PlanKind::Sessionless => return true,
             PlanKind::New(id) => (id, false),
@@ -145,7 +150,7 @@ impl SessionCache {
         let Some(cached) = session.partitions.get_mut(&(topic.clone(), result.partition_index)) else {
             return true;
         };
-        let figures = Told {
+        let figures = SentOffsets {
             high_watermark: result.high_watermark,
             last_stable_offset: result.last_stable_offset,
             log_start: result.log_start_offset,
@@ -154,14 +159,14 @@ impl SessionCache {
             || !result.records.is_empty()
             || result.preferred_read_replica >= 0
             || result.diverging_epoch.end_offset >= 0;
-        let news = remarkable || cached.told != Some(figures);
+        let has_changed = remarkable || cached.last_sent != Some(figures);
         // After an error or a hint the client must hear the next ordinary answer, whatever its figures.
-        cached.told = if result.error_code == ErrorCode::NONE && result.preferred_read_replica < 0 {
+        cached.last_sent = if result.error_code == ErrorCode::NONE && result.preferred_read_replica < 0 {
             Some(figures)
         } else {
             None
         };
-        news || !incremental
+        has_changed || !incremental
     }
 
     /// After an answer: who got records goes to the back of the queue. Also when the answer was not full: a batch that
@@ -192,7 +197,7 @@ impl SessionCache {
         let partitions = named
             .iter()
             .map(|(topic, wanted)| {
-                ((topic.clone(), wanted.partition), Cached { wanted: wanted.clone(), told: None })
+                ((topic.clone(), wanted.partition), Cached { wanted: wanted.clone(), last_sent: None })
             })
             .collect();
         self.sessions.insert(id, Session { epoch: 1, used_at: self.uses, partitions });
@@ -266,11 +271,11 @@ mod tests {
     fn an_unchanged_partition_is_left_out_and_a_moved_watermark_brings_it_back() {
         let mut cache = SessionCache::new(7);
         let id = open(&mut cache);
-        assert!(cache.tell(PlanKind::New(id), &topic(), &result(0, 5)));
+        assert!(cache.record_result(PlanKind::New(id), &topic(), &result(0, 5)));
         let plan = cache.begin(&request(id, 1, &[]), 12, false).expect("continues");
         assert_eq!(plan.wanted.len(), 2);
-        assert!(!cache.tell(plan.session, &topic(), &result(0, 5)));
-        assert!(cache.tell(plan.session, &topic(), &result(0, 6)));
+        assert!(!cache.record_result(plan.session, &topic(), &result(0, 5)));
+        assert!(cache.record_result(plan.session, &topic(), &result(0, 6)));
     }
 
     #[test]
@@ -278,12 +283,12 @@ mod tests {
         let mut cache = SessionCache::new(7);
         let id = open(&mut cache);
         let kind = PlanKind::Incremental(id);
-        cache.tell(kind, &topic(), &result(0, 5));
+        cache.record_result(kind, &topic(), &result(0, 5));
         let hint = PartitionData { preferred_read_replica: 2, ..result(0, -1) };
-        assert!(cache.tell(kind, &topic(), &hint));
-        assert!(cache.tell(kind, &topic(), &hint));
-        assert!(cache.tell(kind, &topic(), &result(0, 5)));
-        assert!(!cache.tell(kind, &topic(), &result(0, 5)));
+        assert!(cache.record_result(kind, &topic(), &hint));
+        assert!(cache.record_result(kind, &topic(), &hint));
+        assert!(cache.record_result(kind, &topic(), &result(0, 5)));
+        assert!(!cache.record_result(kind, &topic(), &result(0, 5)));
     }
 
     #[test]

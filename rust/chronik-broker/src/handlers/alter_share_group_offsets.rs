@@ -122,15 +122,15 @@ async fn move_to(
         GroupReply::ShareMove(epoch) => epoch?,
         _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
-    let said = call_share_coordinators(context, group, &topics, |topic, partition| {
+    let replies = call_share_coordinators(context, group, &topics, |topic, partition| {
         let start = wanted.get(&(topic, partition)).map_or(0, |(_, offset)| *offset);
         ShareCall::Initialize { state_epoch, start: Offset(start) }
     })
     .await;
-    report_shares(context, group, None, &topics, &said).await;
+    report_shares(context, group, None, &topics, &replies).await;
     for topic in &mut response.responses {
         for partition in topic.partitions.iter_mut().filter(|partition| partition.error_code.is_none()) {
-            if let Some(Err(code)) = said.get(&(topic.topic_id, partition.partition_index)) {
+            if let Some(Err(code)) = replies.get(&(topic.topic_id, partition.partition_index)) {
                 (partition.error_code, partition.error_message) = (*code, Some(code.to_string()));
             }
         }

@@ -18,7 +18,7 @@ use chronik_wire::messages::create_topics::{
 use chronik_wire::types::{NodeId, PartitionIndex, TopicId};
 
 use super::{Context, HandlerResult};
-use crate::admin::configs::tell_without_effect;
+use crate::admin::configs::warn_of_ineffective_configs;
 use crate::admin::throttling::Mutations;
 use crate::admin::topics::check_new_topic;
 
@@ -43,7 +43,7 @@ pub(crate) async fn handle(
     let results = topics.iter().zip(admitted).map(|(topic, admitted)| {
         match admitted.and_then(|()| next_outcome(&mut outcomes)) {
             Ok(created) => {
-                tell_without_effect(&topic.name, topic.configs.iter().map(|(name, _)| name.as_str()));
+                warn_of_ineffective_configs(&topic.name, topic.configs.iter().map(|(name, _)| name.as_str()));
                 succeeded(&context, &image, topic, &created)
             }
             Err(error) => failed(topic, error),

@@ -75,7 +75,7 @@ fn read_producers(host: &Host, key: PartitionKey, pass: Index) -> Result<Vec<Pro
     let view = host.view(key).map_err(|error| errors::replica(&error))?;
     errors::check_pass(pass, &view)?;
     let producers = host.producers(key).map_err(|error| errors::read(&error))?;
-    let told = |known: chronik_replica::ProducerState| ProducerState {
+    let to_wire = |known: chronik_replica::ProducerState| ProducerState {
         producer_id: known.producer,
         producer_epoch: i32::from(known.epoch),
         last_sequence: known.last_sequence.unwrap_or(-1),
@@ -83,7 +83,7 @@ fn read_producers(host: &Host, key: PartitionKey, pass: Index) -> Result<Vec<Pro
         coordinator_epoch: known.coordinator_epoch.unwrap_or(-1),
         current_txn_start_offset: known.open_since.map_or(-1, |offset| offset.0),
     };
-    Ok(producers.into_iter().map(told).collect())
+    Ok(producers.into_iter().map(to_wire).collect())
 }
 
 fn respond(

@@ -84,8 +84,8 @@ async fn describe(
     };
     let exist = |topic: &&ShareTopicPartitions| topic.topic_id != TopicId::ZERO;
     let existing: Vec<ShareTopicPartitions> = wanted.iter().filter(exist).cloned().collect();
-    let said = call_share_coordinators(context, &group_id, &existing, |_, _| ShareCall::Summarize).await;
-    let summaries: BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>> = said
+    let replies = call_share_coordinators(context, &group_id, &existing, |_, _| ShareCall::Summarize).await;
+    let summaries: BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>> = replies
         .into_iter()
         .map(|(place, reply)| match reply {
             Ok(ShareResponse::Summary(summary)) => (place, Ok(summary)),

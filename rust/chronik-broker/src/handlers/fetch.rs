@@ -389,7 +389,7 @@ impl Fetch {
             if self.context.connection.pinned || self.context.version < ENDPOINTS_FROM {
                 part.result.current_leader = LeaderIdAndEpoch::default();
             }
-            if !sessions.tell(session, &part.topic, &part.result) {
+            if !sessions.record_result(session, &part.topic, &part.result) {
                 continue;
             }
             if part.result.current_leader.leader_id >= 0 {

@@ -66,7 +66,7 @@ pub(crate) async fn handle(
     let gates = gates.await;
     let mut gates = gates.into_iter();
     // Whoever asks about a partition twice is refused, once.
-    let mut told = HashSet::new();
+    let mut reported = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -74,7 +74,7 @@ pub(crate) async fn handle(
             let pending_gate = gates.next();
             let named = (TopicName::Name(topic.name.clone()), wanted.partition_index);
             if !twice.is_empty() && twice.contains(&named) {
-                if told.insert(named) {
+                if reported.insert(named) {
                     partitions.push(respond(
                         &context,
                         wanted.partition_index,

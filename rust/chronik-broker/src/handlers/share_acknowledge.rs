@@ -16,7 +16,7 @@ use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
 use crate::share_groups::partitions::share_hints;
-use crate::share_groups::{Said, ShareMember, ShareRules};
+use crate::share_groups::{PartitionAcknowledgements, ShareMember, ShareRules};
 
 const RENEWALS_FROM: i16 = 2;
 
@@ -43,20 +43,20 @@ pub(crate) async fn handle(
     let topics = request.topics.into_iter();
     let partitions =
         topics.flat_map(|topic| topic.partitions.into_iter().map(move |one| (topic.topic_id, one)));
-    let said: Vec<Said> =
+    let acknowledgements: Vec<PartitionAcknowledgements> =
         partitions.map(|(topic, one)| ((topic, one.partition_index), one.acknowledgement_batches)).collect();
-    let named: Vec<_> = said.iter().map(|(partition, _)| *partition).collect();
-    let codes = acknowledge(&context, who.clone(), said, renews).await;
+    let named: Vec<_> = acknowledgements.iter().map(|(partition, _)| *partition).collect();
+    let codes = acknowledge(&context, who.clone(), acknowledgements, renews).await;
     if plan.closes {
         context.broker.node.share.close_session(&who, None);
     }
     let image = context.broker.node.image();
     // Who held records of a topic that is gone has nothing left to say about them.
-    let told = |((topic, partition), code)| match image.topic_by_id(topic) {
+    let check_topic_exists = |((topic, partition), code)| match image.topic_by_id(topic) {
         Some(_) => ((topic, partition), code),
         None => ((topic, partition), ErrorCode::UNKNOWN_TOPIC_ID),
     };
-    let results: Vec<_> = named.into_iter().zip(codes).map(told).collect();
+    let results: Vec<_> = named.into_iter().zip(codes).map(check_topic_exists).collect();
     let (hints, node_endpoints) = share_hints(&context, results.iter().copied());
     let node = &context.broker.node;
     let lock_ms = ShareRules::of(&node.config, &node.image(), &who.group).delivery.lock_duration_ms;
@@ -83,12 +83,14 @@ pub(crate) async fn handle(
 pub(super) async fn acknowledge(
     context: &Context,
     who: ShareMember,
-    said: Vec<Said>,
+    acknowledgements: Vec<PartitionAcknowledgements>,
     renews: bool,
 ) -> Vec<ErrorCode> {
-    let may_read = |((topic, _), _): &Said| context.rights.topic_named(&TopicName::Id(*topic));
-    let denials: Vec<Option<ErrorCode>> = said.iter().map(|one| may_read(one).err()).collect();
-    let allowed = said.into_iter().zip(&denials).filter(|(_, denial)| denial.is_none()).map(|(one, _)| one);
+    let may_read =
+        |((topic, _), _): &PartitionAcknowledgements| context.rights.topic_named(&TopicName::Id(*topic));
+    let denials: Vec<Option<ErrorCode>> = acknowledgements.iter().map(|one| may_read(one).err()).collect();
+    let allowed =
+        acknowledgements.into_iter().zip(&denials).filter(|(_, denial)| denial.is_none()).map(|(one, _)| one);
     let codes = context.broker.share_leaders.acknowledge(who, allowed.collect(), renews).await;
     let mut codes = codes.into_iter();
     let code = |denial: Option<ErrorCode>| {

@@ -36,7 +36,8 @@ use crate::limits;
 use crate::runtime::until;
 use crate::share_groups::partitions::{led_here, share_hints};
 use crate::share_groups::{
-    Acquired, Said, SessionPlan, ShareHandle, ShareLeaderRequest, ShareMember, ShareRules, sessions_max,
+    Acquired, PartitionAcknowledgements, SessionPlan, ShareHandle, ShareLeaderRequest, ShareMember,
+    ShareRules, sessions_max,
 };
 
 const RENEWALS_FROM: i16 = 2;
@@ -74,18 +75,18 @@ pub(crate) async fn handle(
         }
         Err(code) => return error_response(code),
     };
-    let said = take_said(&mut request);
+    let acknowledgements = take_acknowledgements(&mut request);
     let fetches = !plan.closes && !renews && request.max_records > 0 && request.max_bytes > 0;
     let partitions = if fetches { plan.partitions } else { Vec::new() };
-    let named: Vec<SharedPartition> = said.iter().map(|(partition, _)| *partition).collect();
-    let acknowledging = acknowledge(&context, who.clone(), said, renews);
+    let named: Vec<SharedPartition> = acknowledgements.iter().map(|(partition, _)| *partition).collect();
+    let acknowledging = acknowledge(&context, who.clone(), acknowledgements, renews);
     let fetching = Fetching::new(&context, &who, &request).run(partitions);
     let (codes, parts) = tokio::join!(acknowledging, fetching);
     if plan.closes {
         context.broker.node.share.close_session(&who, None);
     }
-    let said = named.into_iter().zip(codes).collect();
-    Ok(Some(respond(&context, &who, parts, said, plan.opened.is_some())))
+    let acknowledgements = named.into_iter().zip(codes).collect();
+    Ok(Some(respond(&context, &who, parts, acknowledgements, plan.opened.is_some())))
 }
 
 fn park_deadline_ms(context: &Context, request: &ShareFetchRequest) -> u64 {
@@ -94,14 +95,14 @@ fn park_deadline_ms(context: &Context, request: &ShareFetchRequest) -> u64 {
 }
 
 /// What the request says of records, by partition.
-fn take_said(request: &mut ShareFetchRequest) -> Vec<Said> {
+fn take_acknowledgements(request: &mut ShareFetchRequest) -> Vec<PartitionAcknowledgements> {
     let topics = request.topics.iter_mut();
     let partitions =
         topics.flat_map(|topic| topic.partitions.iter_mut().map(|partition| (topic.topic_id, partition)));
-    let said = partitions.map(|(topic, partition)| {
+    let acknowledgements = partitions.map(|(topic, partition)| {
         ((topic, partition.partition_index), std::mem::take(&mut partition.acknowledgement_batches))
     });
-    said.filter(|(_, batches)| !batches.is_empty()).collect()
+    acknowledgements.filter(|(_, batches)| !batches.is_empty()).collect()
 }
 
 /// One partition of the fetch.
@@ -268,7 +269,7 @@ fn respond(
     context: &Context,
     who: &ShareMember,
     fetched: Fetched,
-    said: Vec<(SharedPartition, ErrorCode)>,
+    acknowledgements: Vec<(SharedPartition, ErrorCode)>,
     is_first: bool,
 ) -> ShareFetchResponse {
     let mut results: Vec<(SharedPartition, PartitionData)> = Vec::new();
@@ -281,7 +282,7 @@ fn respond(
         bytes += part.acquired.batches.iter().map(|batch| batch.len()).sum::<usize>();
         results.push((part.partition, of_part(part)));
     }
-    for (partition, code) in said {
+    for (partition, code) in acknowledgements {
         let place = results.iter().position(|(known, _)| *known == partition);
         let data = match place.and_then(|place| results.get_mut(place)) {
             Some((_, data)) => data,

@@ -84,17 +84,17 @@ async fn create_internal(context: &Context, topics: Vec<TopicInfo>) -> String {
     for (name, outcome) in broker.topics.create(creatable, false, deadline_ms).await {
         problems.extend(outcome.err().map(|error| (name, error)));
     }
-    let mut told = Vec::new();
+    let mut messages = Vec::new();
     for (name, error) in problems {
         if error.code == ErrorCode::TOPIC_ALREADY_EXISTS {
             // Another member was quicker, and this node is about to hear of it.
             let exists = |image: &MetaImage| image.topic(&name).is_some();
             broker.controller.await_image(deadline_ms, exists).await;
         } else {
-            told.push(format!("{name}: {}", error.message));
+            messages.push(format!("{name}: {}", error.message));
         }
     }
-    told.join("; ")
+    messages.join("; ")
 }
 
 fn new_topic(topic: TopicInfo) -> NewTopic {

@@ -73,7 +73,7 @@ impl Partitions {
             if done.held_back.is_empty() {
                 self.replicas.set_placed(self.shard, image.offset);
             }
-            self.tell_progress(&done);
+            self.report_progress(&done);
             let again_at_ms = self.runtime.now_ms() + limits::REOPEN_MS;
             loop {
                 let (new, log) = tokio::select! {
@@ -112,12 +112,12 @@ impl Partitions {
         }
         self.long_work.note_opened(self.shard, 1);
         if done.openings.is_empty() {
-            self.tell_progress(done);
+            self.report_progress(done);
         }
     }
 
     /// To whoever waits for the start, and to the repair of what was found damaged.
-    fn tell_progress(&self, done: &Reconciled) {
+    fn report_progress(&self, done: &Reconciled) {
         self.long_work.set_reading(self.shard, !done.openings.is_empty());
         if done.is_current && done.openings.is_empty() {
             // What is not open by now belongs to no topic any more.

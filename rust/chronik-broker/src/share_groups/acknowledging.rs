@@ -14,7 +14,7 @@ use super::sessions::{ShareMember, SharedPartition};
 use crate::counters::count;
 
 /// What is said of the records of one partition.
-pub(crate) type Said = (SharedPartition, Vec<AcknowledgementBatch>);
+pub(crate) type PartitionAcknowledgements = (SharedPartition, Vec<AcknowledgementBatch>);
 
 impl ShareLeaders {
     /// Has the leaders take what a member says, and waits until it is written down. The codes are in the order of the
@@ -22,13 +22,13 @@ impl ShareLeaders {
     pub(crate) async fn acknowledge(
         &self,
         who: ShareMember,
-        said: Vec<Said>,
+        acknowledgements: Vec<PartitionAcknowledgements>,
         may_renew: bool,
     ) -> Vec<ErrorCode> {
-        let mut pending_replies = Vec::with_capacity(said.len());
-        for (partition, batches) in said {
+        let mut pending_replies = Vec::with_capacity(acknowledgements.len());
+        for (partition, batches) in acknowledgements {
             pending_replies.push(match understood(&batches, may_renew) {
-                Ok(said) => self.tell_leader(&who, partition, said).await,
+                Ok(acknowledgements) => self.send_to_leader(&who, partition, acknowledgements).await,
                 Err(code) => Err(code),
             });
         }
@@ -49,18 +49,18 @@ impl ShareLeaders {
         codes
     }
 
-    async fn tell_leader(
+    async fn send_to_leader(
         &self,
         who: &ShareMember,
         (topic, partition): SharedPartition,
-        said: Vec<Acknowledgement>,
+        acknowledgements: Vec<Acknowledgement>,
     ) -> Result<oneshot::Receiver<ErrorCode>, ErrorCode> {
         let key = PartitionKey::new(topic, PartitionIndex(partition));
         let absent = || self.absent_leader(key);
         let handle = self.share.handle(&who.group, key).ok_or_else(absent)?;
         let (reply, pending_reply) = oneshot::channel();
         let member = Arc::clone(&who.member);
-        let request = ShareLeaderRequest::Acknowledge { member, said, reply };
+        let request = ShareLeaderRequest::Acknowledge { member, acknowledgements, reply };
         handle.inbox.send(request).await.map_err(|_| absent())?;
         Ok(pending_reply)
     }
@@ -87,7 +87,7 @@ impl ShareLeaders {
 /// renewal in a request that does not say that it has any.
 fn understood(batches: &[AcknowledgementBatch], may_renew: bool) -> Result<Vec<Acknowledgement>, ErrorCode> {
     let mut end = i64::MIN;
-    let mut said = Vec::with_capacity(batches.len());
+    let mut acknowledgements = Vec::with_capacity(batches.len());
     for batch in batches {
         let length =
             batch.last_offset.checked_sub(batch.first_offset).and_then(|length| length.checked_add(1));
@@ -102,13 +102,13 @@ fn understood(batches: &[AcknowledgementBatch], may_renew: bool) -> Result<Vec<A
             AcknowledgeType::from_number(*number).filter(|kind| may_renew || *kind != AcknowledgeType::Renew)
         };
         let types: Option<Vec<AcknowledgeType>> = batch.acknowledge_types.iter().map(kind).collect();
-        said.push(Acknowledgement {
+        acknowledgements.push(Acknowledgement {
             first: Offset(batch.first_offset),
             last: Offset(batch.last_offset),
             types: types.ok_or(ErrorCode::INVALID_REQUEST)?,
         });
     }
-    Ok(said)
+    Ok(acknowledgements)
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use crate::request::Context;
 pub(crate) const UNDECIDED: i64 = -1;
 
 /// What a share coordinator said of each partition.
-pub(crate) type Said = BTreeMap<(TopicId, i32), ShareReply>;
+pub(crate) type ShareReplies = BTreeMap<(TopicId, i32), ShareReply>;
 
 /// Asks the share coordinators about partitions of a group.
 pub(crate) async fn call_share_coordinators(
@@ -27,7 +27,7 @@ pub(crate) async fn call_share_coordinators(
     group: &str,
     topics: &[ShareTopicPartitions],
     call: impl Fn(TopicId, i32) -> ShareCall,
-) -> Said {
+) -> ShareReplies {
     let deadline_ms = context.broker.runtime.now_ms() + limits::SHARE_STATE_MS;
     let group: Arc<str> = Arc::from(group);
     let places = topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (topic.topic_id, *one)));
@@ -52,9 +52,9 @@ pub(crate) async fn begin_shares(
 ) -> ShareGroupHeartbeatResponse {
     let ShareBeginning { state_epoch, topics } = beginning;
     let initialize = |_, _| ShareCall::Initialize { state_epoch, start: Offset(UNDECIDED) };
-    let said = call_share_coordinators(context, group, &topics, initialize).await;
-    let first_error = said.values().find_map(|reply| reply.as_ref().err().copied());
-    let reply = report_shares(context, group, Some(member), &topics, &said).await;
+    let replies = call_share_coordinators(context, group, &topics, initialize).await;
+    let first_error = replies.values().find_map(|reply| reply.as_ref().err().copied());
+    let reply = report_shares(context, group, Some(member), &topics, &replies).await;
     match (first_error, reply) {
         (None, GroupReply::ShareHeartbeat { response, .. }) => response,
         (Some(error_code), _) => {
@@ -75,9 +75,10 @@ pub(crate) async fn report_shares(
     group: &str,
     member_id: Option<String>,
     topics: &[ShareTopicPartitions],
-    said: &Said,
+    replies: &ShareReplies,
 ) -> GroupReply {
-    let has_begun = |topic: TopicId, partition: i32| said.get(&(topic, partition)).is_some_and(Result::is_ok);
+    let has_begun =
+        |topic: TopicId, partition: i32| replies.get(&(topic, partition)).is_some_and(Result::is_ok);
     let (begun, failed) = (those(topics, has_begun), those(topics, |topic, one| !has_begun(topic, one)));
     let report = ShareReport { group_id: group.to_owned(), member_id, begun, failed };
     context.call_group_coordinator(group, GroupCall::ShareBegun(report)).await
@@ -97,10 +98,10 @@ pub(crate) async fn forget_shares(
         GroupReply::ShareForget(going) => going?,
         _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
-    let said = call_share_coordinators(context, group, &going, |_, _| ShareCall::Delete).await;
+    let replies = call_share_coordinators(context, group, &going, |_, _| ShareCall::Delete).await;
     let mut codes: BTreeMap<TopicId, ErrorCode> =
         going.iter().map(|topic| (topic.topic_id, ErrorCode::NONE)).collect();
-    for ((topic, _), reply) in &said {
+    for ((topic, _), reply) in &replies {
         if let Err(code) = reply {
             codes.insert(*topic, *code);
         }

@@ -260,8 +260,8 @@ impl ShareLeader {
                     self.note_change();
                 }
             }
-            ShareLeaderRequest::Acknowledge { member, said, reply } => {
-                self.acknowledge(&member, &said, reply)
+            ShareLeaderRequest::Acknowledge { member, acknowledgements, reply } => {
+                self.acknowledge(&member, &acknowledgements, reply)
             }
             ShareLeaderRequest::Release { member } => {
                 if self.share.release(&member, &self.rules().delivery) {
@@ -301,13 +301,18 @@ impl ShareLeader {
         Ok(Acquired::default())
     }
 
-    fn acknowledge(&mut self, member: &str, said: &[Acknowledgement], reply: oneshot::Sender<ErrorCode>) {
+    fn acknowledge(
+        &mut self,
+        member: &str,
+        acknowledgements: &[Acknowledgement],
+        reply: oneshot::Sender<ErrorCode>,
+    ) {
         let (now_ms, rules) = (self.leaders.runtime.clock_ms(), self.rules());
-        let renews = said.iter().any(|one| one.types.contains(&AcknowledgeType::Renew));
+        let renews = acknowledgements.iter().any(|one| one.types.contains(&AcknowledgeType::Renew));
         let accepted = if renews && !rules.may_renew {
             Err(ErrorCode::INVALID_RECORD_STATE)
         } else {
-            self.share.acknowledge(member, said, &rules.delivery, now_ms)
+            self.share.acknowledge(member, acknowledgements, &rules.delivery, now_ms)
         };
         if renews && accepted.is_ok() {
             count(&self.leaders.counters.share_locks_renewed);
@@ -350,7 +355,7 @@ impl ShareLeader {
     fn on_written(&mut self, reply: ShareReply) -> bool {
         self.write = None;
         let code = reply.err().unwrap_or(ErrorCode::NONE);
-        let (goes_on, told) = match code {
+        let (goes_on, reply_code) = match code {
             ErrorCode::NONE => (true, code),
             // Nobody could write it down. Whoever still comes in tries again.
             ErrorCode::COORDINATOR_NOT_AVAILABLE => (!self.is_closing, code),
@@ -364,9 +369,9 @@ impl ShareLeader {
         let waited = number.and_then(|number| self.waiting.remove(&number)).unwrap_or_default();
         for reply in waited {
             // Whoever asked may have gone.
-            let _ = reply.send(told);
+            let _ = reply.send(reply_code);
         }
-        if told == ErrorCode::NOT_LEADER_OR_FOLLOWER {
+        if reply_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
             tracing::info!(node = self.leaders.config.node.0, group = %self.id.group, partition = ?self.key,
                 code = code.0, "share-partition leadership has moved to another node");
         }

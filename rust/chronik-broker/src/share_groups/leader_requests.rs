@@ -12,7 +12,11 @@ pub(crate) enum ShareLeaderRequest {
     /// Records for a member; none if there are none.
     Fetch { wanted: Wanted, bytes_max: usize, reply: oneshot::Sender<Result<Acquired, ErrorCode>> },
     /// A member says what became of records.
-    Acknowledge { member: Arc<str>, said: Vec<Acknowledgement>, reply: oneshot::Sender<ErrorCode> },
+    Acknowledge {
+        member: Arc<str>,
+        acknowledgements: Vec<Acknowledgement>,
+        reply: oneshot::Sender<ErrorCode>,
+    },
     /// A member has gone.
     Release { member: Arc<str> },
 }

@@ -23,7 +23,7 @@ mod state_requests;
 mod table;
 mod ties;
 
-pub(crate) use acknowledging::Said;
+pub(crate) use acknowledging::PartitionAcknowledgements;
 pub(crate) use coordinator_client::ShareCoordinatorClient;
 pub(crate) use leader::ShareLeaders;
 pub(crate) use leader_requests::{Acquired, ShareLeaderRequest};

@@ -117,11 +117,11 @@ impl StateRequest for ReadShareGroupStateSummaryRequest {
     fn result(partition: i32, reply: ShareReply) -> summary::PartitionResult {
         let nothing = summary::PartitionResult { partition, ..summary::PartitionResult::default() };
         match reply {
-            Ok(ShareResponse::Summary(told)) => summary::PartitionResult {
-                state_epoch: told.state_epoch,
-                leader_epoch: told.leader_epoch.0,
-                start_offset: told.start.0,
-                delivery_complete_count: told.complete_count,
+            Ok(ShareResponse::Summary(share_summary)) => summary::PartitionResult {
+                state_epoch: share_summary.state_epoch,
+                leader_epoch: share_summary.leader_epoch.0,
+                start_offset: share_summary.start.0,
+                delivery_complete_count: share_summary.complete_count,
                 ..nothing
             },
             Ok(_) => summary::PartitionResult { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..nothing },

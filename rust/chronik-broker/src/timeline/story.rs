@@ -138,9 +138,12 @@ impl Story {
             about.partitions.clear();
             about.partitions_left_out = 0;
             // Where there is no room for all, those that have nothing to say are left out.
-            let has_news = |data: &PartitionData| data.error_code.is_error() || !data.records.is_empty();
-            let others = partitions.clone().filter(|(.., data)| !has_news(data));
-            for (topic, index, offset, data) in partitions.filter(|(.., data)| has_news(data)).chain(others) {
+            let has_records_or_error =
+                |data: &PartitionData| data.error_code.is_error() || !data.records.is_empty();
+            let others = partitions.clone().filter(|(.., data)| !has_records_or_error(data));
+            for (topic, index, offset, data) in
+                partitions.filter(|(.., data)| has_records_or_error(data)).chain(others)
+            {
                 messages::note_fetched(about, image, (topic, index, offset), data);
             }
         });

@@ -147,12 +147,12 @@ fn who_produces_too_fast_is_told_to_wait_and_made_to() {
     let connection = connection(false);
     let produce = produce_request("t", 0, one(&"x".repeat(1_000)), -1, 1_000);
     let first = cluster.start_request_on(&connection, leader, 9, &produce);
-    let told_ms = cluster.run(first).expect("open").expect("an answer").throttle_time_ms;
-    assert!(told_ms > wait_ms, "the debt grows: {told_ms}");
+    let throttle_ms = cluster.run(first).expect("open").expect("an answer").throttle_time_ms;
+    assert!(throttle_ms > wait_ms, "the debt grows: {throttle_ms}");
     let sent_at_ms = cluster.now_ms();
     let second = cluster.start_request_on(&connection, leader, 9, &produce);
     cluster.run(second).expect("open").expect("an answer");
-    assert!(cluster.now_ms() - sent_at_ms >= told_ms as u64, "nothing is read before the time is over");
+    assert!(cluster.now_ms() - sent_at_ms >= throttle_ms as u64, "nothing is read before the time is over");
 }
 
 #[test]

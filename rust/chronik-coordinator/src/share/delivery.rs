@@ -71,9 +71,9 @@ type Delivery = (DeliveryState, i16);
 
 /// Joins `news` to what was known of the records from `start` on. Both are sound and may say anything about any record.
 /// The result is in order, no record is in it twice, and neighbours in the same state are one batch.
-pub fn join(known: &[StateBatch], news: &[StateBatch], start: Offset) -> Vec<StateBatch> {
+pub fn join(known: &[StateBatch], updates: &[StateBatch], start: Offset) -> Vec<StateBatch> {
     let mut states = DeliveryStates::default();
-    for batch in known.iter().chain(news) {
+    for batch in known.iter().chain(updates) {
         let offsets = batch.first.0.max(start.0)..batch.last.0.saturating_add(1);
         if !offsets.is_empty() {
             states.merge(offsets, (batch.state, batch.delivery_count));
@@ -97,17 +97,17 @@ impl DeliveryStates {
         let before = self.0.range(..offsets.start).next_back().filter(|(_, (end, _))| *end > offsets.start);
         let from = before.map_or(offsets.start, |(first, _)| *first);
         let touched: Vec<i64> = self.0.range(from..offsets.end).map(|(first, _)| *first).collect();
-        let mut told_to = offsets.start;
+        let mut covered_to = offsets.start;
         for first in touched {
             let Some((end, known)) = self.0.remove(&first) else { continue };
             let common = first.max(offsets.start)..end.min(offsets.end);
             self.put(first..common.start, known);
-            self.put(told_to..common.start, delivery);
+            self.put(covered_to..common.start, delivery);
             self.put(common.clone(), joined(known, delivery));
             self.put(common.end..end, known);
-            told_to = common.end;
+            covered_to = common.end;
         }
-        self.put(told_to..offsets.end, delivery);
+        self.put(covered_to..offsets.end, delivery);
     }
 
     fn put(&mut self, offsets: Range<i64>, delivery: Delivery) {
@@ -135,11 +135,11 @@ impl DeliveryStates {
 }
 
 /// The first thing that was final stays; until then the record counts as delivered as often as anybody knows.
-fn joined(known: Delivery, news: Delivery) -> Delivery {
-    match (known.0.is_final(), news.0.is_final()) {
+fn joined(known: Delivery, update: Delivery) -> Delivery {
+    match (known.0.is_final(), update.0.is_final()) {
         (true, _) => known,
-        (false, true) => news,
-        (false, false) => (DeliveryState::Available, known.1.max(news.1)),
+        (false, true) => update,
+        (false, false) => (DeliveryState::Available, known.1.max(update.1)),
     }
 }
 
@@ -156,8 +156,8 @@ mod tests {
     fn done_is_done_and_counts_do_not_fall() {
         use DeliveryState::{Acknowledged, Archived, Available};
         let known = [batch(0, 4, Available, 2), batch(5, 9, Acknowledged, 1)];
-        let news = [batch(3, 6, Available, 1), batch(8, 12, Archived, 3)];
-        let joined = join(&known, &news, Offset(2));
+        let updates = [batch(3, 6, Available, 1), batch(8, 12, Archived, 3)];
+        let joined = join(&known, &updates, Offset(2));
         let expected = [batch(2, 4, Available, 2), batch(5, 9, Acknowledged, 1), batch(10, 12, Archived, 3)];
         assert_eq!(joined, expected);
         assert_eq!(complete_count(&joined, Offset(2)), 8);
@@ -183,17 +183,17 @@ mod tests {
         #[test]
         fn joining_is_what_a_table_of_records_says(
             known in proptest::collection::vec(any_batch(), 0..6),
-            news in proptest::collection::vec(any_batch(), 0..6),
+            updates in proptest::collection::vec(any_batch(), 0..6),
             start in 0_i64..10,
         ) {
             let mut table: BTreeMap<i64, Delivery> = BTreeMap::new();
-            for told in known.iter().chain(&news) {
-                for offset in told.first.0.max(start)..=told.last.0 {
-                    let delivery = (told.state, told.delivery_count);
+            for state_batch in known.iter().chain(&updates) {
+                for offset in state_batch.first.0.max(start)..=state_batch.last.0 {
+                    let delivery = (state_batch.state, state_batch.delivery_count);
                     table.entry(offset).and_modify(|known| *known = joined(*known, delivery)).or_insert(delivery);
                 }
             }
-            let result = join(&known, &news, Offset(start));
+            let result = join(&known, &updates, Offset(start));
             let flat: BTreeMap<i64, Delivery> = result
                 .iter()
                 .flat_map(|one| (one.first.0..=one.last.0).map(|offset| (offset, (one.state, one.delivery_count))))
@@ -202,7 +202,7 @@ mod tests {
             prop_assert_eq!(result.iter().map(|one| one.last.0 - one.first.0 + 1).sum::<i64>(), table.len() as i64);
             prop_assert!(result.windows(2).all(|pair| pair[0].last < pair[1].first));
             // Told again, nothing changes.
-            prop_assert_eq!(join(&result, &news, Offset(start)), result);
+            prop_assert_eq!(join(&result, &updates, Offset(start)), result);
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::capacity::{Growth, StateFull};
 use crate::coordinator::{Coordinator, CoordinatorBatch, Inputs, OpenTransaction, Output, RequestId};
 
 /// "Not said" where an epoch or an offset might be.
-const NOT_SAID: i32 = -1;
+const UNSPECIFIED: i32 = -1;
 
 /// What a share coordinator is told by the broker.
 #[derive(Debug, Clone)]
@@ -112,7 +112,7 @@ impl ShareCoordinator {
                     start: state.start,
                     batches: state.batches.clone(),
                 };
-                let raised = leader_epoch.0 != NOT_SAID && leader_epoch != state.leader_epoch;
+                let raised = leader_epoch.0 != UNSPECIFIED && leader_epoch != state.leader_epoch;
                 let output = if raised {
                     self.advance(key, &state, leader_epoch, state.start, Vec::new(), inputs)
                 } else {
@@ -122,7 +122,7 @@ impl ShareCoordinator {
             }
             ShareCall::Write { state_epoch, leader_epoch, start, batches } => {
                 let state = self.open_to(&key, leader_epoch)?;
-                if state_epoch != NOT_SAID && state.state_epoch > state_epoch {
+                if state_epoch != UNSPECIFIED && state.state_epoch > state_epoch {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
                 if start.0 < -1 || !batches.iter().all(StateBatch::is_sound) {
@@ -170,7 +170,7 @@ impl ShareCoordinator {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         let in_force = known.as_ref().map_or(0, |known| known.state_epoch);
-        let state_epoch = if state_epoch == NOT_SAID { in_force } else { state_epoch };
+        let state_epoch = if state_epoch == UNSPECIFIED { in_force } else { state_epoch };
         if start.0 < -1 || state_epoch < 0 {
             return Err(ErrorCode::INVALID_REQUEST);
         }
@@ -198,7 +198,7 @@ impl ShareCoordinator {
     /// The state, if a leader of that epoch may have it.
     fn open_to(&self, key: &ShareKey, leader_epoch: LeaderEpoch) -> Result<Arc<ShareState>, ErrorCode> {
         let state = self.state.get(key).ok_or(ErrorCode::INVALID_REQUEST)?;
-        if leader_epoch.0 != NOT_SAID && state.leader_epoch > leader_epoch {
+        if leader_epoch.0 != UNSPECIFIED && state.leader_epoch > leader_epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
         Ok(state.clone())
@@ -240,7 +240,7 @@ impl ShareCoordinator {
                 state_epoch: 0,
                 leader_epoch: LeaderEpoch(0),
                 start: Offset::UNKNOWN,
-                complete_count: NOT_SAID,
+                complete_count: UNSPECIFIED,
             },
         }
     }

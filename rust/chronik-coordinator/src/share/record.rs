@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_says_everything() {
+    fn records_round_trip() {
         for record in records() {
             assert_eq!(ShareRecord::decode(&record.encode()), Ok(record));
         }

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_says_everything() {
+    fn records_round_trip() {
         for transaction in [
             Transaction::new(7, 60_000, 1_000),
             transaction(),

@@ -217,7 +217,7 @@ impl World {
         }
         let orders = self.machine.take_markers();
         self.held_orders.extend(orders.into_iter().map(|order| (needs, order)));
-        self.say();
+        self.release_committed();
     }
 
     fn commit(&mut self, batches: usize) {
@@ -227,11 +227,11 @@ impl World {
             }
             self.committed_batches += 1;
         }
-        self.say();
+        self.release_committed();
     }
 
     /// Says what is proved by now.
-    fn say(&mut self) {
+    fn release_committed(&mut self) {
         let committed = self.committed_batches;
         let (proved, held) =
             std::mem::take(&mut self.held_orders).into_iter().partition(|o| o.0 <= committed);

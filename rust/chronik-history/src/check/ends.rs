@@ -73,7 +73,7 @@ fn check_fetch(mut judge: Judge<'_, '_, '_>, fetch: &SuccessfulFetch<'_>) {
             judge.log_start(log_start, invoked_ns);
         }
     }
-    if fetch.args.consistency != Consistency::Local && fetch.says_empty() {
+    if fetch.args.consistency != Consistency::Local && fetch.reports_end_of_log() {
         judge.empty(fetch);
     }
 }

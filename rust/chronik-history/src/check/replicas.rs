@@ -109,11 +109,11 @@ fn judge_against_clients(
             accuse_garbage(findings, gaps.key, id, record);
         }
         let Some(slot) = values.at(record.offset).filter(|slot| !slot.contested) else { continue };
-        let told = values.get(slot.value).text;
-        if *told != record.value {
+        let client_value = values.get(slot.value).text;
+        if *client_value != record.value {
             findings.accuse(Rule::InconsistentOffset, &gaps.key.key, &[slot.by, id], || Story {
                 what: format!(
-                    "A replica holds {:?} at offset {}, but clients saw {told:?}",
+                    "A replica holds {:?} at offset {}, but clients saw {client_value:?}",
                     record.value, record.offset
                 ),
                 expected: "one value per offset, permanently and on every replica".to_owned(),

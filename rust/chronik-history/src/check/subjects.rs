@@ -176,7 +176,7 @@ impl SuccessfulFetch<'_> {
     }
 
     /// True if the answer says that there is nothing at or above the asked offset.
-    pub(super) fn says_empty(&self) -> bool {
+    pub(super) fn reports_end_of_log(&self) -> bool {
         self.result.records.is_empty() && self.next() <= self.args.offset && !self.is_redirect()
     }
 }

@@ -13,7 +13,7 @@ use rustix::io::Errno;
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
     /// No room left. Nothing was written.
-    #[error("{}", .shortage.told(.file))]
+    #[error("{}", .shortage.message(.file))]
     Full {
         /// The file that could not grow.
         file: String,
@@ -86,7 +86,7 @@ pub enum Shortage {
 }
 
 impl Shortage {
-    pub(crate) fn told(self, file: &str) -> String {
+    pub(crate) fn message(self, file: &str) -> String {
         match self {
             Shortage::Space => format!("disk is full while writing {file}; free space and retry"),
             Shortage::Quota => {
@@ -219,9 +219,10 @@ mod tests {
             (Errno::MFILE, "open", "cannot open", "ulimit -n"),
         ] {
             let text = DiskError::of_system(action, Path::new(PATH), system(code)).to_string();
-            let (said, told) = text.split_once("; ").unwrap_or_else(|| panic!("no remedy in {text:?}"));
-            assert!(said.contains(what) && said.contains(PATH), "{text}");
-            assert!(told.contains(remedy), "{text}");
+            let (description, advice) =
+                text.split_once("; ").unwrap_or_else(|| panic!("no remedy in {text:?}"));
+            assert!(description.contains(what) && description.contains(PATH), "{text}");
+            assert!(advice.contains(remedy), "{text}");
         }
     }
 

@@ -1,7 +1,7 @@
 //! Every configuration a broker can have in Kafka 4.x, and chronik's own.
 
+use super::allowed_values;
 use super::key::{ConfigKey, ConfigKind, boolean, class, double, int, list, long, short, string, unset};
-use super::words;
 use crate::command::ConfigRules;
 
 /// The broker keys by area. `super` sorts them once for lookups.
@@ -30,7 +30,7 @@ static CHRONIK: &[ConfigKey] = &[
     int("chronik.delegation.token.max.per.user", "1000").at_least(1).unknown_to_controller().works(),
     boolean("chronik.fetch.from.followers", "true").works(),
     int("chronik.fetch.follower.max.wait.ms", "5000").between(1, 600_000).works(),
-    string("chronik.kafka.version", "4.3").one_of(words::KAFKA_RELEASES).works(),
+    string("chronik.kafka.version", "4.3").one_of(allowed_values::KAFKA_RELEASES).works(),
     list("chronik.pinned.listeners", "").works(),
     unset("chronik.raft.secret", ConfigKind::Password).works(),
     boolean("chronik.raft.secret.required", "true").works(),
@@ -41,12 +41,15 @@ static CHRONIK: &[ConfigKey] = &[
     boolean("chronik.raft.ssl.required", "true").works(),
     unset("chronik.raft.ssl.truststore.location", ConfigKind::String).works(),
     unset("chronik.raft.ssl.truststore.password", ConfigKind::Password).unknown_to_controller().works(),
-    string("chronik.read.consistency", "linearizable").one_of(words::READ_CONSISTENCY).cluster_wide().works(),
+    string("chronik.read.consistency", "linearizable")
+        .one_of(allowed_values::READ_CONSISTENCY)
+        .cluster_wide()
+        .works(),
     boolean("chronik.sasl.oauthbearer.unsecured", "false").works(),
     unset("chronik.ssl.crl", ConfigKind::Password).works(),
     unset("chronik.ssl.crl.location", ConfigKind::String).works(),
     // Switches the read gate off, so that a test of the gate can show that it would notice.
-    string("chronik.test.gate", "on").one_of(words::ON_OFF).works(),
+    string("chronik.test.gate", "on").one_of(allowed_values::ON_OFF).works(),
 ];
 
 static GENERAL: &[ConfigKey] = &[
@@ -65,7 +68,7 @@ static GENERAL: &[ConfigKey] = &[
     int("num.network.threads", "3").at_least(1).cluster_wide(),
     int("num.recovery.threads.per.data.dir", "2").at_least(1).cluster_wide(),
     unset("num.replica.alter.log.dirs.threads", ConfigKind::Int),
-    unset("process.roles", ConfigKind::List).list_of(words::ROLES),
+    unset("process.roles", ConfigKind::List).list_of(allowed_values::ROLES),
     int("request.timeout.ms", "30000"),
     long("server.max.startup.time.ms", "9223372036854775807"),
     boolean("unstable.api.versions.enable", "false"),
@@ -101,7 +104,7 @@ static NETWORK: &[ConfigKey] = &[
     string("max.connections.per.ip.overrides", "").cluster_wide().works(),
     int("queued.max.requests", "500").at_least(1),
     long("queued.max.request.bytes", "-1"),
-    string("security.inter.broker.protocol", "PLAINTEXT").one_of(words::SECURITY_PROTOCOL),
+    string("security.inter.broker.protocol", "PLAINTEXT").one_of(allowed_values::SECURITY_PROTOCOL),
     long("socket.connection.setup.timeout.max.ms", "30000"),
     long("socket.connection.setup.timeout.ms", "10000"),
     int("socket.listen.backlog.size", "50").at_least(1),
@@ -115,7 +118,7 @@ static TOPICS: &[ConfigKey] = &[
     boolean("auto.create.topics.enable", "true").works(),
     int("compression.gzip.level", "-1").minus_one_or_at_least(1).cluster_wide(),
     int("compression.lz4.level", "9").between(1, 17).cluster_wide(),
-    string("compression.type", "producer").one_of(words::COMPRESSION).cluster_wide().works(),
+    string("compression.type", "producer").one_of(allowed_values::COMPRESSION).cluster_wide().works(),
     int("compression.zstd.level", "3").between(-131_072, 22).cluster_wide(),
     unset("create.topic.policy.class.name", ConfigKind::Class),
     // Kafka's default is 1. Here -1 stands for min(3, number of brokers).
@@ -132,7 +135,7 @@ static TOPICS: &[ConfigKey] = &[
 
 static LOG: &[ConfigKey] = &[
     list("cordoned.log.dirs", ""),
-    list("log.cleanup.policy", "delete").list_of(words::CLEANUP_POLICY).cluster_wide().works(),
+    list("log.cleanup.policy", "delete").list_of(allowed_values::CLEANUP_POLICY).cluster_wide().works(),
     long("log.dir.failure.timeout.ms", "30000").at_least(1),
     string("log.dir", "/tmp/kafka-logs").works(),
     unset("log.dirs", ConfigKind::List).works(),
@@ -148,7 +151,10 @@ static LOG: &[ConfigKey] = &[
     long("log.local.retention.ms", "-2").at_least(-2).cluster_wide(),
     long("log.message.timestamp.after.max.ms", "3600000").at_least(0).cluster_wide().works(),
     long("log.message.timestamp.before.max.ms", "9223372036854775807").at_least(0).cluster_wide().works(),
-    string("log.message.timestamp.type", "CreateTime").one_of(words::TIMESTAMP_TYPE).cluster_wide().works(),
+    string("log.message.timestamp.type", "CreateTime")
+        .one_of(allowed_values::TIMESTAMP_TYPE)
+        .cluster_wide()
+        .works(),
     boolean("log.preallocate", "false").cluster_wide(),
     long("log.retention.bytes", "-1").at_least(-1).cluster_wide().works(),
     long("log.retention.check.interval.ms", "300000").at_least(1).works(),
@@ -238,7 +244,9 @@ static GROUPS: &[ConfigKey] = &[
     int("group.consumer.max.session.timeout.ms", "60000").at_least(1).works(),
     // Kafka sets no bound.
     int("group.consumer.max.size", "10000").at_least(1).works(),
-    string("group.consumer.migration.policy", "bidirectional").one_of(words::MIGRATION_POLICY).works(),
+    string("group.consumer.migration.policy", "bidirectional")
+        .one_of(allowed_values::MIGRATION_POLICY)
+        .works(),
     int("group.consumer.min.assignment.interval.ms", "0").at_least(0),
     int("group.consumer.min.heartbeat.interval.ms", "5000").at_least(1).works(),
     int("group.consumer.min.session.timeout.ms", "45000").at_least(1).works(),
@@ -361,7 +369,7 @@ static METRICS: &[ConfigKey] = &[
     int("kafka.metrics.polling.interval.secs", "10").at_least(1),
     list("metric.reporters", "org.apache.kafka.common.metrics.JmxReporter").cluster_wide(),
     int("metrics.num.samples", "2").at_least(1),
-    string("metrics.recording.level", "INFO").one_of(words::RECORDING_LEVEL),
+    string("metrics.recording.level", "INFO").one_of(allowed_values::RECORDING_LEVEL),
     long("metrics.sample.window.ms", "30000").at_least(1),
     int("telemetry.max.bytes", "1048576").at_least(1),
 ];
@@ -405,7 +413,7 @@ static SSL: &[ConfigKey] = &[
     boolean("ssl.allow.dn.changes", "false"),
     boolean("ssl.allow.san.changes", "false"),
     list("ssl.cipher.suites", ""),
-    string("ssl.client.auth", "none").one_of(words::CLIENT_AUTH).works(),
+    string("ssl.client.auth", "none").one_of(allowed_values::CLIENT_AUTH).works(),
     list("ssl.enabled.protocols", "TLSv1.2,TLSv1.3").works(),
     string("ssl.endpoint.identification.algorithm", "https"),
     unset("ssl.engine.factory.class", ConfigKind::Class),

@@ -134,7 +134,7 @@ fn check_value(key: &ConfigKey, value: &str) -> Result<(), String> {
         ConfigKind::Int => check_integer(key, value, i32::MIN.into(), i32::MAX.into()),
         ConfigKind::Long => check_integer(key, value, i64::MIN, i64::MAX),
         ConfigKind::Double => check_double(key, value),
-        ConfigKind::String | ConfigKind::Class | ConfigKind::Password => check_word(key, value),
+        ConfigKind::String | ConfigKind::Class | ConfigKind::Password => check_string(key, value),
         ConfigKind::List => check_list(key, value),
     }
 }
@@ -187,10 +187,10 @@ fn check_double(key: &ConfigKey, value: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn check_word(key: &ConfigKey, value: &str) -> Result<(), String> {
+fn check_string(key: &ConfigKey, value: &str) -> Result<(), String> {
     match key.rule {
-        Rule::OneOf(words) if !words.contains(&value) => {
-            Err(format!("String must be one of: {}", words.join(", ")))
+        Rule::OneOf(allowed) if !allowed.contains(&value) => {
+            Err(format!("String must be one of: {}", allowed.join(", ")))
         }
         Rule::OffsetReset if AutoOffsetReset::from_name(value).is_none() => {
             Err("String must be earliest, latest or by_duration:PnDTnHnMn.nS".to_owned())
@@ -200,10 +200,10 @@ fn check_word(key: &ConfigKey, value: &str) -> Result<(), String> {
 }
 
 fn check_list(key: &ConfigKey, value: &str) -> Result<(), String> {
-    let Rule::ListOf(words) = key.rule else { return Ok(()) };
+    let Rule::ListOf(allowed) = key.rule else { return Ok(()) };
     let parts = value.split(',').map(str::trim).filter(|part| !part.is_empty());
-    match parts.into_iter().find(|part| !words.contains(part)) {
-        Some(_) => Err(format!("String must be one of: {}", words.join(", "))),
+    match parts.into_iter().find(|part| !allowed.contains(part)) {
+        Some(_) => Err(format!("String must be one of: {}", allowed.join(", "))),
         None => Ok(()),
     }
 }

@@ -1,7 +1,7 @@
 //! Every configuration a group can have, the broker key that stands in for each, and the broker keys that bound it.
 
+use super::allowed_values;
 use super::key::{ConfigKey, boolean, int, string};
-use super::words;
 
 /// The group keys of Kafka 4.x, by name.
 pub(super) static GROUP_KEYS: &[ConfigKey] = &[
@@ -12,7 +12,7 @@ pub(super) static GROUP_KEYS: &[ConfigKey] = &[
     string("share.auto.offset.reset", "latest").offset_reset().works(),
     int("share.delivery.count.limit", "5").at_least(2).works(),
     int("share.heartbeat.interval.ms", "5000").at_least(1).works(),
-    string("share.isolation.level", "read_uncommitted").one_of(words::ISOLATION_LEVEL).works(),
+    string("share.isolation.level", "read_uncommitted").one_of(allowed_values::ISOLATION_LEVEL).works(),
     int("share.partition.max.record.locks", "2000").at_least(100).works(),
     int("share.record.lock.duration.ms", "30000").at_least(1_000).works(),
     boolean("share.renew.acknowledge.enable", "true").works(),

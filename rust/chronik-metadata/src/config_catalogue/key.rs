@@ -134,8 +134,8 @@ impl ConfigKey {
             Rule::Between(least, most) => format!(", {least} to {most}"),
             Rule::Fraction => ", 0 to 1".to_owned(),
             Rule::OffsetReset => ", earliest, latest or by_duration:PnDTnHnMn.nS".to_owned(),
-            Rule::OneOf(words) => format!(", one of {}", words.join(", ")),
-            Rule::ListOf(words) => format!(" of {}", words.join(", ")),
+            Rule::OneOf(allowed) => format!(", one of {}", allowed.join(", ")),
+            Rule::ListOf(allowed) => format!(" of {}", allowed.join(", ")),
             Rule::OnlyFalse => ", always false".to_owned(),
         };
         format!("{:?}{rule}", self.kind)
@@ -166,12 +166,12 @@ impl ConfigKey {
         self.rule(Rule::OffsetReset)
     }
 
-    pub(super) const fn one_of(self, words: &'static [&'static str]) -> Self {
-        self.rule(Rule::OneOf(words))
+    pub(super) const fn one_of(self, allowed: &'static [&'static str]) -> Self {
+        self.rule(Rule::OneOf(allowed))
     }
 
-    pub(super) const fn list_of(self, words: &'static [&'static str]) -> Self {
-        self.rule(Rule::ListOf(words))
+    pub(super) const fn list_of(self, allowed: &'static [&'static str]) -> Self {
+        self.rule(Rule::ListOf(allowed))
     }
 
     pub(super) const fn only_false(self) -> Self {

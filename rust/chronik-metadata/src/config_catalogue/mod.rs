@@ -3,6 +3,7 @@
 //! One table answers everything: which names exist, what DescribeConfigs shows, what a value must
 //! satisfy, which broker key stands in for a topic key or a group key, and which keys nothing here reads.
 
+mod allowed_values;
 mod broker_keys;
 mod check;
 #[cfg(test)]
@@ -18,7 +19,6 @@ mod security;
 mod strict;
 mod topic_keys;
 mod unknown;
-mod words;
 
 use std::sync::OnceLock;
 

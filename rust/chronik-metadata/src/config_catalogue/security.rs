@@ -90,10 +90,10 @@ pub(super) fn check(key: &ConfigKey, value: &str) -> Result<(), String> {
 /// Whether a value has a reference to a Kafka config provider (KIP-297), such as `${env:NAME}`, or whether the value
 /// or a quoted string in it is an unexpanded variable, such as `${NAME}`.
 fn has_placeholder(value: &str) -> bool {
-    let is_of_word = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
+    let is_provider_char = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     let names_provider = |rest: &str| {
         rest.split_once(':').is_some_and(|(provider, path)| {
-            !provider.is_empty() && provider.chars().all(is_of_word) && path.contains('}')
+            !provider.is_empty() && provider.chars().all(is_provider_char) && path.contains('}')
         })
     };
     let is_variable = |text: &str| text.starts_with("${") && text.ends_with('}');

@@ -1,15 +1,15 @@
 //! Every configuration a topic can have, and the broker keys that stand in for each.
 
+use super::allowed_values;
 use super::key::{ConfigKey, ConfigKind, boolean, double, int, list, long, string, unset};
-use super::words;
 
 /// The topic keys of Kafka 4.x and chronik's own, by name.
 pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
-    string("chronik.read.consistency", "linearizable").one_of(words::READ_CONSISTENCY).works(),
-    list("cleanup.policy", "delete").list_of(words::CLEANUP_POLICY).works(),
+    string("chronik.read.consistency", "linearizable").one_of(allowed_values::READ_CONSISTENCY).works(),
+    list("cleanup.policy", "delete").list_of(allowed_values::CLEANUP_POLICY).works(),
     int("compression.gzip.level", "-1").minus_one_or_at_least(1),
     int("compression.lz4.level", "9").between(1, 17),
-    string("compression.type", "producer").one_of(words::COMPRESSION).works(),
+    string("compression.type", "producer").one_of(allowed_values::COMPRESSION).works(),
     int("compression.zstd.level", "3").between(-131_072, 22),
     long("delete.retention.ms", "86400000").at_least(0).works(),
     boolean("errors.deadletterqueue.group.enable", "false"),
@@ -26,7 +26,7 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     int("max.message.bytes", "1048588").at_least(0).works(),
     long("message.timestamp.after.max.ms", "3600000").at_least(0).works(),
     long("message.timestamp.before.max.ms", "9223372036854775807").at_least(0).works(),
-    string("message.timestamp.type", "CreateTime").one_of(words::TIMESTAMP_TYPE).works(),
+    string("message.timestamp.type", "CreateTime").one_of(allowed_values::TIMESTAMP_TYPE).works(),
     double("min.cleanable.dirty.ratio", "0.5").fraction().works(),
     long("min.compaction.lag.ms", "0").at_least(0).works(),
     int("min.insync.replicas", "1").at_least(1).works(),

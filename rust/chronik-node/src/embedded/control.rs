@@ -81,7 +81,7 @@ impl Cluster {
         let running = self.runner.take_all_down()?;
         for record in self.nodes.all() {
             record.disk.crash(Unsynced::Drop, os_random_u64());
-            record.say("without power");
+            record.log_info("without power");
         }
         running.into_iter().try_for_each(|record| self.restart(record.node()))
     }

@@ -127,7 +127,7 @@ impl NodeRecord {
     }
 
     /// Writes a line into the node's log.
-    pub(crate) fn say(&self, what: &'static str) {
+    pub(crate) fn log_info(&self, what: &'static str) {
         let _scope = LogScope::enter(&self.setup.log);
         tracing::info!("{what}");
     }
@@ -142,7 +142,7 @@ impl NodeRecord {
     pub(crate) fn forget(&self) {
         self.disk.release();
         if let Presence::Running { .. } = std::mem::replace(&mut *self.presence(), Presence::Down(None)) {
-            self.say("stopped");
+            self.log_info("stopped");
             self.note(NodeStatus::Down, "stopped");
         }
     }
@@ -293,9 +293,11 @@ fn further_listeners(
     for listener in kafka_listeners(config).map_err(ClusterError::InvalidOption)? {
         let port = bind(&listener.bind.host, of_node(listener.bind.port))?;
         let reached = if reaches_nobody(&listener.bind.host) { host } else { &listener.bind.host };
-        let told = listener.advertised.unwrap_or_else(|| HostPort { host: reached.to_owned(), port: 0 });
-        let told_port = if told.port == 0 { port.address().port() } else { of_node(told.port) };
-        endpoints.insert(listener.name.clone(), Endpoint { host: told.host, port: told_port });
+        let advertised =
+            listener.advertised.unwrap_or_else(|| HostPort { host: reached.to_owned(), port: 0 });
+        let advertised_port =
+            if advertised.port == 0 { port.address().port() } else { of_node(advertised.port) };
+        endpoints.insert(listener.name.clone(), Endpoint { host: advertised.host, port: advertised_port });
         ports.push((listener.name.into(), port));
     }
     Ok((ports, endpoints))

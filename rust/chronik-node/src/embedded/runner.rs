@@ -138,18 +138,18 @@ impl NodeRunner {
             End::Crash(_) => "crashed",
             End::Wipe => "lost with its disk",
         };
-        record.say(text);
+        record.log_info(text);
         record.note(NodeStatus::Down, text);
         let wiped = if matches!(end, End::Wipe) { record.wipe_disk() } else { Ok(()) };
         // If somebody snatched a port in between, the restart will say so.
         *presence = Presence::Down(record.addresses.hold().ok());
         drop(presence);
-        self.tell_others(node)?;
+        self.notify_peers_of_stop(node)?;
         wiped
     }
 
     /// A dead process resets its connections, so the others know at once, unless the link to them is cut.
-    fn tell_others(&self, node: NodeId) -> Result<(), ClusterError> {
+    fn notify_peers_of_stop(&self, node: NodeId) -> Result<(), ClusterError> {
         self.shards.call(0, "the other nodes to be notified", move |shard| {
             for hosted in shard.hosted_nodes() {
                 if !shard.links().borrow().is_cut(node, hosted.node) {
@@ -183,7 +183,7 @@ impl NodeRunner {
         *was_frozen = frozen;
         let (status, text) =
             if frozen { (NodeStatus::Frozen, "frozen") } else { (NodeStatus::Running, "thawed") };
-        record.say(text);
+        record.log_info(text);
         record.note(status, text);
         Ok(())
     }

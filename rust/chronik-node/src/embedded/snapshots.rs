@@ -85,7 +85,7 @@ impl Snapshot {
     pub(super) fn load(&self, record: &NodeRecord) -> Result<bool, ClusterError> {
         let Some(image) = self.nodes.get(&record.node()) else { return Ok(false) };
         record.disk.load(&image.disk)?;
-        record.say("put back to an earlier state");
+        record.log_info("put back to an earlier state");
         Ok(image.ran)
     }
 }

@@ -55,14 +55,14 @@ pub(crate) async fn accept(
                     if let Some(hosted) = shard.hosted(node) {
                         hosted.counters.io.connections_refused.add(1);
                     }
-                    warning.say(|suppressed| {
+                    warning.log(|suppressed| {
                         tracing::warn!(%address, %reason, suppressed, "connection rejected");
                     });
                 }
             }
             Err(error) if is_about_one_connection(&error) => {}
             Err(error) => {
-                warning.say(
+                warning.log(
                     |suppressed| tracing::warn!(%error, suppressed, "cannot accept connections; pausing"),
                 );
                 tokio::time::sleep(limits::ACCEPT_PAUSE).await;
@@ -219,7 +219,7 @@ struct RateLimitedWarning {
 }
 
 impl RateLimitedWarning {
-    fn say(&mut self, line: impl FnOnce(u64)) {
+    fn log(&mut self, line: impl FnOnce(u64)) {
         let now = tokio::time::Instant::now();
         if self.last.is_some_and(|last| now.duration_since(last) < limits::COMPLAINT_INTERVAL) {
             self.suppressed += 1;

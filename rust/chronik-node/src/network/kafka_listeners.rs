@@ -145,7 +145,7 @@ pub(crate) fn reaches_nobody(host: &str) -> bool {
 
 /// What clients are told, by listener; port 0 where none is named.
 fn advertised_listeners(config: &BTreeMap<String, String>) -> Result<Vec<(String, HostPort)>, String> {
-    let told = |Entry { name, host, port }: Entry| {
+    let to_advertised = |Entry { name, host, port }: Entry| {
         if reaches_nobody(&host) {
             return Err(format!(
                 "advertised.listeners: {name}://{host} is not a routable address; use a host that clients \
@@ -154,7 +154,7 @@ fn advertised_listeners(config: &BTreeMap<String, String>) -> Result<Vec<(String
         }
         Ok((name, HostPort { host, port: port.unwrap_or(0) }))
     };
-    entries(config, "advertised.listeners")?.into_iter().map(told).collect()
+    entries(config, "advertised.listeners")?.into_iter().map(to_advertised).collect()
 }
 
 fn parts(list: &str) -> impl Iterator<Item = &str> {

@@ -250,7 +250,7 @@ impl NodeServer {
     }
 
     /// Says in the log how far the node is with opening its logs. False if it is not at that.
-    pub fn tell_opening(&self) -> bool {
+    pub fn log_loading_progress(&self) -> bool {
         let work = &self.state.long_work;
         let Some((open, all)) = work.opening().filter(|_| work.reads_logs()) else { return false };
         tracing::info!("node {} is still loading its logs: {open} of {all} replicas are open", self.node);
@@ -409,8 +409,8 @@ fn bind_all(
     for listener in named.into_iter().skip(1) {
         let port = bind(&listener.bind)?;
         let name = &listener.name;
-        let told = match listener.advertised {
-            Some(told) => told,
+        let advertised_address = match listener.advertised {
+            Some(advertised_address) => advertised_address,
             None if port.address().ip().is_unspecified() => {
                 return Err(NodeError::InvalidOption(format!(
                     "listener {name} is bound to {}, which is not a routable address; set its address in \
@@ -420,8 +420,10 @@ fn bind_all(
             }
             None => HostPort { host: listener.bind.host, port: 0 },
         };
-        let told_port = if told.port == 0 { port.address().port() } else { told.port };
-        endpoints.insert(listener.name.clone(), Endpoint { host: told.host, port: told_port });
+        let advertised_port =
+            if advertised_address.port == 0 { port.address().port() } else { advertised_address.port };
+        endpoints
+            .insert(listener.name.clone(), Endpoint { host: advertised_address.host, port: advertised_port });
         others.push((listener.name.into(), port));
     }
     let listeners = BoundListeners { ordinary, ordinary_name, pinned: pinned.transpose()?, named: others };
@@ -440,9 +442,10 @@ fn advertised(options: &NodeOptions, bound: &Bound) -> Endpoint {
 
 /// Where the peers are told to call this node.
 fn raft_address(options: &NodeOptions, bound_port: u16) -> HostPort {
-    let told = options.raft_advertised.as_ref().or(options.raft.as_ref());
-    let host = told.map_or_else(String::new, |told| told.host.clone());
-    let port = told.map_or(0, |told| told.port);
+    let advertised_address = options.raft_advertised.as_ref().or(options.raft.as_ref());
+    let host =
+        advertised_address.map_or_else(String::new, |advertised_address| advertised_address.host.clone());
+    let port = advertised_address.map_or(0, |advertised_address| advertised_address.port);
     HostPort { host, port: if port == 0 { bound_port } else { port } }
 }
 

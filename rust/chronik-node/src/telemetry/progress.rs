@@ -8,7 +8,7 @@ use crate::limits;
 
 /// Tells of moves, catching up and compactions. Of logs that are being opened the server tells, whose shards are busy
 /// with them.
-pub(crate) async fn tell_forever(broker: Rc<Broker>) {
+pub(crate) async fn log_progress_periodically(broker: Rc<Broker>) {
     let mut kinds = [
         (WorkKind::Moving, "moving replicas", false),
         (WorkKind::CatchingUp, "replicas catching up", false),
@@ -17,15 +17,15 @@ pub(crate) async fn tell_forever(broker: Rc<Broker>) {
     loop {
         tokio::time::sleep(limits::PROGRESS_NOTICE).await;
         let all = broker.progress().await;
-        for (kind, what, was_told) in &mut kinds {
+        for (kind, what, was_active) in &mut kinds {
             let (replicas, done, total) = kind.sums(&all);
             if replicas > 0 {
                 let percent = (100 * done).checked_div(total).unwrap_or(0);
                 tracing::info!("{what}: {replicas} remaining, {percent}% of {total} {} done", kind.unit());
-            } else if *was_told {
+            } else if *was_active {
                 tracing::info!("{what}: finished");
             }
-            *was_told = replicas > 0;
+            *was_active = replicas > 0;
         }
     }
 }

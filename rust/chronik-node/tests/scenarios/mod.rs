@@ -310,11 +310,11 @@ pub fn a_lost_disk_is_admitted_again(carried: Carried) {
     let mut partition = response.responses.remove(0).partitions.remove(0);
     eventually("the node to follow", || {
         // A shard may hear the request before it has its replica; it says so, and the client asks again.
-        let is_told = partition.error_code != ErrorCode::NOT_LEADER_OR_FOLLOWER;
-        if !is_told {
+        let is_served = partition.error_code != ErrorCode::NOT_LEADER_OR_FOLLOWER;
+        if !is_served {
             partition = waiting.fetch("t", 1, 0).unwrap();
         }
-        is_told
+        is_served
     });
     assert_eq!((partition.error_code, partition.high_watermark), (ErrorCode::NONE, 2));
     assert!(!partition.records.is_empty(), "who waited is shown what was acknowledged meanwhile");
@@ -352,8 +352,8 @@ pub fn a_follower_that_hears_nothing_claims_nothing(carried: Carried) {
     for _ in 0..5 {
         let offset = produce_acked(&cluster, "t", b"x");
         let response = reader.fetch("t", offset, 0).unwrap();
-        let told = response.error_code != ErrorCode::NONE || response.high_watermark > offset;
-        assert!(told, "an end of {} after an ack of {offset}", response.high_watermark);
+        let is_error_or_current = response.error_code != ErrorCode::NONE || response.high_watermark > offset;
+        assert!(is_error_or_current, "an end of {} after an ack of {offset}", response.high_watermark);
     }
     cluster.recover().unwrap();
 }

@@ -4,7 +4,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::Host;
 use super::log_tasks::{LogTask, LogTaskKind, LogTaskReport};
-use super::peer_news::PeerNews;
+use super::peer_events::PeerEvent;
 use super::sync::SyncReport;
 use crate::config::VoterStatus;
 use crate::disk_space::DiskSpace;
@@ -27,7 +27,7 @@ impl Host {
             return;
         }
         shared.queues.see_tick(&shared.env);
-        self.untold.deliver_next_batch(&mut self.replicas);
+        self.pending_peer_events.deliver_next_batch(&mut self.replicas);
         self.feed_followers();
         for key in self.replicas.shared.queues.awake.take_due() {
             self.replicas.with(key, |replica, shared| replica.tick(shared));
@@ -43,7 +43,7 @@ impl Host {
         env.disk_space.check(&*env.disk, env.config.disk_reserve_bytes, env.now_ms);
         let (node, space) = (env.config.node, env.disk_space.space());
         if std::mem::replace(&mut self.published_space, space) != space {
-            self.untold.spread(node, PeerNews::DiskSpaceChanged, &mut self.replicas);
+            self.pending_peer_events.spread(node, PeerEvent::DiskSpaceChanged, &mut self.replicas);
         }
     }
 
@@ -82,13 +82,13 @@ impl Host {
         let shared = &mut self.replicas.shared;
         shared.env.down.insert(node);
         shared.queues.catch_up.forget_node(node);
-        self.untold.spread(node, PeerNews::Down { certain }, &mut self.replicas);
+        self.pending_peer_events.spread(node, PeerEvent::Down { certain }, &mut self.replicas);
     }
 
     /// Another node is up, or up again.
     pub fn on_peer_up(&mut self, node: NodeId) {
         self.replicas.shared.env.down.remove(&node);
-        self.untold.spread(node, PeerNews::Up, &mut self.replicas);
+        self.pending_peer_events.spread(node, PeerEvent::Up, &mut self.replicas);
     }
 
     /// A sync job ended. Reports of jobs that are not under way are ignored.

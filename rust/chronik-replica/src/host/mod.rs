@@ -10,7 +10,7 @@ mod early;
 mod held;
 mod inputs;
 mod log_tasks;
-mod peer_news;
+mod peer_events;
 mod recovery;
 mod replicas;
 mod requests;
@@ -65,7 +65,7 @@ pub struct Host {
     sync: sync::SyncState,
     log_task: log_tasks::LogTaskState,
     tails: tails::Tails,
-    untold: peer_news::UntoldNews,
+    pending_peer_events: peer_events::PendingPeerEvents,
     /// The disk space of which the replicas were last notified.
     published_space: DiskSpace,
 }
@@ -87,7 +87,7 @@ impl Host {
             sync: sync::SyncState::default(),
             log_task: log_tasks::LogTaskState::default(),
             tails: tails::Tails::default(),
-            untold: peer_news::UntoldNews::default(),
+            pending_peer_events: peer_events::PendingPeerEvents::default(),
             published_space: DiskSpace::default(),
         }
     }
@@ -221,7 +221,7 @@ impl Host {
     pub fn needs_ticks(&self) -> bool {
         !self.replicas.shared.queues.awake.is_empty()
             || !self.early.is_empty()
-            || !self.untold.is_empty()
+            || !self.pending_peer_events.is_empty()
             || self.replicas.shared.queues.catch_up.is_waited_for()
     }
 

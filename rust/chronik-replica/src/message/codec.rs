@@ -542,7 +542,7 @@ mod tests {
 
     #[test]
     fn messages_keep_their_bytes() {
-        let told = |message: ReplicaMessage| message.encode().concat();
+        let encoded = |message: ReplicaMessage| message.encode().concat();
         let mut install = Message::default();
         install.set_msg_type(MessageType::MsgSnapshot);
         (install.reject_hint, install.priority, install.context) = (200, -3, Bytes::from_static(b"context"));
@@ -552,21 +552,21 @@ mod tests {
         let hint = ReadIndexOutcome::NotLeader { hint: Some(NodeId(4)) };
         let place = PrefixPlace { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 300 };
         assert_eq!(
-            told(ReplicaMessage::Raft(append())),
+            encoded(ReplicaMessage::Raft(append())),
             b"\x01\x01\x00\x01\x02\xac\x02\xab\x02\xc0\x84=\xbf\x84=\x00\x00\x00\x00\x00\x04\x00\xac\
               \x02\x05\x01\xac\x02\x07\x00\xad\x02\x00\x02\xad\x02\x07batchcontrolmembers"
         );
         assert_eq!(
-            told(ReplicaMessage::Learner(install)),
+            encoded(ReplicaMessage::Learner(install)),
             b"\x05\x05\x02\x00\x00\x00\x00\x00\x00\x00\xc8\x01\x00\x05\x07context\x00M\x00\x03\x01\x02\
               \x83\x80\x80\x80\x10\x00\x05state"
         );
         assert_eq!(
-            told(ReplicaMessage::ReadIndexResponse { request_id: 300, outcome: hint }),
+            encoded(ReplicaMessage::ReadIndexResponse { request_id: 300, outcome: hint }),
             b"\x03\xac\x02\x01\x08"
         );
         assert_eq!(
-            told(ReplicaMessage::PrefixPiece { place, bytes: Bytes::from_static(b"piece") }),
+            encoded(ReplicaMessage::PrefixPiece { place, bytes: Bytes::from_static(b"piece") }),
             b"\x07\xb4\x01\x0e\x03\xac\x02\x05piece"
         );
     }

@@ -76,7 +76,7 @@ impl Replica {
     /// grow.
     fn forget_compacted_aborts(&mut self) {
         let gone_below = self.log().compacted().map(|compacted| compacted.tombstones_below);
-        if let Some(gone_below) = gone_below.filter(|_| !planted(Mutant::CompactedAbortsTold)) {
+        if let Some(gone_below) = gone_below.filter(|_| !planted(Mutant::CompactedAbortsReported)) {
             self.state.aborted.forget_below(gone_below);
         }
     }

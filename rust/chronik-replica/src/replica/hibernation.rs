@@ -147,7 +147,13 @@ impl Replica {
     }
 
     /// The leader says that all is quiet. Believed only if it is true here.
-    pub(super) fn on_word(&mut self, from: NodeId, term: Term, index: Index, shared: &mut Shared) {
+    pub(super) fn on_hibernate_message(
+        &mut self,
+        from: NodeId,
+        term: Term,
+        index: Index,
+        shared: &mut Shared,
+    ) {
         let member = &self.member;
         let agrees = member.leader() == Some(from) && !member.leads() && member.term() == term;
         // Long polls do not keep a group awake: whatever would answer them arrives as a message.

@@ -127,7 +127,7 @@ impl Followers {
         if !self.announced.as_ref().is_some_and(is_current) {
             let isr = self.members_in_sync(lag_max_ms, member, env.now_ms);
             self.announced = Some(isr.clone());
-            tell(Some(member.node()), isr, member, outbox, queues);
+            report_leader_change(Some(member.node()), isr, member, outbox, queues);
         }
     }
 
@@ -219,7 +219,7 @@ impl Followers {
 }
 
 /// Notes who leads the partition now.
-pub(super) fn tell(
+pub(super) fn report_leader_change(
     leader: Option<NodeId>,
     isr: Vec<NodeId>,
     member: &RaftMember,

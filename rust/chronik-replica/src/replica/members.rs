@@ -82,7 +82,7 @@ impl Replica {
         }
         let ignored = planted(Mutant::RemovedKeepsVote) && matches!(change, MemberChange::Remove(_));
         if !ignored {
-            member.tell_raft(change)?;
+            member.apply_conf_change(change)?;
         }
         tracing::info!(
             key = ?member.key(),

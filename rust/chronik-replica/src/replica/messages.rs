@@ -42,7 +42,7 @@ impl Replica {
                         &mut shared.outbox,
                     );
                 }
-                self.on_word(from, term, index, shared);
+                self.on_hibernate_message(from, term, index, shared);
             }
             ReplicaMessage::Raft(message) => self.on_raft_message(from, message, shared),
             ReplicaMessage::Learner(message) => self.on_learner_response(from, message, shared),

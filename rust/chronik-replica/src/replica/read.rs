@@ -183,7 +183,7 @@ impl Replica {
         self.must_run()?;
         // Whoever is told of a transaction looks for its marker: one that is compacted away must not be told of.
         let gone_below = self.log().compacted().map_or(Offset::ZERO, |compacted| compacted.tombstones_below);
-        let gone_below = if planted(Mutant::CompactedAbortsTold) { Offset::ZERO } else { gone_below };
+        let gone_below = if planted(Mutant::CompactedAbortsReported) { Offset::ZERO } else { gone_below };
         let aborted = self.state.aborted.in_range(from, up_to).filter(|aborted| aborted.last >= gone_below);
         Ok(aborted.map(AbortedTransaction::from).collect())
     }
@@ -191,10 +191,10 @@ impl Replica {
     pub(crate) fn producers(&self) -> Result<Vec<ProducerState>, ReadError> {
         self.must_run()?;
         let producers = self.state.producers.iter();
-        let told = |(producer, stand, last_sequence, last_timestamp_ms)| {
+        let to_producer_state = |(producer, stand, last_sequence, last_timestamp_ms)| {
             ProducerState::new(producer, stand, last_sequence, last_timestamp_ms)
         };
-        Ok(producers.map(told).collect())
+        Ok(producers.map(to_producer_state).collect())
     }
 
     fn must_run(&self) -> Result<(), ReadError> {

@@ -31,7 +31,7 @@ struct Progress {
     /// A change of members was proposed and not applied.
     is_changing: bool,
     /// That the group has reached its target was told.
-    arrival_told: bool,
+    is_completion_reported: bool,
     /// A tick has passed since the last change of members: an heir has heard of it.
     may_hand_over: bool,
     /// The group was found to have reached its target, and nothing has changed since.
@@ -54,7 +54,7 @@ impl Reassignment {
             return;
         }
         self.target = target;
-        (self.progress.is_settled, self.progress.arrival_told) = (false, false);
+        (self.progress.is_settled, self.progress.is_completion_reported) = (false, false);
         self.progress.since_ms = None;
         if member.leads() {
             member.wake_up(env, queues);
@@ -70,7 +70,7 @@ impl Reassignment {
         queues: &mut WorkQueues,
     ) {
         if member.leads() {
-            self.progress.arrival_told = false;
+            self.progress.is_completion_reported = false;
             member.wake_up(env, queues);
             member.mark_dirty(queues);
         }
@@ -107,8 +107,8 @@ impl Reassignment {
 
     /// A leader's tick: tells once that the group has reached its target.
     pub(super) fn tick(&mut self, member: &RaftMember, outbox: &mut Outbox, queues: &mut WorkQueues) {
-        if !self.progress.arrival_told && self.is_settled(member) {
-            self.progress.arrival_told = true;
+        if !self.progress.is_completion_reported && self.is_settled(member) {
+            self.progress.is_completion_reported = true;
             outbox.arrivals.insert(member.key());
             // The I/O layer collects arrivals after a turn.
             member.mark_dirty(queues);
@@ -126,7 +126,7 @@ impl Reassignment {
 
     /// Whether a later tick has to report that the group has reached its target, so that it must not hibernate yet.
     pub(super) fn is_arrival_unreported(&self) -> bool {
-        self.progress.is_settled && !self.progress.arrival_told
+        self.progress.is_settled && !self.progress.is_completion_reported
     }
 
     /// Whether the member with this Raft id remains a voter.

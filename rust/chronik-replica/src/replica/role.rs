@@ -9,7 +9,7 @@ use chronik_wire::types::{NodeId, Offset};
 
 use super::Replica;
 use super::controls::Controls;
-use super::lead::tell;
+use super::lead::report_leader_change;
 use super::raft_member::RaftMember;
 use crate::producers::AbortedTransactions;
 use crate::shared::{Environment, Shared, WorkQueues};
@@ -79,7 +79,7 @@ impl Replica {
         let member = &self.member;
         shared.queues.adding_members.release(member.key());
         shared.queues.catch_up.forget(member.key());
-        tell(
+        report_leader_change(
             hint.filter(|leader| *leader != member.node()),
             Vec::new(),
             member,

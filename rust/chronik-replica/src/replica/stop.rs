@@ -3,7 +3,7 @@
 use chronik_wire::types::NodeId;
 
 use super::Replica;
-use super::lead::tell;
+use super::lead::report_leader_change;
 use crate::error::AppendError;
 use crate::gate::GateErrorKind;
 use crate::limits;
@@ -34,7 +34,7 @@ impl Replica {
         );
         if std::mem::take(&mut self.seen.leads) {
             shared.env.counters.leaderships_lost.increment();
-            tell(leader, Vec::new(), &self.member, &mut shared.outbox, &mut shared.queues);
+            report_leader_change(leader, Vec::new(), &self.member, &mut shared.outbox, &mut shared.queues);
         }
         self.followers.end_leadership();
         self.readies.clear();

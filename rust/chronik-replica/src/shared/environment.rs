@@ -50,7 +50,7 @@ pub(crate) struct Environment {
     pub(crate) disk_space: DiskSpaceMonitor,
     room: Cell<KnownRoom>,
     /// No log line about a write that waits before this time.
-    stall_untold_until_ms: u64,
+    next_stall_log_ms: u64,
 }
 
 impl Environment {
@@ -78,7 +78,7 @@ impl Environment {
             next_limit_notice_ms: Cell::new(0),
             disk_space,
             room: Cell::default(),
-            stall_untold_until_ms: 0,
+            next_stall_log_ms: 0,
         }
     }
 
@@ -104,9 +104,9 @@ impl Environment {
 
     /// Thousands of replicas may wait for the disk, and try again with every tick.
     pub(crate) fn is_time_to_tell_of_stall(&mut self) -> bool {
-        let is_time = self.now_ms >= self.stall_untold_until_ms;
+        let is_time = self.now_ms >= self.next_stall_log_ms;
         if is_time {
-            self.stall_untold_until_ms = self.now_ms + limits::STALL_NOTICE_MS;
+            self.next_stall_log_ms = self.now_ms + limits::STALL_NOTICE_MS;
         }
         is_time
     }

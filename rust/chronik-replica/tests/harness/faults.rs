@@ -16,7 +16,7 @@ pub fn new(world: &mut World) {
         world.node(node).frozen = false;
         if world.node(node).host.is_none() {
             world.restart(node);
-            world.tell_up(node);
+            world.notify_peer_up(node);
         }
     }
     let leader = world.confirmed_leader(KEY).map_or(1, |node| node.0);
@@ -34,8 +34,8 @@ pub fn new(world: &mut World) {
             world
                 .crash(victim, if seed < 500 { UnsyncedPolicy::Drop } else { UnsyncedPolicy::Torn { seed } });
             match world.random(3) {
-                0 => world.tell_down(victim, true),
-                1 => world.tell_down(victim, false),
+                0 => world.notify_peer_down(victim, true),
+                1 => world.notify_peer_down(victim, false),
                 _ => {}
             }
         }
@@ -70,6 +70,6 @@ pub fn heal(world: &mut World) {
         if world.node(node).host.is_none() {
             world.restart(node);
         }
-        world.tell_up(node);
+        world.notify_peer_up(node);
     }
 }

@@ -356,7 +356,7 @@ impl World {
         self.start(NodeId(node));
     }
 
-    pub fn tell_down(&mut self, node: i32, certain: bool) {
+    pub fn notify_peer_down(&mut self, node: i32, certain: bool) {
         for other in self.ids().into_iter().filter(|other| other.0 != node) {
             if let Some(host) = self.nodes.get_mut(&other).and_then(|node| node.host.as_mut()) {
                 host.on_peer_down(NodeId(node), certain);
@@ -364,7 +364,7 @@ impl World {
         }
     }
 
-    pub fn tell_up(&mut self, node: i32) {
+    pub fn notify_peer_up(&mut self, node: i32) {
         for other in self.ids().into_iter().filter(|other| other.0 != node) {
             if let Some(host) = self.nodes.get_mut(&other).and_then(|node| node.host.as_mut()) {
                 host.on_peer_up(NodeId(node));

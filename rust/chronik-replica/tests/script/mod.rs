@@ -4,7 +4,7 @@
 //! expected trace of all of them, up to an empty line. `UPDATE_SCRIPTS=1` writes the traces anew.
 
 mod stage;
-mod telling;
+mod trace;
 
 use std::fmt::Write;
 use std::path::Path;

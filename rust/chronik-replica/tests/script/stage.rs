@@ -8,7 +8,7 @@ use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
-use super::telling::{Names, NodeState, counted};
+use super::trace::{Names, NodeState, counted};
 use crate::harness::{Flight, GateReceiver, KEY, LATE, World, batch, ending, transactional, values_of};
 
 /// Ticks after which what a script waits for will not come any more.
@@ -64,13 +64,14 @@ impl Stage {
         let mut lines = Vec::new();
         for command in commands {
             let words: Vec<&str> = command.split_whitespace().collect();
-            let said = self.command(&words).unwrap_or_else(|| panic!("no such command: `{command}`"));
+            let output = self.command(&words).unwrap_or_else(|| panic!("no such command: `{command}`"));
             let journal = self.world.journal.as_mut().map(std::mem::take).unwrap_or_default();
-            lines.extend(journal.iter().filter_map(|(fate, flight)| self.names.tell(*fate, flight)));
+            lines
+                .extend(journal.iter().filter_map(|(fate, flight)| self.names.format_message(*fate, flight)));
             self.collect_responses(&mut lines);
-            lines.extend(said);
+            lines.extend(output);
         }
-        self.tell_states(&mut lines);
+        self.append_state_changes(&mut lines);
         counted(&lines)
     }
 
@@ -99,7 +100,7 @@ impl Stage {
             "repeat" => self.repeat_held(),
             "crash" => self.world.crash(node()?, policy(&rest[1..])?),
             "restart" => self.world.restart(node()?),
-            "say-down" => self.world.tell_down(node()?, true),
+            "say-down" => self.world.notify_peer_down(node()?, true),
             "transfer" => self.world.host(node()?).transfer_leader(KEY, NodeId(second()? as i32)).unwrap(),
             "hold-syncs" => self.world.node(node()?).hold_syncs = true,
             "free-syncs" => self.world.node(node()?).hold_syncs = false,
@@ -259,7 +260,7 @@ impl Stage {
         let host = self.world.host(node);
         let log = host.replica(KEY).unwrap().log();
         let entries = log.entries(log.first_index(), log.last_index().next(), u64::MAX).unwrap();
-        entries.iter().map(entry_in_words).collect()
+        entries.iter().map(format_entry).collect()
     }
 
     fn count(&mut self, node: i32, names: &[&str]) -> Option<Vec<String>> {
@@ -321,17 +322,17 @@ impl Stage {
         }
     }
 
-    fn tell_states(&mut self, lines: &mut Vec<String>) {
+    fn append_state_changes(&mut self, lines: &mut Vec<String>) {
         for id in self.world.ids() {
             let now = NodeState::of(&self.world, id.0);
             let before = self.states.entry(id.0).or_default();
-            lines.extend(now.tell(before).map(|words| format!("{id}: {words}")));
+            lines.extend(now.format_changes(before).map(|words| format!("{id}: {words}")));
             *before = now;
         }
     }
 }
 
-fn entry_in_words(entry: &Entry) -> String {
+fn format_entry(entry: &Entry) -> String {
     let what = match entry.kind {
         EntryKind::Batch => format!("offset {} [{}]", entry.base_offset, values_of(&entry.data).join(" ")),
         kind => format!("{kind:?}").to_lowercase(),

@@ -141,7 +141,7 @@ struct Challenged {
     name: String,
     by_token: bool,
     /// The client's first message without its header, and the broker's answer.
-    said: String,
+    first_messages: String,
     /// The header and the nonce that the client has to repeat.
     repeated: String,
 }
@@ -198,7 +198,7 @@ impl ScramExchange {
         self.challenged = Some(Challenged {
             name: user,
             by_token,
-            said: format!("{bare},{server_first}"),
+            first_messages: format!("{bare},{server_first}"),
             repeated: format!("c={},r={nonce}", BASE64.encode(header)),
         });
         Ok(Step::Challenge(server_first.into_bytes()))
@@ -237,7 +237,7 @@ impl ScramExchange {
         let Account { user, keys, token_expires_at_ms } =
             account.filter(|_| is_repeated).ok_or_else(wrong)?;
         let hash = Hash::of(self.mechanism);
-        let signed = format!("{},{repeated}", challenged.said);
+        let signed = format!("{},{repeated}", challenged.first_messages);
         let signature = hash.hmac(&keys.stored_key, signed.as_bytes());
         if proof.len() != signature.len() {
             return Err(wrong());

@@ -308,11 +308,11 @@ mod tests {
 
     #[test]
     fn what_is_no_key_set_is_refused() {
-        for (text, says) in
+        for (text, expected) in
             [("", "not a valid JSON Web Key Set"), ("{}", "missing field"), (r#"{"keys":[]}"#, "signing key")]
         {
             let mistake = KeySet::read(text).and_then(|keys| keys.check_usable()).unwrap_err();
-            assert!(mistake.contains(says), "{mistake}");
+            assert!(mistake.contains(expected), "{mistake}");
         }
     }
 }

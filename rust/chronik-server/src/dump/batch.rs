@@ -33,8 +33,8 @@ impl Dump<'_> {
                         self.batch(&replica.topic, &path, &entry, &mut left)?;
                     }
                     Ok(StoredEntry { entry, .. }) => {
-                        let said = describe_entry(&entry).unwrap_or_else(|error| error.to_string());
-                        writeln!(self.out, "  entry {}  term {}  {said}", entry.index, entry.term)?;
+                        let description = describe_entry(&entry).unwrap_or_else(|error| error.to_string());
+                        writeln!(self.out, "  entry {}  term {}  {description}", entry.index, entry.term)?;
                     }
                     Err(fault) => self.report_corruption(&fault)?,
                 }
@@ -75,13 +75,18 @@ impl Dump<'_> {
                 Ok(_) if *left == 0 => break,
                 Ok(record) => {
                     *left -= 1;
-                    let said = match end {
+                    let description = match end {
                         Some(end) => {
                             format!("{:?} by coordinator epoch {}", end.marker, end.coordinator_epoch)
                         }
                         None => self.record(&record, topic),
                     };
-                    writeln!(self.out, "    {}  {}  {said}", record.offset, text::time(record.timestamp))?;
+                    writeln!(
+                        self.out,
+                        "    {}  {}  {description}",
+                        record.offset,
+                        text::time(record.timestamp)
+                    )?;
                 }
                 Err(error) => self.report_corruption(&unreadable(error))?,
             }

@@ -178,14 +178,14 @@ impl Dump<'_> {
 
     /// Names damage, or another fault of one file, and counts it. Once.
     fn report_corruption(&mut self, fault: &LogError) -> Result<(), DumpError> {
-        let said = fault.to_string();
-        if self.named.contains(&said) {
+        let message = fault.to_string();
+        if self.named.contains(&message) {
             return Ok(());
         }
         self.error_count += 1;
-        writeln!(self.out, "{said}")?;
+        writeln!(self.out, "{message}")?;
         if self.named.len() < NAMED_MAX {
-            self.named.insert(said);
+            self.named.insert(message);
         }
         Ok(())
     }

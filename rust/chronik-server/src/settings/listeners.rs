@@ -130,12 +130,13 @@ fn by_kafka_names(kafka_config: &KafkaConfig, findings: &mut Findings) -> (Optio
                 .as_ref()
                 .map(|first| first.bind.clone())
                 .filter(|bind| has_several && !bind.is_unspecified());
-            let told = first.as_ref().and_then(|first| first.advertised.clone()).or(alone).or(of_its_own);
+            let advertised =
+                first.as_ref().and_then(|first| first.advertised.clone()).or(alone).or(of_its_own);
             let bind = first.map(|first| {
                 let port = Some(first.bind.port);
                 Sourced { value: (first.bind.host, port), source: source(LISTENERS) }
             });
-            (bind, told.map(|told| sourced(ADVERTISED_LISTENERS, told)))
+            (bind, advertised.map(|advertised| sourced(ADVERTISED_LISTENERS, advertised)))
         }
         Err(mistake) => {
             findings.mistake(source(LISTENERS).to_string(), mistake);
@@ -172,13 +173,15 @@ fn kafka_listener(
         (None, None, Some(own)) => own.port,
         (None, None, None) => KAFKA_PORT_DEFAULT,
     };
-    let told = advertise.map(|advertise| advertise.value.0.as_str()).or(own.map(|own| own.host.as_str()));
-    let (host, source) = match (bind, told) {
+    let advertised_host =
+        advertise.map(|advertise| advertise.value.0.as_str()).or(own.map(|own| own.host.as_str()));
+    let (host, source) = match (bind, advertised_host) {
         (Some(bind), _) => (listen_host(&bind.value.0).to_owned(), bind.source.clone()),
-        (None, Some(told)) if is_loopback(told) => {
-            (listen_host(told).to_owned(), Source::Derived("the advertised host is loopback".to_owned()))
-        }
-        (None, Some(told)) if told.parse::<Ipv6Addr>().is_ok() => (
+        (None, Some(advertised_host)) if is_loopback(advertised_host) => (
+            listen_host(advertised_host).to_owned(),
+            Source::Derived("the advertised host is loopback".to_owned()),
+        ),
+        (None, Some(advertised_host)) if advertised_host.parse::<Ipv6Addr>().is_ok() => (
             Ipv6Addr::UNSPECIFIED.to_string(),
             Source::Derived("the advertised host is an IPv6 address".to_owned()),
         ),
@@ -224,8 +227,8 @@ fn advertised(
             (kafka.value.host.clone(), None, Source::Derived("the listener".to_owned()))
         }
     };
-    let told = HostPort { host: host.clone(), port: 0 };
-    if told.is_unspecified() && !matches!(source, Source::Derived(_)) {
+    let address = HostPort { host: host.clone(), port: 0 };
+    if address.is_unspecified() && !matches!(source, Source::Derived(_)) {
         findings.mistake(
             source.to_string(),
             format!("{host} is not a routable address; advertise a host that clients can reach"),

@@ -502,27 +502,33 @@ fn a_node_that_joins_needs_an_id_and_addresses_and_no_list_of_peers() {
 
 #[test]
 fn the_address_that_peers_are_told_can_be_reached() {
-    let told = |flags: &[(&'static str, &str)]| valid(flags, &[], "").raft_advertised.unwrap().to_string();
+    let raft_advertised =
+        |flags: &[(&'static str, &str)]| valid(flags, &[], "").raft_advertised.unwrap().to_string();
     let join = [("--join", "a:5001"), ("--node-id", "4")];
-    assert_eq!(told(&join), "127.0.0.1:5001");
-    assert_eq!(told(&[join[0], join[1], ("--raft-addr", "10.0.0.4:7000")]), "10.0.0.4:7000");
+    assert_eq!(raft_advertised(&join), "127.0.0.1:5001");
+    assert_eq!(raft_advertised(&[join[0], join[1], ("--raft-addr", "10.0.0.4:7000")]), "10.0.0.4:7000");
     let everywhere = [join[0], join[1], ("--raft-addr", "0.0.0.0:7000"), ("--advertise", "node4:9092")];
-    assert_eq!(told(&everywhere), "node4:7000");
-    assert_eq!(told(&[("--raft-addr", "10.0.0.1:7000")]), "10.0.0.1:7000", "of a node that begins alone");
+    assert_eq!(raft_advertised(&everywhere), "node4:7000");
+    assert_eq!(
+        raft_advertised(&[("--raft-addr", "10.0.0.1:7000")]),
+        "10.0.0.1:7000",
+        "of a node that begins alone"
+    );
     assert_eq!(valid(&[], &[], "").raft_advertised, None);
 }
 
 #[test]
 fn addresses_to_join_that_reach_nobody_are_mistakes() {
-    let said = |join: &str, id: &str| mistakes(&[("--join", join), ("--node-id", id)], &[], "").join("\n");
-    assert_eq!(said("a", "4"), "--join: \"a\" has no port; expected host:port");
+    let join_errors =
+        |join: &str, id: &str| mistakes(&[("--join", join), ("--node-id", id)], &[], "").join("\n");
+    assert_eq!(join_errors("a", "4"), "--join: \"a\" has no port; expected host:port");
     assert_eq!(
-        said("0.0.0.0:5001", "4"),
+        join_errors("0.0.0.0:5001", "4"),
         "--join: 0.0.0.0:5001 is not a routable address; specify the Raft listener of a node"
     );
-    assert_eq!(said(",", "4"), "--join: no address given; specify the Raft listener of a node");
+    assert_eq!(join_errors(",", "4"), "--join: no address given; specify the Raft listener of a node");
     assert_eq!(
-        said("a:5001", "0"),
+        join_errors("a:5001", "0"),
         "--node-id: node id 0 is not allowed in a cluster; number the nodes from 1"
     );
     let nameless = mistakes(&[("--join", "a:5001")], &[], "");
@@ -531,7 +537,7 @@ fn addresses_to_join_that_reach_nobody_are_mistakes() {
 
 #[test]
 fn a_node_listens_in_the_family_of_the_address_that_clients_are_told() {
-    let listener = |told| valid(&[("--advertise", told)], &[], "").kafka.value.to_string();
+    let listener = |advertised| valid(&[("--advertise", advertised)], &[], "").kafka.value.to_string();
     assert_eq!(["[fd01::1]", "10.0.0.1", "[::1]"].map(listener), ["[::]:9092", "0.0.0.0:9092", "[::1]:9092"]);
 }
 

@@ -143,8 +143,9 @@ fn a_process_without_its_disk_says_at_every_start_how_to_have_the_new_one_counte
         cluster.wait_until_whole(3);
         wait_for("the remedy", || {
             let log = cluster.log(3);
-            let told = alarms(&log).into_iter().filter(|line| line.contains("restart the node with --join"));
-            (told.count() == starts).then_some(())
+            let remedies =
+                alarms(&log).into_iter().filter(|line| line.contains("restart the node with --join"));
+            (remedies.count() == starts).then_some(())
         });
         cluster.kill(3);
     }

@@ -16,11 +16,11 @@ struct Node {
 impl Node {
     fn start(directory: &std::path::Path, args: &[&str]) -> Node {
         let args = [&["--kafka-port", "0", "--pinned-port", "0"], args].concat();
-        Node::start_as_told(directory, &args)
+        Node::start_with_args(directory, &args)
     }
 
     /// A node whose listeners are among the arguments.
-    fn start_as_told(directory: &std::path::Path, args: &[&str]) -> Node {
+    fn start_with_args(directory: &std::path::Path, args: &[&str]) -> Node {
         let log = directory.join("log");
         let file = std::fs::File::create(&log).expect("a log");
         let process = server()
@@ -38,11 +38,11 @@ impl Node {
     }
 
     /// The address behind a word of the line that says where the node listens.
-    fn address(&self, word: &str) -> SocketAddr {
+    fn address(&self, label: &str) -> SocketAddr {
         wait_for("the node says where it listens", || {
             let log = self.log();
             let line = log.lines().find(|line| line.contains(" is listening: "))?.to_owned();
-            let after = line.split(&format!("{word} ")).nth(1)?.to_owned();
+            let after = line.split(&format!("{label} ")).nth(1)?.to_owned();
             after.split([',', ' ']).next()?.parse().ok()
         })
     }
@@ -190,7 +190,7 @@ fn health_asks_through_the_listener_that_wants_no_login() {
          org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"tiger\";",
         "--set",
     ];
-    let node = Node::start_as_told(directory.path(), &[&login[..], &[&both]].concat());
+    let node = Node::start_with_args(directory.path(), &[&login[..], &[&both]].concat());
     wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
     let health = |listeners: &str| {
         let output = server().arg("health").args(login).arg(listeners).output().expect("the check runs");

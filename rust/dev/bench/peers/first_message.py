@@ -32,9 +32,9 @@ class Wire(logging.Handler):
 
     def emit(self, record):
         """Keep a line about a request or an answer."""
-        said = REQUEST.search(record.getMessage())
-        if said:
-            self.events.append((time.perf_counter(), said[2] == "Sent", (said[1], said[3])))
+        matched = REQUEST.search(record.getMessage())
+        if matched:
+            self.events.append((time.perf_counter(), matched[2] == "Sent", (matched[1], matched[3])))
 
     def pauses(self, begin, end):
         """Seconds between two times in which a good while passed and no request was under way."""

@@ -191,7 +191,7 @@ mutants! {
     SessionsNeverEnd = "sessions-never-end",
     /// Offsets are told to those who ask for stable ones, though an open transaction may replace them. Caught by:
     /// records that are copied twice.
-    UnstableOffsetsTold = "unstable-offsets-told",
+    UnstableOffsetsReturned = "unstable-offsets-told",
     /// The offsets of an aborted transaction count. Caught by: offset-regress, records that are not copied.
     AbortedOffsetsKept = "aborted-offsets-kept",
     /// Committed offsets are missing in snapshots. Caught by: offset-regress.
@@ -213,7 +213,7 @@ mutants! {
     OldFilesGoFirst = "old-files-go-first",
     /// Readers are told of aborted transactions whose markers are compacted away. Caught by: the producer's next
     /// transaction, which they skip.
-    CompactedAbortsTold = "compacted-aborts-told",
+    CompactedAbortsReported = "compacted-aborts-told",
 
     // Limits.
     /// Chunks of a snapshot are joined in the order of their arrival. Caught by: a follower that never catches up
@@ -302,7 +302,7 @@ impl Mutant {
                 | Mutant::MissingManifestIgnored
                 | Mutant::IndexFileBelieved
                 | Mutant::SegmentsGoFirst
-                | Mutant::CompactedAbortsTold
+                | Mutant::CompactedAbortsReported
         )
     }
 }

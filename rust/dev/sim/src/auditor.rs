@@ -84,7 +84,7 @@ impl Auditor {
     }
 
     /// A replica of a node says something.
-    pub(crate) fn on_said(
+    pub(crate) fn on_message_sent(
         &mut self,
         (node, to): (NodeId, NodeId),
         key: PartitionKey,
@@ -92,7 +92,7 @@ impl Auditor {
         message: &ReplicaMessage,
     ) {
         let Some(replica) = host.replica(key).filter(|_| !self.deleted.contains(&key)) else { return };
-        if let Some(violation) = self.promises.on_said(node, to, replica, message) {
+        if let Some(violation) = self.promises.on_message_sent(node, to, replica, message) {
             self.violate(violation);
         }
     }

@@ -86,7 +86,7 @@ impl Campaign {
                         {
                             return;
                         }
-                        let outcome = run(&Plan::draw(seed, self.duration_ms), Story::Untold);
+                        let outcome = run(&Plan::draw(seed, self.duration_ms), Story::Quiet);
                         let mut totals = totals.lock();
                         after(&outcome, &totals);
                         totals.add(outcome);

@@ -36,7 +36,7 @@ impl Minimiser {
             return false;
         }
         self.tries += 1;
-        let fails = run(&plan, Story::Untold).findings.iter().any(|finding| finding.rule == self.rule);
+        let fails = run(&plan, Story::Quiet).findings.iter().any(|finding| finding.rule == self.rule);
         if fails {
             self.best = plan;
         }

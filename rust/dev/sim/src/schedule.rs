@@ -57,9 +57,9 @@ pub struct Outcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Story {
     /// Nothing.
-    Untold,
+    Quiet,
     /// Starts, faults, elections, and what was found.
-    Told,
+    Events,
     /// The same and every operation of a client.
     WithOperations,
     /// Nothing; the outcome has the page of a timeline.
@@ -193,7 +193,7 @@ impl Schedule {
     }
 
     fn finish(&mut self, topics: &Rc<[Topic]>) {
-        self.simulation.board.tell(|| "all faults end; everything pending must end".to_owned());
+        self.simulation.board.print_event(|| "all faults end; everything pending must end".to_owned());
         self.simulation.heal();
         self.crowd.close();
         if self.simulation.are_guarantees_void() {
@@ -316,7 +316,7 @@ impl Schedule {
             self.check_guarantees(&history);
         }
         for finding in &self.findings {
-            self.simulation.board.tell(|| format!("FOUND {}: {}", finding.rule, finding.text));
+            self.simulation.board.print_event(|| format!("FOUND {}: {}", finding.rule, finding.text));
         }
         let mut counters = self.simulation.counters();
         counters.extend(self.crowd.seen.sights());

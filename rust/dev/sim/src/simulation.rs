@@ -109,7 +109,7 @@ impl Simulation {
 
     /// The state of all nodes as of now.
     pub(crate) fn take_snapshot(&self) -> Snapshot {
-        self.board.tell(|| "the state of the cluster is taken".to_owned());
+        self.board.print_event(|| "the state of the cluster is taken".to_owned());
         Snapshot::take(&self.servers)
     }
 
@@ -118,7 +118,7 @@ impl Simulation {
         if !snapshot.fits(&self.servers) {
             return false;
         }
-        self.board.tell(|| "the state of the cluster is put back".to_owned());
+        self.board.print_event(|| "the state of the cluster is put back".to_owned());
         snapshot.put_back(&mut self.servers);
         self.links.rewind();
         self.sights.saw("states_put_back");
@@ -166,9 +166,9 @@ impl Simulation {
     /// Partitions that nobody leads, nodes that lack metadata and changes of members that have not come about, as a
     /// part of a sentence.
     pub(crate) fn unrest(&self) -> String {
-        let mut told = report::unrest(&self.servers);
-        told.extend(self.unsettled_change().map(|change| format!("; not done: {change}")));
-        told.concat()
+        let mut clauses = report::unrest(&self.servers);
+        clauses.extend(self.unsettled_change().map(|change| format!("; not done: {change}")));
+        clauses.concat()
     }
 
     /// Whether so much has happened that nodes or clients must be sending each other messages without end.
@@ -412,7 +412,7 @@ impl Simulation {
                     Ok(pieces) => Ok(pieces.map(|pieces| Bytes::from(pieces.concat()))),
                     Err(CloseReason::AuthenticationFailed { response }) => Ok(Some(response.concat().into())),
                     Err(reason) => {
-                        board.tell(|| format!("node {id} closes a connection: {reason}"));
+                        board.print_event(|| format!("node {id} closes a connection: {reason}"));
                         Err(CallError::Closed)
                     }
                 };

@@ -203,13 +203,13 @@ impl Switchboard {
     }
 
     /// A line of the story.
-    pub(crate) fn tell(&self, line: impl FnOnce() -> String) {
-        self.trace.borrow().tell(self.now_us(), line);
+    pub(crate) fn print_event(&self, line: impl FnOnce() -> String) {
+        self.trace.borrow().print_event(self.now_us(), line);
     }
 
     /// A line of the story that only the long version has: an operation of a client.
-    pub(crate) fn tell_operation(&self, line: impl FnOnce() -> String) {
-        self.trace.borrow().tell_operation(self.now_us(), line);
+    pub(crate) fn print_operation(&self, line: impl FnOnce() -> String) {
+        self.trace.borrow().print_operation(self.now_us(), line);
     }
 
     /// A new connection's number.

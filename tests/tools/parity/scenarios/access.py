@@ -16,7 +16,7 @@ from kafka.protocol.admin import (
 from kafka.protocol.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 
 from ..broker import Broker, code
-from ..told import reply
+from ..normalize import reply
 
 EXACT, DEFAULT, ANY = range(3)
 Entity = dict[str, str | None]
@@ -135,5 +135,5 @@ def _describe(broker: Broker, *components: tuple[str, int, str | None], strict: 
 
 
 def _trial(broker: Broker, user: str) -> Any:
-    said = _alter(broker, {"user": user}, {"producer_byte_rate": 7.0}, trial=True)
-    return [said, _alter(broker, {"user": user}, {"producer_byte_rate": -7.0}, trial=True)]
+    valid_result = _alter(broker, {"user": user}, {"producer_byte_rate": 7.0}, trial=True)
+    return [valid_result, _alter(broker, {"user": user}, {"producer_byte_rate": -7.0}, trial=True)]

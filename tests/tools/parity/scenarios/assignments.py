@@ -11,7 +11,7 @@ from chronik.testing import wait_for
 from ..broker import READY_SECONDS, Broker
 from ..groups import commit, heartbeat, join, joined, leave, subscription, sync
 from ..members import LEAVES, Member, beat
-from ..told import told
+from ..normalize import normalize
 
 
 def ranges(broker: Broker) -> Any:
@@ -33,18 +33,18 @@ def a_consumer_joins_a_classic_group(broker: Broker) -> Any:
     offers = [("range", subscription(topic))]
     old = joined(broker, group, protocols=offers).member_id
     new = Member(broker, group)
-    answers = {"kind_before": _kind(broker, group), "joins": told(new.join(topic), "assignment")}
+    answers = {"kind_before": _kind(broker, group), "joins": normalize(new.join(topic), "assignment")}
     answers["kind_after"] = _kind(broker, group)
     wait_for(lambda: heartbeat(broker, group, 1, old) != "NONE", READY_SECONDS, "a rebalance of the older member")
     answers["beat_of_the_older"] = heartbeat(broker, group, 1, old)
     again = join(broker, group, old, protocols=offers)
-    answers["older_joins"] = told(again, "members", "generation_id")
+    answers["older_joins"] = normalize(again, "members", "generation_id")
     given = sync(broker, group, again.generation_id, old)
-    answers["older_syncs"] = told(given, "assignment")
+    answers["older_syncs"] = normalize(given, "assignment")
     answers["older_commits"] = commit(
         broker, group, topic, member_id=old, generation_id_or_member_epoch=again.generation_id
     )
-    answers["newer_leaves"] = told(beat(broker, group, new.id, LEAVES))
+    answers["newer_leaves"] = normalize(beat(broker, group, new.id, LEAVES))
     answers["kind_at_last"] = _kind(broker, group)
     return answers
 
@@ -58,11 +58,11 @@ def a_classic_member_joins_a_group_of_consumers(broker: Broker) -> Any:
     old = join(broker, group, protocols=offers).member_id
     again = join(broker, group, old, protocols=offers)
     return {
-        "joins": told(again, "members", "generation_id"),
-        "syncs": told(sync(broker, group, again.generation_id, old), "assignment"),
-        "wrong_protocol": told(join(broker, group, protocols=[("range", b"")]), "member_id"),
+        "joins": normalize(again, "members", "generation_id"),
+        "syncs": normalize(sync(broker, group, again.generation_id, old), "assignment"),
+        "wrong_protocol": normalize(join(broker, group, protocols=[("range", b"")]), "member_id"),
         "kind": _kind(broker, group),
-        "leaves": told(leave(broker, group, (old, None))),
+        "leaves": normalize(leave(broker, group, (old, None))),
     }
 
 

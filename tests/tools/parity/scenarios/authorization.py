@@ -33,9 +33,9 @@ from ..messages import (
     StreamsGroupDescribeRequest,
     StreamsGroupHeartbeatRequest,
 )
+from ..normalize import normalize, reply
 from ..partition import fetch, fetch_topics, plain, produce, producer_id, wanted
 from ..secured import BY_PASSWORD, DENY, Operation, Resource, grant, right, user
-from ..told import reply, told
 from ..transactions import Transaction
 
 SETTINGS = BY_PASSWORD
@@ -161,7 +161,7 @@ def new_topics(broker: Broker) -> Any:
             created = client.create(broker.name(stem))
             metadata = client.ask(MetadataRequest, topics=[{"name": broker.name(stem)}], allow_auto_topic_creation=True)
         return {
-            "created": told(created, "configs"),
+            "created": normalize(created, "configs"),
             "with_configs": bool(created.configs),
             "refused_in_metadata": code(metadata.topics[0]) == "TOPIC_AUTHORIZATION_FAILED",
         }
@@ -212,7 +212,7 @@ def groups_with_a_hidden_topic(broker: Broker) -> Any:
             return reply(client, kind, share_session_epoch=epoch, topics=topics, **session, **fields)
 
         return {end: [code(group), len(group.members)] for end, group in groups.items()} | {
-            "offsets_of_shares": [told(one, "partitions", "topic_id") for one in offsets.groups[0].topics],
+            "offsets_of_shares": [normalize(one, "partitions", "topic_id") for one in offsets.groups[0].topics],
             "fetched": shares(ShareFetchRequest, 0, [], max_records=1, batch_size=1),
             "acknowledged": shares(ShareAcknowledgeRequest, 1, accepted),
             "acknowledged_in_a_fetch": shares(ShareFetchRequest, 2, accepted, max_records=1, batch_size=1),
@@ -231,9 +231,12 @@ def a_right_that_is_withdrawn(broker: Broker) -> Any:
         )
         broker.settle()
         produce(broker, topic, plain())
-        withdrawn = told(fetch_topics(client, [], session_id=session, session_epoch=1))
+        withdrawn = normalize(fetch_topics(client, [], session_id=session, session_epoch=1))
         grant(broker, client.user, right(READ, TOPIC, topic))
-        return {"withdrawn": withdrawn, "back": told(fetch_topics(client, [], session_id=session, session_epoch=2))}
+        return {
+            "withdrawn": withdrawn,
+            "back": normalize(fetch_topics(client, [], session_id=session, session_epoch=2)),
+        }
 
 
 def a_right_that_comes_late(broker: Broker) -> Any:
@@ -245,7 +248,7 @@ def a_right_that_comes_late(broker: Broker) -> Any:
         again = fetch_topics(client, [], session_id=first.session_id, session_epoch=1)
         grant(broker, client.user, right(READ, TOPIC, names[1]))
         granted = fetch_topics(client, [], session_id=first.session_id, session_epoch=2)
-        return {"first": told(first), "again": told(again), "granted": told(granted)}
+        return {"first": normalize(first), "again": normalize(again), "granted": normalize(granted)}
 
 
 def _shown_and_hidden(broker: Broker) -> tuple[str, list[str]]:

@@ -10,7 +10,7 @@ from kafka.protocol.metadata import FindCoordinatorRequest
 
 from ..broker import NO_ID, Broker, code
 from ..groups import assignment, heartbeat, join, joined, leave, subscription, sync
-from ..told import reply, told
+from ..normalize import normalize, reply
 
 
 def coordinators(broker: Broker) -> Any:
@@ -41,7 +41,7 @@ def joining(broker: Broker) -> Any:
     first = join(broker, group)
     second = join(broker, group, first.member_id)
     return {
-        "without_an_id": told(first),
+        "without_an_id": normalize(first),
         "with_it": _of(second),
         "begins_with_the_client": second.member_id.startswith("parity-"),
         "leads": second.leader == second.member_id,
@@ -114,14 +114,14 @@ def a_rebalance(broker: Broker) -> Any:
         follows = waiting.result()
         waiting = pool.submit(sync, other, group, 2, second, protocol_name="sticky")
         given = [{"member_id": second, "assignment": b"for the second"}]
-        told_to_leader = sync(broker, group, 2, first, protocol_name="sticky", assignments=given)
+        leader_sync = sync(broker, group, 2, first, protocol_name="sticky", assignments=given)
         return {
             "beat": beat,
             "sync": late,
             "leader": _of(leads),
             "members": sorted(bytes(member.metadata).decode() for member in leads.members),
             "follower": _of(follows),
-            "assignment_of_the_leader": _of(told_to_leader),
+            "assignment_of_the_leader": _of(leader_sync),
             "assignment_of_the_follower": _of(waiting.result()),
         }
 
@@ -137,9 +137,9 @@ def static_members(broker: Broker) -> Any:
         "the_old_id_beats": heartbeat(broker, group, 1, first.member_id, "one"),
         "the_old_id_syncs": _of(sync(broker, group, 1, first.member_id, group_instance_id="one")),
         "the_new_id_beats": heartbeat(broker, group, 1, again.member_id, "one"),
-        "the_old_id_leaves": told(leave(broker, group, (first.member_id, "one"))),
-        "leaves_by_instance": told(leave(broker, group, ("", "one"))),
-        "leaves_again": told(leave(broker, group, ("", "one"))),
+        "the_old_id_leaves": normalize(leave(broker, group, (first.member_id, "one"))),
+        "leaves_by_instance": normalize(leave(broker, group, ("", "one"))),
+        "leaves_again": normalize(leave(broker, group, ("", "one"))),
     }
 
 
@@ -147,13 +147,13 @@ def leaving(broker: Broker) -> Any:
     group = broker.name()
     member, pending = joined(broker, group).member_id, join(broker, group).member_id
     return {
-        "unknown_group": told(leave(broker, broker.name(), (member, None))),
-        "no_group": told(leave(broker, "", (member, None))),
-        "unknown_member": told(leave(broker, group, ("nobody", None))),
-        "nobody": told(leave(broker, group)),
-        "still_joining": told(leave(broker, group, (pending, None))),
-        "good": told(leave(broker, group, (member, None))),
-        "again": told(leave(broker, group, (member, None))),
+        "unknown_group": normalize(leave(broker, broker.name(), (member, None))),
+        "no_group": normalize(leave(broker, "", (member, None))),
+        "unknown_member": normalize(leave(broker, group, ("nobody", None))),
+        "nobody": normalize(leave(broker, group)),
+        "still_joining": normalize(leave(broker, group, (pending, None))),
+        "good": normalize(leave(broker, group, (member, None))),
+        "again": normalize(leave(broker, group, (member, None))),
     }
 
 
@@ -167,7 +167,7 @@ def descriptions(broker: Broker) -> Any:
     return {
         "described": reply(broker, DescribeGroupsRequest, groups=[*names.values()], include_authorized_operations=True),
         "in_version_5": reply(broker, DescribeGroupsRequest, 5, groups=[names["none"]]),
-        "listed": {name: told(listed[group]) for name, group in names.items() if group in listed},
+        "listed": {name: normalize(listed[group]) for name, group in names.items() if group in listed},
         "filters": {
             state: names["empty"]
             in [one.group_id for one in broker.ask(ListGroupsRequest, states_filter=[state]).groups]
@@ -196,4 +196,4 @@ def deletion(broker: Broker) -> Any:
 
 def _of(response: Any) -> Any:
     """An answer without the members, which are in the order of chance."""
-    return told(response, "members")
+    return normalize(response, "members")

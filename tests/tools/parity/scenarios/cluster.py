@@ -17,8 +17,8 @@ from kafka.protocol.admin import (
 from kafka.protocol.metadata import ApiVersionsRequest, MetadataRequest
 
 from ..broker import Broker
+from ..normalize import normalize, reply
 from ..partition import plain, produce
-from ..told import reply, told
 
 PREFERRED, UNCLEAN = 0, 1
 UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE = 1, 2, 3
@@ -32,7 +32,7 @@ def requests_offered(broker: Broker) -> Any:
 
 def features(broker: Broker) -> Any:
     response = broker.ask(ApiVersionsRequest, client_software_name="parity", client_software_version="1")
-    return told(response, "api_keys", "finalized_features_epoch")
+    return normalize(response, "api_keys", "finalized_features_epoch")
 
 
 def description(broker: Broker) -> Any:
@@ -59,8 +59,8 @@ def quorum(broker: Broker) -> Any:
         "observers": len(partition.observers),
         "nodes": len(response.nodes),
         "has_offsets": partition.high_watermark > 0 and partition.current_voters[0].log_end_offset > 0,
-        "partition_1": told(describe("__cluster_metadata", 1)),
-        "another_topic": told(describe(broker.topic(), 0)),
+        "partition_1": normalize(describe("__cluster_metadata", 1)),
+        "another_topic": normalize(describe(broker.topic(), 0)),
     }
 
 
@@ -106,8 +106,8 @@ def disks(broker: Broker) -> Any:
     return {
         "has_records": sizes,
         "size_of_the_disk": found.total_bytes > found.usable_bytes > 0,
-        "partition_9": told(describe(topic, 9).results[0], "log_dir", "total_bytes", "usable_bytes"),
-        "unknown_topic": told(describe(broker.name(), 0).results[0], "log_dir", "total_bytes", "usable_bytes"),
+        "partition_9": normalize(describe(topic, 9).results[0], "log_dir", "total_bytes", "usable_bytes"),
+        "unknown_topic": normalize(describe(broker.name(), 0).results[0], "log_dir", "total_bytes", "usable_bytes"),
         "moved_to_an_unknown_disk": reply(broker, AlterReplicaLogDirsRequest, dirs=dirs),
     }
 

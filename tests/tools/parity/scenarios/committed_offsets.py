@@ -10,7 +10,7 @@ from kafka.protocol.consumer import OffsetCommitRequest, OffsetDeleteRequest, Of
 
 from ..broker import Broker
 from ..groups import commit, committed, joined, leave, subscription
-from ..told import reply, told
+from ..normalize import normalize, reply
 
 
 def commits_without_members(broker: Broker) -> Any:
@@ -33,7 +33,7 @@ def commits_without_members(broker: Broker) -> Any:
         "unknown_topic": commit(broker, group, broker.name()),
         "topic_without_a_name": commit(broker, group, ""),
         "no_group": commit(broker, "", topic),
-        "left": told(committed(broker, group, topic)),
+        "left": normalize(committed(broker, group, topic)),
     }
 
 
@@ -53,7 +53,7 @@ def commits_of_members(broker: Broker) -> Any:
     return answers | {
         "after_it_left": commit(broker, group, topic, 7, **of),
         "by_itself_after_it_left": commit(broker, group, topic, 8),
-        "left": told(committed(broker, group, topic)),
+        "left": normalize(committed(broker, group, topic)),
     }
 
 
@@ -63,15 +63,15 @@ def reading(broker: Broker) -> Any:
     commit(broker, group, topic, metadata="mine")
     partition_9 = [{"name": topic, "partition_indexes": [9, 0, 0]}]
     return {
-        "one": told(committed(broker, group, topic)),
-        "all": told(committed(broker, group)),
-        "none_there": told(committed(broker, group, other)),
-        "unknown_topic": told(committed(broker, group, broker.name("unknown"))),
-        "unknown_partition_and_one_twice": told(committed(broker, group, topics=partition_9)),
-        "unknown_group": told(committed(broker, broker.name(), topic)),
-        "all_of_an_unknown_group": told(committed(broker, broker.name())),
-        "no_group": told(committed(broker, "", topic)),
-        "unknown_member": told(committed(broker, group, topic, member_id="nobody", member_epoch=1)),
+        "one": normalize(committed(broker, group, topic)),
+        "all": normalize(committed(broker, group)),
+        "none_there": normalize(committed(broker, group, other)),
+        "unknown_topic": normalize(committed(broker, group, broker.name("unknown"))),
+        "unknown_partition_and_one_twice": normalize(committed(broker, group, topics=partition_9)),
+        "unknown_group": normalize(committed(broker, broker.name(), topic)),
+        "all_of_an_unknown_group": normalize(committed(broker, broker.name())),
+        "no_group": normalize(committed(broker, "", topic)),
+        "unknown_member": normalize(committed(broker, group, topic, member_id="nobody", member_epoch=1)),
         "version_7": reply(broker, OffsetFetchRequest, 7, group_id=group, topics=None, require_stable=True),
         "version_1": reply(
             broker, OffsetFetchRequest, 1, group_id=group, topics=[{"name": topic, "partition_indexes": [0, 9]}]

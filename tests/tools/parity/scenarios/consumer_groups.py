@@ -10,7 +10,7 @@ from ..broker import Broker
 from ..groups import commit, committed, heartbeat, join, joined, leave, sync
 from ..members import LEAVES, LEAVES_FOR_NOW, Member, beat
 from ..messages import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest
-from ..told import reply, told
+from ..normalize import normalize, reply
 from ..transactions import Transaction
 
 JOINS: dict[str, Any] = {"rebalance_timeout_ms": 30_000, "subscribed_topic_names": ["none"], "topic_partitions": []}
@@ -23,7 +23,7 @@ def joining(broker: Broker) -> Any:
     """Alone in its group, of a topic with two partitions."""
     topic, group = broker.topic(partitions=2), broker.name()
     member = Member(broker, group)
-    first = told(member.join(topic), "assignment", "member_epoch")
+    first = normalize(member.join(topic), "assignment", "member_epoch")
     member.owns(2)
     return {"first": first, "partitions": list(member.partitions.values())}
 
@@ -32,7 +32,7 @@ def patterns(broker: Broker) -> Any:
     stem, group = broker.name(), broker.name()
     broker.topic(name=f"{stem}-a")
     member = Member(broker, group)
-    first = told(member.join(subscribed_topic_names=None, subscribed_topic_regex=f"{stem}.*"), "assignment")
+    first = normalize(member.join(subscribed_topic_names=None, subscribed_topic_regex=f"{stem}.*"), "assignment")
     member.owns(1)
     return {"first": first, "partitions": list(member.partitions.values())}
 
@@ -58,10 +58,12 @@ def wrong_joins(broker: Broker) -> Any:
         "bad_topic": {"subscribed_topic_names": ["a b"]},
         "topic_twice": {"subscribed_topic_names": ["none", "none"]},
     }
-    return {name: told(beat(broker, broker.name(), "m", 0, **JOINS | change)) for name, change in changes.items()} | {
-        "no_group": told(beat(broker, "", "m", 0, **JOINS)),
-        "blank_group": told(beat(broker, " ", "m", 0, **JOINS)),
-        "no_member": told(beat(broker, broker.name(), "", 0, **JOINS)),
+    return {
+        name: normalize(beat(broker, broker.name(), "m", 0, **JOINS | change)) for name, change in changes.items()
+    } | {
+        "no_group": normalize(beat(broker, "", "m", 0, **JOINS)),
+        "blank_group": normalize(beat(broker, " ", "m", 0, **JOINS)),
+        "no_member": normalize(beat(broker, broker.name(), "", 0, **JOINS)),
         "no_member_in_version_0": reply(
             broker, ConsumerGroupHeartbeatRequest, 0, group_id=broker.name(), member_id="", member_epoch=0, **JOINS
         ),
@@ -79,33 +81,33 @@ def wrong_beats(broker: Broker) -> Any:
         member.beat(subscribed_topic_names=[topic, *(broker.topic() for _ in range(count - 1))])
         member.owns(count)
     return {
-        "good": told(beat(broker, group, member.id, member.epoch)),
-        "old_epoch": told(beat(broker, group, member.id, 1)),
-        "the_epoch_before": told(beat(broker, group, member.id, member.before)),
-        "the_epoch_before_and_its_partitions": told(
+        "good": normalize(beat(broker, group, member.id, member.epoch)),
+        "old_epoch": normalize(beat(broker, group, member.id, 1)),
+        "the_epoch_before": normalize(beat(broker, group, member.id, member.before)),
+        "the_epoch_before_and_its_partitions": normalize(
             beat(broker, group, member.id, member.before, topic_partitions=member.owned()), "assignment"
         ),
-        "epoch_to_come": told(beat(broker, group, member.id, member.epoch + 1)),
-        "unknown_member": told(beat(broker, group, "nobody", member.epoch)),
-        "unknown_group": told(beat(broker, broker.name(), member.id, member.epoch)),
-        "epoch_minus_3": told(beat(broker, group, member.id, -3)),
-        "leaves_for_now_without_an_instance": told(beat(broker, group, member.id, LEAVES_FOR_NOW)),
-        "unknown_member_leaves": told(beat(broker, group, "nobody", LEAVES)),
-        "joins_again": told(beat(broker, group, member.id, 0, **JOINS | {"subscribed_topic_names": [topic]})),
-        "leaves": told(beat(broker, group, member.id, LEAVES)),
-        "leaves_again": told(beat(broker, group, member.id, LEAVES)),
+        "epoch_to_come": normalize(beat(broker, group, member.id, member.epoch + 1)),
+        "unknown_member": normalize(beat(broker, group, "nobody", member.epoch)),
+        "unknown_group": normalize(beat(broker, broker.name(), member.id, member.epoch)),
+        "epoch_minus_3": normalize(beat(broker, group, member.id, -3)),
+        "leaves_for_now_without_an_instance": normalize(beat(broker, group, member.id, LEAVES_FOR_NOW)),
+        "unknown_member_leaves": normalize(beat(broker, group, "nobody", LEAVES)),
+        "joins_again": normalize(beat(broker, group, member.id, 0, **JOINS | {"subscribed_topic_names": [topic]})),
+        "leaves": normalize(beat(broker, group, member.id, LEAVES)),
+        "leaves_again": normalize(beat(broker, group, member.id, LEAVES)),
     }
 
 
 def static_members(broker: Broker) -> Any:
     group, of = broker.name(), {"instance_id": "one", **JOINS}
     return {
-        "first": told(beat(broker, group, "a", 0, **of)),
-        "another": told(beat(broker, group, "b", 0, **of)),
-        "leaves_for_now": told(beat(broker, group, "a", LEAVES_FOR_NOW, instance_id="one")),
-        "comes_back": told(beat(broker, group, "b", 0, **of)),
-        "the_old_id": told(beat(broker, group, "a", 1, instance_id="one")),
-        "leaves": told(beat(broker, group, "b", LEAVES, instance_id="one")),
+        "first": normalize(beat(broker, group, "a", 0, **of)),
+        "another": normalize(beat(broker, group, "b", 0, **of)),
+        "leaves_for_now": normalize(beat(broker, group, "a", LEAVES_FOR_NOW, instance_id="one")),
+        "comes_back": normalize(beat(broker, group, "b", 0, **of)),
+        "the_old_id": normalize(beat(broker, group, "a", 1, instance_id="one")),
+        "leaves": normalize(beat(broker, group, "b", LEAVES, instance_id="one")),
     }
 
 
@@ -136,7 +138,7 @@ def two_members(broker: Broker) -> Any:
 def many_members(broker: Broker) -> Any:
     """There is no limit, unless one is set."""
     group = broker.name()
-    return sorted({told(beat(broker, group, str(number), 0, **JOINS), *HIDDEN) for number in range(1001)})
+    return sorted({normalize(beat(broker, group, str(number), 0, **JOINS), *HIDDEN) for number in range(1001)})
 
 
 def offsets(broker: Broker) -> Any:
@@ -152,9 +154,9 @@ def offsets(broker: Broker) -> Any:
         "unknown_member": commit(broker, group, topic, 4, **of | {"member_id": "nobody"}),
         "without_a_member": commit(broker, group, topic, 5),
         "not_assigned": commit(broker, group, broker.topic(), 6, **of),
-        "read": told(committed(broker, group, topic, member_id=member.id, member_epoch=member.epoch)),
-        "read_in_an_epoch_to_come": told(committed(broker, group, topic, member_id=member.id, member_epoch=99)),
-        "read_by_nobody": told(committed(broker, group, topic, member_id="nobody", member_epoch=1)),
+        "read": normalize(committed(broker, group, topic, member_id=member.id, member_epoch=member.epoch)),
+        "read_in_an_epoch_to_come": normalize(committed(broker, group, topic, member_id=member.id, member_epoch=99)),
+        "read_by_nobody": normalize(committed(broker, group, topic, member_id="nobody", member_epoch=1)),
     }
 
 
@@ -170,7 +172,7 @@ def descriptions(broker: Broker) -> Any:
         name: reply(broker, ConsumerGroupDescribeRequest, 1, group_ids=[one], include_authorized_operations=True)
         for name, one in group_ids.items()
     } | {
-        "listed": told(listed),
+        "listed": normalize(listed),
         "by_the_older_request": reply(broker, DescribeGroupsRequest, groups=[group]),
         "deleted": reply(broker, DeleteGroupsRequest, groups_names=[group]),
     }
@@ -183,11 +185,11 @@ def classic_requests(broker: Broker) -> Any:
     member.join(topic)
     member.owns(1)
     return {
-        "join": told(join(broker, group)),
-        "join_with_another_type": told(join(broker, group, protocol_type="connect")),
-        "sync": told(sync(broker, group, member.epoch, member.id)),
+        "join": normalize(join(broker, group)),
+        "join_with_another_type": normalize(join(broker, group, protocol_type="connect")),
+        "sync": normalize(sync(broker, group, member.epoch, member.id)),
         "heartbeat": heartbeat(broker, group, member.epoch, member.id),
-        "leave": told(leave(broker, group, (member.id, None))),
+        "leave": normalize(leave(broker, group, (member.id, None))),
     }
 
 
@@ -195,4 +197,4 @@ def _in_a_classic_group(broker: Broker) -> Any:
     """Its member speaks a protocol that is none of Kafka's consumers."""
     group = broker.name()
     joined(broker, group, protocol_type="connect")
-    return told(beat(broker, group, "m", 0, **JOINS))
+    return normalize(beat(broker, group, "m", 0, **JOINS))

@@ -8,9 +8,9 @@ from typing import Any
 from kafka.protocol.admin import AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest
 
 from ..broker import Broker
+from ..normalize import normalize, reply
 from ..sasl import SHA_256, SHA_512, attempt, is_served, scram
 from ..secured import BY_PASSWORD, PASSWORD, credential, listener, set_credentials, user
-from ..told import reply, told
 
 SETTINGS = BY_PASSWORD
 
@@ -24,7 +24,7 @@ def life(broker: Broker) -> Any:
             said = _alter(broker, *upsertions, deleted=deleted)
             broker.settle()
             logins = [(mechanism, password) for mechanism in (SHA_256, SHA_512) for password in (PASSWORD, "new")]
-            taken = [(by, word) for by, word in logins if attempt(at, by, *scram(name, word, by))["served"]]
+            taken = [(by, secret) for by, secret in logins if attempt(at, by, *scram(name, secret, by))["served"]]
             return {"said": said, "described": _describe(broker, name), "taken": taken, "stays": is_served(earlier)}
 
         return {
@@ -71,7 +71,7 @@ def lists(broker: Broker) -> Any:
 
     def listed(users: list[Any] | None) -> Any:
         found = broker.ask(DescribeUserScramCredentialsRequest, users=users).results
-        return [told(one) for one in found if one.user in (name, "alice")]
+        return [normalize(one) for one in found if one.user in (name, "alice")]
 
     return {"no_list": listed(None), "empty_list": listed([]), "of_plain_and_no_name": _describe(broker, "alice", "")}
 

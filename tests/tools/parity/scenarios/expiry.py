@@ -12,9 +12,9 @@ from chronik.testing import wait_for
 from ..broker import Broker, code
 from ..groups import commit, heartbeat, join, joined, leave
 from ..members import LEAVES, Member, beat
+from ..normalize import normalize
 from ..partition import fetch, producer_id
 from ..share_reader import ShareReader
-from ..told import told
 from ..transactions import Transaction
 
 SETTINGS = {
@@ -41,8 +41,8 @@ def classic_members(broker: Broker) -> Any:
     return {
         "beats": heartbeat(broker, group, 1, member),
         "commits": commit(broker, group, topic, member_id=member, generation_id_or_member_epoch=1),
-        "leaves": told(leave(broker, group, (member, None))),
-        "joins_with_the_old_id": told(join(broker, group, member)),
+        "leaves": normalize(leave(broker, group, (member, None))),
+        "joins_with_the_old_id": normalize(join(broker, group, member)),
     }
 
 
@@ -51,7 +51,7 @@ def members_that_never_came(broker: Broker) -> Any:
     group = broker.name()
     member = join(broker, group, session_timeout_ms=1000).member_id
     wait_for(lambda: leave(broker, group, (member, None)).members[0].error_code != 0, SOON, "the end of an id")
-    return told(join(broker, group, member))
+    return normalize(join(broker, group, member))
 
 
 def members_that_do_not_join_again(broker: Broker) -> Any:
@@ -77,8 +77,8 @@ def consumers(broker: Broker) -> Any:
     other.join(topic)
     other.owns(1)
     return {
-        "beats": told(beat(broker, group, silent.id, silent.epoch)),
-        "leaves": told(beat(broker, group, silent.id, LEAVES)),
+        "beats": normalize(beat(broker, group, silent.id, silent.epoch)),
+        "leaves": normalize(beat(broker, group, silent.id, LEAVES)),
     }
 
 
@@ -109,7 +109,7 @@ def transactions(broker: Broker) -> Any:
 
     wait_for(is_aborted, SOON, "an abort by the coordinator")
     return {
-        "left": told(fetch(broker, topic, isolation_level=1)),
+        "left": normalize(fetch(broker, topic, isolation_level=1)),
         "ends": one.end(),
         "aborts": one.end(committed=False),
         "sends": one.send(topic),

@@ -8,6 +8,7 @@ from typing import Any
 from kafka.protocol.consumer import FetchRequest
 
 from ..broker import Broker
+from ..normalize import normalize, reply
 from ..partition import (
     FETCH,
     fetch,
@@ -18,14 +19,13 @@ from ..partition import (
     produce,
     wanted,
 )
-from ..told import reply, told
 from ..transactions import Transaction
 
 
 def offsets(broker: Broker) -> Any:
     """Two batches of three records: offsets in them, at the end and out of range."""
     topic = _filled(broker)
-    return {offset: told(fetch(broker, topic, offset)) for offset in (-2, -1, 0, 1, 3, 5, 6, 7, 1 << 40)}
+    return {offset: normalize(fetch(broker, topic, offset)) for offset in (-2, -1, 0, 1, 3, 5, 6, 7, 1 << 40)}
 
 
 def limits_of_bytes(broker: Broker) -> Any:
@@ -44,14 +44,14 @@ def limits_of_bytes(broker: Broker) -> Any:
 def partitions_that_are_none(broker: Broker) -> Any:
     topic = broker.topic()
     return {
-        "partition_9": told(fetch(broker, topic, partition=9)),
-        "partition_negative": told(fetch(broker, topic, partition=-1)),
-        "topic": told(fetch(broker, broker.name())),
-        "topic_without_a_name": told(fetch(broker, "")),
+        "partition_9": normalize(fetch(broker, topic, partition=9)),
+        "partition_negative": normalize(fetch(broker, topic, partition=-1)),
+        "topic": normalize(fetch(broker, broker.name())),
+        "topic_without_a_name": normalize(fetch(broker, "")),
         "id": _by_id(broker, uuid.uuid4()),
         "id_of_zeros": _by_id(broker, uuid.UUID(int=0)),
-        "one_of_two": told(fetch_topics(broker, [wanted(topic), wanted(broker.name("unknown"))])),
-        "partition_twice": told(fetch_topics(broker, [wanted(topic), wanted(topic, 5)])),
+        "one_of_two": normalize(fetch_topics(broker, [wanted(topic), wanted(broker.name("unknown"))])),
+        "partition_twice": normalize(fetch_topics(broker, [wanted(topic), wanted(topic, 5)])),
     }
 
 
@@ -59,10 +59,10 @@ def epochs(broker: Broker) -> Any:
     topic = _filled(broker)
     epoch = leader_epoch(broker, topic)
     return {
-        "current": told(fetch(broker, topic, current_leader_epoch=epoch)),
-        "to_come": told(fetch(broker, topic, current_leader_epoch=epoch + 1)),
-        "last_fetched": told(fetch(broker, topic, 6, last_fetched_epoch=epoch)),
-        "last_fetched_to_come": told(fetch(broker, topic, 6, last_fetched_epoch=epoch + 1)),
+        "current": normalize(fetch(broker, topic, current_leader_epoch=epoch)),
+        "to_come": normalize(fetch(broker, topic, current_leader_epoch=epoch + 1)),
+        "last_fetched": normalize(fetch(broker, topic, 6, last_fetched_epoch=epoch)),
+        "last_fetched_to_come": normalize(fetch(broker, topic, 6, last_fetched_epoch=epoch + 1)),
     }
 
 
@@ -92,7 +92,7 @@ def transactions(broker: Broker) -> Any:
     transaction.end(committed=False)
     transaction.write(topic)
     return {
-        f"{level}_from_{offset}": told(fetch(broker, topic, offset, isolation_level=number))
+        f"{level}_from_{offset}": normalize(fetch(broker, topic, offset, isolation_level=number))
         for number, level in enumerate(("uncommitted", "committed", "level_2"))
         for offset in (0, 1, 2, 3)
     }
@@ -109,10 +109,10 @@ def sessions(broker: Broker) -> Any:
     ) -> Any:
         gone = [{"topic": name, "partitions": [0]} for name in forgotten]
         fields = {"session_id": session, "session_epoch": epoch, "forgotten_topics_data": gone} | fields
-        return told(fetch_topics(broker, list(topics), **fields))
+        return normalize(fetch_topics(broker, list(topics), **fields))
 
     return {
-        "new": told(whole),
+        "new": normalize(whole),
         "what_is_new": fetch_in_session(1),
         "nothing_new": fetch_in_session(2, (wanted(topic, 6), wanted(other, 1))),
         "again": fetch_in_session(2),
@@ -128,7 +128,7 @@ def sessions(broker: Broker) -> Any:
 
 
 def _first(response: Any) -> Any:
-    return told(response.responses[0].partitions[0])
+    return normalize(response.responses[0].partitions[0])
 
 
 def _filled(broker: Broker) -> str:

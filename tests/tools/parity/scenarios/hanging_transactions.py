@@ -12,8 +12,8 @@ from chronik.testing import wait_for
 
 from ..broker import READY_SECONDS, Broker
 from ..groups import commit, committed
+from ..normalize import normalize, reply
 from ..partition import fetch, list_offsets, plain, produce
-from ..told import reply, told
 from ..transactions import Transaction
 
 
@@ -26,7 +26,7 @@ def readers(broker: Broker) -> Any:
     ends.end()
     wait_for(lambda: list_offsets(broker, topic, -1).offset == 4, READY_SECONDS, f"a marker in {topic}")
     produce(broker, topic, plain())
-    return {level: told(fetch(broker, topic, isolation_level=level), "high_watermark") for level in (0, 1)}
+    return {level: normalize(fetch(broker, topic, isolation_level=level), "high_watermark") for level in (0, 1)}
 
 
 def offsets(broker: Broker) -> Any:
@@ -38,7 +38,7 @@ def offsets(broker: Broker) -> Any:
     wanted = [{"group_id": group, "topics": [{"name": topic, "partition_indexes": [0]}]}]
     place = [{"name": topic, "partitions": [{"partition_index": 0}]}]
     return {
-        "read": told(committed(broker, group, topic)),
+        "read": normalize(committed(broker, group, topic)),
         "read_only_if_stable": reply(broker, OffsetFetchRequest, 9, groups=wanted, require_stable=True),
         "committed_besides": commit(broker, group, topic, 3),
         "deleted": reply(broker, OffsetDeleteRequest, group_id=group, topics=place),
@@ -65,7 +65,7 @@ def markers(broker: Broker) -> Any:
     }
     one.wait_for_the_end(topic)
     return answers | {
-        "left": told(fetch(broker, topic, isolation_level=1)),
+        "left": normalize(fetch(broker, topic, isolation_level=1)),
         "sends": one.send(topic),
         "ends": one.end(),
     }

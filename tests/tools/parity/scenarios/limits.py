@@ -12,8 +12,8 @@ from ..batches import batch
 from ..broker import Broker, code
 from ..groups import commit, join, joined
 from ..members import Member
+from ..normalize import normalize
 from ..partition import fetch, now, produce
-from ..told import told
 
 SETTINGS = {
     "connections.max.idle.ms": "1000",
@@ -44,7 +44,7 @@ def sizes_of_records_and_answers(broker: Broker) -> Any:
     sent = {size: code(produce(broker, topic, batch([(b"k", b"x" * size, now())]))) for size in (40_000, 60_000)}
     for _ in range(3):
         produce(broker, topic, batch([(b"k", b"x" * 40_000, now())]))
-    return {"sent": sent, "fetched": told(fetch(broker, topic))}
+    return {"sent": sent, "fetched": normalize(fetch(broker, topic))}
 
 
 def sizes_of_groups(broker: Broker) -> Any:
@@ -53,9 +53,9 @@ def sizes_of_groups(broker: Broker) -> Any:
     second = join(broker, classic)
     Member(broker, group).join(topic)
     return {
-        "second_without_an_id": told(second),
-        "second": told(join(broker, classic, second.member_id)),
-        "second_consumer": told(Member(broker, group).join(topic)),
+        "second_without_an_id": normalize(second),
+        "second": normalize(join(broker, classic, second.member_id)),
+        "second_consumer": normalize(Member(broker, group).join(topic)),
     }
 
 

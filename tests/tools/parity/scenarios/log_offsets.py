@@ -9,6 +9,7 @@ from kafka.protocol.consumer import ListOffsetsRequest, OffsetForLeaderEpochRequ
 
 from ..batches import batch
 from ..broker import Broker
+from ..normalize import normalize, reply
 from ..partition import (
     DAY_MS,
     end_of_epoch,
@@ -19,7 +20,6 @@ from ..partition import (
     plain,
     produce,
 )
-from ..told import reply, told
 from ..transactions import Transaction
 
 SPECIAL = {"latest": -1, "earliest": -2, "max_timestamp": -3, "earliest_local": -4, "latest_tiered": -5}
@@ -30,7 +30,7 @@ def special_timestamps(broker: Broker) -> Any:
     """Each in an empty log, then in one whose latest record is not its last."""
     topic, then = broker.topic(), now()
     names = SPECIAL | NEVER_GIVEN
-    empty = {name: told(list_offsets(broker, topic, number)) for name, number in names.items()}
+    empty = {name: normalize(list_offsets(broker, topic, number)) for name, number in names.items()}
     for late in (0, 5000, 1000):
         produce(broker, topic, plain(2, then + late))
     return {"empty": empty} | {name: _position(broker, topic, number, then) for name, number in names.items()}
@@ -75,11 +75,13 @@ def lists_of_wrong_places(broker: Broker) -> Any:
     topic = broker.topic()
     epoch = leader_epoch(broker, topic)
     places = {"partition_9": 9, "partition_negative": -1}
-    return {name: told(list_offsets(broker, topic, -1, partition_index=number)) for name, number in places.items()} | {
-        "topic": told(list_offsets(broker, broker.name(), -1)),
-        "topic_without_a_name": told(list_offsets(broker, "", -1)),
-        "epoch": told(list_offsets(broker, topic, -1, current_leader_epoch=epoch)),
-        "epoch_to_come": told(list_offsets(broker, topic, -1, current_leader_epoch=epoch + 1)),
+    return {
+        name: normalize(list_offsets(broker, topic, -1, partition_index=number)) for name, number in places.items()
+    } | {
+        "topic": normalize(list_offsets(broker, broker.name(), -1)),
+        "topic_without_a_name": normalize(list_offsets(broker, "", -1)),
+        "epoch": normalize(list_offsets(broker, topic, -1, current_leader_epoch=epoch)),
+        "epoch_to_come": normalize(list_offsets(broker, topic, -1, current_leader_epoch=epoch + 1)),
         "nothing": reply(broker, ListOffsetsRequest, isolation_level=0, topics=[], timeout_ms=1000),
         "partition_twice": _twice(broker, topic),
     }
@@ -90,14 +92,14 @@ def leader_epochs(broker: Broker) -> Any:
     produce(broker, topic, plain(3))
     epoch = leader_epoch(broker, topic)
     return {
-        "current": told(end_of_epoch(broker, topic, epoch)),
-        "to_come": told(end_of_epoch(broker, topic, epoch + 1)),
-        "none": told(end_of_epoch(broker, topic, -1)),
-        "least": told(end_of_epoch(broker, topic, -5)),
-        "as_known": told(end_of_epoch(broker, topic, epoch, current=epoch)),
-        "known_to_come": told(end_of_epoch(broker, topic, epoch, current=epoch + 1)),
-        "partition_9": told(end_of_epoch(broker, topic, epoch, partition=9)),
-        "unknown_topic": told(end_of_epoch(broker, broker.name(), 0)),
+        "current": normalize(end_of_epoch(broker, topic, epoch)),
+        "to_come": normalize(end_of_epoch(broker, topic, epoch + 1)),
+        "none": normalize(end_of_epoch(broker, topic, -1)),
+        "least": normalize(end_of_epoch(broker, topic, -5)),
+        "as_known": normalize(end_of_epoch(broker, topic, epoch, current=epoch)),
+        "known_to_come": normalize(end_of_epoch(broker, topic, epoch, current=epoch + 1)),
+        "partition_9": normalize(end_of_epoch(broker, topic, epoch, partition=9)),
+        "unknown_topic": normalize(end_of_epoch(broker, broker.name(), 0)),
         "nothing": reply(broker, OffsetForLeaderEpochRequest, replica_id=-1, topics=[]),
     }
 
@@ -112,7 +114,7 @@ def deletion(broker: Broker) -> Any:
     for name, offset in steps.items():
         answers[name] = _delete(broker, topic, offset)
         answers[name + "_leaves"] = list_offsets(broker, topic, -2).offset
-    return answers | {"read_before": told(fetch(broker, topic, 1)), "read_on": told(fetch(broker, topic, 5))}
+    return answers | {"read_before": normalize(fetch(broker, topic, 1)), "read_on": normalize(fetch(broker, topic, 5))}
 
 
 def deletion_without_waiting(broker: Broker) -> Any:
@@ -149,12 +151,12 @@ def _position(broker: Broker, topic: str, timestamp: int, then: int, **options: 
         return "closed"
     if found.timestamp > 0:
         found.timestamp -= then
-    return told(found)
+    return normalize(found)
 
 
 def _delete(broker: Broker, topic: str, offset: int, *, partition: int = 0, timeout_ms: int = 10_000) -> Any:
     topics = [{"name": topic, "partitions": [{"partition_index": partition, "offset": offset}]}]
-    return told(broker.ask(DeleteRecordsRequest, topics=topics, timeout_ms=timeout_ms).topics[0].partitions[0])
+    return normalize(broker.ask(DeleteRecordsRequest, topics=topics, timeout_ms=timeout_ms).topics[0].partitions[0])
 
 
 def _twice(broker: Broker, topic: str) -> Any:

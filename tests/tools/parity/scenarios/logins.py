@@ -180,23 +180,23 @@ def sessions_that_have_ended(broker: Broker) -> Any:
         with Broker(at) as client, Broker(at) as younger:
             assert log_in(client, PLAIN, ALICE) == log_in(younger, PLAIN, ALICE) == ["NONE", "NONE", "for 0 h"]
             wait_for(lambda: not is_served(younger), READY_SECONDS, "the end of a session")
-            return ", ".join(_said(client, step))
+            return ", ".join(_run_steps(client, step))
 
     return {steps: late(steps) for steps in ("metadata", "versions", "token", "handshake token")}
 
 
 def _in_order(address: str, steps: str) -> Any:
     with Broker(address) as client:
-        return outcome(client, _said(client, steps))
+        return outcome(client, _run_steps(client, steps))
 
 
-def _said(client: Broker, steps: str) -> list[str]:
-    said = []
+def _run_steps(client: Broker, steps: str) -> list[str]:
+    statuses = []
     for step in steps.split():
         try:
-            said.append(STEPS[step](client))
+            statuses.append(STEPS[step](client))
         except ConnectionError:
-            said.append("closed")
+            statuses.append("closed")
         if not client.is_connected():
             break
-    return said
+    return statuses

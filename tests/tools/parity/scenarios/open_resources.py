@@ -7,9 +7,9 @@ from typing import Any
 from kafka.protocol.admin import DescribeClusterRequest
 
 from ..broker import Broker, code
+from ..normalize import reply
 from ..partition import fetch, producer_id
 from ..secured import BY_PASSWORD, DENY, Operation, Resource, grant, right, user
-from ..told import reply
 
 SETTINGS = BY_PASSWORD | {"allow.everyone.if.no.acl.found": "true"}
 

@@ -22,7 +22,7 @@ from ..configs import (
     shown,
     tried,
 )
-from ..told import told
+from ..normalize import normalize
 
 # What each broker is told at its start, because of where it runs.
 OF_THE_PLACE = {
@@ -37,7 +37,7 @@ CHANGED, DEFAULT = "log.cleaner.backoff.ms", "log.index.interval.bytes"
 
 
 def broker_keys(broker: Broker) -> Any:
-    configs = told(describe(broker, BROKER, _node(broker)))["configs"]
+    configs = normalize(describe(broker, BROKER, _node(broker)))["configs"]
     return {key: configs[key] for key in sorted(configs) if key not in {CHANGED, DEFAULT, *OF_THE_PLACE}}
 
 
@@ -83,7 +83,7 @@ def brokers_that_are_none(broker: Broker) -> Any:
     key = "log.cleaner.threads"
     return {
         name: {
-            "described": told(describe(broker, BROKER, node, [key])),
+            "described": normalize(describe(broker, BROKER, node, [key])),
             "changed": alter(broker, BROKER, node, (key, SET, "1"), trial=True),
             "replaced": replace(broker, BROKER, node, {key: "1"}, trial=True),
         }
@@ -101,7 +101,7 @@ def unknown_keys_of_brokers(broker: Broker) -> Any:
 
 
 def group_keys(broker: Broker) -> Any:
-    return told(describe(broker, GROUP, broker.name(), include_synonyms=True))
+    return normalize(describe(broker, GROUP, broker.name(), include_synonyms=True))
 
 
 def group_values(broker: Broker) -> Any:
@@ -119,7 +119,7 @@ def group_changes(broker: Broker) -> Any:
         "beats_slower_than_the_session": alter(broker, GROUP, name, ("consumer.heartbeat.interval.ms", SET, "70000")),
         "deleted": alter(broker, GROUP, name, (key, DELETE, None)),
         "without_a_name": alter(broker, GROUP, "", (key, SET, "50000")),
-        "description_without_a_name": told(describe(broker, GROUP, "")),
+        "description_without_a_name": normalize(describe(broker, GROUP, "")),
     }
 
 
@@ -143,14 +143,17 @@ def loggers(broker: Broker) -> Any:
         "level": alter(broker, LOGGER, node, ("root", SET, "WARN"), trial=True),
         "no_level": alter(broker, LOGGER, node, ("root", SET, "LOUD"), trial=True),
         "unknown": alter(broker, LOGGER, node, ("no.such.logger", SET, "WARN"), trial=True),
-        "of_all": told(describe(broker, LOGGER, "")),
-        "of_another": told(describe(broker, LOGGER, "99")),
+        "of_all": normalize(describe(broker, LOGGER, "")),
+        "of_another": normalize(describe(broker, LOGGER, "99")),
     }
 
 
 def kinds_that_are_none(broker: Broker) -> Any:
     return {
-        kind: {"described": told(describe(broker, kind, "x")), "changed": alter(broker, kind, "x", ("a", SET, "1"))}
+        kind: {
+            "described": normalize(describe(broker, kind, "x")),
+            "changed": alter(broker, kind, "x", ("a", SET, "1")),
+        }
         for kind in (0, 1, 3, 64, -1)
     }
 

@@ -11,8 +11,8 @@ from kafka.protocol.metadata import ApiVersionsRequest
 
 from ..broker import Broker, code
 from ..every_request import Request, Requests
+from ..normalize import normalize
 from ..secured import BY_PASSWORD, DENY, Operation, Resource, right, user
-from ..told import told
 
 SETTINGS = BY_PASSWORD
 NAMED = (Resource.TOPIC, Resource.GROUP, Resource.TRANSACTIONAL_ID)
@@ -22,7 +22,7 @@ RESOURCES = (*NAMED, Resource.CLUSTER)
 def no_rights(broker: Broker) -> Any:
     """Whole answers, since they must give nothing away."""
     with user(broker) as client:
-        return {one.name: _said(client, one, told) for one in _about_a_topic(broker, broker.name())}
+        return {one.name: _send(client, one, normalize) for one in _about_a_topic(broker, broker.name())}
 
 
 def no_rights_in_every_version(broker: Broker) -> Any:
@@ -31,7 +31,7 @@ def no_rights_in_every_version(broker: Broker) -> Any:
     def by_version(one: Request) -> Any:
         ends = (one.kind, offered[one.kind.API_KEY])
         versions = range(max(end.min_version for end in ends), min(end.max_version for end in ends) + 1)
-        same = groupby(versions, lambda version: _said(client, one, _errors, version))
+        same = groupby(versions, lambda version: _send(client, one, _errors, version))
         return {f"from {next(run)}": errors for errors, run in same}
 
     with user(broker) as client:
@@ -59,7 +59,7 @@ def one_topic_of_two(broker: Broker) -> Any:
     requests = _about(broker, stem, denied, f"{stem}-allowed").with_topics()
     denial = right(Operation.ALL, Resource.TOPIC, denied, permission_type=DENY)
     with user(broker, denial, *_rights(stem, Operation.ALL, *NAMED)) as client:
-        return {one.name: _said(client, one, _errors) for one in requests}
+        return {one.name: _send(client, one, _errors) for one in requests}
 
 
 def a_topic_that_is_not_there(broker: Broker) -> Any:
@@ -69,7 +69,7 @@ def a_topic_that_is_not_there(broker: Broker) -> Any:
         stem = broker.name()
         rights = _rights(stem, Operation.ALL, Resource.GROUP, Resource.TRANSACTIONAL_ID)
         with user(broker, *rights, *(right(one, Resource.TOPIC, stem) for one in operations)) as client:
-            return {one.name: _said(client, one, _errors) for one in Requests(stem, {stem: uuid.uuid4()}).with_topics()}
+            return {one.name: _send(client, one, _errors) for one in Requests(stem, {stem: uuid.uuid4()}).with_topics()}
 
     return {"no_right": errors_with(), "describe": errors_with(Operation.DESCRIBE)}
 
@@ -83,7 +83,7 @@ def _about(broker: Broker, stem: str, *names: str) -> Requests:
     requests = Requests(stem, {name: broker.topic_id(broker.topic(name=name)) for name in names})
     for one in requests.with_topics():
         if one.name in ("OffsetCommit", "AlterShareGroupOffsets"):
-            assert (said := _errors(one.ask(broker))) == "NONE", said
+            assert (errors := _errors(one.ask(broker))) == "NONE", errors
     return requests
 
 
@@ -94,18 +94,18 @@ def _rights(stem: str, operation: Operation, *resources: Resource) -> list[dict[
 def _errors_with_permission(broker: Broker, operation: Operation, *resources: Resource) -> dict[str, str]:
     stem = broker.name()
     with user(broker, *_rights(stem, operation, *resources)) as client:
-        return {one.name: _said(client, one, _errors) for one in _about_a_topic(broker, stem)}
+        return {one.name: _send(client, one, _errors) for one in _about_a_topic(broker, stem)}
 
 
 def _authorized_by_request(answers: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
     """By request, the users who got past the authorizer."""
     return {
-        request: " ".join(who for who, said in answers.items() if "AUTHORIZATION_FAILED" not in said[request])
+        request: " ".join(who for who, errors in answers.items() if "AUTHORIZATION_FAILED" not in errors[request])
         for request in next(iter(answers.values()))
     }
 
 
-def _said(client: Broker, request: Request, show: Callable[[Any], Any], version: int | None = None) -> Any:
+def _send(client: Broker, request: Request, show: Callable[[Any], Any], version: int | None = None) -> Any:
     try:
         return show(request.ask(client, version))
     except ConnectionError:

@@ -7,7 +7,7 @@ from typing import Any
 from kafka.protocol.admin import CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest
 
 from ..broker import Broker
-from ..told import reply
+from ..normalize import reply
 
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -13,8 +13,8 @@ from ..batches import batch
 from ..broker import READY_SECONDS, Broker, code
 from ..groups import commit, committed
 from ..members import Member
+from ..normalize import normalize, reply
 from ..partition import list_offsets, now, plain, produce, producer_id, wanted
-from ..told import reply, told
 from ..transactions import Transaction
 
 
@@ -54,7 +54,7 @@ def committed_offsets(broker: Broker) -> Any:
     commit(broker, group, topic)
     _again(broker, topic)
     broker.settle()
-    return {"read": told(committed(broker, group, topic)), "committed": commit(broker, group, topic, 1)}
+    return {"read": normalize(committed(broker, group, topic)), "committed": commit(broker, group, topic, 1)}
 
 
 def consumers(broker: Broker) -> Any:

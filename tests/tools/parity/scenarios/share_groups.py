@@ -15,9 +15,9 @@ from ..messages import (
     DescribeShareGroupOffsetsRequest,
     ShareGroupDescribeRequest,
 )
+from ..normalize import normalize, reply
 from ..partition import plain, produce
 from ..share_reader import Acknowledged, ShareReader
-from ..told import reply, told
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 
@@ -26,18 +26,18 @@ def wrong_beats(broker: Broker) -> Any:
     group, member = broker.name(), str(uuid.uuid4())
     topics = {"subscribed_topic_names": ["none"]}
     return {
-        "no_group": told(share_beat(broker, "", member, 0, **topics)),
-        "no_member": told(share_beat(broker, group, "", 0, **topics)),
-        "topics_left_out": told(share_beat(broker, group, member, 0)),
-        "no_topics": told(share_beat(broker, group, member, 0, subscribed_topic_names=[])),
-        "empty_rack": told(share_beat(broker, group, member, 0, **topics, rack_id="")),
-        "good": told(share_beat(broker, group, member, 0, **topics)),
-        "epoch_to_come": told(share_beat(broker, group, member, 9)),
-        "epoch_minus_2": told(share_beat(broker, group, member, -2)),
-        "unknown_member": told(share_beat(broker, group, "nobody", 1)),
-        "unknown_group": told(share_beat(broker, broker.name(), member, 1)),
-        "leaves": told(share_beat(broker, group, member, LEAVES)),
-        "leaves_again": told(share_beat(broker, group, member, LEAVES)),
+        "no_group": normalize(share_beat(broker, "", member, 0, **topics)),
+        "no_member": normalize(share_beat(broker, group, "", 0, **topics)),
+        "topics_left_out": normalize(share_beat(broker, group, member, 0)),
+        "no_topics": normalize(share_beat(broker, group, member, 0, subscribed_topic_names=[])),
+        "empty_rack": normalize(share_beat(broker, group, member, 0, **topics, rack_id="")),
+        "good": normalize(share_beat(broker, group, member, 0, **topics)),
+        "epoch_to_come": normalize(share_beat(broker, group, member, 9)),
+        "epoch_minus_2": normalize(share_beat(broker, group, member, -2)),
+        "unknown_member": normalize(share_beat(broker, group, "nobody", 1)),
+        "unknown_group": normalize(share_beat(broker, broker.name(), member, 1)),
+        "leaves": normalize(share_beat(broker, group, member, LEAVES)),
+        "leaves_again": normalize(share_beat(broker, group, member, LEAVES)),
     }
 
 

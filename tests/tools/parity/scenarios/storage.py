@@ -10,8 +10,8 @@ from chronik.testing import wait_for
 
 from ..batches import GZIP, batch
 from ..broker import Broker
+from ..normalize import normalize
 from ..partition import DAY_MS, fetch, list_offsets, now, plain, produce
-from ..told import told
 
 SETTINGS = {"log.cleaner.backoff.ms": "1000", "log.retention.check.interval.ms": "1000"}
 # Kafka cleans only what is no longer written to, and looks at whole segments.
@@ -47,7 +47,7 @@ def retention_by_time(broker: Broker) -> Any:
     produce(broker, mixed, batch([(b"k", b"old", old), (b"k", b"young", young)], max_timestamp=old))
     produce(broker, all_old, plain(3, old))
     wait_for(lambda: _start(broker, all_old) == 3, CLEANED_SECONDS, "the end of old records")
-    return {"old": told(fetch(broker, all_old, 3)), "mixed": _start(broker, mixed)}
+    return {"old": normalize(fetch(broker, all_old, 3)), "mixed": _start(broker, mixed)}
 
 
 def retention_by_size(broker: Broker) -> Any:

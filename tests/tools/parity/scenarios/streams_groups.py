@@ -13,7 +13,7 @@ from ..configs import GROUP, SET, alter
 from ..groups import commit, committed, join
 from ..members import LEAVES, LEAVES_FOR_NOW, beat, share_beat
 from ..messages import ConsumerGroupDescribeRequest, StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest
-from ..told import reply, told
+from ..normalize import normalize, reply
 
 NOTHING: dict[str, Any] = {"active_tasks": [], "standby_tasks": [], "warmup_tasks": []}
 
@@ -113,7 +113,7 @@ def an_application(broker: Broker) -> Any:
         "committed_at_an_epoch_to_come": _commits(broker, group, orders, "a", thread.epoch + 1),
         "committed_at_an_old_epoch": _commits(broker, group, orders, "a", 0),
         "committed_by_nobody": _commits(broker, group, orders, "", -1),
-        "read_with_another_epoch": told(committed(broker, group, orders, member_id="a", member_epoch=99)),
+        "read_with_another_epoch": normalize(committed(broker, group, orders, member_id="a", member_epoch=99)),
         "epoch_to_come": _beat(broker, group, "a", thread.epoch + 1),
         "unknown_member": _beat(broker, group, "c", thread.epoch),
         "unknown_tasks": _beat(
@@ -143,7 +143,7 @@ def a_classic_group_before_and_after(broker: Broker) -> Any:
     _beat(broker, group, "m", LEAVES)
     return answers | {
         "joined_as_classic": code(join(broker, group)),
-        "offsets": told(committed(broker, group, topic)),
+        "offsets": normalize(committed(broker, group, topic)),
         "listed_at_last": _listed(broker, group),
     }
 
@@ -193,7 +193,7 @@ def _described(broker: Broker, group: str) -> Any:
 
 def _listed(broker: Broker, group: str) -> Any:
     groups = broker.ask(ListGroupsRequest).groups
-    return [told(one) for one in groups if one.group_id == group]
+    return [normalize(one) for one in groups if one.group_id == group]
 
 
 def _commits(broker: Broker, group: str, topic: str, member: str, epoch: int) -> str:

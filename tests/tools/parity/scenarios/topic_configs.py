@@ -6,9 +6,9 @@ from typing import Any
 
 from ..broker import Broker, code
 from ..configs import APPEND, DELETE, SET, SUBTRACT, TOPIC, VALUES, alter, describe, replace, shown, tried
-from ..told import told
+from ..normalize import normalize
 
-WORDS = {
+VALUES_BY_KEY = {
     "cleanup.policy": ("delete", "compact", "compact,delete", "delete,delete", "compact,", "Compact", "none", ""),
     "compression.type": ("gzip", "GZIP", "producer", "uncompressed", "none", "brotli"),
     "message.timestamp.type": ("CreateTime", "LogAppendTime", "createtime", "NoTimestampType"),
@@ -24,7 +24,7 @@ WORDS = {
 
 def keys(broker: Broker) -> Any:
     """Values, types, sources and synonyms."""
-    return told(describe(broker, TOPIC, broker.topic(), include_synonyms=True))["configs"]
+    return normalize(describe(broker, TOPIC, broker.topic(), include_synonyms=True))["configs"]
 
 
 def values(broker: Broker) -> Any:
@@ -34,7 +34,7 @@ def values(broker: Broker) -> Any:
 
 
 def values_of_some_keys(broker: Broker) -> Any:
-    return tried(broker, TOPIC, broker.topic(), WORDS)
+    return tried(broker, TOPIC, broker.topic(), VALUES_BY_KEY)
 
 
 def keys_that_fit_together(broker: Broker) -> Any:
@@ -102,7 +102,7 @@ def topics_that_are_none(broker: Broker) -> Any:
     names = {"unknown": broker.name(), "empty": "", "bad": "a b", "cluster_metadata": "__cluster_metadata"}
     return {
         name: {
-            "described": told(describe(broker, TOPIC, topic, ["retention.ms"])),
+            "described": normalize(describe(broker, TOPIC, topic, ["retention.ms"])),
             "changed": alter(broker, TOPIC, topic, ("retention.ms", SET, "5")),
             "replaced": replace(broker, TOPIC, topic, {"retention.ms": "5"}),
         }
@@ -113,6 +113,6 @@ def topics_that_are_none(broker: Broker) -> Any:
 def description_of_some_keys(broker: Broker) -> Any:
     topic = broker.topic()
     wanted = {"one": ["retention.ms"], "unknown": ["no.such.key"], "twice": ["retention.ms"] * 2}
-    return {name: told(describe(broker, TOPIC, topic, names)) for name, names in wanted.items()} | {
+    return {name: normalize(describe(broker, TOPIC, topic, names)) for name, names in wanted.items()} | {
         "none": len(describe(broker, TOPIC, topic, []).configs) == len(describe(broker, TOPIC, topic).configs)
     }

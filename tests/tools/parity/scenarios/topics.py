@@ -10,7 +10,7 @@ from kafka.protocol.admin.topics import DescribeTopicPartitionsRequest
 from kafka.protocol.metadata import MetadataRequest
 
 from ..broker import Broker
-from ..told import reply, told
+from ..normalize import normalize, reply
 
 NAMES = {
     "empty": "",
@@ -47,7 +47,7 @@ def creation(broker: Broker) -> Any:
 
 
 def configuration_of_a_new_topic(broker: Broker) -> Any:
-    return told(broker.create(broker.name(), {"retention.ms": "7000"}))["configs"]
+    return normalize(broker.create(broker.name(), {"retention.ms": "7000"}))["configs"]
 
 
 def names_that_are_refused(broker: Broker) -> Any:
@@ -122,7 +122,7 @@ def more_partitions(broker: Broker) -> Any:
         assignments = [{"broker_ids": brokers} for brokers in places] or None
         topics = [{"name": name, "count": count, "assignments": assignments}]
         response = broker.ask(CreatePartitionsRequest, topics=topics, timeout_ms=5000, validate_only=only_validated)
-        return told(response.results[0])
+        return normalize(response.results[0])
 
     return {
         "validated": grow(3, only_validated=True),
@@ -185,9 +185,9 @@ def metadata(broker: Broker) -> Any:
     }
     fields = {"allow_auto_topic_creation": False, "include_topic_authorized_operations": True}
     responses = {name: broker.ask(MetadataRequest, topics=[wanted], **fields) for name, wanted in cases.items()}
-    return {name: told(response.topics[0]) for name, response in responses.items() if name != "internal"} | {
-        "internal": told(responses["internal"].topics[0], "partitions"),
-        "all_of_one": told(responses["one"]),
+    return {name: normalize(response.topics[0]) for name, response in responses.items() if name != "internal"} | {
+        "internal": normalize(responses["internal"].topics[0], "partitions"),
+        "all_of_one": normalize(responses["one"]),
     }
 
 
@@ -231,4 +231,4 @@ def pages_of_partitions(broker: Broker) -> Any:
 
 def _made(topic: Any) -> Any:
     """What is said about a new topic, without its configuration, which is the same for all."""
-    return told(topic, "configs")
+    return normalize(topic, "configs")

@@ -12,8 +12,8 @@ from chronik.testing import wait_for
 from ..broker import READY_SECONDS, Broker
 from ..groups import committed, joined
 from ..members import Member
+from ..normalize import normalize, reply
 from ..partition import fetch, plain, produce, producer_id
-from ..told import reply, told
 from ..transactions import BUSY, Transaction
 
 
@@ -31,7 +31,7 @@ def identities(broker: Broker) -> Any:
         "epoch_without_an_id": (broker.name(), {"producer_epoch": 5}),
         "id_of_another": (broker.name(), {"producer_id": 5, "producer_epoch": 5}),
     }
-    return {name: told(producer_id(broker, of, **fields)) for name, (of, fields) in cases.items()}
+    return {name: normalize(producer_id(broker, of, **fields)) for name, (of, fields) in cases.items()}
 
 
 def identities_once_more(broker: Broker) -> Any:
@@ -43,10 +43,10 @@ def identities_once_more(broker: Broker) -> Any:
     return {
         "same_id": first.producer_id == second.producer_id,
         "epochs": [first.producer_epoch, second.producer_epoch],
-        "by_the_second": told(producer_id(broker, name, **known, producer_epoch=second.producer_epoch)),
-        "by_the_second_again": told(producer_id(broker, name, **known, producer_epoch=second.producer_epoch)),
-        "by_the_first": told(producer_id(broker, name, **known, producer_epoch=first.producer_epoch)),
-        "by_one_to_come": told(producer_id(broker, name, **known, producer_epoch=99)),
+        "by_the_second": normalize(producer_id(broker, name, **known, producer_epoch=second.producer_epoch)),
+        "by_the_second_again": normalize(producer_id(broker, name, **known, producer_epoch=second.producer_epoch)),
+        "by_the_first": normalize(producer_id(broker, name, **known, producer_epoch=first.producer_epoch)),
+        "by_one_to_come": normalize(producer_id(broker, name, **known, producer_epoch=99)),
         "in_version_2": reply(broker, InitProducerIdRequest, 2, transactional_id=name, transaction_timeout_ms=9000),
     }
 
@@ -119,7 +119,7 @@ def fenced(broker: Broker) -> Any:
         "adds_offsets": one.add_offsets("group"),
         "ends": one.end(),
         "offsets": one.commit_offset("group", topic),
-        "left": told(fetch(broker, topic, isolation_level=1)),
+        "left": normalize(fetch(broker, topic, isolation_level=1)),
     }
 
 
@@ -155,7 +155,7 @@ def offsets(broker: Broker) -> Any:
         one.add_offsets(name)
     answers |= {
         "good": one.commit_offset(group, topic),
-        "before_the_end": told(committed(broker, group, topic)),
+        "before_the_end": normalize(committed(broker, group, topic)),
         "unknown_topic": one.commit_offset(group, broker.name()),
         "no_group_added": one.add_offsets(""),
         "old_epoch": one.commit_offset(group, topic, producer_epoch=-1),
@@ -168,7 +168,7 @@ def offsets(broker: Broker) -> Any:
         "ended": one.end(),
     }
     _when_clear(one, committed=True)
-    return answers | {"after_the_end": told(committed(broker, group, topic))}
+    return answers | {"after_the_end": normalize(committed(broker, group, topic))}
 
 
 def descriptions(broker: Broker) -> Any:
@@ -184,7 +184,7 @@ def descriptions(broker: Broker) -> Any:
         fields = {"state_filters": [], "producer_id_filters": [begun.id, empty.id]} | fields
         return reply(broker, ListTransactionsRequest, **fields)
 
-    return {name: told(one, "transaction_start_time_ms") for name, one in described.items()} | {
+    return {name: normalize(one, "transaction_start_time_ms") for name, one in described.items()} | {
         "begins_now": described["begun"].transaction_start_time_ms > 0,
         "listed": listed(),
         "ongoing": listed(state_filters=["Ongoing", "nonsense"]),
@@ -203,23 +203,23 @@ def producers(broker: Broker) -> Any:
     active = response.partitions[0].active_producers[0]
     unknown = [{"name": broker.name(), "partition_indexes": [0]}, {"name": "", "partition_indexes": [0]}]
     return {
-        "active": told(active, "last_timestamp"),
+        "active": normalize(active, "last_timestamp"),
         "has_a_time": active.last_timestamp > 0,
-        "partition_9": told(response.partitions[1]),
+        "partition_9": normalize(response.partitions[1]),
         "unknown": reply(broker, DescribeProducersRequest, topics=unknown),
     }
 
 
 def _when_clear(one: Transaction, **how: Any) -> str:
-    said = BUSY
+    error = BUSY
 
     def is_clear() -> bool:
-        nonlocal said
-        said = one.end(**how)
-        return said != BUSY
+        nonlocal error
+        error = one.end(**how)
+        return error != BUSY
 
     wait_for(is_clear, READY_SECONDS, f"the end of a transaction of {one.name}")
-    return said
+    return error
 
 
 def _verify(one: Transaction, topic: str) -> Any:

@@ -43,8 +43,8 @@ from kafka.protocol.producer import (
 
 from ..broker import Broker, fitting
 from ..groups import commit, joined
+from ..normalize import reply
 from ..partition import leader_epoch, plain, produce
-from ..told import reply
 from ..transactions import Transaction
 
 # What to send, or how to get at it where every request needs something new.
@@ -162,10 +162,10 @@ def _in_every_version(broker: Broker, requests: Mapping[type[ApiMessage], Fields
         versions = range(
             offered[kind.API_KEY].min_version, min(offered[kind.API_KEY].max_version, kind.max_version) + 1
         )
-        told_in = []
+        responses = []
         for version in versions:
             values = fields() if callable(fields) else fields
-            told_in.append((version, reply(broker, kind, version, *left_out, **fitting(kind, version, values))))
-        same = [[*group] for _, group in groupby(told_in, lambda one: one[1])]
+            responses.append((version, reply(broker, kind, version, *left_out, **fitting(kind, version, values))))
+        same = [[*group] for _, group in groupby(responses, lambda one: one[1])]
         answers[kind.name] = {f"{of[0][0]}-{of[-1][0]}": of[0][1] for of in same}
     return answers

@@ -53,7 +53,8 @@ impl ClassicGroup {
         if request.generation_id != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
-        let differs = |said: &Option<String>, is: &Option<String>| said.is_some() && said != is;
+        let differs =
+            |requested: &Option<String>, is: &Option<String>| requested.is_some() && requested != is;
         if differs(&request.protocol_type, &self.protocol_type)
             || differs(&request.protocol_name, &self.protocol)
         {

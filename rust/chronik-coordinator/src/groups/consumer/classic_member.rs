@@ -186,7 +186,7 @@ pub(crate) fn sync(
     let protocol = classic.and_then(|classic| classic.supported_protocols.first());
     let protocol_name = protocol.map(|protocol| protocol.name.clone());
     let protocol_type = Some(consumer_protocol::PROTOCOL_TYPE.to_owned());
-    let differs = |said: &Option<String>, is: &Option<String>| said.is_some() && said != is;
+    let differs = |requested: &Option<String>, is: &Option<String>| requested.is_some() && requested != is;
     if differs(&request.protocol_type, &protocol_type) || differs(&request.protocol_name, &protocol_name) {
         return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }

@@ -166,12 +166,12 @@ fn join_or_stay(
     let is_full = request.rebalance_timeout_ms != -1
         && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
         && request.topic_partitions.is_some();
-    let tells = joins || is_full || before_assigned.as_ref() != Some(&member.assigned);
+    let sends_assignment = joins || is_full || before_assigned.as_ref() != Some(&member.assigned);
     Ok(ConsumerGroupHeartbeatResponse {
         member_id: Some(id.to_string()),
         member_epoch: member.epoch,
         heartbeat_interval_ms: ctx.config.consumer_heartbeat_interval_ms(&group),
-        assignment: tells.then(|| assignment(member)),
+        assignment: sends_assignment.then(|| assignment(member)),
         ..Default::default()
     })
 }

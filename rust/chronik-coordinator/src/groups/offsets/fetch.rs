@@ -109,7 +109,7 @@ impl Reader<'_> {
             error_code: ErrorCode::NONE,
         };
         let at = (topic.clone(), partition_index);
-        if self.require_stable && self.offsets.is_unstable(&at) && !planted(Mutant::UnstableOffsetsTold) {
+        if self.require_stable && self.offsets.is_unstable(&at) && !planted(Mutant::UnstableOffsetsReturned) {
             return OffsetFetchResponsePartitions {
                 error_code: ErrorCode::UNSTABLE_OFFSET_COMMIT,
                 ..nothing

@@ -57,13 +57,13 @@ pub(crate) fn heartbeat(
         Err(heartbeat_error(ErrorCode::UNSUPPORTED_VERSION, message))
     } else {
         check(request).and_then(|()| match request.member_epoch {
-            LEAVE => leave::leave(ctx, request).map(Told::Respond),
+            LEAVE => leave::leave(ctx, request).map(HeartbeatOutcome::Respond),
             _ => join_or_stay(ctx, classics, request, creation, caller),
         })
     };
     match result {
-        Ok(Told::Respond(response)) => (response, None),
-        Ok(Told::Create(topics)) => (StreamsGroupHeartbeatResponse::default(), Some(topics)),
+        Ok(HeartbeatOutcome::Respond(response)) => (response, None),
+        Ok(HeartbeatOutcome::Create(topics)) => (StreamsGroupHeartbeatResponse::default(), Some(topics)),
         Err((error_code, message)) => {
             let error_message = Some(message);
             (StreamsGroupHeartbeatResponse { error_code, error_message, ..Default::default() }, None)
@@ -72,7 +72,7 @@ pub(crate) fn heartbeat(
 }
 
 /// What a heartbeat leads to.
-enum Told {
+enum HeartbeatOutcome {
     /// The member is answered.
     Respond(StreamsGroupHeartbeatResponse),
     /// The topics are not as they should be. That has to be made sure of, and these have to be created, first.
@@ -85,7 +85,7 @@ fn join_or_stay(
     request: &StreamsGroupHeartbeatRequest,
     creation: Option<&str>,
     caller: &Caller,
-) -> Result<Told, StreamsHeartbeatError> {
+) -> Result<HeartbeatOutcome, StreamsHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
     let joins = request.member_epoch == JOIN;
@@ -115,7 +115,7 @@ fn join_or_stay(
         .map_err(|message| heartbeat_error(ErrorCode::STREAMS_INVALID_TOPOLOGY, message))?;
     check_tasks(&configured, request)?;
     if creation.is_none() && configured.problem.is_some() {
-        return Ok(Told::Create(configured.missing));
+        return Ok(HeartbeatOutcome::Create(configured.missing));
     }
     let before = known.map(|member| member.assigned.clone());
     // Nothing is refused from here on: what is written stays.
@@ -137,7 +137,7 @@ fn join_or_stay(
     let knows = before.as_ref().filter(|before| owned.as_ref().is_none_or(|owned| owned == *before));
     let mut response = response(ctx, &group, &id, request, knows)?;
     response.status = Some(status(ctx, &group, &id, configured, delayed, creation.unwrap_or_default()));
-    Ok(Told::Respond(response))
+    Ok(HeartbeatOutcome::Respond(response))
 }
 
 /// The streams group of a name; `None` if there is none and this member makes it.
@@ -304,13 +304,13 @@ fn response(
     else {
         return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group)));
     };
-    let tells = request.member_epoch == JOIN || knows != Some(&member.assigned);
+    let sends_assignment = request.member_epoch == JOIN || knows != Some(&member.assigned);
     let soft = ctx.streams.entry(group.clone()).or_default();
-    if tells && member.metadata.user_endpoint.is_some() {
+    if sends_assignment && member.metadata.user_endpoint.is_some() {
         soft.endpoint_epoch = soft.endpoint_epoch.checked_add(1).unwrap_or(1);
     }
     let knows_endpoints = soft.endpoint_epoch == request.endpoint_information_epoch;
-    let tasks = |tasks| tells.then(|| to_list(tasks));
+    let tasks = |tasks| sends_assignment.then(|| to_list(tasks));
     let interval_ms = ctx.config.for_group(ctx.config.streams.heartbeat_interval_ms, group);
     Ok(StreamsGroupHeartbeatResponse {
         member_id: id.to_string(),
@@ -336,29 +336,29 @@ fn status(
     creation: &str,
 ) -> Vec<Status> {
     let mut all = Vec::new();
-    let mut say = |status_code, status_detail: String| all.push(Status { status_code, status_detail });
+    let mut add_status = |status_code, status_detail: String| all.push(Status { status_code, status_detail });
     let streams = ctx.state.streams(group);
     let present = streams.and_then(|streams| Some(streams.topology.as_ref()?.epoch)).unwrap_or(0);
     let own = streams.and_then(|streams| Some(streams.members.get(id)?.metadata.topology_epoch)).unwrap_or(0);
     if own < present {
         let message =
             format!("The member's topology epoch {own} is behind the group's topology epoch {present}.");
-        say(status::STALE_TOPOLOGY, message);
+        add_status(status::STALE_TOPOLOGY, message);
     }
     if let Some(delayed) = delayed {
-        say(status::ASSIGNMENT_DELAYED, delayed.to_owned());
+        add_status(status::ASSIGNMENT_DELAYED, delayed.to_owned());
     }
     if let Some(Status { status_code, mut status_detail }) = configured.problem {
         if status_code == status::MISSING_INTERNAL_TOPICS && !creation.is_empty() {
             status_detail = format!("{status_detail}; creation errors: {creation}");
         }
-        say(status_code, status_detail);
+        add_status(status_code, status_detail);
     }
     if let Some(who) = ctx.streams.get(group).and_then(|soft| soft.shutdown_requested_by.as_ref()) {
         let message = format!(
             "Streams group member {who} encountered a fatal error and requested a shutdown for the entire application."
         );
-        say(status::SHUTDOWN_APPLICATION, message);
+        add_status(status::SHUTDOWN_APPLICATION, message);
     }
     all
 }

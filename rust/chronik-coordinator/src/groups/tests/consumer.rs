@@ -470,7 +470,7 @@ fn an_empty_group_is_listed_deleted_or_expires() {
     assert_eq!(broker.log.groups().count(), 0);
     let gone = broker.describe_consumers();
     assert_eq!(gone.error_code, ErrorCode::GROUP_ID_NOT_FOUND);
-    assert!(gone.error_message.is_some_and(|told| told.ends_with(" not found.")));
+    assert!(gone.error_message.is_some_and(|message| message.ends_with(" not found.")));
     let mut a = consumer("a", &["t"]);
     a.send_heartbeat(&mut broker);
     assert_eq!(a.epoch, 1);

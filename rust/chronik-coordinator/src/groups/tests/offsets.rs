@@ -400,6 +400,6 @@ fn an_offset_of_a_topic_not_known_here_is_in_doubt_until_the_metadata_is_current
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
     super::killed(Mutant::OldGenerationCommits, members_commit_with_their_generation_and_nobody_else_does);
-    super::killed(Mutant::UnstableOffsetsTold, offsets_in_a_transaction_count_from_its_marker_on);
+    super::killed(Mutant::UnstableOffsetsReturned, offsets_in_a_transaction_count_from_its_marker_on);
     super::killed(Mutant::AbortedOffsetsKept, offsets_in_a_transaction_count_from_its_marker_on);
 }

@@ -317,7 +317,7 @@ impl World {
 /// What happens to clients of the newer protocol.
 #[derive(Debug, Clone)]
 enum Heartbeat {
-    Told(usize),
+    Heartbeat(usize),
     /// The coordinator hears, the client does not.
     ResponseLost(usize),
     Leave(usize),
@@ -339,7 +339,7 @@ const CLUSTERS: &[&[(&str, u128, usize)]] = &[
 fn heartbeats() -> impl Strategy<Value = Vec<Heartbeat>> {
     let client = || 0..CLIENTS;
     let heartbeat = prop_oneof![
-        12 => client().prop_map(Heartbeat::Told),
+        12 => client().prop_map(Heartbeat::Heartbeat),
         3 => client().prop_map(Heartbeat::ResponseLost),
         1 => client().prop_map(Heartbeat::Leave),
         1 => client().prop_map(Heartbeat::Restart),
@@ -359,7 +359,7 @@ struct Consumers {
 impl Consumers {
     fn run(&mut self, heartbeat: &Heartbeat) {
         match *heartbeat {
-            Heartbeat::Told(client) => {
+            Heartbeat::Heartbeat(client) => {
                 let client = &mut self.clients[client];
                 if client.send_heartbeat(&mut self.broker) != ErrorCode::NONE {
                     (client.epoch, client.owned) = (0, Vec::new());
@@ -443,7 +443,7 @@ proptest! {
         }
         for round in 0..20 {
             for client in 0..CLIENTS {
-                consumers.run(&Heartbeat::Told(client));
+                consumers.run(&Heartbeat::Heartbeat(client));
             }
             if round > 3 && consumers.broker.describe_consumers().group_state == "Stable" {
                 break;

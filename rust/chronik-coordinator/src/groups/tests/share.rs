@@ -5,7 +5,7 @@ use chronik_wire::messages::group_records::ShareTopicPartitions;
 use super::*;
 
 /// What a heartbeat led to.
-type Told = (ShareGroupHeartbeatResponse, Option<ShareBeginning>);
+type ShareHeartbeatResult = (ShareGroupHeartbeatResponse, Option<ShareBeginning>);
 
 fn heartbeat(id: &str, epoch: i32, topics: Option<&[&str]>) -> ShareGroupHeartbeatRequest {
     ShareGroupHeartbeatRequest {
@@ -32,7 +32,7 @@ fn t(partitions: std::ops::Range<i32>) -> Vec<(u128, i32)> {
 }
 
 impl TestBroker {
-    fn share_heartbeat(&mut self, request: ShareGroupHeartbeatRequest) -> Told {
+    fn share_heartbeat(&mut self, request: ShareGroupHeartbeatRequest) -> ShareHeartbeatResult {
         match self.call(GroupCall::ShareHeartbeat(request), 1) {
             GroupReply::ShareHeartbeat { response, begin } => (response, begin),
             other => panic!("{other:?}"),
@@ -281,7 +281,7 @@ fn a_group_is_of_one_kind() {
     assert_eq!(broker.consumer_heartbeat(consumer).error_code, ErrorCode::GROUP_ID_NOT_FOUND);
     let other = broker.describe_consumers();
     assert_eq!(other.error_code, ErrorCode::GROUP_ID_NOT_FOUND);
-    assert!(other.error_message.is_some_and(|told| told.contains("is not a consumer group")));
+    assert!(other.error_message.is_some_and(|message| message.contains("is not a consumer group")));
     assert_eq!(broker.commit(commit(0, 5)), ErrorCode::GROUP_ID_NOT_FOUND);
     assert_eq!(broker.commit_in(transactional(3, 0, 0, 5)), ErrorCode::GROUP_ID_NOT_FOUND);
     assert_eq!(broker.fetch(0, false), (-1, ErrorCode::NONE));

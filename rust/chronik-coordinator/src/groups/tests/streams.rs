@@ -8,7 +8,7 @@ use chronik_wire::messages::streams_group_heartbeat::status;
 use super::*;
 
 /// Tasks as `(subtopology, partition)`.
-pub(super) type Told = Vec<(String, i32)>;
+pub(super) type TaskList = Vec<(String, i32)>;
 
 pub(super) fn internal(name: &str, partitions: i32) -> TopicInfo {
     let topic_configs = vec![KeyValue { key: "cleanup.policy".into(), value: "compact".into() }];
@@ -72,12 +72,12 @@ fn owning(id: &str, epoch: i32, active: &[TaskIds]) -> StreamsGroupHeartbeatRequ
     }
 }
 
-pub(super) fn told(tasks: Option<&Vec<TaskIds>>) -> Told {
+pub(super) fn flatten_tasks(tasks: Option<&Vec<TaskIds>>) -> TaskList {
     let lists = tasks.into_iter().flatten();
     lists.flat_map(|list| list.partitions.iter().map(|one| (list.subtopology_id.clone(), *one))).collect()
 }
 
-fn tasks(of: &str, partitions: std::ops::Range<i32>) -> Told {
+fn tasks(of: &str, partitions: std::ops::Range<i32>) -> TaskList {
     partitions.map(|partition| (of.to_owned(), partition)).collect()
 }
 
@@ -156,14 +156,14 @@ fn internal_topics_come_before_tasks() {
     assert_eq!((codes(&response), create), (vec![status::MISSING_INTERNAL_TOPICS], None));
     let detail = &response.status.as_ref().unwrap()[0].status_detail;
     assert_eq!(detail, "Internal topics are missing: c, r; creation errors: c: no room");
-    assert_eq!((response.member_epoch, told(response.active_tasks.as_ref())), (2, vec![]));
+    assert_eq!((response.member_epoch, flatten_tasks(response.active_tasks.as_ref())), (2, vec![]));
     assert_eq!(broker.describe_streams().group_state, "NotReady");
     // Now they are there, and the next heartbeat finds them.
     broker.configure(settings(&[], true));
     let response = broker.streams_heartbeat(heartbeat("a", 2));
     assert_eq!((codes(&response), response.member_epoch), (vec![], 3));
     let all = [tasks("0", 0..4), tasks("1", 0..4)].concat();
-    assert_eq!(told(response.active_tasks.as_ref()), all);
+    assert_eq!(flatten_tasks(response.active_tasks.as_ref()), all);
     assert_eq!(response.heartbeat_interval_ms, 5_000);
     let batches = broker.batches;
     let response = broker.streams_heartbeat(heartbeat("a", 3));
@@ -177,7 +177,7 @@ fn internal_topics_come_before_tasks() {
     assert_eq!(parts[1].state_changelog_topics, [internal("c", 4)], "with the size it has");
     let member = &described.members[0];
     assert_eq!(
-        (member.process_id.as_str(), told(Some(&member.assignment.active_tasks))),
+        (member.process_id.as_str(), flatten_tasks(Some(&member.assignment.active_tasks))),
         ("process of a", all)
     );
     assert_eq!(member.assignment, member.target_assignment);
@@ -194,13 +194,13 @@ fn topics_that_are_missing_or_do_not_fit_are_told_until_they_do() {
     there.topics = topics(&[("t", 1, 4), ("z", 9, 6)]);
     broker.configure(there.clone());
     let response = broker.streams_heartbeat(heartbeat("a", response.member_epoch));
-    assert_eq!((codes(&response), told(response.active_tasks.as_ref())), (vec![], tasks("0", 0..6)));
+    assert_eq!((codes(&response), flatten_tasks(response.active_tasks.as_ref())), (vec![], tasks("0", 0..6)));
     // One is deleted: its readers stop, and go on when it is back.
     there.topics = topics(&[("t", 1, 4)]);
     broker.configure(there);
     let response = broker.streams_heartbeat(heartbeat("a", response.member_epoch));
     assert_eq!(codes(&response), [status::MISSING_SOURCE_TOPICS]);
-    assert_eq!(told(response.active_tasks.as_ref()), []);
+    assert_eq!(flatten_tasks(response.active_tasks.as_ref()), []);
 
     let mut broker = TestBroker::with(settings(&[], false));
     let mut joined = reading(&["t", "u"]);
@@ -214,20 +214,24 @@ fn topics_that_are_missing_or_do_not_fit_are_told_until_they_do() {
 fn a_task_moves_when_its_former_member_has_given_it_up() {
     let mut broker = TestBroker::with(settings(&[], true));
     let first = broker.streams_heartbeat(joining("a", reading(&["t"])));
-    assert_eq!(told(first.active_tasks.as_ref()), tasks("0", 0..4));
+    assert_eq!(flatten_tasks(first.active_tasks.as_ref()), tasks("0", 0..4));
     let second = broker.streams_heartbeat(joining("b", reading(&["t"])));
-    assert_eq!((second.member_epoch, told(second.active_tasks.as_ref())), (3, vec![]), "all are taken");
+    assert_eq!(
+        (second.member_epoch, flatten_tasks(second.active_tasks.as_ref())),
+        (3, vec![]),
+        "all are taken"
+    );
     let revoking =
         broker.streams_heartbeat(owning("a", first.member_epoch, first.active_tasks.as_ref().unwrap()));
     let kept = revoking.active_tasks.clone().expect("has to give up two");
-    assert_eq!((revoking.member_epoch, told(Some(&kept)).len()), (first.member_epoch, 2));
+    assert_eq!((revoking.member_epoch, flatten_tasks(Some(&kept)).len()), (first.member_epoch, 2));
     let waits = broker.streams_heartbeat(heartbeat("b", 3));
     assert_eq!(waits.active_tasks, None, "not given up yet");
     assert_eq!(broker.describe_streams().group_state, "Reconciling");
     let done = broker.streams_heartbeat(owning("a", revoking.member_epoch, &kept));
     assert_eq!((done.member_epoch, done.active_tasks), (3, None));
     let gets = broker.streams_heartbeat(heartbeat("b", 3));
-    let mut all = [told(Some(&kept)), told(gets.active_tasks.as_ref())].concat();
+    let mut all = [flatten_tasks(Some(&kept)), flatten_tasks(gets.active_tasks.as_ref())].concat();
     all.sort();
     assert_eq!(all, tasks("0", 0..4));
     assert_eq!(broker.describe_streams().group_state, "Stable");
@@ -243,7 +247,7 @@ fn who_does_not_give_up_its_tasks_in_time_is_out() {
     broker.advance(1_000);
     assert_eq!(broker.streams_error(heartbeat("a", first.member_epoch)), ErrorCode::UNKNOWN_MEMBER_ID);
     let response = broker.streams_heartbeat(heartbeat("b", 3));
-    assert_eq!(told(response.active_tasks.as_ref()), tasks("0", 0..4));
+    assert_eq!(flatten_tasks(response.active_tasks.as_ref()), tasks("0", 0..4));
     broker.advance(60_000);
     assert_eq!(broker.streams_error(heartbeat("b", 4)), ErrorCode::UNKNOWN_MEMBER_ID, "silent for too long");
     assert_eq!(broker.describe_streams().group_state, "Empty");
@@ -255,17 +259,17 @@ fn an_empty_group_waits_for_more_members() {
         TestBroker::with(settings(&[("group.streams.initial.rebalance.delay.ms", "3000")], true));
     let first = broker.streams_heartbeat(joining("a", reading(&["t"])));
     assert_eq!((codes(&first), first.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 1));
-    assert_eq!(told(first.active_tasks.as_ref()), []);
+    assert_eq!(flatten_tasks(first.active_tasks.as_ref()), []);
     let second = broker.streams_heartbeat(joining("b", reading(&["t"])));
     assert_eq!(codes(&second), [status::ASSIGNMENT_DELAYED]);
     broker.advance(2_999);
     assert_eq!(codes(&broker.streams_heartbeat(heartbeat("a", 1))), [status::ASSIGNMENT_DELAYED]);
     broker.advance(1);
-    let mut all = Told::new();
+    let mut all = TaskList::new();
     for id in ["a", "b"] {
         let response = broker.streams_heartbeat(heartbeat(id, 1));
-        assert_eq!((codes(&response), told(response.active_tasks.as_ref()).len()), (vec![], 2));
-        all.extend(told(response.active_tasks.as_ref()));
+        assert_eq!((codes(&response), flatten_tasks(response.active_tasks.as_ref()).len()), (vec![], 2));
+        all.extend(flatten_tasks(response.active_tasks.as_ref()));
     }
     all.sort();
     assert_eq!(all, tasks("0", 0..4), "nobody had to give anything up");
@@ -288,7 +292,7 @@ fn assignments_keep_their_distance() {
 fn standby_tasks_are_in_other_processes() {
     let mut broker = TestBroker::with(settings(&[("group.streams.num.standby.replicas", "1")], true));
     let mut first = broker.streams_heartbeat(joining("a", counting()));
-    assert_eq!(told(first.standby_tasks.as_ref()), [], "nobody else could have them");
+    assert_eq!(flatten_tasks(first.standby_tasks.as_ref()), [], "nobody else could have them");
     broker.streams_heartbeat(joining("b", counting()));
     for _ in 0..4 {
         let epoch = first.member_epoch;
@@ -304,9 +308,9 @@ fn standby_tasks_are_in_other_processes() {
     let [a, b] = &described.members[..] else { panic!("two members") };
     for (one, other) in [(a, b), (b, a)] {
         let with_state = |tasks: &Vec<TaskIds>| {
-            told(Some(tasks)).into_iter().filter(|(part, _)| part == "1").collect::<Vec<_>>()
+            flatten_tasks(Some(tasks)).into_iter().filter(|(part, _)| part == "1").collect::<Vec<_>>()
         };
-        let copies = told(Some(&one.assignment.standby_tasks));
+        let copies = flatten_tasks(Some(&one.assignment.standby_tasks));
         assert_eq!(copies, with_state(&other.assignment.active_tasks));
         assert!(!copies.is_empty());
     }
@@ -425,12 +429,12 @@ fn a_lost_answer_is_healed() {
     broker.streams_heartbeat(joining("b", reading(&["t"])));
     broker.streams_heartbeat(heartbeat("a", -1));
     let lost = broker.streams_heartbeat(heartbeat("b", 3));
-    assert_eq!((lost.member_epoch, told(lost.active_tasks.as_ref()).len()), (4, 4));
+    assert_eq!((lost.member_epoch, flatten_tasks(lost.active_tasks.as_ref()).len()), (4, 4));
     assert_eq!(broker.streams_heartbeat(owning("b", 3, &[])).member_epoch, 4, "it never heard of 4");
     let fenced = StreamsGroupHeartbeatRequest { active_tasks: None, ..heartbeat("b", 3) };
     assert_eq!(broker.streams_error(fenced), ErrorCode::FENCED_MEMBER_EPOCH, "it does not say what it has");
     let again = broker.streams_heartbeat(joining("b", reading(&["t"])));
-    assert_eq!(told(again.active_tasks.as_ref()).len(), 4, "told in full to who joins again");
+    assert_eq!(flatten_tasks(again.active_tasks.as_ref()).len(), 4, "told in full to who joins again");
 }
 
 #[test]

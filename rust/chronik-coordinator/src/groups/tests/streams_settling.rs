@@ -3,7 +3,7 @@
 use chronik_wire::messages::streams_common::TaskIds;
 use proptest::prelude::*;
 
-use super::streams::{Told, counting, heartbeat, joining, settings, told};
+use super::streams::{TaskList, counting, flatten_tasks, heartbeat, joining, settings};
 use super::*;
 
 /// What happens next, to the member of that number.
@@ -94,8 +94,9 @@ impl Play {
         }
     }
 
-    fn processed(&self) -> Told {
-        let mut all: Told = self.clients.values().flat_map(|client| told(Some(&client.active))).collect();
+    fn processed(&self) -> TaskList {
+        let mut all: TaskList =
+            self.clients.values().flat_map(|client| flatten_tasks(Some(&client.active))).collect();
         all.sort();
         all
     }
@@ -104,10 +105,10 @@ impl Play {
         let all = self.processed();
         assert!(all.windows(2).all(|pair| pair[0] != pair[1]), "processed twice: {all:?}");
         for process in 0..2_u8 {
-            let mut states = Told::new();
+            let mut states = TaskList::new();
             for (_, client) in self.clients.iter().filter(|(member, _)| *member / 2 == process) {
-                states.extend(told(Some(&client.active)));
-                states.extend(told(Some(&client.standby)));
+                states.extend(flatten_tasks(Some(&client.active)));
+                states.extend(flatten_tasks(Some(&client.standby)));
             }
             states.sort();
             assert!(states.windows(2).all(|pair| pair[0] != pair[1]), "twice in a process: {states:?}");
@@ -160,13 +161,13 @@ proptest! {
             }
         }
         if !play.clients.is_empty() {
-            let all: Told = ["0", "1"]
+            let all: TaskList = ["0", "1"]
                 .iter()
                 .flat_map(|part| (0..4).map(|partition| ((*part).to_owned(), partition)))
                 .collect();
             prop_assert_eq!(play.processed(), all);
             let counts: Vec<usize> =
-                play.clients.values().map(|client| told(Some(&client.active)).len()).collect();
+                play.clients.values().map(|client| flatten_tasks(Some(&client.active)).len()).collect();
             prop_assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1, "{:?}", counts);
         }
     }

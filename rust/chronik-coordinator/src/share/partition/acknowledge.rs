@@ -65,13 +65,13 @@ pub(super) fn acknowledge(
     window: &mut Window,
     number: u64,
     member: &str,
-    said: &[Acknowledgement],
+    acknowledgements: &[Acknowledgement],
     rules: &DeliveryRules,
     now_ms: i64,
 ) -> Result<Accepted, ErrorCode> {
-    check(window, member, said)?;
+    check(window, member, acknowledgements)?;
     let mut written = false;
-    for one in said {
+    for one in acknowledgements {
         for (first, end, kind) in one.spans() {
             window.change(first..end, |run| {
                 let Hold::Held(lock) = &run.hold else { return None };
@@ -92,10 +92,10 @@ pub(super) fn acknowledge(
 }
 
 /// Whether a member may say that.
-fn check(window: &Window, member: &str, said: &[Acknowledgement]) -> Result<(), ErrorCode> {
+fn check(window: &Window, member: &str, acknowledgements: &[Acknowledgement]) -> Result<(), ErrorCode> {
     let mut spoken_of = i64::MIN;
     let mut more_runs = 0;
-    for one in said {
+    for one in acknowledgements {
         let length = one.last.0.saturating_sub(one.first.0).saturating_add(1);
         let fits = one.types.len() == 1 || i64::try_from(one.types.len()) == Ok(length);
         if length <= 0 || !fits {

@@ -120,11 +120,18 @@ impl SharePartition {
     pub fn acknowledge(
         &mut self,
         member: &str,
-        said: &[Acknowledgement],
+        acknowledgements: &[Acknowledgement],
         rules: &DeliveryRules,
         now_ms: i64,
     ) -> Result<Accepted, ErrorCode> {
-        acknowledge::acknowledge(&mut self.window, self.writes.next_number(), member, said, rules, now_ms)
+        acknowledge::acknowledge(
+            &mut self.window,
+            self.writes.next_number(),
+            member,
+            acknowledgements,
+            rules,
+            now_ms,
+        )
     }
 
     /// The member has gone: what it has may be had again. Says whether it had anything.

@@ -45,8 +45,13 @@ impl SharePartition {
         self.acquire(&wanted(member, records_max), from, &log, &RULES, now_ms)
     }
 
-    fn say(&mut self, member: &str, said: Acknowledgement, now_ms: i64) -> Result<Accepted, ErrorCode> {
-        self.acknowledge(member, &[said], &RULES, now_ms)
+    fn ack(
+        &mut self,
+        member: &str,
+        acknowledgement: Acknowledgement,
+        now_ms: i64,
+    ) -> Result<Accepted, ErrorCode> {
+        self.acknowledge(member, &[acknowledgement], &RULES, now_ms)
     }
 
     /// Writes what there is to write.
@@ -84,16 +89,16 @@ fn long_answers_are_cut_at_batches() {
 fn what_is_accepted_counts_once_it_is_written_and_moves_the_start() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);
-    assert_eq!(share.say("one", all(0, 4, AcknowledgeType::Accept), 0), Ok(Accepted::WithWrite(1)));
+    assert_eq!(share.ack("one", all(0, 4, AcknowledgeType::Accept), 0), Ok(Accepted::WithWrite(1)));
     let write = share.take_write().expect("the acknowledgement");
     assert_eq!(write, StateWrite { number: 1, start: Offset(5), complete_count: 0, batches: vec![] });
     assert_eq!(share.start(), Offset(0), "not before it is written");
     // Said again, or of a record of somebody else, it is refused; what gathers meanwhile has the next number.
-    let again = share.say("one", all(0, 4, AcknowledgeType::Accept), 0);
+    let again = share.ack("one", all(0, 4, AcknowledgeType::Accept), 0);
     assert_eq!(again, Err(ErrorCode::INVALID_RECORD_STATE));
-    let of_another = share.say("two", all(5, 5, AcknowledgeType::Accept), 0);
+    let of_another = share.ack("two", all(5, 5, AcknowledgeType::Accept), 0);
     assert_eq!(of_another, Err(ErrorCode::INVALID_RECORD_STATE));
-    assert_eq!(share.say("one", all(7, 8, AcknowledgeType::Reject), 0), Ok(Accepted::WithWrite(2)));
+    assert_eq!(share.ack("one", all(7, 8, AcknowledgeType::Reject), 0), Ok(Accepted::WithWrite(2)));
     assert_eq!(share.take_write(), None, "one write at a time");
     share.on_written(true);
     assert_eq!(share.start(), Offset(5));
@@ -101,8 +106,8 @@ fn what_is_accepted_counts_once_it_is_written_and_moves_the_start() {
     let rejected = batch(7, 8, DeliveryState::Archived, 1);
     assert_eq!(write, StateWrite { number: 2, start: Offset(5), complete_count: 2, batches: vec![rejected] });
     // Of what lies before the start nothing is to be said any more, and nobody minds if it is.
-    assert_eq!(share.say("one", all(0, 4, AcknowledgeType::Accept), 0), Ok(Accepted::Done));
-    assert_eq!(share.say("one", all(9, 10, AcknowledgeType::Accept), 0), Err(ErrorCode::INVALID_REQUEST));
+    assert_eq!(share.ack("one", all(0, 4, AcknowledgeType::Accept), 0), Ok(Accepted::Done));
+    assert_eq!(share.ack("one", all(9, 10, AcknowledgeType::Accept), 0), Err(ErrorCode::INVALID_REQUEST));
 }
 
 #[test]
@@ -112,8 +117,8 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
     let types = (0..10)
         .map(|offset| if offset < 2 { AcknowledgeType::Release } else { AcknowledgeType::Accept })
         .collect();
-    let said = Acknowledgement { first: Offset(0), last: Offset(9), types };
-    share.say("one", said, 0).expect("its own");
+    let acknowledgement = Acknowledgement { first: Offset(0), last: Offset(9), types };
+    share.ack("one", acknowledgement, 0).expect("its own");
     let write = share.write();
     let batches = [batch(0, 1, DeliveryState::Available, 1), batch(2, 9, DeliveryState::Acknowledged, 1)];
     assert_eq!((write.complete_count, &write.batches[..]), (8, &batches[..]));
@@ -127,7 +132,7 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
                 if count == 3 { vec![acquired(0, 1, 3)] } else { vec![acquired(range.0, range.1, count)] };
             assert_eq!(got, portion);
         }
-        share.say("two", all(0, 1, AcknowledgeType::Release), 0).expect("its own");
+        share.ack("two", all(0, 1, AcknowledgeType::Release), 0).expect("its own");
         share.write();
     }
     assert_eq!((share.start(), share.records_under_way()), (Offset(10), 0), "delivered five times: given up");
@@ -137,12 +142,12 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
 fn a_lock_runs_out_unless_it_is_renewed() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);
-    assert_eq!(share.say("one", all(0, 4, AcknowledgeType::Renew), 20_000), Ok(Accepted::Done));
+    assert_eq!(share.ack("one", all(0, 4, AcknowledgeType::Renew), 20_000), Ok(Accepted::Done));
     assert_eq!(share.next_deadline_ms(), Some(30_000));
     assert!(!share.on_time(&RULES, 29_999));
     assert!(share.on_time(&RULES, 30_000));
     assert_eq!(share.next_deadline_ms(), Some(50_000));
-    let late = share.say("one", all(5, 9, AcknowledgeType::Accept), 30_000);
+    let late = share.ack("one", all(5, 9, AcknowledgeType::Accept), 30_000);
     assert_eq!(late, Err(ErrorCode::INVALID_RECORD_STATE));
     assert_eq!(share.write().batches, [batch(5, 9, DeliveryState::Available, 1)]);
     assert_eq!(share.fetch("two", 5, 30_000), [acquired(5, 9, 2)]);
@@ -152,7 +157,7 @@ fn a_lock_runs_out_unless_it_is_renewed() {
 fn what_could_not_be_written_is_with_its_member_again() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);
-    share.say("one", all(0, 9, AcknowledgeType::Accept), 0).expect("its own");
+    share.ack("one", all(0, 9, AcknowledgeType::Accept), 0).expect("its own");
     share.take_write().expect("the acknowledgement");
     // Its time runs on, and has no effect while the write is under way.
     assert!(!share.on_time(&RULES, 30_000));
@@ -207,7 +212,7 @@ fn the_log_start_moves_the_start() {
     share.fetch("one", 20, 0);
     share.on_log_start(Offset(12));
     assert_eq!(share.start(), Offset(12));
-    assert_eq!(share.say("one", all(0, 19, AcknowledgeType::Accept), 0), Ok(Accepted::WithWrite(1)));
+    assert_eq!(share.ack("one", all(0, 19, AcknowledgeType::Accept), 0), Ok(Accepted::WithWrite(1)));
     assert_eq!(share.write().start, Offset(20));
     share.on_log_start(Offset(50));
     assert_eq!((share.start(), share.end(), share.write().start), (Offset(50), Offset(50), Offset(50)));
@@ -215,8 +220,8 @@ fn the_log_start_moves_the_start() {
 
 #[test]
 fn a_new_leader_hands_out_what_came_to_no_end() {
-    let told = [batch(3, 4, DeliveryState::Acknowledged, 1), batch(8, 9, DeliveryState::Available, 2)];
-    let mut share = SharePartition::load(Offset(0), &told);
+    let persisted = [batch(3, 4, DeliveryState::Acknowledged, 1), batch(8, 9, DeliveryState::Available, 2)];
+    let mut share = SharePartition::load(Offset(0), &persisted);
     assert_eq!((share.start(), share.end(), share.take_write()), (Offset(0), Offset(10), None));
     let got = share.fetch("one", 100, 0);
     assert_eq!(got, [acquired(0, 2, 1), acquired(5, 7, 1), acquired(8, 9, 3), acquired(10, 49, 1)]);
@@ -230,11 +235,11 @@ fn no_more_records_are_under_way_than_allowed() {
     assert_eq!(share.fetch("one", 50, 0), [acquired(0, 49, 1)]);
     assert_eq!(share.fetch("one", 50, 0), [acquired(50, 99, 1)]);
     assert_eq!(share.next_fetch_offset(&RULES), None);
-    share.say("one", all(60, 69, AcknowledgeType::Release), 0).expect("its own");
+    share.ack("one", all(60, 69, AcknowledgeType::Release), 0).expect("its own");
     share.write();
     assert_eq!(share.next_fetch_offset(&RULES), Some(Offset(60)));
     assert_eq!(share.fetch("two", 100, 0), [acquired(60, 69, 2)], "no new ones");
-    share.say("one", all(0, 9, AcknowledgeType::Accept), 0).expect("its own");
+    share.ack("one", all(0, 9, AcknowledgeType::Accept), 0).expect("its own");
     share.write();
     assert_eq!(share.fetch("two", 100, 0), [acquired(100, 109, 1)]);
 }
@@ -247,18 +252,18 @@ fn memory_goes_with_what_differs_and_has_a_bound() {
     share.acquire(&wanted("one", i64::MAX), Offset(0), &[read(0, runs * 10)], &rules, 0);
     assert_eq!(share.run_count(), 1);
     let kind = |offset| if offset % 2 == 0 { AcknowledgeType::Accept } else { AcknowledgeType::Reject };
-    let said = |first: i64, count: i64| Acknowledgement {
+    let alternating_acks = |first: i64, count: i64| Acknowledgement {
         first: Offset(first),
         last: Offset(first + count - 1),
         types: (first..first + count).map(kind).collect(),
     };
     // The first stays with its member, so that nothing is left behind.
-    let too_many = share.acknowledge("one", &[said(1, limits::RUNS_MAX as i64)], &rules, 0);
+    let too_many = share.acknowledge("one", &[alternating_acks(1, limits::RUNS_MAX as i64)], &rules, 0);
     assert_eq!(too_many, Err(ErrorCode::INVALID_REQUEST));
-    share.acknowledge("one", &[said(1, runs - 3)], &rules, 0).expect("few enough");
+    share.acknowledge("one", &[alternating_acks(1, runs - 3)], &rules, 0).expect("few enough");
     share.write();
     assert!(share.next_fetch_offset(&rules).is_some());
-    share.acknowledge("one", &[said(runs - 2, 2)], &rules, 0).expect("few enough");
+    share.acknowledge("one", &[alternating_acks(runs - 2, 2)], &rules, 0).expect("few enough");
     share.write();
     assert_eq!((share.run_count() as i64, share.next_fetch_offset(&rules)), (runs + 1, None));
     share.acknowledge("one", &[all(0, 0, AcknowledgeType::Accept)], &rules, 0).expect("its own");
@@ -275,7 +280,7 @@ enum Event {
         strict: bool,
         batches: usize,
     },
-    Say {
+    Acknowledge {
         member: usize,
         place: usize,
         length: i64,
@@ -298,7 +303,7 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
             Event::Fetch { member, records_max, strict, batches }
         }),
         8 => (member(), 0_usize..40, 1_i64..8, 0_usize..5)
-            .prop_map(|(member, place, length, kind)| Event::Say { member, place, length, kind }),
+            .prop_map(|(member, place, length, kind)| Event::Acknowledge { member, place, length, kind }),
         4 => Just(Event::Write),
         4 => prop_oneof![4 => Just(true), 1 => Just(false)].prop_map(Event::Written),
         1 => Just(Event::WrittenInVain),
@@ -350,7 +355,7 @@ struct Play {
     log: Vec<ReadRange>,
     share: SharePartition,
     /// The coordinator's state.
-    told: (Offset, Vec<StateBatch>),
+    persisted: (Offset, Vec<StateBatch>),
     under_way: Option<StateWrite>,
     table: Table,
     now_ms: i64,
@@ -362,7 +367,9 @@ impl Play {
             Event::Fetch { member, records_max, strict, batches } => {
                 self.fetch(member, records_max, strict, batches)
             }
-            Event::Say { member, place, length, kind } => self.say(member, place, length, kind),
+            Event::Acknowledge { member, place, length, kind } => {
+                self.acknowledge(member, place, length, kind)
+            }
             Event::Write => {
                 let taken = self.share.take_write();
                 assert!(taken.is_none() || self.under_way.is_none(), "one write at a time");
@@ -386,7 +393,7 @@ impl Play {
                 self.table.settling.retain(|offset, _| *offset >= start);
             }
             Event::Crash => {
-                self.share = SharePartition::load(self.told.0, &self.told.1);
+                self.share = SharePartition::load(self.persisted.0, &self.persisted.1);
                 self.under_way = None;
                 self.table.held.clear();
                 self.table.settling.clear();
@@ -428,13 +435,13 @@ impl Play {
         }
     }
 
-    fn say(&mut self, member: usize, place: usize, length: i64, kind: usize) {
+    fn acknowledge(&mut self, member: usize, place: usize, length: i64, kind: usize) {
         let first = place as i64;
         let records = first.max(self.share.start().0)..first + length;
         let owned = |offset: i64| self.table.held.get(&offset).is_some_and(|(holder, _)| *holder == member);
         let legal = records.clone().all(owned) && (records.is_empty() || records.end <= self.share.end().0);
-        let said = all(first, first + length - 1, KINDS[kind]);
-        let outcome = self.share.acknowledge(MEMBERS[member], &[said], &FEW, self.now_ms);
+        let acknowledgement = all(first, first + length - 1, KINDS[kind]);
+        let outcome = self.share.acknowledge(MEMBERS[member], &[acknowledgement], &FEW, self.now_ms);
         assert_eq!(outcome.is_ok(), legal, "{outcome:?}");
         let Ok(accepted) = outcome else { return };
         for offset in records {
@@ -454,9 +461,9 @@ impl Play {
     fn written(&mut self, written: bool, heard: bool) {
         let Some(write) = self.under_way.take() else { return };
         if written {
-            let start = self.told.0.max(write.start);
-            self.told = (start, delivery::join(&self.told.1, &write.batches, start));
-            let done = delivery::complete_count(&self.told.1, start);
+            let start = self.persisted.0.max(write.start);
+            self.persisted = (start, delivery::join(&self.persisted.1, &write.batches, start));
+            let done = delivery::complete_count(&self.persisted.1, start);
             assert!(
                 start > write.start || done >= write.complete_count,
                 "the state says as much as the write"
@@ -515,9 +522,9 @@ impl Play {
         assert!(first.is_none_or(|(_, run)| !matches!(run.hold, Hold::Done(_))), "the start is not done");
         // Whatever a member was told is done is so in the coordinator's state.
         for offset in &self.table.promised {
-            let done = *offset < self.told.0.0
+            let done = *offset < self.persisted.0.0
                 || self
-                    .told
+                    .persisted
                     .1
                     .iter()
                     .any(|one| one.state.is_final() && (one.first.0..=one.last.0).contains(offset));
@@ -534,25 +541,25 @@ proptest! {
     #[test]
     fn a_table_of_records_agrees(log in log(), events in events()) {
         let share = SharePartition::load(Offset(0), &[]);
-        let told = (Offset(0), Vec::new());
-        let mut play = Play { log, share, told, under_way: None, table: Table::default(), now_ms: 0 };
+        let persisted = (Offset(0), Vec::new());
+        let mut play = Play { log, share, persisted, under_way: None, table: Table::default(), now_ms: 0 };
         for event in &events {
             play.step(event);
         }
         let end = play.log.last().map_or(0, |batch| batch.last.0 + 1);
         for _ in 0..1_000 {
-            if play.share.start().0 >= end && play.told.0 == play.share.start() {
+            if play.share.start().0 >= end && play.persisted.0 == play.share.start() {
                 break;
             }
             play.fetch(0, 100, false, 100);
             for offset in play.table.held.keys().copied().collect::<Vec<_>>() {
                 let (member, _) = play.table.held[&offset];
-                play.say(member, usize::try_from(offset).expect("small"), 1, 1);
+                play.acknowledge(member, usize::try_from(offset).expect("small"), 1, 1);
             }
             play.step(&Event::Write);
             play.step(&Event::Written(true));
         }
         prop_assert!(play.share.start().0 >= end, "every record comes to an end");
-        prop_assert_eq!(play.told.0, play.share.start());
+        prop_assert_eq!(play.persisted.0, play.share.start());
     }
 }

@@ -104,8 +104,8 @@ impl Writes {
     /// Whether there is anything the coordinator does not know and no write under way tells it.
     pub(super) fn has_unwritten(&self, window: &Window) -> bool {
         let number = self.next;
-        let told_start = self.under_way.map_or(self.saved_start, |(_, start)| start);
-        told_start < window.start()
+        let sent_start = self.under_way.map_or(self.saved_start, |(_, start)| start);
+        sent_start < window.start()
             || window.runs().any(|(_, run)| match &run.hold {
                 Hold::Settling { write, .. } => *write == number,
                 Hold::Held(_) => false,

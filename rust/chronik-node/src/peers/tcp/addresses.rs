@@ -39,7 +39,7 @@ impl Addresses {
     }
 
     /// Somebody says where the peer is called. An address that is new has a reason, and is tried first.
-    pub(super) fn tell(&mut self, source: Source, address: &str) {
+    pub(super) fn record(&mut self, source: Source, address: &str) {
         if address.is_empty() {
             return;
         }
@@ -50,11 +50,11 @@ impl Addresses {
         if before.is_some_and(|before| before != address) {
             self.likely = Some(address.to_owned());
         }
-        let told = match source {
+        let slot = match source {
             Source::Itself => &mut self.by_itself,
             Source::Others => &mut self.by_others,
         };
-        *told = Some(address.to_owned());
+        *slot = Some(address.to_owned());
     }
 
     /// All addresses, the most likely one first.
@@ -92,39 +92,39 @@ mod tests {
     #[test]
     fn a_configured_address_that_answers_stays() {
         let mut peer = Addresses::new(Some("proxy:1".to_owned()));
-        peer.tell(Source::Itself, "own:1");
+        peer.record(Source::Itself, "own:1");
         assert_eq!(in_order(&peer), ["proxy:1", "own:1"]);
         assert_eq!(peer.on_connected("proxy:1"), None);
-        peer.tell(Source::Others, "own:1");
-        peer.tell(Source::Itself, "own:1");
+        peer.record(Source::Others, "own:1");
+        peer.record(Source::Itself, "own:1");
         assert_eq!(in_order(&peer), ["proxy:1", "own:1"], "it has not moved");
     }
 
     #[test]
     fn a_peer_that_has_moved_is_called_there_first_and_it_is_told_once() {
         let mut peer = Addresses::new(Some("old:1".to_owned()));
-        peer.tell(Source::Itself, "old:1");
+        peer.record(Source::Itself, "old:1");
         assert_eq!(peer.on_connected("old:1"), None);
-        peer.tell(Source::Itself, "new:1");
+        peer.record(Source::Itself, "new:1");
         assert_eq!(in_order(&peer), ["new:1", "old:1"]);
         let moved = Move { former: "old:1".to_owned(), is_misconfigured: true };
         assert_eq!(peer.on_connected("new:1"), Some(moved));
         assert_eq!(peer.on_connected("new:1"), None);
         // The metadata of its former incarnation does not bring it back.
-        peer.tell(Source::Others, "old:1");
+        peer.record(Source::Others, "old:1");
         assert_eq!(in_order(&peer)[0], "new:1");
     }
 
     #[test]
     fn metadata_knows_what_an_old_configuration_does_not() {
         let mut peer = Addresses::new(Some("old:1".to_owned()));
-        peer.tell(Source::Others, "new:1");
+        peer.record(Source::Others, "new:1");
         assert_eq!(in_order(&peer), ["old:1", "new:1"]);
         assert!(peer.on_connected("new:1").is_some_and(|moved| moved.is_misconfigured));
         let mut unconfigured = Addresses::new(None);
-        unconfigured.tell(Source::Others, "new:1");
+        unconfigured.record(Source::Others, "new:1");
         assert_eq!(unconfigured.on_connected("new:1"), None);
-        unconfigured.tell(Source::Itself, "newer:1");
+        unconfigured.record(Source::Itself, "newer:1");
         let moved = Move { former: "new:1".to_owned(), is_misconfigured: false };
         assert_eq!(unconfigured.on_connected("newer:1"), Some(moved));
         assert_eq!(unconfigured.on_connected("newer:1"), None);
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn a_peer_that_names_no_address_changes_nothing() {
         let mut peer = Addresses::new(None);
-        peer.tell(Source::Itself, "");
+        peer.record(Source::Itself, "");
         assert_eq!(in_order(&peer), Vec::<&str>::new());
     }
 }

@@ -97,7 +97,7 @@ async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Hell
         match dial::call(&address, &own, &peers.plan.security).await {
             Ok((stream, theirs)) if theirs.from == outbound.peer => {
                 let moved = outbound.addresses.borrow_mut().on_connected(&address);
-                moved.iter().for_each(|moved| say_moved(outbound.peer, moved, &address));
+                moved.iter().for_each(|moved| log_address_change(outbound.peer, moved, &address));
                 return Ok((stream, theirs));
             }
             Ok((_, theirs)) => {
@@ -118,7 +118,7 @@ fn next_address(outbound: &Outbound, tried: &[String]) -> Option<String> {
     next.filter(|_| tried.len() < limits::PEER_ADDRESSES_MAX).map(str::to_owned)
 }
 
-fn say_moved(peer: NodeId, moved: &Move, address: &str) {
+fn log_address_change(peer: NodeId, moved: &Move, address: &str) {
     let former = &moved.former;
     if moved.is_misconfigured {
         tracing::info!(peer = peer.0, %former, %address, "peer address changed; update the list of peers");

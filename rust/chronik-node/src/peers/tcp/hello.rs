@@ -297,7 +297,7 @@ mod tests {
         runtime.block_on(Hello::receive(&mut &bytes[..]))
     }
 
-    fn said(hello: &Hello) -> Vec<u8> {
+    fn encode(hello: &Hello) -> Vec<u8> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let mut bytes = Vec::new();
         runtime.block_on(hello.send(&mut bytes)).unwrap();
@@ -308,22 +308,22 @@ mod tests {
     fn a_hello_is_understood() {
         for address in ["", "host:5001", "[::1]:5001"] {
             let hello = Hello { address: address.to_owned(), cluster_id: key_of("id"), ..hello(1, 2) };
-            assert_eq!(received(&said(&hello)).unwrap(), hello);
+            assert_eq!(received(&encode(&hello)).unwrap(), hello);
         }
     }
 
     #[test]
     fn a_hello_keeps_its_bytes() {
-        let said = said(&Hello { cluster_id: 8, removed: true, ..hello(1, 2) });
-        assert_eq!(said[..11], *b"\0\0\0\x50CHRK\0\x02\x01", "length, magic, version, removed");
-        assert_eq!(said[11..43], *[7_u128.to_be_bytes(), 8_u128.to_be_bytes()].as_flattened());
-        assert_eq!(said[43..70], *b"\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\x09host:5001");
-        assert_eq!(said[70 + LevelSupport::BYTES_MIN..], [0, 1, 0, 1], "required and active level");
+        let bytes = encode(&Hello { cluster_id: 8, removed: true, ..hello(1, 2) });
+        assert_eq!(bytes[..11], *b"\0\0\0\x50CHRK\0\x02\x01", "length, magic, version, removed");
+        assert_eq!(bytes[11..43], *[7_u128.to_be_bytes(), 8_u128.to_be_bytes()].as_flattened());
+        assert_eq!(bytes[43..70], *b"\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\x09host:5001");
+        assert_eq!(bytes[70 + LevelSupport::BYTES_MIN..], [0, 1, 0, 1], "required and active level");
     }
 
     #[test]
     fn a_hello_without_levels_is_from_release_0_1_which_only_level_1_accepts() {
-        let mut bytes = said(&hello(2, 1))[..70].to_vec();
+        let mut bytes = encode(&hello(2, 1))[..70].to_vec();
         bytes[3] = 66;
         let old = received(&bytes).unwrap();
         assert_eq!(old, Hello { support: LevelSupport::RELEASE_0_1, ..hello(2, 1) });
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_told_apart() {
+    fn validation_detects_foreign_cluster_wrong_node_and_removal() {
         let (me, back) = (hello(1, 2), hello(2, 1));
         assert!(me.check(&back).is_ok());
         let foreign = Hello { cluster_key: 8, ..back.clone() };
@@ -359,10 +359,10 @@ mod tests {
     fn other_protocols_and_versions_are_refused() {
         assert!(matches!(received(b"GET / HTTP/1.1\r\n\r\n"), Err(HelloError::NotAPeer)));
         assert!(matches!(received(&[0, 0, 0, 40]), Err(HelloError::Socket(_))));
-        let mut newer = said(&hello(1, 2));
+        let mut newer = encode(&hello(1, 2));
         newer[9] = 9;
         assert!(matches!(received(&newer), Err(HelloError::Version { theirs: 9 })));
-        let mut longer = said(&hello(1, 2));
+        let mut longer = encode(&hello(1, 2));
         let at = 70 - "host:5001".len() - 1;
         longer[at] = 200;
         assert!(matches!(received(&longer), Err(HelloError::NotAPeer)));

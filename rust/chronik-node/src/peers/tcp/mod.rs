@@ -143,11 +143,11 @@ impl Peers {
         let address = if address == self.plan.own_address { "" } else { address };
         let mut all = self.known.borrow_mut();
         if let Some(known) = all.get(&peer) {
-            known.outbound.tell_address(source, address);
+            known.outbound.record_address(source, address);
             return;
         }
         let outbound = Outbound::new(peer, self.plan.addresses.get(&peer).cloned());
-        outbound.tell_address(source, address);
+        outbound.record_address(source, address);
         scope.spawn(calling::run(Rc::clone(&outbound), Rc::clone(self)));
         all.insert(
             peer,

@@ -109,8 +109,8 @@ impl Outbound {
     }
 
     /// Somebody says where the peer is called; the next attempt heeds it.
-    pub(super) fn tell_address(&self, source: Source, address: &str) {
-        self.addresses.borrow_mut().tell(source, address);
+    pub(super) fn record_address(&self, source: Source, address: &str) {
+        self.addresses.borrow_mut().record(source, address);
     }
 
     /// Nobody wants to call the peer any more.

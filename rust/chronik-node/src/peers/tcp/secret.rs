@@ -135,8 +135,8 @@ mod tests {
             assert!(dial::call(&demands.address.to_string(), &own, &all).await.is_ok());
             let mut stranger = tokio::net::TcpStream::connect(demands.address).await.unwrap();
             hello(7).send(&mut stranger).await.unwrap();
-            let told = stranger.read(&mut [0]).await;
-            assert!(matches!(told, Ok(0) | Err(_)), "a stranger gets no answer");
+            let read_result = stranger.read(&mut [0]).await;
+            assert!(matches!(read_result, Ok(0) | Err(_)), "a stranger gets no answer");
             demands.scope.end().await;
         });
     }

@@ -199,7 +199,7 @@ impl RaftMember {
     }
 
     /// Tells raft of the change.
-    pub(super) fn tell_raft(&mut self, change: MemberChange) -> Result<(), String> {
+    pub(super) fn apply_conf_change(&mut self, change: MemberChange) -> Result<(), String> {
         self.raw.raft.apply_conf_change(&change.to_raft()).map(|_| ()).map_err(|error| error.to_string())
     }
 

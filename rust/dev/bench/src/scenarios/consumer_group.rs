@@ -40,7 +40,7 @@ struct Member {
     /// What it was given.
     owned: Vec<TopicPartitions>,
     /// It has not said yet that it took what it was given.
-    owes_word: bool,
+    must_ack_assignment: bool,
 }
 
 /// From the first heartbeat of a member that comes until all partitions are with their members, each of which
@@ -97,7 +97,7 @@ fn converge(members: &mut [Member]) -> Result<usize, BenchError> {
         let shares = || members.iter().map(Member::share);
         let (least, most) = (shares().min().unwrap_or(0), shares().max().unwrap_or(0));
         let epoch = members.first().map(|member| member.epoch);
-        let settled = |member: &Member| Some(member.epoch) == epoch && !member.owes_word;
+        let settled = |member: &Member| Some(member.epoch) == epoch && !member.must_ack_assignment;
         if shares().sum::<usize>() == PARTITIONS && most - least <= 1 && members.iter().all(settled) {
             return Ok(heartbeat);
         }
@@ -114,7 +114,7 @@ impl Member {
             id: format!("member-{number}"),
             epoch: JOINING,
             owned: Vec::new(),
-            owes_word: true,
+            must_ack_assignment: true,
         })
     }
 
@@ -131,7 +131,7 @@ impl Member {
             member_epoch: self.epoch,
             rebalance_timeout_ms: if joins { REBALANCE_TIMEOUT_MS } else { -1 },
             subscribed_topic_names: joins.then(|| vec![TOPIC.into()]),
-            topic_partitions: std::mem::take(&mut self.owes_word).then(|| self.owned.clone()),
+            topic_partitions: std::mem::take(&mut self.must_ack_assignment).then(|| self.owned.clone()),
             ..ConsumerGroupHeartbeatRequest::default()
         };
         self.client.post(self.client.version::<ConsumerGroupHeartbeatRequest>(VERSION_MAX)?, &request)
@@ -146,7 +146,7 @@ impl Member {
                 ErrorCode::NONE => break response,
                 code if coordinators::opens_soon(code) && Instant::now() < deadline => {
                     std::thread::sleep(Duration::from_millis(1));
-                    self.owes_word |= self.epoch == JOINING;
+                    self.must_ack_assignment |= self.epoch == JOINING;
                     self.post()?;
                 }
                 code => return Err(response_error("ConsumerGroupHeartbeat", code)),
@@ -155,7 +155,7 @@ impl Member {
         self.epoch = response.member_epoch;
         if let Some(assignment) = response.assignment {
             self.owned = assignment.topic_partitions;
-            self.owes_word = true;
+            self.must_ack_assignment = true;
         }
         Ok(())
     }

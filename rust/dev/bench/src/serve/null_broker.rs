@@ -43,14 +43,14 @@ const VERSIONS: &[(ApiKey, i16, i16)] = &[
 
 /// Serves until standard input ends.
 pub(super) fn run() -> Result<(), BenchError> {
-    let (tell, told) = std::sync::mpsc::channel();
+    let (address_sender, address_receiver) = std::sync::mpsc::channel();
     // The broker has a thread to itself; the main thread watches standard input.
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
             let address = listener.local_addr()?;
-            let _ = tell.send(address);
+            let _ = address_sender.send(address);
             let batch = requests::large_batch().unwrap_or_default();
             loop {
                 let (stream, _) = listener.accept().await?;
@@ -60,8 +60,9 @@ pub(super) fn run() -> Result<(), BenchError> {
             Ok::<(), std::io::Error>(())
         })
     });
-    let address =
-        told.recv().map_err(|_| BenchError::Unexpected("the null broker could not bind a port".into()))?;
+    let address = address_receiver
+        .recv()
+        .map_err(|_| BenchError::Unexpected("the null broker could not bind a port".into()))?;
     ready(&format!("address={address}"));
     serve_commands(|_| String::new());
     Ok(())

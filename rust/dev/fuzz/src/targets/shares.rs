@@ -151,8 +151,8 @@ fn go_on(mut share: SharePartition) {
         let ranges = share.acquire(&wanted, from, &read, &RULES, round);
         for range in ranges {
             let kind = [AcknowledgeType::Accept, AcknowledgeType::Release][round as usize % 2];
-            let said = Acknowledgement { first: range.first, last: range.last, types: vec![kind] };
-            share.acknowledge("m", &[said], &RULES, round).expect("its own");
+            let acknowledgement = Acknowledgement { first: range.first, last: range.last, types: vec![kind] };
+            share.acknowledge("m", &[acknowledgement], &RULES, round).expect("its own");
         }
         assert!(share.start() <= share.end());
         if share.take_write().is_some() {

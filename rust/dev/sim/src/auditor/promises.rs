@@ -100,7 +100,7 @@ impl Promises {
     }
 
     /// A replica says something to another node.
-    pub(super) fn on_said(
+    pub(super) fn on_message_sent(
         &mut self,
         node: NodeId,
         to: NodeId,

@@ -75,7 +75,7 @@ impl Observations {
         event.error = error;
         event.status = status;
         change(&mut event.operation);
-        self.board.tell_operation(|| chronik_history::describe(event));
+        self.board.print_operation(|| chronik_history::describe(event));
     }
 
     /// Writes down that something not of a client begins: a phase.

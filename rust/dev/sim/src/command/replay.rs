@@ -47,7 +47,7 @@ impl Replay {
         }
         #[cfg(feature = "mutants")]
         let _planted = super::mutants::named(self.mutant.as_deref())?.map(chronik_mutants::plant);
-        let story = if self.operations { Story::WithOperations } else { Story::Told };
+        let story = if self.operations { Story::WithOperations } else { Story::Events };
         let outcome = run(&plan, story);
         if let Some(path) = &self.history {
             keep_history(&outcome, path)?;

@@ -119,7 +119,7 @@ impl Run {
         paths.sort();
         let mut passed = true;
         for path in &paths {
-            let outcome = chronik_sim::run(&read_plan(path)?, Story::Untold);
+            let outcome = chronik_sim::run(&read_plan(path)?, Story::Quiet);
             if !outcome.findings.is_empty() {
                 println!("{} FAILED again:", path.display());
                 print_findings(&outcome);

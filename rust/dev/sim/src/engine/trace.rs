@@ -39,16 +39,16 @@ impl Trace {
 
     /// A line of the story.
     #[allow(clippy::print_stdout, reason = "the story is the output of `replay`")]
-    pub(crate) fn tell(&self, now_us: u64, line: impl FnOnce() -> String) {
-        if matches!(self.story, Story::Told | Story::WithOperations) {
+    pub(crate) fn print_event(&self, now_us: u64, line: impl FnOnce() -> String) {
+        if matches!(self.story, Story::Events | Story::WithOperations) {
             println!("{:>10.3} ms  {}", now_us as f64 / 1_000.0, line());
         }
     }
 
     /// A line about an operation of a client.
-    pub(crate) fn tell_operation(&self, now_us: u64, line: impl FnOnce() -> String) {
+    pub(crate) fn print_operation(&self, now_us: u64, line: impl FnOnce() -> String) {
         if self.story == Story::WithOperations {
-            self.tell(now_us, line);
+            self.print_event(now_us, line);
         }
     }
 
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn order_time_and_content_matter() {
         let run = |notes: &[(u64, &[u8])]| {
-            let mut trace = Trace::new(Story::Untold);
+            let mut trace = Trace::new(Story::Quiet);
             notes.iter().for_each(|(at, bytes)| trace.note(*at, &[Trace::digest(bytes)]));
             trace.hash()
         };

@@ -283,11 +283,11 @@ fn unsynced(random: &mut Random, cluster: &ClusterPlan) -> Unsynced {
 }
 
 fn crash(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    let told = random.chance(400);
+    let notify_peers = random.chance(400);
     let unsynced = unsynced(random, cluster);
     // A process that dies loses nothing; only the power can go in the middle of a write.
     let after_changes = (unsynced != Unsynced::Keep && random.chance(400)).then(|| random.below(25));
-    Some(FaultKind::Crash { target: target(random, cluster), unsynced, told, after_changes })
+    Some(FaultKind::Crash { target: target(random, cluster), unsynced, told: notify_peers, after_changes })
 }
 
 fn power_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {

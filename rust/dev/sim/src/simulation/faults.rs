@@ -84,7 +84,7 @@ impl Simulation {
         if self.faults.expectation.is_some() {
             board.after(CHECK_US, Event::Check(number));
         }
-        board.tell(|| {
+        board.print_event(|| {
             format!("FAULT {number}: {}, nodes {victims:?}, for {} ms", fault.kind.name(), fault.for_ms)
         });
         if let Some(recording) = &board.recording {
@@ -105,12 +105,12 @@ impl Simulation {
             FaultKind::Crash { after_changes: Some(changes), unsynced, .. } => {
                 crashes::cut_power_after(servers, victims, *changes, *unsynced, random)
             }
-            FaultKind::Crash { unsynced, told, .. } => {
+            FaultKind::Crash { unsynced, told: notify_peers, .. } => {
                 let mut any = false;
                 for id in victims {
                     any |= crashes::crash(servers, *id, *unsynced, random);
-                    if *told {
-                        crashes::tell_others(servers, *id, board, random);
+                    if *notify_peers {
+                        crashes::notify_peers_of_crash(servers, *id, board, random);
                     }
                 }
                 any
@@ -207,7 +207,7 @@ impl Simulation {
     pub(super) fn end_fault(&mut self, number: usize) {
         let Some(fault) = self.plan.faults.get(number).cloned() else { return };
         let Some(victims) = self.faults.victims.remove(&number) else { return };
-        self.board.tell(|| format!("fault {number} ends: {}", fault.kind.name()));
+        self.board.print_event(|| format!("fault {number} ends: {}", fault.kind.name()));
         self.board.note(8, number as u64, 0);
         let Simulation { servers, links, changes, faults, board, random, sights, .. } = self;
         if let Some(recording) = &board.recording {

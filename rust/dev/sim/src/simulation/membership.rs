@@ -250,7 +250,7 @@ impl Changes {
                 if !image.brokers.contains_key(&id) {
                     servers.retire(id);
                     self.sights.saw("nodes_left");
-                    self.board.tell(|| format!("node {id} has left the cluster"));
+                    self.board.print_event(|| format!("node {id} has left the cluster"));
                     return false;
                 }
                 self.attempt(&change.attempt, servers, |_| Action::UnregisterBroker { id });
@@ -276,7 +276,7 @@ impl Changes {
                 {
                     servers.change(&[id], |server| server.disk.set_corrupt(false));
                     self.sights.saw("disks_readmitted");
-                    self.board.tell(|| format!("node {id} is admitted again"));
+                    self.board.print_event(|| format!("node {id} is admitted again"));
                     return false;
                 }
                 if !accepted && is_known {
@@ -363,7 +363,7 @@ impl Changes {
         } else if servers.votes_everywhere(image, id) {
             servers.change(&[id], |server| server.disk.set_corrupt(false));
             self.sights.saw("disks_repaired");
-            self.board.tell(|| format!("node {id} is repaired"));
+            self.board.print_event(|| format!("node {id} is repaired"));
             return false;
         }
         true

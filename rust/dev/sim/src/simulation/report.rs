@@ -8,21 +8,21 @@ use super::servers::Servers;
 pub(super) fn unrest(servers: &Servers) -> Vec<String> {
     let keys = servers.partitions().into_iter().chain([PartitionKey::META]);
     let leaderless = keys.filter(|key| servers.leader(*key).is_none());
-    let mut told: Vec<String> =
+    let mut descriptions: Vec<String> =
         leaderless.map(|key| format!("; nobody leads {key:?}: {}", everybody_at(servers, key))).collect();
     let newest = servers.newest_image().map(|image| image.offset);
     let behind = servers.running().filter(|(_, node)| Some(node.broker.node().image().offset) < newest);
-    told.extend(
+    descriptions.extend(
         behind.map(|(id, _)| format!("; behind: {}", what_is_known_at(servers, id, PartitionKey::META))),
     );
-    told
+    descriptions
 }
 
 /// What every node that runs has of a partition: its term, whether it leads, whether its disk counts, whom it takes
 /// for members.
 pub(super) fn everybody_at(servers: &Servers, key: PartitionKey) -> String {
     let running = servers.iter().filter_map(|(id, server)| Some((id, server, server.node()?)));
-    let told = running.map(|(id, server, node)| {
+    let descriptions = running.map(|(id, server, node)| {
         let host = node.host.borrow();
         let corrupt = server.disk.is_corrupt();
         let Some(replica) = host.replica(key) else { return format!("node {id} has none") };
@@ -34,7 +34,7 @@ pub(super) fn everybody_at(servers: &Servers, key: PartitionKey) -> String {
             replica.membership()
         )
     });
-    told.collect::<Vec<_>>().join("; ")
+    descriptions.collect::<Vec<_>>().join("; ")
 }
 
 /// How far a node is with the metadata, and what that says of a partition.

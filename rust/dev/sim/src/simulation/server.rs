@@ -156,7 +156,7 @@ impl Server {
         });
         match started {
             Ok(node) => {
-                board.tell(|| format!("node {id} starts (incarnation {incarnation})"));
+                board.print_event(|| format!("node {id} starts (incarnation {incarnation})"));
                 board.note_node(id, NodeStatus::Running, "started");
                 let offset_us = random.below(10_000);
                 for kind in [TimerKind::Tick, TimerKind::Heartbeat, TimerKind::Retention] {
@@ -166,7 +166,7 @@ impl Server {
                 self.dead = None;
             }
             Err(error) => {
-                board.tell(|| format!("node {id} cannot start: {error}"));
+                board.print_event(|| format!("node {id} cannot start: {error}"));
                 self.dead = Some(error.to_string());
                 // The process ends, and its supervisor starts it again.
                 self.disk.files().kill();

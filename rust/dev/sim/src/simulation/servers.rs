@@ -140,11 +140,11 @@ impl Servers {
         let elected = self.auditor.look(id, incarnation, &node.host.borrow(), &node.broker.node().image());
         self.auditor.judge_stops(server.disk.has_failed());
         for (to, key, message) in &output.messages {
-            self.auditor.on_said((id, *to), *key, &node.host.borrow(), message);
+            self.auditor.on_message_sent((id, *to), *key, &node.host.borrow(), message);
         }
         self.board.note(2, id.0 as u64, output.messages.len() as u64);
         for (key, term) in elected {
-            self.board.tell(|| format!("node {id} leads {key:?} in term {term}"));
+            self.board.print_event(|| format!("node {id} leads {key:?} in term {term}"));
         }
         Some(output)
     }
@@ -153,7 +153,7 @@ impl Servers {
     pub(super) fn stop_if_powerless(&mut self, id: NodeId) -> bool {
         let powerless = self.get_mut(id).filter(|server| server.disk.files().power_is_cut());
         let Some(policy) = powerless.and_then(|server| server.disk.take_power_cut()) else { return false };
-        self.board.tell(|| format!("node {id} loses its power"));
+        self.board.print_event(|| format!("node {id} loses its power"));
         self.auditor.on_power_cut(id);
         self.stop(id, policy)
     }

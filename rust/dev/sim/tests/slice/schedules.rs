@@ -64,7 +64,7 @@ fn schedules_that_failed_once_pass() {
             threads.spawn(move || {
                 let plan: Plan =
                     toml::from_str(&std::fs::read_to_string(path).expect("a text")).expect("a plan");
-                let outcome = run(&plan, Story::Untold);
+                let outcome = run(&plan, Story::Quiet);
                 assert!(outcome.findings.is_empty(), "{}: {}", path.display(), describe(&outcome));
             });
         }
@@ -77,7 +77,7 @@ fn with_the_read_gate_switched_off_the_checker_sees_stale_reads() {
         .filter_map(|seed| {
             let mut plan = Plan::draw(seed, DURATION_MS);
             plan.cluster.gate_off = true;
-            run(&plan, Story::Untold).findings.first().map(|finding| finding.rule.clone())
+            run(&plan, Story::Quiet).findings.first().map(|finding| finding.rule.clone())
         })
         .collect();
     assert!(rules.len() >= 8, "most schedules notice: {rules:?}");

@@ -12,7 +12,7 @@ use crate::simulation::servers::Servers;
 use crate::switchboard::Switchboard;
 
 /// Longest time until the others know of a crash, where they are told, in microseconds.
-const NEWS_US: u64 = 300;
+const NOTIFICATION_US_MAX: u64 = 300;
 /// Time in which all nodes come back after a power cut of the whole cluster, in microseconds.
 pub(super) const POWER_RETURNS_US: u64 = 2_000_000;
 
@@ -46,16 +46,21 @@ pub(super) fn cut_power_after(
 }
 
 /// The others learn that a process is gone, as they do where its connections close.
-pub(super) fn tell_others(servers: &Servers, dead: NodeId, board: &Rc<Switchboard>, random: &SharedRandom) {
-    let later_us = random.below(NEWS_US);
+pub(super) fn notify_peers_of_crash(
+    servers: &Servers,
+    dead: NodeId,
+    board: &Rc<Switchboard>,
+    random: &SharedRandom,
+) {
+    let later_us = random.below(NOTIFICATION_US_MAX);
     for (id, node) in servers.running().filter(|(id, _)| *id != dead && !servers.is_frozen(*id)) {
         let broker = Rc::clone(&node.broker);
         let sleep = board.sleep(later_us);
-        let news = async move {
+        let notification = async move {
             sleep.await;
             broker.on_peer_stopped(dead);
         };
-        board.tasks.borrow().spawn(Owner::Node(id), Box::pin(news));
+        board.tasks.borrow().spawn(Owner::Node(id), Box::pin(notification));
     }
 }
 

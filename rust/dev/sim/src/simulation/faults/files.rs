@@ -37,7 +37,7 @@ pub(super) fn delete(
         let deleted =
             if directories { delete_directory(disk, random) } else { delete_file(disk, is_synced, random) };
         if let Some(path) = deleted {
-            board.tell(|| format!("{path} is deleted at node {id}"));
+            board.print_event(|| format!("{path} is deleted at node {id}"));
         }
     }
     // Without its identity, it is no longer the disk that made the node's promises.

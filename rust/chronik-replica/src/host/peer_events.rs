@@ -12,7 +12,7 @@ use crate::limits;
 
 /// What became of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PeerNews {
+pub(super) enum PeerEvent {
     /// It is up, or up again.
     Up,
     /// It is down.
@@ -26,21 +26,21 @@ pub(super) enum PeerNews {
 
 /// Sleeping groups that are still to hear of a node.
 #[derive(Debug, Default)]
-pub(super) struct UntoldNews(BTreeMap<(PartitionKey, NodeId), PeerNews>);
+pub(super) struct PendingPeerEvents(BTreeMap<(PartitionKey, NodeId), PeerEvent>);
 
-impl UntoldNews {
+impl PendingPeerEvents {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(super) fn spread(&mut self, node: NodeId, news: PeerNews, replicas: &mut Replicas) {
+    pub(super) fn spread(&mut self, node: NodeId, event: PeerEvent, replicas: &mut Replicas) {
         // There is something newer to say of the node.
         self.0.retain(|(_, other), _| *other != node);
         for key in replicas.keys().collect::<Vec<_>>() {
             if replicas.get(key).is_some_and(|replica| replica.is_to_wake(node)) {
-                self.0.insert((key, node), news);
+                self.0.insert((key, node), event);
             } else {
-                tell(key, node, news, replicas);
+                deliver(key, node, event, replicas);
             }
         }
         self.deliver_next_batch(replicas);
@@ -49,16 +49,16 @@ impl UntoldNews {
     /// As many sleeping groups as may wake at a time hear what they have not heard yet.
     pub(super) fn deliver_next_batch(&mut self, replicas: &mut Replicas) {
         for _ in 0..limits::SLEEPERS_TOLD_PER_TICK_MAX {
-            let Some(((key, node), news)) = self.0.pop_first() else { return };
-            tell(key, node, news, replicas);
+            let Some(((key, node), event)) = self.0.pop_first() else { return };
+            deliver(key, node, event, replicas);
         }
     }
 }
 
-fn tell(key: PartitionKey, node: NodeId, news: PeerNews, replicas: &mut Replicas) {
-    replicas.with(key, |replica, shared| match news {
-        PeerNews::Up => replica.on_peer_up(node, &shared.env, &mut shared.queues),
-        PeerNews::Down { certain } => replica.on_peer_down(node, certain, &shared.env, &mut shared.queues),
-        PeerNews::DiskSpaceChanged => replica.on_space_changed(shared),
+fn deliver(key: PartitionKey, node: NodeId, event: PeerEvent, replicas: &mut Replicas) {
+    replicas.with(key, |replica, shared| match event {
+        PeerEvent::Up => replica.on_peer_up(node, &shared.env, &mut shared.queues),
+        PeerEvent::Down { certain } => replica.on_peer_down(node, certain, &shared.env, &mut shared.queues),
+        PeerEvent::DiskSpaceChanged => replica.on_space_changed(shared),
     });
 }

@@ -25,12 +25,12 @@ GIVEN = {
 def reply(broker: Broker, kind: type[ApiMessage], version: int | None = None, *left_out: str, **fields: Any) -> Any:
     """What a broker tells to a request."""
     try:
-        return told(broker.ask(kind, version, **fields), *left_out)
+        return normalize(broker.ask(kind, version, **fields), *left_out)
     except ConnectionError:
         return "closed"
 
 
-def told(part: Any, *left_out: str) -> Any:
+def normalize(part: Any, *left_out: str) -> Any:
     """An answer or a part of it without texts for people, and without the fields that say nothing.
 
     Lists of parts become dicts by the name of each, so that a difference has a name of its own. Success is only said
@@ -44,7 +44,7 @@ def told(part: Any, *left_out: str) -> Any:
         if name.endswith("error_code"):
             found[name] = code(value)
         elif field.is_struct():
-            found |= {name: inner} if value is not None and (inner := told(value, *left_out)) else {}
+            found |= {name: inner} if value is not None and (inner := normalize(value, *left_out)) else {}
         elif value == field.default or (value is None and field.is_array()):
             continue
         elif value is None:
@@ -69,7 +69,7 @@ def _by_name(parts: list[Any], left_out: tuple[str, ...]) -> Any:
         named[_steady(key, str(getattr(part, key)))] = {
             name: value for name, value in _fields(part, left_out) if name != key
         }
-    return dict(sorted(named.items())) if len(named) == len(parts) else [told(part, *left_out) for part in parts]
+    return dict(sorted(named.items())) if len(named) == len(parts) else [normalize(part, *left_out) for part in parts]
 
 
 def _is_name(field: Any, version: int) -> bool:
@@ -77,7 +77,7 @@ def _is_name(field: Any, version: int) -> bool:
 
 
 def _fields(part: Any, left_out: tuple[str, ...]) -> list[tuple[str, Any]]:
-    found = told(part, *left_out)
+    found = normalize(part, *left_out)
     if found == "NONE":
         return []
     return list(found.items()) if isinstance(found, dict) else [("error_code", found)]

@@ -26,8 +26,8 @@ impl Names {
     }
 
     /// A message in words; `None` for the heartbeat of an idle leader and its answer.
-    pub(super) fn tell(&mut self, fate: Fate, flight: &Flight) -> Option<String> {
-        let words = match &flight.message {
+    pub(super) fn format_message(&mut self, fate: Fate, flight: &Flight) -> Option<String> {
+        let text = match &flight.message {
             ReplicaMessage::Raft(message) => self.raft(message)?,
             ReplicaMessage::Learner(message) => format!("without a vote: {}", self.raft(message)?),
             ReplicaMessage::ReadIndexRequest { request_id, .. } => {
@@ -62,13 +62,13 @@ impl Names {
             Fate::Lost => " (lost)",
             Fate::Held => " (held)",
         };
-        Some(format!("{} -> {}  {words}{fate}", flight.from, flight.to))
+        Some(format!("{} -> {}  {text}{fate}", flight.from, flight.to))
     }
 
     fn raft(&mut self, message: &Message) -> Option<String> {
         let Message { index, log_term, commit, term, reject, .. } = message;
         let verdict = |yes, no| if *reject { no } else { yes };
-        let words = match message.get_msg_type() {
+        let text = match message.get_msg_type() {
             MessageType::MsgAppend => match (message.entries.first(), message.entries.last()) {
                 (Some(first), Some(last)) if first.index < last.index => {
                     format!("append {}-{} after {index}, commit {commit}", first.index, last.index)
@@ -98,7 +98,7 @@ impl Names {
             MessageType::MsgTimeoutNow => "campaign now".to_owned(),
             other => format!("{other:?}"),
         };
-        Some(format!("{words} (term {term})"))
+        Some(format!("{text} (term {term})"))
     }
 }
 
@@ -154,7 +154,7 @@ impl NodeState {
     }
 
     /// In words, as far as it differs from `before`.
-    pub(super) fn tell(&self, before: &NodeState) -> Option<String> {
+    pub(super) fn format_changes(&self, before: &NodeState) -> Option<String> {
         let mut parts = Vec::new();
         if self.condition != before.condition {
             parts.push(match (self.condition, before.condition) {
