@@ -47,7 +47,7 @@ def test_idle_parked_and_pipelined_connections_close_on_all_nodes_and_shards(sec
         addresses += [leader.pinned_bootstrap_servers, leader.bootstrap_servers]
         *idle, parked, pipelined = (stack.enter_context(connect(address, "shop")) for address in addresses)
         other = stack.enter_context(connect(leader.bootstrap_servers, "audit"))
-        silent = stack.enter_context(socket.create_connection((leader.host, leader.port), timeout=SECONDS))
+        without_requests = stack.enter_context(socket.create_connection((leader.host, leader.port), timeout=SECONDS))
 
         topics = [{"topic": "orders", "partitions": [{"partition": 0, "partition_max_bytes": 1000}]}]
         parked.start("Fetch", 11, max_wait_ms=HOUR_MS, min_bytes=1, max_bytes=1000, topics=topics)
@@ -66,7 +66,7 @@ def test_idle_parked_and_pipelined_connections_close_on_all_nodes_and_shards(sec
 
         assert cluster.disconnect() == 2
         assert_closed(other)
-        assert silent.recv(1) == b""
+        assert without_requests.recv(1) == b""
 
         with cluster.unreachable("shop"), pytest.raises(chronik.AddressError):
             connect(leader.bootstrap_servers, "shop")

@@ -195,8 +195,8 @@ impl Broker {
     }
 
     /// Another node has said something. Runs on shard 0.
-    pub fn on_peer_heard(&self, node: NodeId) {
-        self.parts.cluster.on_heard(node);
+    pub fn on_peer_contact(&self, node: NodeId) {
+        self.parts.cluster.record_contact(node);
     }
 
     /// It is known for certain that a node has died or was stopped.

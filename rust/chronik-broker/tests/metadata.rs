@@ -307,9 +307,9 @@ fn the_pinned_address_shows_one_node_that_leads_what_it_holds() {
 fn operations_are_listed_only_when_asked_for() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    let silent = cluster.call(NodeId(1), 8, &named(&["t"], false));
-    assert_eq!(silent.cluster_authorized_operations, i32::MIN);
-    assert_eq!(only(silent).topic_authorized_operations, i32::MIN);
+    let without_operations = cluster.call(NodeId(1), 8, &named(&["t"], false));
+    assert_eq!(without_operations.cluster_authorized_operations, i32::MIN);
+    assert_eq!(only(without_operations).topic_authorized_operations, i32::MIN);
     let request = MetadataRequest {
         include_cluster_authorized_operations: true,
         include_topic_authorized_operations: true,

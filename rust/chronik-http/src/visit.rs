@@ -98,7 +98,9 @@ impl<'a> Visit<'a> {
         let response_frame = self
             .exchange(to, Some(self.client.clone()), request_frame(version, 0, CLIENT_ID, request))
             .await?;
-        decode_response::<Q>(response_frame, version).map(|(_, response)| response).map_err(|_| silent(to))
+        decode_response::<Q>(response_frame, version)
+            .map(|(_, response)| response)
+            .map_err(|_| unresponsive_node_error(to))
     }
 
     /// What a node says of these replicas and of its long work. Asked with all rights: the caller shows what the client
@@ -123,16 +125,19 @@ impl<'a> Visit<'a> {
         let frame = frame.map_err(|error| Status::BAD_REQUEST.because(error.to_string()))?;
         let frame = Bytes::from(frame.concat()).split_off(FRAME_LENGTH_BYTES);
         if !self.state().view(|view| view.is_alive(to)) {
-            return Err(silent(to));
+            return Err(unresponsive_node_error(to));
         }
         let response_frame = on_shard(self.node, async move |broker| {
             broker.send_request(to, client, frame, limits::KAFKA_WAIT_MS).await
         });
-        response_frame.await.ok_or_else(|| health::unavailable(self.state()))?.ok_or_else(|| silent(to))
+        response_frame
+            .await
+            .ok_or_else(|| health::unavailable(self.state()))?
+            .ok_or_else(|| unresponsive_node_error(to))
     }
 }
 
-fn silent(node: NodeId) -> HttpError {
+fn unresponsive_node_error(node: NodeId) -> HttpError {
     Status::UNAVAILABLE.because(format!(
         "node {node} is not responding; check that it is running and connected to the other nodes"
     ))

@@ -41,9 +41,10 @@ pub(crate) fn target(
     let stays = |known: &&QuorumMember| !known.leaves || holds(known.member.node);
     let registered = quorum.values().filter(stays).map(|known| known.member);
     // An initial member that has never registered is a member all the same.
-    let unheard = initial_members.iter().filter(|node| !quorum.contains_key(node));
-    let unheard = unheard.map(|node| Member { node: *node, generation: 0, directory: DirectoryId(0) });
-    let mut members: Vec<Member> = registered.chain(unheard).collect();
+    let unregistered = initial_members.iter().filter(|node| !quorum.contains_key(node));
+    let unregistered =
+        unregistered.map(|node| Member { node: *node, generation: 0, directory: DirectoryId(0) });
+    let mut members: Vec<Member> = registered.chain(unregistered).collect();
     members.sort_by_key(|member| (member.generation != 0, member.node));
     let votes = |(position, member)| (member, position < limits::METADATA_VOTERS_MAX);
     members.into_iter().enumerate().map(votes).collect()

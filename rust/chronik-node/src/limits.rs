@@ -113,9 +113,9 @@ pub const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(15);
 /// up.
 pub const LOOK_UPS_MAX: usize = 64;
 /// A peer that has been silent, or has taken no bytes, for so many of its time-outs is called anew.
-pub const PEER_SILENCE_TIMEOUTS: u64 = 5;
+pub const PEER_INACTIVITY_TIMEOUT_FACTOR: u64 = 5;
 /// Looks at a silent peer before it is judged.
-pub const PEER_SILENCE_STEPS: u32 = 4;
+pub const PEER_INACTIVITY_CHECKS: u32 = 4;
 /// A connection that has lasted that long was a good one: the next pause is the first again.
 pub const PEER_CONNECTION_STEADY: Duration = Duration::from_millis(100);
 /// First and longest pause between attempts to reach a peer.

@@ -52,18 +52,18 @@ where
 }
 
 /// Hears the first frame of a peer, and its question if it has one; the error says why the peer would be refused.
-pub async fn hear_peer<T>(mut stream: T) -> Result<(), String>
+pub async fn read_peer_handshake<T>(mut stream: T) -> Result<(), String>
 where
     T: AsyncRead + Unpin,
 {
-    let heard = async {
+    let received = async {
         let hello = Hello::receive(&mut stream).await?;
         if hello.to == ANYBODY {
             AdminRequest::receive(&mut stream).await?;
         }
         Ok(())
     };
-    heard.await.map_err(|error: HelloError| error.to_string())
+    received.await.map_err(|error: HelloError| error.to_string())
 }
 
 /// The `stats()` of a node that has counted nothing yet.

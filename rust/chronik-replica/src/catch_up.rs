@@ -100,7 +100,7 @@ impl CatchUp {
             return None;
         }
         if !self.has_room() {
-            self.turns.retain(|_, turn| now_ms < turn.read_ms + limits::CATCH_UP_SILENCE_MS);
+            self.turns.retain(|_, turn| now_ms < turn.read_ms + limits::CATCH_UP_IDLE_TIMEOUT_MS);
         }
         if !self.has_room() {
             return None;
@@ -193,8 +193,8 @@ mod tests {
     fn a_follower_that_asks_no_more_or_is_down_loses_its_turn() {
         let mut catch_up = full();
         assert!(!try_read(&mut catch_up, MAX + 1, 0));
-        assert_eq!(next(&mut catch_up, limits::CATCH_UP_SILENCE_MS - 1), None);
-        assert_eq!(next(&mut catch_up, limits::CATCH_UP_SILENCE_MS), Some(MAX + 1));
+        assert_eq!(next(&mut catch_up, limits::CATCH_UP_IDLE_TIMEOUT_MS - 1), None);
+        assert_eq!(next(&mut catch_up, limits::CATCH_UP_IDLE_TIMEOUT_MS), Some(MAX + 1));
         assert!(!try_read(&mut catch_up, MAX + 2, 0) || catch_up.turns.len() == 2);
         catch_up.forget_node(FOLLOWER);
         assert!(catch_up.turns.is_empty() && catch_up.waiting.is_empty());

@@ -16,7 +16,7 @@ struct Member {
     /// The log end at some instant, and the instant. `None` until an expelled member is heard again.
     mark: Option<(Index, u64)>,
     caught_up_ms: u64,
-    heard_ms: u64,
+    last_contact_ms: u64,
     expelled: bool,
     /// Its node has fallen silent, and may be there all the same.
     doubted: bool,
@@ -28,7 +28,7 @@ impl Member {
             node,
             mark: Some((log_end, now_ms)),
             caught_up_ms: now_ms,
-            heard_ms: now_ms,
+            last_contact_ms: now_ms,
             expelled: false,
             doubted: false,
         }
@@ -57,7 +57,7 @@ impl InSync {
     /// A member answered, holding everything up to `matched` of the leader's log.
     pub(crate) fn on_progress(&mut self, node: NodeId, matched: Index, log_end: Index, now_ms: u64) {
         let Some(member) = self.members.iter_mut().find(|member| member.node == node) else { return };
-        member.heard_ms = now_ms;
+        member.last_contact_ms = now_ms;
         let caught_up_ms = match member.mark {
             _ if matched >= log_end => now_ms,
             Some((mark, mark_ms)) if matched >= mark => mark_ms,
@@ -108,7 +108,7 @@ impl InSync {
         if std::mem::take(&mut self.frozen) {
             for member in self.members.iter_mut().filter(|member| !member.expelled) {
                 member.mark = member.mark.map(|(mark, _)| (mark, now_ms));
-                (member.caught_up_ms, member.heard_ms) = (now_ms, now_ms);
+                (member.caught_up_ms, member.last_contact_ms) = (now_ms, now_ms);
             }
         }
     }
@@ -133,17 +133,17 @@ impl InSync {
 
     /// How long ago a member was heard, and how long ago it certainly held everything; none of a node that is no
     /// member.
-    pub(crate) fn silence_and_lag_ms(&self, node: NodeId, now_ms: u64) -> Option<(u64, u64)> {
+    pub(crate) fn last_contact_and_lag_ms(&self, node: NodeId, now_ms: u64) -> Option<(u64, u64)> {
         let member = self.members.iter().find(|member| member.node == node)?;
-        Some((now_ms.saturating_sub(member.heard_ms), now_ms.saturating_sub(member.caught_up_ms)))
+        Some((now_ms.saturating_sub(member.last_contact_ms), now_ms.saturating_sub(member.caught_up_ms)))
     }
 
     /// Whether a member was heard within `within_ms`, and since it was last expelled.
-    pub(crate) fn heard_within(&self, node: NodeId, within_ms: u64, now_ms: u64) -> bool {
+    pub(crate) fn has_responded_within(&self, node: NodeId, within_ms: u64, now_ms: u64) -> bool {
         let member = self.members.iter().find(|member| member.node == node);
         member.is_some_and(|member| {
             let rests = self.frozen && !member.expelled;
-            member.mark.is_some() && (rests || now_ms.saturating_sub(member.heard_ms) <= within_ms)
+            member.mark.is_some() && (rests || now_ms.saturating_sub(member.last_contact_ms) <= within_ms)
         })
     }
 }
@@ -181,7 +181,7 @@ mod tests {
         set.on_progress(PEER, Index(9), Index(100), 400);
         assert!(set.contains(PEER, 500, 500));
         assert!(!set.contains(PEER, 500, 501), "alive but behind");
-        assert!(set.heard_within(PEER, 200, 501));
+        assert!(set.has_responded_within(PEER, 200, 501));
         set.on_progress(PEER, Index(100), Index(100), 600);
         assert!(set.contains(PEER, 500, 601));
     }
@@ -190,15 +190,15 @@ mod tests {
     fn a_member_that_was_down_returns_when_it_holds_what_was_there_at_its_return() {
         let mut set = fresh();
         set.expel(PEER);
-        assert!(!set.heard_within(PEER, 200, 0));
+        assert!(!set.has_responded_within(PEER, 200, 0));
         set.on_progress(PEER, Index(10), Index(100), 100);
         assert!(!set.contains(PEER, 500, 100), "all that it held when it went down proves nothing");
-        assert!(set.heard_within(PEER, 200, 100), "the group stays awake for it");
+        assert!(set.has_responded_within(PEER, 200, 100), "the group stays awake for it");
         set.on_progress(PEER, Index(99), Index(150), 200);
         assert!(!set.contains(PEER, 500, 200));
         set.on_progress(PEER, Index(100), Index(160), 300);
         assert!(set.contains(PEER, 500, 300));
-        assert_eq!(set.silence_and_lag_ms(PEER, 300), Some((0, 200)));
+        assert_eq!(set.last_contact_and_lag_ms(PEER, 300), Some((0, 200)));
     }
 
     #[test]

@@ -113,7 +113,7 @@ pub const CATCH_UP_FOLLOWERS_MAX: usize = 8;
 /// How long such a follower may go on while others wait, in milliseconds.
 pub const CATCH_UP_TURN_MS: u64 = 1_000;
 /// How long such a follower may be sent nothing before another one gets its turn, in milliseconds.
-pub const CATCH_UP_SILENCE_MS: u64 = 500;
+pub const CATCH_UP_IDLE_TIMEOUT_MS: u64 = 500;
 /// Entries in one raft message on the wire.
 pub const MESSAGE_ENTRIES_MAX: usize = 64 * 1024;
 /// Bytes of one replica message on the wire, with the key of its partition. Peer frames have the same limit.

@@ -71,7 +71,7 @@ fn followers_that_lost_their_disk_are_fed_a_few_at_a_time() {
     world.release();
     world.wait(&mut gate).unwrap();
     assert_eq!(high_watermark(&world, 3, last), Offset(1));
-    assert!(world.now_ms < since_ms + limits::CATCH_UP_SILENCE_MS, "it waited for its turn");
+    assert!(world.now_ms < since_ms + limits::CATCH_UP_IDLE_TIMEOUT_MS, "it waited for its turn");
     world.until("node 3 holds everything", |world| {
         (0..PARTITIONS).all(|partition| high_watermark(world, 3, key(partition)) == Offset(1))
     });

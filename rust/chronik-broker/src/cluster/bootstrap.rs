@@ -193,8 +193,8 @@ impl Bootstrap {
         levels: LevelReport,
     ) -> Result<Progress, LogError> {
         match self.stage {
-            Stage::New if !members.is_empty() => self.hear_list(members, levels.stored),
-            Stage::New => self.hear_new(from, incarnation, directory, levels.support.max),
+            Stage::New if !members.is_empty() => self.adopt_initial_members(members, levels.stored),
+            Stage::New => self.record_new_disk(from, incarnation, directory, levels.support.max),
             Stage::Initiator if members.is_empty() => Ok(Progress::ResendMembers),
             Stage::Initiator => {
                 // A disk that is not on the list votes for nobody.
@@ -211,7 +211,11 @@ impl Bootstrap {
         }
     }
 
-    fn hear_list(&mut self, members: &Members, levels: StoredLevels) -> Result<Progress, LogError> {
+    fn adopt_initial_members(
+        &mut self,
+        members: &Members,
+        levels: StoredLevels,
+    ) -> Result<Progress, LogError> {
         let Some(own) = self.directory() else { return Ok(Progress::Wait) };
         self.write(members.clone(), levels)?;
         let known = members.get(&self.node).copied();
@@ -223,7 +227,7 @@ impl Bootstrap {
         Ok(Progress::Join)
     }
 
-    fn hear_new(
+    fn record_new_disk(
         &mut self,
         from: NodeId,
         incarnation: u64,

@@ -23,9 +23,9 @@ impl Cluster {
     }
 
     /// Another node has said something, whatever it was.
-    pub(crate) fn on_heard(&self, node: NodeId) {
+    pub(crate) fn record_contact(&self, node: NodeId) {
         let now_ms = self.runtime.now_ms();
-        self.view.with(|view| view.on_heard(node, now_ms));
+        self.view.with(|view| view.record_contact(node, now_ms));
     }
 
     /// It is known for certain that a node has died or was stopped.
@@ -44,8 +44,8 @@ impl Cluster {
         // heartbeats but these answers: without them it would soon take all others for dead, and not find the
         // controller. One answer an interval is enough, and two that have not heard of each other do not answer each
         // other for ever.
-        let is_unheard_of = !self.others().any(|other| other == from);
-        if outcome.came_up || (is_unheard_of && self.replied_unknown_peers.borrow_mut().insert(from)) {
+        let is_unknown_peer = !self.others().any(|other| other == from);
+        if outcome.came_up || (is_unknown_peer && self.replied_unknown_peers.borrow_mut().insert(from)) {
             self.send_heartbeat(from);
         }
         if outcome.came_up {

@@ -80,13 +80,13 @@ impl Cluster {
         levels: Option<LevelReport>,
     ) {
         let levels = levels.unwrap_or(LevelReport::RELEASE_0_1);
-        let heard = self
+        let action = self
             .membership
             .bootstrap(|bootstrap| bootstrap.on_statement(from, incarnation, directory, members, levels));
         self.membership.publish_levels(&self.hosts);
         let node = self.config.node.0;
         self.view.notify();
-        match heard {
+        match action {
             Ok(Progress::Wait) => {}
             Ok(Progress::BroadcastMembers) => {
                 let nodes: Vec<String> = self.config.voters.iter().map(|voter| voter.0.to_string()).collect();

@@ -25,12 +25,12 @@ pub struct Leadership {
 }
 
 /// The incarnation of a peer that was never heard.
-const UNHEARD: u64 = 0;
+const UNKNOWN_INCARNATION: u64 = 0;
 
 #[derive(Debug, Default)]
 struct Peer {
     incarnation: u64,
-    heard_at_ms: u64,
+    last_contact_ms: u64,
     alive: bool,
     /// Version of the peer's own announcements that has been received completely.
     version: u64,
@@ -81,13 +81,13 @@ impl ClusterView {
         if restarted {
             entry.version = 0;
         }
-        if restarted && entry.incarnation != UNHEARD {
+        if restarted && entry.incarnation != UNKNOWN_INCARNATION {
             // What its former incarnation led it leads no longer, until its present one says so.
             let led = self.leaders.values_mut().filter(|known| known.leader == Some(peer));
             led.for_each(|known| known.leader = None);
         }
         entry.incarnation = incarnation;
-        entry.heard_at_ms = now_ms;
+        entry.last_contact_ms = now_ms;
         entry.alive = true;
         HeartbeatOutcome { came_up, stale: entry.version != version }
     }
@@ -110,9 +110,9 @@ impl ClusterView {
     }
 
     /// The peer has said something, whatever it was: a busy one may have no time for its heartbeats.
-    pub fn on_heard(&mut self, peer: NodeId, now_ms: u64) {
+    pub fn record_contact(&mut self, peer: NodeId, now_ms: u64) {
         if let Some(entry) = self.peers.get_mut(&peer).filter(|entry| entry.alive) {
-            entry.heard_at_ms = now_ms;
+            entry.last_contact_ms = now_ms;
         }
     }
 
@@ -121,18 +121,18 @@ impl ClusterView {
         let entry = self.peers.entry(peer).or_default();
         let changed = entry.alive != alive;
         entry.alive = alive;
-        entry.heard_at_ms = now_ms;
+        entry.last_contact_ms = now_ms;
         changed
     }
 
     /// Peers that have been silent for longer than `timeout_ms` and were alive until now.
     pub fn expire(&mut self, now_ms: u64, timeout_ms: u64) -> Vec<NodeId> {
         let mut gone = Vec::new();
-        if planted(Mutant::SilentPeerAlive) {
+        if planted(Mutant::UnresponsivePeerAlive) {
             return gone;
         }
         for (id, peer) in &mut self.peers {
-            if peer.alive && now_ms.saturating_sub(peer.heard_at_ms) > timeout_ms {
+            if peer.alive && now_ms.saturating_sub(peer.last_contact_ms) > timeout_ms {
                 peer.alive = false;
                 gone.push(*id);
             }
@@ -141,9 +141,9 @@ impl ClusterView {
     }
 
     /// After a pause of this node itself nobody may be judged by the silence that was ours.
-    pub fn forgive_silence(&mut self, now_ms: u64) {
+    pub fn reset_contact_times(&mut self, now_ms: u64) {
         for peer in self.peers.values_mut().filter(|peer| peer.alive) {
-            peer.heard_at_ms = now_ms;
+            peer.last_contact_ms = now_ms;
         }
     }
 
@@ -306,10 +306,10 @@ mod tests {
         view.on_heartbeat(NodeId(2), 1, 1, 100);
         view.on_announcement(NodeId(2), 1, 1, &[change(Some(2), 1)]);
         assert_eq!(view.expire(400, 300), vec![]);
-        view.on_heard(NodeId(2), 200);
+        view.record_contact(NodeId(2), 200);
         assert_eq!(view.expire(500, 300), vec![], "whatever it said shows that it is there");
         assert_eq!(view.expire(501, 300), vec![NodeId(2)]);
-        view.on_heard(NodeId(2), 501);
+        view.record_contact(NodeId(2), 501);
         assert_eq!(view.leader(key), None, "only a heartbeat says what it is now");
         assert_eq!(view.live(), vec![NodeId(1)]);
         assert!(view.on_heartbeat(NodeId(2), 1, 1, 600).came_up);

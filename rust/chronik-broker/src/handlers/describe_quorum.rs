@@ -132,9 +132,11 @@ impl Quorum {
             replica_directory_id: directory(follower.node),
             log_end_offset: end.unwrap_or(Offset::UNKNOWN).0,
             last_fetch_timestamp: follower
-                .silence_and_lag_ms
-                .map_or(UNKNOWN_TIME, |(silence, _)| ago(silence)),
-            last_caught_up_timestamp: follower.silence_and_lag_ms.map_or(UNKNOWN_TIME, |(_, lag)| ago(lag)),
+                .last_contact_and_lag_ms
+                .map_or(UNKNOWN_TIME, |(since_contact_ms, _)| ago(since_contact_ms)),
+            last_caught_up_timestamp: follower
+                .last_contact_and_lag_ms
+                .map_or(UNKNOWN_TIME, |(_, lag)| ago(lag)),
         };
         // The member of a disk that is lost has a vote that nobody can cast.
         let votes = |state: &ReplicaState| {

@@ -253,7 +253,7 @@ impl TestCluster {
     pub fn thaw(&mut self, node: NodeId) {
         self.frozen.remove(&node);
         let now_ms = self.now_ms();
-        self.node(node).broker.node().view(|view| view.forgive_silence(now_ms));
+        self.node(node).broker.node().view(|view| view.reset_contact_times(now_ms));
     }
 
     /// What is sent from `from` to `to` stays under way until [`TestCluster::release`].

@@ -238,7 +238,7 @@ impl NodeRunner {
             addresses: addresses.collect(),
             contacts: BTreeMap::new(),
             joins: Vec::new(),
-            silence_limit: record.setup.profile.peer_silence_limit(),
+            inactivity_timeout: record.setup.profile.peer_inactivity_timeout(),
             // A node that leaves is stopped by whoever removes it.
             removed: tokio::sync::watch::Sender::new(false),
         })

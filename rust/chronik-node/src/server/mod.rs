@@ -154,7 +154,7 @@ impl NodeServer {
             addresses: addresses_of(&options.peers),
             contacts: company.contacts,
             joins: options.join.iter().map(HostPort::to_string).collect(),
-            silence_limit: options.profile.peer_silence_limit(),
+            inactivity_timeout: options.profile.peer_inactivity_timeout(),
             removed: removed.clone(),
         };
         let clock = Clock::new();

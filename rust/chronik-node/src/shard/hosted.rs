@@ -191,7 +191,7 @@ impl HostedNode {
 
     /// Lets it go on. Nobody is judged by the silence that was its own.
     pub(crate) fn thaw(&self, now_ms: u64) {
-        self.state.view(|view| view.forgive_silence(now_ms));
+        self.state.view(|view| view.reset_contact_times(now_ms));
         self.catching_up.set(!self.backlog.borrow().is_empty());
         self.scope.set_frozen(false);
     }
@@ -292,7 +292,7 @@ impl HostedNode {
             return;
         }
         if late {
-            self.state.view(|view| view.forgive_silence(now_ms));
+            self.state.view(|view| view.reset_contact_times(now_ms));
         }
         self.broker.on_heartbeat(now_ms);
     }

@@ -62,8 +62,8 @@ impl Profile {
     }
 
     /// How long a connected peer may say nothing, or take nothing, before it is called anew.
-    pub(crate) fn peer_silence_limit(&self) -> Duration {
-        Duration::from_millis(self.peer_timeout_ms.saturating_mul(limits::PEER_SILENCE_TIMEOUTS))
+    pub(crate) fn peer_inactivity_timeout(&self) -> Duration {
+        Duration::from_millis(self.peer_timeout_ms.saturating_mul(limits::PEER_INACTIVITY_TIMEOUT_FACTOR))
     }
 
     /// Checks the products, in milliseconds: timeouts given in ticks have become elections after 50 ms before.
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(hasty.check(), Err(ProfileError::Election { election_ms: 75 }));
         let deaf = Profile { heartbeat_ticks: 8, ..Profile::TEST };
         assert!(matches!(deaf.check(), Err(ProfileError::Heartbeat { .. })));
-        let silent = Profile { peer_heartbeat_ms: 100, ..Profile::TEST };
-        assert!(matches!(silent.check(), Err(ProfileError::PeerHeartbeat { .. })));
+        let slow_peer_heartbeat = Profile { peer_heartbeat_ms: 100, ..Profile::TEST };
+        assert!(matches!(slow_peer_heartbeat.check(), Err(ProfileError::PeerHeartbeat { .. })));
     }
 }

@@ -25,7 +25,7 @@ impl Replica {
                 && followers.may_lead(*node, env)
                 // A new leader assumes that all members are in sync, but has a report only from those that responded.
                 && member.matched(*node).0 > 0
-                && followers.in_sync.heard_within(*node, queues.silence_ms(env), env.now_ms)
+                && followers.in_sync.has_responded_within(*node, queues.unresponsive_timeout_ms(env), env.now_ms)
         };
         if 2 * member.other_voters().filter(has_more_space).count() <= member.members().voters().len() {
             return None;

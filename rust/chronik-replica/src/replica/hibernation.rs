@@ -52,7 +52,7 @@ impl Replica {
             && hibernation.quiet_ticks() > env.config.heartbeat_ticks
             && in_sync
                 .iter(self.settings.replica_lag_max_ms, env.now_ms)
-                .all(|node| in_sync.heard_within(node, quiet_ms, env.now_ms))
+                .all(|node| in_sync.has_responded_within(node, quiet_ms, env.now_ms))
     }
 
     /// The end of a turn: the word to sleep follows the turn's own messages, else it would be taken back by them.
@@ -93,7 +93,8 @@ impl Replica {
     fn is_quiet(&self, env: &Environment, queues: &WorkQueues) -> bool {
         let Replica { member, followers, .. } = self;
         let last = member.last_index();
-        let (lag_max_ms, silence_ms) = (self.settings.replica_lag_max_ms, queues.silence_ms(env));
+        let (lag_max_ms, contact_timeout_ms) =
+            (self.settings.replica_lag_max_ms, queues.unresponsive_timeout_ms(env));
         let has_open_work = !self.controls.is_empty()
             || self.reassignment.is_moving()
             || self.reassignment.is_arrival_unreported()
@@ -104,10 +105,12 @@ impl Replica {
             && member.transferee().is_none()
             && !has_open_work
             && member.others().all(|node| {
-                if let Some(heard) = followers.learners.heard_within(node, silence_ms, env.now_ms) {
+                if let Some(has_responded) =
+                    followers.learners.has_responded_within(node, contact_timeout_ms, env.now_ms)
+                {
                     // Whoever waits for its turn is called when it comes.
                     let waits = queues.catch_up.waits(member.key(), node);
-                    return !heard || waits || followers.learners.holds(node) == Some(last);
+                    return !has_responded || waits || followers.learners.holds(node) == Some(last);
                 }
                 if !member.is_voter(node) {
                     // Heartbeats keep feeding a follower that is there and behind.
@@ -116,7 +119,9 @@ impl Replica {
                         .is_none_or(|progress| !progress.recent_active || progress.matched == last.0);
                 }
                 let in_sync = &followers.in_sync;
-                if env.down.contains(&node) || !in_sync.heard_within(node, silence_ms, env.now_ms) {
+                if env.down.contains(&node)
+                    || !in_sync.has_responded_within(node, contact_timeout_ms, env.now_ms)
+                {
                     // One that is only cut off from here would win an election among sleepers.
                     !in_sync.awaits(node, lag_max_ms, env.now_ms)
                 } else {

@@ -29,7 +29,7 @@ pub struct FollowerProgress {
     pub in_sync: bool,
     /// How long ago it was heard and how long ago it certainly held everything, in milliseconds, where the leader
     /// keeps account of it.
-    pub silence_and_lag_ms: Option<(u64, u64)>,
+    pub last_contact_and_lag_ms: Option<(u64, u64)>,
 }
 
 /// The other members as this leader sees them.
@@ -78,15 +78,16 @@ impl Followers {
         let active_ms = env.config.election_timeout_ms();
         let progress = |node| {
             let matched = self.learners.holds(node).unwrap_or_else(|| member.matched(node));
-            let heard = self.learners.heard_within(node, active_ms, now_ms);
-            let is_heard = heard.unwrap_or_else(|| self.in_sync.heard_within(node, active_ms, now_ms));
+            let is_learner_active = self.learners.has_responded_within(node, active_ms, now_ms);
+            let is_active = is_learner_active
+                .unwrap_or_else(|| self.in_sync.has_responded_within(node, active_ms, now_ms));
             FollowerProgress {
                 node,
                 matched,
                 lag_entries: last.0.saturating_sub(matched.0),
-                active: is_heard && !env.down.contains(&node),
+                active: is_active && !env.down.contains(&node),
                 in_sync: self.in_sync.contains(node, lag_max_ms, now_ms),
-                silence_and_lag_ms: self.in_sync.silence_and_lag_ms(node, now_ms),
+                last_contact_and_lag_ms: self.in_sync.last_contact_and_lag_ms(node, now_ms),
             }
         };
         member.others().map(progress).collect()

@@ -19,7 +19,7 @@ struct Learner {
     node: NodeId,
     /// The last entry it said it holds.
     holds: Index,
-    heard_ms: u64,
+    last_contact_ms: u64,
 }
 
 /// The members without a vote that a leader has heard of.
@@ -33,19 +33,19 @@ impl Learners {
     }
 
     /// Whether such a member was heard within `within_ms`; `None` for a voter.
-    pub(super) fn heard_within(&self, node: NodeId, within_ms: u64, now_ms: u64) -> Option<bool> {
+    pub(super) fn has_responded_within(&self, node: NodeId, within_ms: u64, now_ms: u64) -> Option<bool> {
         let learner = self.0.iter().find(|learner| learner.node == node)?;
-        Some(now_ms.saturating_sub(learner.heard_ms) <= within_ms)
+        Some(now_ms.saturating_sub(learner.last_contact_ms) <= within_ms)
     }
 
     fn note(&mut self, node: NodeId, holds: Option<Index>, now_ms: u64) {
         let known = self.0.iter().position(|learner| learner.node == node);
         let at = known.unwrap_or_else(|| {
-            self.0.push(Learner { node, holds: Index::ZERO, heard_ms: now_ms });
+            self.0.push(Learner { node, holds: Index::ZERO, last_contact_ms: now_ms });
             self.0.len() - 1
         });
         if let Some(learner) = self.0.get_mut(at) {
-            learner.heard_ms = now_ms;
+            learner.last_contact_ms = now_ms;
             learner.holds = holds.unwrap_or(learner.holds);
         }
     }

@@ -148,7 +148,7 @@ impl Reassignment {
         queues.adding_members.retain(key, is_catching_up);
 
         let waited_ms = now_ms - *self.progress.since_ms.get_or_insert(now_ms);
-        let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(queues.silence_ms(env)));
+        let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(queues.unresponsive_timeout_ms(env)));
         let (down, adding_members) = (&env.down, &mut queues.adding_members);
         let is_in_sync = |id: u64| {
             let in_sync =
@@ -157,7 +157,7 @@ impl Reassignment {
         };
         let is_live = |id: u64| {
             let responds =
-                |node| within_ms.is_some_and(|ms| followers.in_sync.heard_within(node, ms, now_ms));
+                |node| within_ms.is_some_and(|ms| followers.in_sync.has_responded_within(node, ms, now_ms));
             id == member.id() || (is_in_sync(id) && node_of(id).is_some_and(responds))
         };
         let is_unchecked = planted(Mutant::RemovalIgnoresMajority);
@@ -180,12 +180,12 @@ impl Reassignment {
     fn log_wait(&self, member: &RaftMember, env: &Environment, queues: &mut WorkQueues) {
         let since_ms = self.progress.since_ms.unwrap_or(env.now_ms);
         let is_overdue = env.now_ms >= since_ms + limits::MOVE_WAIT_UNLOGGED_MS;
-        let is_silent =
+        let is_unresponsive =
             |progress: &raft::Progress| progress.state == ProgressState::Probe && !progress.recent_active;
         for target in self.target.iter().filter(|target| target.id.node != member.node()) {
             let peer = target.id.node;
             let is_missing = env.down.contains(&peer)
-                || (is_overdue && member.progress(raft_id(target.id)).is_some_and(is_silent));
+                || (is_overdue && member.progress(raft_id(target.id)).is_some_and(is_unresponsive));
             if is_missing && queues.adding_members.should_log_wait(peer, env.now_ms) {
                 tracing::warn!(
                     key = ?member.key(),

@@ -75,7 +75,7 @@ impl WorkQueues {
     /// Silence of a member after which its leader doubts that it is there: an election timeout, as long as the ticks
     /// of an idle group take at present. On a host with more to do than a tick has time for, heartbeats come late, and
     /// nobody is to blame.
-    pub(crate) fn silence_ms(&self, env: &Environment) -> u64 {
+    pub(crate) fn unresponsive_timeout_ms(&self, env: &Environment) -> u64 {
         let promised_ms = env.config.election_timeout_ms();
         let first_ms = self.ticked_ms.front().copied().unwrap_or(env.now_ms);
         let taken_ms = env.now_ms.saturating_sub(first_ms);

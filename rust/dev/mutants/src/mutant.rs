@@ -245,7 +245,7 @@ mutants! {
     // Silent peers.
     /// A peer counts as alive until somebody says that it is gone. Caught by: a node that fell silent and is not given
     /// up.
-    SilentPeerAlive = "silent-peer-alive",
+    UnresponsivePeerAlive = "silent-peer-alive",
 
     // Missing files.
     /// A replica whose directory was deleted is created again, empty and with its vote. Caught by: lost-write.

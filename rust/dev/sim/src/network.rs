@@ -95,13 +95,13 @@ impl Network {
 
     /// The fault that keeps a link silent, if one does, and whether a message that should arrive now comes when it
     /// ends.
-    pub(crate) fn silence(&self, link: Link) -> Option<(usize, bool)> {
+    pub(crate) fn blackhole_of(&self, link: Link) -> Option<(usize, bool)> {
         let mut silences = self.silences.range((link, 0)..=(link, usize::MAX));
         silences.next().map(|((_, fault), (_, lasts))| (*fault, *lasts))
     }
 
     /// Since when fault number `fault` keeps a link silent, if it does.
-    pub(crate) fn silent_since_us(&self, link: Link, fault: usize) -> Option<u64> {
+    pub(crate) fn blackholed_since_us(&self, link: Link, fault: usize) -> Option<u64> {
         self.silences.get(&(link, fault)).map(|(since_us, _)| *since_us)
     }
 
@@ -132,7 +132,7 @@ impl Network {
     }
 
     /// Fault number `fault` keeps links silent. Some connections last until it ends.
-    pub(crate) fn silence_all(&mut self, fault: usize, links: impl IntoIterator<Item = Link>, now_us: u64) {
+    pub(crate) fn blackhole(&mut self, fault: usize, links: impl IntoIterator<Item = Link>, now_us: u64) {
         for link in links {
             self.silences.insert((link, fault), (now_us, self.random.chance(LASTING_PER_MILLE)));
         }
@@ -195,11 +195,11 @@ mod tests {
     #[test]
     fn a_silent_link_keeps_its_order_when_it_is_heard_again() {
         let mut network = network(Noise::default(), true);
-        network.silence_all(7, [LINK], 900);
-        assert_eq!(network.silence(LINK).map(|(fault, _)| fault), Some(7));
+        network.blackhole(7, [LINK], 900);
+        assert_eq!(network.blackhole_of(LINK).map(|(fault, _)| fault), Some(7));
         assert!(!network.send(LINK, 1_000).is_empty(), "nobody is told");
         network.heal(7);
-        assert_eq!(network.silence(LINK), None);
+        assert_eq!(network.blackhole_of(LINK), None);
         assert!(network.send(LINK, 2_000).iter().all(|next| *next > network.release_us(2_000)));
     }
 

@@ -331,7 +331,7 @@ impl Node {
     pub(crate) fn heartbeat(&self, now_us: u64) {
         let now_ms = self.clock.now_ms(now_us);
         if now_ms - self.last_heartbeat_ms.get() > 2 * self.timers.peer_heartbeat_ms {
-            self.forgive_silence(now_ms);
+            self.reset_contact_times(now_ms);
         }
         self.last_heartbeat_ms.set(now_ms);
         self.host.borrow_mut().check_disk_space(now_ms);
@@ -341,20 +341,20 @@ impl Node {
     /// The node was frozen and goes on.
     pub(crate) fn thaw(&self, now_us: u64) {
         let now_ms = self.clock.now_ms(now_us);
-        self.forgive_silence(now_ms);
+        self.reset_contact_times(now_ms);
         self.last_heartbeat_ms.set(now_ms);
     }
 
-    fn forgive_silence(&self, now_ms: u64) {
-        self.broker.node().view(|view| view.forgive_silence(now_ms));
+    fn reset_contact_times(&self, now_ms: u64) {
+        self.broker.node().view(|view| view.reset_contact_times(now_ms));
         self.judges_since_ms.set(now_ms);
     }
 
     /// Whether it still takes a peer for alive that has been silent since `since_us`, though its time-out is long over.
-    pub(crate) fn overlooks_silence(&self, peer: NodeId, since_us: u64, now_us: u64) -> bool {
+    pub(crate) fn has_missed_peer_timeout(&self, peer: NodeId, since_us: u64, now_us: u64) -> bool {
         let since_ms = self.clock.now_ms(since_us).max(self.judges_since_ms.get());
-        let silent_ms = self.clock.now_ms(now_us).saturating_sub(since_ms);
-        silent_ms > 2 * self.timers.peer_timeout_ms && self.broker.node().view(|view| view.is_alive(peer))
+        let no_contact_ms = self.clock.now_ms(now_us).saturating_sub(since_ms);
+        no_contact_ms > 2 * self.timers.peer_timeout_ms && self.broker.node().view(|view| view.is_alive(peer))
     }
 
     /// A look at retention.

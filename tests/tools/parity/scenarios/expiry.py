@@ -71,14 +71,14 @@ def members_that_do_not_join_again(broker: Broker) -> Any:
 
 def consumers(broker: Broker) -> Any:
     topic, group = broker.topic(), broker.name()
-    silent, other = Member(broker, group), Member(broker, group)
-    silent.join(topic)
-    silent.owns(1)
+    expiring, other = Member(broker, group), Member(broker, group)
+    expiring.join(topic)
+    expiring.owns(1)
     other.join(topic)
     other.owns(1)
     return {
-        "beats": normalize(beat(broker, group, silent.id, silent.epoch)),
-        "leaves": normalize(beat(broker, group, silent.id, LEAVES)),
+        "beats": normalize(beat(broker, group, expiring.id, expiring.epoch)),
+        "leaves": normalize(beat(broker, group, expiring.id, LEAVES)),
     }
 
 

@@ -216,8 +216,8 @@ fn epochs_fence_and_a_lost_answer_heals() {
     let greedy = Consumer { owned: owned(0..4), ..a.clone() };
     let request = ConsumerGroupHeartbeatRequest { member_epoch: 1, ..greedy.heartbeat() };
     assert_eq!(broker.consumer_heartbeat(request).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
-    let silent = ConsumerGroupHeartbeatRequest { topic_partitions: None, ..epoch(1) };
-    assert_eq!(broker.consumer_heartbeat(silent).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
+    let without_partitions = ConsumerGroupHeartbeatRequest { topic_partitions: None, ..epoch(1) };
+    assert_eq!(broker.consumer_heartbeat(without_partitions).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
     let ghost = ConsumerGroupHeartbeatRequest { member_id: "ghost".to_owned(), ..epoch(2) };
     assert_eq!(broker.consumer_heartbeat(ghost).error_code, ErrorCode::UNKNOWN_MEMBER_ID);
     let mut again = Consumer { epoch: 0, owned: Vec::new(), ..a.clone() };

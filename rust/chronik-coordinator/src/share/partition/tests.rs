@@ -458,7 +458,7 @@ impl Play {
         }
     }
 
-    fn written(&mut self, written: bool, heard: bool) {
+    fn written(&mut self, written: bool, success_reported: bool) {
         let Some(write) = self.under_way.take() else { return };
         if written {
             let start = self.persisted.0.max(write.start);
@@ -469,12 +469,12 @@ impl Play {
                 "the state says as much as the write"
             );
         }
-        self.share.on_written(heard);
+        self.share.on_written(success_reported);
         let settled: Vec<i64> =
             self.table.settling.iter().filter(|(_, of)| of.0 == write.number).map(|of| *of.0).collect();
         for offset in settled {
             let (_, for_good, member, until_ms) = self.table.settling.remove(&offset).expect("there");
-            match (heard, for_good) {
+            match (success_reported, for_good) {
                 (true, true) => {
                     self.table.promised.insert(offset);
                 }

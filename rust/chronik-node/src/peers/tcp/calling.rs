@@ -15,8 +15,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::addresses::Move;
 use super::hello::{Hello, HelloError};
+use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
-use super::silence::silence;
 use super::stream::PeerStream;
 use super::{Peers, dial};
 use crate::limits;
@@ -130,18 +130,18 @@ fn log_address_change(peer: NodeId, moved: &Move, address: &str) {
 /// Sends to the peer until the connection ends, or is known to lead nowhere.
 async fn talk(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream, theirs: &Hello) -> io::Error {
     let incarnation = theirs.incarnation;
-    dial::limit_retries(stream.socket(), peers.plan.silence_limit);
+    dial::limit_retries(stream.socket(), peers.plan.inactivity_timeout);
     dial::limit_unsent(stream.socket());
     outbound.incarnation.send_replace(incarnation);
     let mut called = outbound.incarnation.subscribe();
-    let heard = outbound.heard();
+    let count_at_start = outbound.receive_count();
     tokio::select! {
         biased;
         () = peers.outgrows(theirs) => io::Error::other("the peer does not support the new cluster level"),
         error = pump(outbound, peers, stream) => error,
         _ = called.wait_for(|called| *called != incarnation) => io::Error::other("the peer has restarted"),
-        () = silence(peers.plan.silence_limit, || outbound.heard()) => {
-            if outbound.heard() == heard && outbound.silence_logged.replace(Some(heard)) != Some(heard) {
+        () = wait_for_inactivity(peers.plan.inactivity_timeout, || outbound.receive_count()) => {
+            if outbound.receive_count() == count_at_start && outbound.inactivity_logged_at_count.replace(Some(count_at_start)) != Some(count_at_start) {
                 let own = &peers.plan.own_address;
                 tracing::info!(
                     peer = outbound.peer.0,
@@ -162,7 +162,7 @@ async fn pump(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream) -> io
         outbound.fill(&mut output);
         while output.pending_bytes() > 0 {
             let written = poll_fn(|context| poll_connection(context, &mut output, stream));
-            match timeout(peers.plan.silence_limit, written).await {
+            match timeout(peers.plan.inactivity_timeout, written).await {
                 Ok(Ok(written)) => {
                     peers.counters.peer_bytes_out.add(written as u64);
                     outbound.fill(&mut output);
@@ -220,7 +220,7 @@ mod tests {
 
     use super::super::testing::{Listening, NOWHERE, PEER, accept_as_peer, hello, is_closed, run, settled};
 
-    const SILENCE_LIMIT: Duration = Duration::from_millis(200);
+    const INACTIVITY_TIMEOUT: Duration = Duration::from_millis(200);
 
     async fn listener() -> (TcpListener, BTreeMap<NodeId, String>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -232,7 +232,7 @@ mod tests {
     fn a_peer_that_vanished_without_a_word_is_called_anew() {
         run(async {
             let (there, addresses) = listener().await;
-            let node = Listening::start_with(addresses, SILENCE_LIMIT).await;
+            let node = Listening::start_with(addresses, INACTIVITY_TIMEOUT).await;
             let mut called = accept_as_peer(&there, 5).await;
             let (_, mut calling) = node.meet(hello(5)).await;
             // From here on it neither speaks nor hangs up, as if its power was cut.
@@ -246,16 +246,16 @@ mod tests {
     fn a_peer_that_takes_nothing_is_called_anew() {
         run(async {
             let (there, addresses) = listener().await;
-            let node = Listening::start_with(addresses, SILENCE_LIMIT).await;
+            let node = Listening::start_with(addresses, INACTIVITY_TIMEOUT).await;
             let _deaf = accept_as_peer(&there, 5).await;
             let outbound = Rc::clone(&node.peers.known.borrow()[&PEER].outbound);
             let frame = Some(Bytes::from(vec![0; 1 << 20]));
             let speaks_and_is_spoken_to = async {
                 loop {
-                    outbound.on_heard();
+                    outbound.on_bytes_received();
                     let message = NodeMessage::ForwardReply { call: 1, frame: frame.clone() };
                     node.peers.send(PEER, PeerMessage::Node(message), crate::peers::Departure::AtOnce);
-                    tokio::time::sleep(SILENCE_LIMIT / 10).await;
+                    tokio::time::sleep(INACTIVITY_TIMEOUT / 10).await;
                 }
             };
             tokio::select! {

@@ -11,9 +11,9 @@ use chronik_wire::frame::FrameLimits;
 use chronik_wire::types::NodeId;
 use tokio::net::TcpStream;
 
+use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
 use super::secret::Caller;
-use super::silence::silence;
 use super::stream::PeerStream;
 use super::{ANYBODY, Hello, HelloError, Peers, dial};
 use crate::limits;
@@ -100,7 +100,7 @@ impl Peers {
                 // Also ends when the peer is parted from.
                 _ = newest.wait_for(|newest| *newest != number) => {}
                 () = self.outgrows(&hello) => {}
-                () = silence(self.plan.silence_limit, || outbound.heard()) => {
+                () = wait_for_inactivity(self.plan.inactivity_timeout, || outbound.receive_count()) => {
                     tracing::debug!(peer = from.0, "the peer says nothing; ending its connection");
                 }
             }
@@ -139,11 +139,11 @@ impl Peers {
                 return Ok(());
             }
             bytes_in_a_row += count;
-            peer.on_heard();
+            peer.on_bytes_received();
             self.counters.peer_bytes_in.add(count as u64);
             let Some(shard) = shard.upgrade() else { return Ok(()) };
             if let Some(hosted) = shard.hosted(self.plan.node) {
-                hosted.broker.on_peer_heard(peer.peer);
+                hosted.broker.on_peer_contact(peer.peer);
             }
             if !self.take_frames(&mut input, peer.peer, &shard) {
                 return Ok(());
@@ -159,7 +159,7 @@ impl Peers {
         scope: &Rc<TaskScope>,
     ) -> Result<(PeerStream, Hello), HelloError> {
         socket.set_nodelay(true)?;
-        dial::limit_retries(&socket, self.plan.silence_limit);
+        dial::limit_retries(&socket, self.plan.inactivity_timeout);
         let mut stream = match &self.plan.security.tls {
             Some(tls) => tls.accept(socket).await?,
             None => PeerStream::Plain(socket),

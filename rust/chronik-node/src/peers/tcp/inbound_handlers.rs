@@ -75,8 +75,8 @@ impl Peers {
         requester: &Hello,
         shard: &Weak<Shard>,
     ) -> Result<(), HelloError> {
-        let heard = tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, AdminRequest::receive(stream)).await;
-        let Ok(request) = heard else { return Ok(()) };
+        let received = tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, AdminRequest::receive(stream)).await;
+        let Ok(request) = received else { return Ok(()) };
         let request = request?;
         if let Err(error) = self.hello(requester.from).check_support(requester) {
             let reason = match requester.from {

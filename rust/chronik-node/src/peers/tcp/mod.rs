@@ -13,13 +13,13 @@ mod calling;
 mod dial;
 pub(crate) mod directory;
 mod hello;
+mod inactivity;
 mod inbound;
 mod inbound_handlers;
 mod outbound;
 mod queue;
 mod secret;
 mod security;
-mod silence;
 mod stream;
 #[cfg(test)]
 mod testing;
@@ -68,7 +68,7 @@ pub(crate) struct PeerPlan {
     /// How nodes prove that they belong to this cluster.
     pub(crate) security: PeerSecurity,
     /// How long a connected peer may say nothing, or take nothing, before it is called anew.
-    pub(crate) silence_limit: Duration,
+    pub(crate) inactivity_timeout: Duration,
     /// Set when the cluster says that it has removed this node.
     pub(crate) removed: watch::Sender<bool>,
 }

@@ -31,9 +31,9 @@ pub(crate) struct Outbound {
     /// Rings when the peer has shown that it is there, so that the next attempt need not wait.
     pub(super) peer_seen: Notify,
     /// Rises with whatever the peer says on its own connection.
-    heard: Cell<u64>,
+    receive_count: Cell<u64>,
     /// How much it had said when the log last had a line about its silence.
-    pub(super) silence_logged: Cell<Option<u64>>,
+    pub(super) inactivity_logged_at_count: Cell<Option<u64>>,
     /// The incarnation that the peer gave last, on either connection.
     pub(super) incarnation: watch::Sender<u64>,
     /// Rings when there is nothing to call the peer for any more.
@@ -51,8 +51,8 @@ impl Outbound {
             pausing: Cell::new(false),
             appended: Cell::new((Instant::now(), Instant::now())),
             peer_seen: Notify::new(),
-            heard: Cell::new(0),
-            silence_logged: Cell::new(None),
+            receive_count: Cell::new(0),
+            inactivity_logged_at_count: Cell::new(None),
             incarnation: watch::Sender::new(0),
             ended: Notify::new(),
         })
@@ -126,13 +126,13 @@ impl Outbound {
     }
 
     /// The peer says something.
-    pub(crate) fn on_heard(&self) {
-        self.heard.set(self.heard.get() + 1);
+    pub(crate) fn on_bytes_received(&self) {
+        self.receive_count.set(self.receive_count.get() + 1);
     }
 
     /// How much the peer has said.
-    pub(crate) fn heard(&self) -> u64 {
-        self.heard.get()
+    pub(crate) fn receive_count(&self) -> u64 {
+        self.receive_count.get()
     }
 
     /// Moves what is next to the writing half.

@@ -102,9 +102,13 @@ mod tests {
                 let (caller, listener) = (secret(theirs, true), secret("tiger", true));
                 // Whoever refuses hangs up.
                 let called = async move { caller.prove(&mut near).await };
-                let heard = async move { listener.check(&mut far).await };
-                let (called, heard) = tokio::join!(called, heard);
-                assert_eq!((called.is_ok(), heard.is_ok()), (is_known, is_known), "{called:?} {heard:?}");
+                let listener_result = async move { listener.check(&mut far).await };
+                let (called, listener_result) = tokio::join!(called, listener_result);
+                assert_eq!(
+                    (called.is_ok(), listener_result.is_ok()),
+                    (is_known, is_known),
+                    "{called:?} {listener_result:?}"
+                );
             }
             let (mut near, mut far) = duplex(1_024);
             hello(5).send(&mut near).await.unwrap();

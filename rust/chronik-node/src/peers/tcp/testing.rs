@@ -57,9 +57,9 @@ impl Listening {
 
     pub(super) async fn start_with(
         addresses: BTreeMap<NodeId, String>,
-        silence_limit: Duration,
+        inactivity_timeout: Duration,
     ) -> Listening {
-        Listening::start_plan(addresses, silence_limit, PeerSecurity::default()).await
+        Listening::start_plan(addresses, inactivity_timeout, PeerSecurity::default()).await
     }
 
     /// A node whose cluster has a secret.
@@ -69,7 +69,7 @@ impl Listening {
 
     async fn start_plan(
         addresses: BTreeMap<NodeId, String>,
-        silence_limit: Duration,
+        inactivity_timeout: Duration,
         security: PeerSecurity,
     ) -> Listening {
         let port = BoundPort::bind("127.0.0.1", 0).unwrap();
@@ -84,7 +84,7 @@ impl Listening {
             contacts: BTreeMap::new(),
             joins: Vec::new(),
             security,
-            silence_limit,
+            inactivity_timeout,
             removed: tokio::sync::watch::Sender::new(false),
         };
         let counters = Arc::new(IoCounters::default());

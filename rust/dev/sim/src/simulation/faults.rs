@@ -1,10 +1,10 @@
 //! The faults of the plan: what each does when it begins and when it ends.
 
+mod blackholes;
 mod crashes;
 mod disks;
 mod files;
 mod releases;
-mod silence;
 mod targets;
 
 use std::collections::BTreeMap;
@@ -123,9 +123,8 @@ impl Simulation {
             }
             FaultKind::Pause { .. } => servers.freeze(number, victims),
             FaultKind::Cut { shape } => links.cut(number, targets::links_of(*shape, victims, &servers.ids())),
-            FaultKind::Silence { target } => {
-                links.silence(number, targets::links_of(CutShape::Isolate(*target), victims, &servers.ids()))
-            }
+            FaultKind::Silence { target } => links
+                .blackhole(number, targets::links_of(CutShape::Isolate(*target), victims, &servers.ids())),
             FaultKind::Noise(noise) => {
                 links.add_noise(number, *noise);
                 true
@@ -266,7 +265,7 @@ impl Simulation {
             FaultKind::Cut { .. } | FaultKind::Noise(_) => links.heal(number),
             FaultKind::Silence { .. } => {
                 for id in victims {
-                    silence::judge(servers, links, number, id, sights, board.now_us());
+                    blackholes::judge(servers, links, number, id, sights, board.now_us());
                 }
                 links.heal(number);
             }

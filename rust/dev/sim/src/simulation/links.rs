@@ -61,7 +61,7 @@ impl Links {
         if sent_us < self.rewound_us || !self.network.arrives(link, sent_us) {
             return None;
         }
-        let Some((fault, lasts)) = self.network.silence(link) else { return Some(frame) };
+        let Some((fault, lasts)) = self.network.blackhole_of(link) else { return Some(frame) };
         let held = self.held.entry(fault).or_default();
         if lasts && held.len() < HELD_MAX {
             held.push(Event::Deliver { link, sent_us, receiver, frame });
@@ -82,15 +82,15 @@ impl Links {
     }
 
     /// A fault keeps links silent. False if there are none.
-    pub(super) fn silence(&mut self, fault: usize, links: Vec<Link>) -> bool {
+    pub(super) fn blackhole(&mut self, fault: usize, links: Vec<Link>) -> bool {
         let any = !links.is_empty();
-        self.network.silence_all(fault, links, self.board.now_us());
+        self.network.blackhole(fault, links, self.board.now_us());
         any
     }
 
     /// Since when a fault keeps a link silent, if it does.
-    pub(super) fn silent_since_us(&self, link: Link, fault: usize) -> Option<u64> {
-        self.network.silent_since_us(link, fault)
+    pub(super) fn blackholed_since_us(&self, link: Link, fault: usize) -> Option<u64> {
+        self.network.blackholed_since_us(link, fault)
     }
 
     /// A fault makes links worse.

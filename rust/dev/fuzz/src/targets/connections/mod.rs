@@ -13,7 +13,7 @@ use std::task::Poll;
 
 use bytes::{Bytes, BytesMut};
 use chronik_broker::{CloseReason, RequestClass};
-use chronik_node::testing::{Execution, hear_peer, serve_client};
+use chronik_node::testing::{Execution, read_peer_handshake, serve_client};
 use chronik_wire::frame::{self, FrameError, FrameLimits};
 
 use self::stream::{Pace, Script};
@@ -30,7 +30,7 @@ const STREAM_BYTES_MAX: usize = 1 << 18;
 
 /// First bytes of frames with a meaning for the service.
 const PRODUCE: u8 = b'p';
-const SILENT: u8 = b's';
+const NO_RESPONSE: u8 = b's';
 const CLOSES: u8 = b'x';
 
 /// The first byte chooses the listener, the next ones the pace of both directions, and the rest is the script.
@@ -40,8 +40,8 @@ pub fn run(data: &[u8]) -> Verdict {
     let runtime = runtime.expect("a runtime without sockets needs no more than memory");
     if input.byte() & 1 == 1 {
         let bytes = input.rest();
-        let heard = within("a hello", CONNECTION_BYTES, || runtime.block_on(hear_peer(bytes)));
-        return Verdict::accepted(heard.is_ok());
+        let handshake = within("a hello", CONNECTION_BYTES, || runtime.block_on(read_peer_handshake(bytes)));
+        return Verdict::accepted(handshake.is_ok());
     }
     let (reading, writing) = (Pace::from_input(&mut input), Pace::from_input(&mut input));
     let bytes = made_up(&mut input);
@@ -121,7 +121,7 @@ impl Expected {
 
     fn take(&mut self, frame: Bytes) {
         self.closes |= frame.first() == Some(&CLOSES);
-        if !self.closes && frame.first() != Some(&SILENT) {
+        if !self.closes && frame.first() != Some(&NO_RESPONSE) {
             self.responses.extend((frame.len() as u32).to_be_bytes());
             self.responses.extend(&frame);
         }
@@ -189,7 +189,7 @@ impl Served {
             running.borrow_mut().remove(position.expect("it runs"));
             match frame.first() {
                 Some(&CLOSES) => Err(CloseReason::CannotRespond("told to")),
-                Some(&SILENT) => Ok(None),
+                Some(&NO_RESPONSE) => Ok(None),
                 _ => Ok(Some(vec![frame])),
             }
         })

@@ -8,11 +8,11 @@ use crate::limits;
 ///
 /// Time passes in steps, so that a pause of this process is one of them, however long it was: what others said
 /// meanwhile is looked at before they are judged.
-pub(super) async fn silence(limit: Duration, signs: impl Fn() -> u64) {
+pub(super) async fn wait_for_inactivity(limit: Duration, signs: impl Fn() -> u64) {
     let mut last = signs();
     let mut quiet_steps = 0;
-    while quiet_steps < limits::PEER_SILENCE_STEPS {
-        tokio::time::sleep(limit / limits::PEER_SILENCE_STEPS).await;
+    while quiet_steps < limits::PEER_INACTIVITY_CHECKS {
+        tokio::time::sleep(limit / limits::PEER_INACTIVITY_CHECKS).await;
         let now = signs();
         quiet_steps = if now == last { quiet_steps + 1 } else { 0 };
         last = now;
@@ -46,7 +46,7 @@ mod tests {
             };
             tokio::select! {
                 () = speak => {}
-                () = silence(LIMIT, || signs.get()) => {}
+                () = wait_for_inactivity(LIMIT, || signs.get()) => {}
             }
             let after = begun.elapsed() - 5 * LIMIT;
             assert!(after >= LIMIT && after <= 2 * LIMIT, "{after:?}");
@@ -57,7 +57,7 @@ mod tests {
     fn a_pause_of_this_process_judges_nobody() {
         run(async {
             let signs = Cell::new(0);
-            let mut judged = std::pin::pin!(silence(LIMIT, || signs.get()));
+            let mut judged = std::pin::pin!(wait_for_inactivity(LIMIT, || signs.get()));
             assert!(tokio::time::timeout(Duration::ZERO, &mut judged).await.is_err());
             tokio::time::advance(100 * LIMIT).await;
             // The timer has long run out, and what came meanwhile is heard after it.

@@ -11,17 +11,18 @@ pub(super) fn judge(
     servers: &mut Servers,
     links: &Links,
     fault: usize,
-    silent: NodeId,
+    blackholed: NodeId,
     sights: &Sights,
     now_us: u64,
 ) {
     let (mut is_given_up, mut violation) = (false, None);
     for (id, node) in servers.running().filter(|(id, _)| !servers.is_frozen(*id)) {
         // A node that joined after the fault began hears the silent one.
-        let Some(since_us) = links.silent_since_us((silent, id), fault) else { continue };
-        is_given_up |= !node.broker.node().view(|view| view.is_alive(silent));
-        if node.overlooks_silence(silent, since_us, now_us) {
-            violation = Some(format!("node {id} takes node {silent} for alive, silent since {since_us} us"));
+        let Some(since_us) = links.blackholed_since_us((blackholed, id), fault) else { continue };
+        is_given_up |= !node.broker.node().view(|view| view.is_alive(blackholed));
+        if node.has_missed_peer_timeout(blackholed, since_us, now_us) {
+            violation =
+                Some(format!("node {id} takes node {blackholed} for alive, silent since {since_us} us"));
         }
     }
     if is_given_up {
