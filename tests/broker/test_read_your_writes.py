@@ -12,7 +12,7 @@ import pytest
 import chronik
 from chronik.errors import HistoryError
 from chronik.testing import Connection, FetchResult, History, fetch_at
-from tests.support.replicas import RETRIABLE, Replicas, Rises, judged
+from tests.support.replicas import RETRIABLE, Replicas, Rises, checked_history
 
 DISTURBANCES = 6
 
@@ -49,13 +49,13 @@ def test_every_write_is_read_immediately_at_every_replica(chronik_cluster, repli
 def test_reads_stay_true_with_writes_from_many_connections(chronik_cluster_factory, transport):
     cluster = chronik_cluster_factory(3, transport=transport)
     cluster.create_topic("busy")
-    with judged(cluster, "busy") as history:
+    with checked_history(cluster, "busy") as history:
         history.wait_for_reads(500, cluster.nodes)
         history.wait_for_writes(500)
 
 
 def test_reads_stay_true_while_leadership_moves(chronik_cluster, topic):
-    with judged(chronik_cluster, topic) as history:
+    with checked_history(chronik_cluster, topic) as history:
         for _ in range(DISTURBANCES):
             for node in chronik_cluster.nodes:
                 chronik_cluster.transfer_leader(topic, 0, node)
@@ -65,7 +65,7 @@ def test_reads_stay_true_while_leadership_moves(chronik_cluster, topic):
 
 def test_reads_stay_true_while_a_follower_lags(chronik_cluster, topic):
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
-    with judged(chronik_cluster, topic) as history:
+    with checked_history(chronik_cluster, topic) as history:
         chronik_cluster.delay(leader, follower, 30)
         history.wait_for_reads(20, [follower])
         history.wait_for_writes(200)
@@ -75,7 +75,7 @@ def test_reads_stay_true_while_a_follower_lags(chronik_cluster, topic):
 
 @pytest.mark.parametrize("direction", ["from-leader", "to-leader"])
 def test_reads_stay_true_while_links_are_cut_one_way(chronik_cluster, topic, direction):
-    with judged(chronik_cluster, topic) as history:
+    with checked_history(chronik_cluster, topic) as history:
         for _ in range(DISTURBANCES):
             leader = chronik_cluster.leader(topic)
             follower = next(node for node in chronik_cluster.followers(topic))
@@ -88,7 +88,7 @@ def test_reads_stay_true_while_links_are_cut_one_way(chronik_cluster, topic, dir
 
 def test_reads_stay_true_while_messages_are_lost(chronik_cluster, topic):
     nodes = chronik_cluster.nodes
-    with judged(chronik_cluster, topic) as history:
+    with checked_history(chronik_cluster, topic) as history:
         for a, b in ((0, 1), (1, 2), (0, 2)):
             chronik_cluster.drop(nodes[a], nodes[b], 0.2)
         history.wait_for_writes(100, timeout=60)
@@ -98,7 +98,7 @@ def test_reads_stay_true_while_messages_are_lost(chronik_cluster, topic):
 
 
 def test_reads_stay_true_while_the_leader_is_isolated(chronik_cluster, topic):
-    with judged(chronik_cluster, topic) as history:
+    with checked_history(chronik_cluster, topic) as history:
         for _ in range(DISTURBANCES):
             leader = chronik_cluster.leader(topic)
             errors_before = history.refusals(leader)
@@ -112,7 +112,7 @@ def test_reads_stay_true_while_the_leader_is_isolated(chronik_cluster, topic):
 
 def test_reads_stay_true_while_a_node_is_frozen(chronik_cluster, topic):
     """The frozen leader wakes up with old reads in its queue and must not answer them from the past."""
-    with judged(chronik_cluster, topic) as history:
+    with checked_history(chronik_cluster, topic) as history:
         for _ in range(DISTURBANCES // 2):
             leader = chronik_cluster.leader(topic)
             leader.freeze()

@@ -53,7 +53,7 @@ class Replicas:
 
 
 @contextmanager
-def judged(cluster: chronik.Cluster, topic: str) -> Iterator[ClusterRecording]:
+def checked_history(cluster: chronik.Cluster, topic: str) -> Iterator[ClusterRecording]:
     """Clients at every replica while the block makes faults; then no answer may break a promise."""
     with cluster.history(topic) as history:
         yield history

@@ -151,8 +151,9 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     if !connection.login.admits(header.api, arrived_ms) {
         return Err(CloseReason::NotLoggedIn(header.api));
     }
-    let is_judged = !connection.is_logged_in() || !Rights::are_full_on(&broker.node.access, connection);
-    if is_judged && !broker.node.membership.has_caught_up() {
+    let needs_access_check =
+        !connection.is_logged_in() || !Rights::are_full_on(&broker.node.access, connection);
+    if needs_access_check && !broker.node.membership.has_caught_up() {
         // Boxed, as it is rare and every request's future would have room for it.
         Box::pin(catch_up(&broker, header.api)).await?;
     }
@@ -235,7 +236,7 @@ fn is_lookup(api: ApiKey) -> bool {
 /// Waits until the node knows the users and rights of the time of its start. By older ones it would let in who has been
 /// removed, and refuse for good who has been added.
 async fn catch_up(broker: &BrokerParts, api: ApiKey) -> Result<(), CloseReason> {
-    if planted(Mutant::JudgedBeforeCatchingUp) {
+    if planted(Mutant::AuthorizedBeforeCatchingUp) {
         return Ok(());
     }
     // The next produce of the connection could overtake one that waits here.

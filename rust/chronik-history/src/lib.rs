@@ -29,13 +29,13 @@ mod json;
 pub mod limits;
 pub mod model;
 mod operation;
+mod report;
 mod text;
 pub mod timeline;
-mod verdict;
 
 pub use check::{check, describe};
 pub use event::{Event, History, Role, Status};
 pub use json::{ReadError, Reader, write_event};
 pub use operation::*;
+pub use report::{Anomaly, CheckReport, Rule, Statistics};
 pub use text::Text;
-pub use verdict::{Anomaly, Rule, Statistics, Verdict};

@@ -81,11 +81,11 @@ fn check_file(path: &Path) -> u8 {
     };
     let read_s = started.elapsed().as_secs_f64();
     let started = Instant::now();
-    let verdict = check(&history);
+    let report = check(&history);
     let check_s = started.elapsed().as_secs_f64();
-    println!("{}: {verdict}", path.display());
+    println!("{}: {report}", path.display());
     print_speed(history.events.len(), &format!("read in {read_s:.3} s, "), check_s);
-    u8::from(!verdict.is_clean())
+    u8::from(!report.is_clean())
 }
 
 /// Writes the timeline of a history and returns its path.
@@ -113,11 +113,11 @@ fn bench(events: usize, partitions: usize, seed: u64) -> ExitCode {
     let history = model::generate(&model::Options { seed, events, partitions, ..model::Options::default() });
     println!("generated {} events in {:.3} s", history.events.len(), started.elapsed().as_secs_f64());
     let started = Instant::now();
-    let verdict = check(&history);
+    let report = check(&history);
     let check_s = started.elapsed().as_secs_f64();
-    println!("{verdict}");
+    println!("{report}");
     print_speed(history.events.len(), "", check_s);
-    ExitCode::from(u8::from(!verdict.is_clean()))
+    ExitCode::from(u8::from(!report.is_clean()))
 }
 
 fn print_speed(events: usize, before: &str, check_s: f64) {

@@ -45,13 +45,13 @@ fn test_every_bad_history_is_accused_of_exactly_its_rules() {
     let mut wrong = Vec::new();
     for file in files("bad") {
         let (text, history) = read(&file);
-        let verdict = check(&history);
-        let found: BTreeSet<Rule> = verdict.counts.iter().map(|(rule, _)| *rule).collect();
+        let report = check(&history);
+        let found: BTreeSet<Rule> = report.counts.iter().map(|(rule, _)| *rule).collect();
         let expected = expected(&file, &text);
         if found != expected {
-            wrong.push(format!("{}: expected {expected:?}, found {found:?}\n{verdict}", file.display()));
+            wrong.push(format!("{}: expected {expected:?}, found {found:?}\n{report}", file.display()));
         }
-        for anomaly in &verdict.anomalies {
+        for anomaly in &report.anomalies {
             assert!(!anomaly.events.is_empty(), "{}: {anomaly:?} names no event", file.display());
             assert!(anomaly.explanation.contains("Expected: "), "{}: {anomaly:?}", file.display());
         }
@@ -63,9 +63,9 @@ fn test_every_bad_history_is_accused_of_exactly_its_rules() {
 fn test_no_good_history_is_accused() {
     let mut wrong = Vec::new();
     for file in files("good") {
-        let verdict = check(&read(&file).1);
-        if !verdict.is_clean() {
-            wrong.push(format!("{}: {verdict}", file.display()));
+        let report = check(&read(&file).1);
+        if !report.is_clean() {
+            wrong.push(format!("{}: {report}", file.display()));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

@@ -298,8 +298,8 @@ proptest! {
 
     #[test]
     fn test_a_broker_that_is_always_right_is_never_accused(options in options()) {
-        let verdict = check(&generate(&options));
-        prop_assert!(verdict.is_clean(), "{options:?}: {verdict}");
+        let report = check(&generate(&options));
+        prop_assert!(report.is_clean(), "{options:?}: {report}");
     }
 
     #[test]
@@ -307,10 +307,10 @@ proptest! {
         for (name, spoil) in SPOILS {
             let mut history = generate(&options);
             let Some(rules) = spoil(&mut history, seed) else { continue };
-            let verdict = check(&history);
+            let report = check(&history);
             prop_assert!(
-                rules.iter().any(|rule| verdict.count(*rule) > 0),
-                "{name} was not found by {rules:?}: {options:?} {seed}: {verdict}"
+                rules.iter().any(|rule| report.count(*rule) > 0),
+                "{name} was not found by {rules:?}: {options:?} {seed}: {report}"
             );
         }
     }
@@ -354,8 +354,8 @@ proptest! {
     #[test]
     fn test_no_number_makes_the_checker_panic(options in options(), seed in any::<u64>(), one_in in 2_u64..100) {
         let spoilt = with_extremes(&generate(&options), seed, one_in);
-        let verdict = check(&spoilt);
-        prop_assert_eq!(verdict.statistics.events, spoilt.events.len() as u64);
+        let report = check(&spoilt);
+        prop_assert_eq!(report.statistics.events, spoilt.events.len() as u64);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_history::{History, Verdict, check, timeline};
+use chronik_history::{CheckReport, History, check, timeline};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 
@@ -19,10 +19,10 @@ pub(crate) struct CheckResult {
     report: String,
 }
 
-impl From<Verdict> for CheckResult {
-    fn from(verdict: Verdict) -> CheckResult {
-        let anomalies = verdict.counts.iter().map(|(rule, count)| (rule.name().to_owned(), *count)).collect();
-        CheckResult { events: verdict.statistics.events, anomalies, report: verdict.to_string() }
+impl From<CheckReport> for CheckResult {
+    fn from(result: CheckReport) -> CheckResult {
+        let anomalies = result.counts.iter().map(|(rule, count)| (rule.name().to_owned(), *count)).collect();
+        CheckResult { events: result.statistics.events, anomalies, report: result.to_string() }
     }
 }
 

@@ -59,7 +59,7 @@ impl fmt::Display for Rule {
 
 /// What the entries say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict<'a> {
+pub enum AclDecision<'a> {
     /// This entry allows it, and none denies it.
     Allowed(&'a Rule),
     /// This entry denies it.
@@ -70,12 +70,12 @@ pub enum Verdict<'a> {
     NoEntry,
 }
 
-impl fmt::Display for Verdict<'_> {
+impl fmt::Display for AclDecision<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Verdict::Allowed(rule) | Verdict::Denied(rule) => rule.fmt(f),
-            Verdict::NotAllowed => f.write_str("no ACL of the resource allows the operation"),
-            Verdict::NoEntry => f.write_str("the resource has no ACLs"),
+            AclDecision::Allowed(rule) | AclDecision::Denied(rule) => rule.fmt(f),
+            AclDecision::NotAllowed => f.write_str("no ACL of the resource allows the operation"),
+            AclDecision::NoEntry => f.write_str("the resource has no ACLs"),
         }
     }
 }
@@ -137,30 +137,30 @@ impl Acls {
     }
 
     /// What the entries say of one wish.
-    pub fn judge<'a>(
+    pub fn authorize<'a>(
         &'a self,
         requester: AclRequester<'_>,
         operation: Operation,
         kind: ResourceType,
         name: &'a str,
-    ) -> Verdict<'a> {
-        let Some(of_type) = self.types.get(&(kind as u8)) else { return Verdict::NoEntry };
+    ) -> AclDecision<'a> {
+        let Some(of_type) = self.types.get(&(kind as u8)) else { return AclDecision::NoEntry };
         let (mut allowed, mut has_entries) = (None, false);
         for by_principal in of_type.covering(name) {
             has_entries = true;
             for rule in rules_for(by_principal, requester) {
                 if concerns(rule, operation) {
                     if rule.acl.permission == DENY {
-                        return Verdict::Denied(rule);
+                        return AclDecision::Denied(rule);
                     }
                     allowed = allowed.or(Some(rule));
                 }
             }
         }
         match allowed {
-            Some(rule) => Verdict::Allowed(rule),
-            None if has_entries => Verdict::NotAllowed,
-            None => Verdict::NoEntry,
+            Some(rule) => AclDecision::Allowed(rule),
+            None if has_entries => AclDecision::NotAllowed,
+            None => AclDecision::NoEntry,
         }
     }
 
@@ -239,10 +239,10 @@ mod tests {
     }
 
     fn may(acls: &Acls, operation: Operation, name: &str) -> Option<bool> {
-        match acls.judge(ALICE, operation, ResourceType::Topic, name) {
-            Verdict::Allowed(_) => Some(true),
-            Verdict::Denied(_) | Verdict::NotAllowed => Some(false),
-            Verdict::NoEntry => None,
+        match acls.authorize(ALICE, operation, ResourceType::Topic, name) {
+            AclDecision::Allowed(_) => Some(true),
+            AclDecision::Denied(_) | AclDecision::NotAllowed => Some(false),
+            AclDecision::NoEntry => None,
         }
     }
 
@@ -261,8 +261,8 @@ mod tests {
         assert_eq!(may(&acls, Operation::Describe, "orders-secret"), Some(true));
         assert_eq!(may(&acls, Operation::Read, "plans"), Some(false));
         assert_eq!(may(&acls, Operation::Read, "order"), None);
-        let denied = acls.judge(ALICE, Operation::Read, ResourceType::Topic, "orders-secret");
-        let Verdict::Denied(rule) = denied else { panic!("{denied:?}") };
+        let denied = acls.authorize(ALICE, Operation::Read, ResourceType::Topic, "orders-secret");
+        let AclDecision::Denied(rule) = denied else { panic!("{denied:?}") };
         assert_eq!(rule.to_string(), "an ACL denies User:* Read on \"orders-secret\" from *");
     }
 
@@ -272,8 +272,8 @@ mod tests {
         let acls = Acls::new(&[here]);
         assert_eq!(may(&acls, Operation::Delete, "t"), Some(true));
         let elsewhere = AclRequester { host: [10, 0, 0, 2].into(), ..ALICE };
-        let verdict = acls.judge(elsewhere, Operation::Delete, ResourceType::Topic, "t");
-        assert_eq!(verdict, Verdict::NotAllowed);
+        let decision = acls.authorize(elsewhere, Operation::Delete, ResourceType::Topic, "t");
+        assert_eq!(decision, AclDecision::NotAllowed);
     }
 
     #[test]
@@ -287,8 +287,8 @@ mod tests {
             ("a", false),
         ] {
             let acls = Acls::new(&[Acl { host: host.to_owned(), ..entry(LITERAL, "*", "User:*", 2, DENY) }]);
-            let verdict = acls.judge(requester, Operation::Read, ResourceType::Topic, "t");
-            assert_eq!(matches!(verdict, Verdict::Denied(_)), matches, "{host}");
+            let decision = acls.authorize(requester, Operation::Read, ResourceType::Topic, "t");
+            assert_eq!(matches!(decision, AclDecision::Denied(_)), matches, "{host}");
         }
     }
 
@@ -305,8 +305,8 @@ mod tests {
             let allowed = ["a", "a-secret", "b", "b-secret"].map(|topic| {
                 let requester = AclRequester { legacy: Some(&legacy), ..ALICE };
                 matches!(
-                    acls.judge(requester, Operation::Read, ResourceType::Topic, topic),
-                    Verdict::Allowed(_)
+                    acls.authorize(requester, Operation::Read, ResourceType::Topic, topic),
+                    AclDecision::Allowed(_)
                 )
             });
             assert_eq!(allowed, [true, false, grants, false]);

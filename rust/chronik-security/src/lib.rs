@@ -21,7 +21,7 @@ mod secret;
 mod shared;
 mod token;
 
-pub use acls::{AclRequester, Acls, Rule, Verdict};
+pub use acls::{AclDecision, AclRequester, Acls, Rule};
 pub use delegation::{DelegationKey, hmac_digest, token_id};
 pub use jaas::plain_users;
 pub use operation::{CLUSTER_NAME, Operation, ResourceType};

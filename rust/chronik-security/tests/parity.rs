@@ -107,9 +107,9 @@ fn an_acl_with_javas_text_of_an_address_matches_only_that_address() {
         }]);
         for client in &cases {
             let requester = AclRequester { principal: "User:alice", legacy: None, host: address(client) };
-            let verdict = acls.judge(requester, Operation::Read, ResourceType::Topic, "t");
+            let decision = acls.authorize(requester, Operation::Read, ResourceType::Topic, "t");
             assert_eq!(
-                matches!(verdict, Verdict::Allowed(_)),
+                matches!(decision, AclDecision::Allowed(_)),
                 client["kafka"] == case["kafka"],
                 "{case} {client}"
             );
@@ -155,6 +155,6 @@ fn tokens() {
         let token =
             issuer.sign(&Value::from_str(&header).unwrap(), &Value::from_str(claims).unwrap()).unwrap();
         let rules = settings.unwrap().token_rules.unwrap();
-        rules.judge(&token, 1_800_000_000_000).ok().map(|bearer| bearer.user).into()
+        rules.validate(&token, 1_800_000_000_000).ok().map(|bearer| bearer.user).into()
     });
 }

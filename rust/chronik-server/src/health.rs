@@ -75,7 +75,7 @@ pub(crate) fn check(settings: &Settings) -> Result<(), HealthError> {
     let node = settings.node_id.value;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     let (address, metadata) = call(settings, METADATA_VERSION, request)?;
-    judge(node, address, &metadata)
+    check_metadata(node, address, &metadata)
 }
 
 /// Sends one request to the node's Kafka listener. Returns the address that was used, and the response.
@@ -135,7 +135,7 @@ fn exchange<R: Request>(address: &HostPort, version: i16, request: &R) -> Result
     Ok(client.receive::<R>(version)?.1)
 }
 
-fn judge(node: i32, address: HostPort, metadata: &MetadataResponse) -> Result<(), HealthError> {
+fn check_metadata(node: i32, address: HostPort, metadata: &MetadataResponse) -> Result<(), HealthError> {
     if metadata.controller_id < 0 {
         return Err(HealthError::NoController(node));
     }
@@ -164,13 +164,13 @@ mod tests {
 
     #[test]
     fn only_a_listed_node_with_a_controller_is_ready() {
-        let verdict = |controller_id, listed: i32| {
+        let check_with = |controller_id, listed: i32| {
             let broker = MetadataResponseBroker { node_id: listed, ..Default::default() };
             let metadata = MetadataResponse { controller_id, brokers: vec![broker], ..Default::default() };
-            judge(2, HostPort::parse("127.0.0.1:9092").unwrap(), &metadata)
+            check_metadata(2, HostPort::parse("127.0.0.1:9092").unwrap(), &metadata)
         };
-        assert!(verdict(1, 2).is_ok());
-        assert!(matches!(verdict(-1, 2), Err(HealthError::NoController(2))));
-        assert!(matches!(verdict(1, 3), Err(HealthError::NotListed { node: 2, .. })));
+        assert!(check_with(1, 2).is_ok());
+        assert!(matches!(check_with(-1, 2), Err(HealthError::NoController(2))));
+        assert!(matches!(check_with(1, 3), Err(HealthError::NotListed { node: 2, .. })));
     }
 }

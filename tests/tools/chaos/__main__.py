@@ -49,7 +49,7 @@ def main() -> int:
                 page = (outcome.folder / TIMELINE_FILE).rename(folder / f"seed-{outcome.seed}.html")
                 print(f"seed {outcome.seed}: timeline {page}")
             shutil.rmtree(outcome.folder)
-    failures = judge(outcomes, options.runs * options.seconds)
+    failures = check_limits(outcomes, options.runs * options.seconds)
     for failure in failures:
         print(f"chaos: {failure}")
     if not any(folder.iterdir()):
@@ -81,7 +81,7 @@ def stock_of(options: argparse.Namespace) -> Stock | None:
     return Stock(options.gigabytes, options.partitions) if options.gigabytes or options.partitions else None
 
 
-def judge(outcomes: list[Outcome], seconds: float) -> list[str]:
+def check_limits(outcomes: list[Outcome], seconds: float) -> list[str]:
     """The limits that were not held; prints the sums."""
     operations = sum(outcome.operations for outcome in outcomes)
     failovers = [second for outcome in outcomes for second in outcome.failovers_seconds]

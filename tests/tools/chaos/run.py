@@ -64,16 +64,16 @@ def run(
             outcome.problems += stock.missing(servers.bootstrap_servers, seed)
         outcome.operations, outcome.faults = len(history), faults.counts
         history.save(folder / HISTORY_FILE)
-        verdict = history.check(raise_on_anomaly=False)
-        if not verdict:
-            outcome.problems.append(str(verdict))
+        check_result = history.check(raise_on_anomaly=False)
+        if not check_result:
+            outcome.problems.append(str(check_result))
         outcome.failovers_seconds = failovers(folder / HISTORY_FILE, faults.leader_kills_ns)
         outcome.problems += servers.unexpected_exits()
         outcome.problems += [f"node {id} panicked, see its log" for id in NODES if "panicked" in servers.log(id)]
         if timeline or outcome.problems:
             logs = {id: servers.log(id) for id in NODES}
             # The page marks the anomalies by itself.
-            others = [problem for problem in outcome.problems if problem != str(verdict)]
+            others = [problem for problem in outcome.problems if problem != str(check_result)]
             servers.timeline.write(folder / TIMELINE_FILE, f"chaos, seed {seed}", history, logs, others)
     finally:
         servers.close()

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use chronik_security::{AclRequester, Operation, Printable, ResourceType, Verdict};
+use chronik_security::{AclDecision, AclRequester, Operation, Printable, ResourceType};
 use parking_lot::Mutex;
 
 use crate::limits;
@@ -48,7 +48,7 @@ impl AuditLog {
         &self,
         AclRequester { principal, host, .. }: AclRequester<'_>,
         (operation, resource, name): (Operation, ResourceType, &str),
-        rule: Verdict<'_>,
+        rule: AclDecision<'_>,
     ) {
         let count = self.count((principal, host, operation as u8, resource as u8, name));
         let is_due = count <= limits::DENIALS_ALWAYS_LOGGED || count.is_multiple_of(limits::DENIALS_PER_LINE);

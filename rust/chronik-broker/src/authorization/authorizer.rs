@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_metadata::Acl;
-use chronik_security::{ANONYMOUS, Acls, Verdict};
+use chronik_security::{ANONYMOUS, AclDecision, Acls};
 use parking_lot::Mutex;
 
 use crate::config::BrokerConfig;
@@ -47,8 +47,9 @@ impl Authorizer {
     }
 
     /// Whether what the entries say is a yes.
-    pub(super) fn allows(&self, verdict: Verdict<'_>) -> bool {
-        matches!(verdict, Verdict::Allowed(_)) || (verdict == Verdict::NoEntry && self.allows_without_entries)
+    pub(super) fn allows(&self, decision: AclDecision<'_>) -> bool {
+        matches!(decision, AclDecision::Allowed(_))
+            || (decision == AclDecision::NoEntry && self.allows_without_entries)
     }
 
     /// The entries of an image, arranged once for all who ask before they change.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chronik_coordinator::groups::TopicFilter;
 use chronik_metadata::MetaImage;
-use chronik_security::{AclRequester, Acls, CLUSTER_NAME, Operation, ResourceType, Verdict};
+use chronik_security::{AclDecision, AclRequester, Acls, CLUSTER_NAME, Operation, ResourceType};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
@@ -67,13 +67,13 @@ impl Rights {
 
     /// Whether something is allowed; a refusal is nobody's fault and is not logged.
     pub(crate) fn include(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
-        self.0.as_ref().is_none_or(|limited| limited.judge(operation, kind, name).is_ok())
+        self.0.as_ref().is_none_or(|limited| limited.evaluate(operation, kind, name).is_ok())
     }
 
     /// Something that the client wants done. A denial is logged.
     pub(crate) fn demand(&self, operation: Operation, kind: ResourceType, name: &str) -> Allowed {
         let Some(limited) = &self.0 else { return Ok(()) };
-        limited.judge(operation, kind, name).map_err(|rule| {
+        limited.evaluate(operation, kind, name).map_err(|rule| {
             limited.access.audit.denied(limited.acl_requester(), (operation, kind, name), rule);
             authorization_error_code(kind)
         })
@@ -136,7 +136,12 @@ impl Rights {
         TopicFilter::new(move |name| {
             let (acls, requester) =
                 (access.authorizer.acls(&access.metadata.image().acls), login.acl_requester(host));
-            access.authorizer.allows(acls.judge(requester, Operation::Describe, ResourceType::Topic, name))
+            access.authorizer.allows(acls.authorize(
+                requester,
+                Operation::Describe,
+                ResourceType::Topic,
+                name,
+            ))
         })
     }
 
@@ -183,7 +188,9 @@ impl Rights {
         let somewhere =
             limited.acls.allows_somewhere(limited.acl_requester(), Operation::Write, ResourceType::Topic);
         // Where topics without entries are free, so is one that nobody has heard of.
-        if somewhere == Some(true) || limited.judge(Operation::Write, ResourceType::Topic, NO_TOPIC).is_ok() {
+        if somewhere == Some(true)
+            || limited.evaluate(Operation::Write, ResourceType::Topic, NO_TOPIC).is_ok()
+        {
             return Ok(());
         }
         self.cluster()
@@ -209,13 +216,13 @@ impl Limited {
     }
 
     /// Allowed, or why not.
-    fn judge<'a>(
+    fn evaluate<'a>(
         &'a self,
         operation: Operation,
         kind: ResourceType,
         name: &'a str,
-    ) -> Result<(), Verdict<'a>> {
-        let verdict = self.acls.judge(self.acl_requester(), operation, kind, name);
-        if self.access.authorizer.allows(verdict) { Ok(()) } else { Err(verdict) }
+    ) -> Result<(), AclDecision<'a>> {
+        let decision = self.acls.authorize(self.acl_requester(), operation, kind, name);
+        if self.access.authorizer.allows(decision) { Ok(()) } else { Err(decision) }
     }
 }

@@ -139,8 +139,8 @@ impl Election {
         topic: &TopicPartitions,
         partition: i32,
     ) -> Election {
-        let judged = judge(context, image, kind, &topic.topic, PartitionIndex(partition));
-        let (outcome, transfer) = match judged {
+        let planned = plan_transfer(context, image, kind, &topic.topic, PartitionIndex(partition));
+        let (outcome, transfer) = match planned {
             Ok(transfer) => (None, Some(transfer)),
             Err(code) => (Some(code), None),
         };
@@ -148,7 +148,7 @@ impl Election {
     }
 }
 
-fn judge(
+fn plan_transfer(
     context: &Context,
     image: &MetaImage,
     kind: i8,

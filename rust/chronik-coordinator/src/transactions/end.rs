@@ -30,7 +30,7 @@ const FENCED_SINCE: i16 = 2;
 const EPOCH_RAISED_SINCE: i16 = 5;
 
 /// What is to be done.
-enum Verdict {
+enum EndTxnAction {
     /// The producer decides its transaction.
     Decide,
     /// The transaction ended as asked before; nothing is to be done.
@@ -54,16 +54,19 @@ impl Transactions {
         };
         let (id, present) = (id.clone(), present.clone());
         let raising = version >= EPOCH_RAISED_SINCE;
-        let verdict =
-            if raising { judge_raising(&present, request) } else { judge(&present, request, version) };
+        let action = if raising {
+            validate_with_epoch_bump(&present, request)
+        } else {
+            validate_without_epoch_bump(&present, request, version)
+        };
         let fresh = fresh.filter(|id| is_fresh(*id));
-        match verdict {
+        match action {
             Err(code) => Output::reply(request_id, end_error_reply(code)),
-            Ok(Verdict::Ended) if raising && present.producer_epoch > LAST_EPOCH => {
+            Ok(EndTxnAction::Ended) if raising && present.producer_epoch > LAST_EPOCH => {
                 self.ended_anew(request_id, &id, &present, fresh, inputs)
             }
-            Ok(Verdict::Ended) => Output::reply(request_id, ended(&present)),
-            Ok(Verdict::Decide) => {
+            Ok(EndTxnAction::Ended) => Output::reply(request_id, ended(&present)),
+            Ok(EndTxnAction::Decide) => {
                 let next_id = match fresh {
                     _ if !raising || !present.is_exhausted() => NO_PRODUCER_ID,
                     Some(fresh) => fresh,
@@ -94,7 +97,11 @@ impl Transactions {
 }
 
 /// Up to version 4.
-fn judge(present: &Transaction, request: &EndTxnRequest, version: i16) -> Result<Verdict, ErrorCode> {
+fn validate_without_epoch_bump(
+    present: &Transaction,
+    request: &EndTxnRequest,
+    version: i16,
+) -> Result<EndTxnAction, ErrorCode> {
     if present.producer_id != request.producer_id {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
@@ -102,9 +109,9 @@ fn judge(present: &Transaction, request: &EndTxnRequest, version: i16) -> Result
         return Err(fenced(version, FENCED_SINCE));
     }
     match (present.status, request.committed) {
-        (TransactionStatus::Ongoing, _) => Ok(Verdict::Decide),
+        (TransactionStatus::Ongoing, _) => Ok(EndTxnAction::Decide),
         (TransactionStatus::CompleteCommit, true) | (TransactionStatus::CompleteAbort, false) => {
-            Ok(Verdict::Ended)
+            Ok(EndTxnAction::Ended)
         }
         (TransactionStatus::PrepareCommit, true) | (TransactionStatus::PrepareAbort, false) => {
             Err(ErrorCode::CONCURRENT_TRANSACTIONS)
@@ -114,7 +121,10 @@ fn judge(present: &Transaction, request: &EndTxnRequest, version: i16) -> Result
 }
 
 /// From version 5 on.
-fn judge_raising(present: &Transaction, request: &EndTxnRequest) -> Result<Verdict, ErrorCode> {
+fn validate_with_epoch_bump(
+    present: &Transaction,
+    request: &EndTxnRequest,
+) -> Result<EndTxnAction, ErrorCode> {
     let claim = (request.producer_id, request.producer_epoch);
     let under_new_id = request.producer_id == present.previous_producer_id
         && request.producer_epoch == LAST_EPOCH
@@ -138,17 +148,17 @@ fn judge_raising(present: &Transaction, request: &EndTxnRequest) -> Result<Verdi
         return Err(ErrorCode::PRODUCER_FENCED);
     }
     match (present.status, request.committed) {
-        (TransactionStatus::Ongoing, _) => Ok(Verdict::Decide),
+        (TransactionStatus::Ongoing, _) => Ok(EndTxnAction::Decide),
         (TransactionStatus::PrepareCommit, true) | (TransactionStatus::PrepareAbort, false) => {
             Err(ErrorCode::CONCURRENT_TRANSACTIONS)
         }
         (TransactionStatus::CompleteCommit, true) | (TransactionStatus::CompleteAbort, false) if again => {
-            Ok(Verdict::Ended)
+            Ok(EndTxnAction::Ended)
         }
         (
             TransactionStatus::Empty | TransactionStatus::CompleteCommit | TransactionStatus::CompleteAbort,
             false,
-        ) if is_present => Ok(Verdict::Decide),
+        ) if is_present => Ok(EndTxnAction::Decide),
         _ => Err(ErrorCode::INVALID_TXN_STATE),
     }
 }

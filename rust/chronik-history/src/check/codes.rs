@@ -7,8 +7,8 @@ use super::floors::Floors;
 use super::subjects::{EventId, KeyEvents, Subjects};
 use crate::event::{Event, Status};
 use crate::operation::{Call, EARLIEST, FetchResult, LATEST, Operation};
+use crate::report::Rule;
 use crate::text::Text;
-use crate::verdict::Rule;
 
 /// Time that machines and networks may add to an answer's bound.
 const LATE_TOLERANCE_NS: u64 = 1_000_000_000;
@@ -45,16 +45,16 @@ fn allowed(operation: &Operation) -> &'static [i16] {
 }
 
 /// Judges every answer's code and time by itself.
-pub(super) fn judge_all(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
+pub(super) fn check_codes_and_latency(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
     let pauses = pauses(subjects);
     for &id in &subjects.in_order {
         let event = subjects.event(id);
-        judge_code(findings, id, event);
-        judge_time(findings, id, event, &pauses);
+        check_error_code(findings, id, event);
+        check_latency(findings, id, event, &pauses);
     }
 }
 
-fn judge_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event) {
+fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event) {
     if event.error != 0 && !allowed(&event.operation).contains(&event.error) {
         findings.accuse(Rule::WrongCode, &event.key, &[id], || Story {
             what: format!("A {} request returned error {}", event.operation.name(), event.error),
@@ -63,7 +63,7 @@ fn judge_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event) {
         return;
     }
     match &event.operation {
-        Operation::Fetch(Call { result: Some(result), .. }) => judge_watermarks(findings, id, event, result),
+        Operation::Fetch(Call { result: Some(result), .. }) => check_watermarks(findings, id, event, result),
         Operation::List(Call { args, result: Some(result) })
             if event.is_ok() && [LATEST, EARLIEST].contains(&args.timestamp) && result.offset < 0 =>
         {
@@ -76,7 +76,7 @@ fn judge_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event) {
     }
 }
 
-fn judge_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, result: &FetchResult) {
+fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, result: &FetchResult) {
     let given = [result.hw, result.lso, result.log_start].into_iter().flatten().any(|offset| offset != -1);
     if event.error != 0 && (given || !result.records.is_empty()) {
         findings.accuse(Rule::WrongCode, &event.key, &[id], || Story {
@@ -109,7 +109,7 @@ fn pauses(subjects: &Subjects<'_>) -> Pauses {
     pauses
 }
 
-fn judge_time(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, pauses: &Pauses) {
+fn check_latency(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, pauses: &Pauses) {
     let (Some(bound_ms), Some(returned_ns)) = (event.operation.bound_ms(), event.returned_ns) else { return };
     let took_ns = returned_ns.saturating_sub(event.invoked_ns);
     let bound_ns = bound_ms.saturating_mul(1_000_000).saturating_add(LATE_TOLERANCE_NS);
@@ -142,7 +142,7 @@ pub(super) fn check_partition_errors(
     for &id in &key.fetches {
         let event = subjects.event(id);
         if let (OUT_OF_RANGE, Operation::Fetch(call)) = (event.error, &event.operation) {
-            judge_out_of_range(findings, key, floors, id, event, call.args.offset);
+            check_out_of_range_error(findings, key, floors, id, event, call.args.offset);
         }
     }
     let Some((served_ns, served_by)) = first_served(subjects, key) else { return };
@@ -165,7 +165,7 @@ pub(super) fn check_partition_errors(
 }
 
 /// Error 1 makes consumers jump; it is the truth or it is not said.
-fn judge_out_of_range(
+fn check_out_of_range_error(
     findings: &mut Findings<'_, '_>,
     key: &KeyEvents,
     floors: &Floors,

@@ -12,8 +12,8 @@ use super::transactions::{TransactionId, Transactions};
 use super::values::{Fate, Value, Values, fate};
 use crate::event::Event;
 use crate::operation::{Call, Isolation, Operation};
+use crate::report::Rule;
 use crate::text::Text;
-use crate::verdict::Rule;
 
 /// What is ordered: a transaction, or an operation outside of one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,7 +71,7 @@ impl Dependencies {
     }
 
     /// Judges the whole history, when all partitions are in.
-    pub(super) fn judge(
+    pub(super) fn check_cycles(
         self,
         findings: &mut Findings<'_, '_>,
         subjects: &Subjects<'_>,

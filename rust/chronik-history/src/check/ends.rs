@@ -12,10 +12,10 @@ use super::registers::{MinAfter, Proof};
 use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::values::Values;
 use crate::operation::{Call, Consistency, EARLIEST, Isolation, LATEST, Operation};
-use crate::verdict::Rule;
+use crate::report::Rule;
 
 /// Judges all claims about one partition's ends.
-pub(super) fn judge(
+pub(super) fn check_end_offsets(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     key: &KeyEvents,
@@ -24,14 +24,14 @@ pub(super) fn judge(
 ) {
     let births = births(values);
     for fetch in subjects.successful_fetches(key) {
-        let judge = Judge { findings, key, floors, births: &births, id: fetch.id };
-        check_fetch(judge, &fetch);
+        let checker = ResponseChecker { findings, key, floors, births: &births, id: fetch.id };
+        check_fetch(checker, &fetch);
     }
     for &id in &key.lists {
-        let judge = Judge { findings, key, floors, births: &births, id };
-        judge_list(judge, subjects);
+        let checker = ResponseChecker { findings, key, floors, births: &births, id };
+        check_list_offsets(checker, subjects);
     }
-    judge_epoch_ends(findings, subjects, key);
+    check_epoch_end_offsets(findings, subjects, key);
 }
 
 /// When the value at each offset was sent: no end above the offset can be claimed before. Offsets with two values prove
@@ -45,7 +45,7 @@ fn births(values: &Values<'_>) -> MinAfter {
 }
 
 /// One claim under judgement.
-struct Judge<'j, 's, 'a> {
+struct ResponseChecker<'j, 's, 'a> {
     findings: &'j mut Findings<'s, 'a>,
     key: &'j KeyEvents,
     floors: &'j Floors,
@@ -53,46 +53,46 @@ struct Judge<'j, 's, 'a> {
     id: EventId,
 }
 
-fn check_fetch(mut judge: Judge<'_, '_, '_>, fetch: &SuccessfulFetch<'_>) {
+fn check_fetch(mut checker: ResponseChecker<'_, '_, '_>, fetch: &SuccessfulFetch<'_>) {
     let result = fetch.result;
     let given = |watermark: Option<i64>| watermark.filter(|offset| *offset >= 0);
     let (hw, lso, log_start) = (given(result.hw), given(result.lso), given(result.log_start));
-    judge.not_beyond_itself(fetch, hw, lso, log_start);
+    checker.not_beyond_itself(fetch, hw, lso, log_start);
     if let Some(hw) = hw {
-        judge.not_beyond_births(hw, fetch.returned_ns);
+        checker.not_beyond_births(hw, fetch.returned_ns);
     }
     let invoked_ns = fetch.event.invoked_ns;
     if fetch.args.consistency == Consistency::Linearizable {
         if let Some(hw) = hw {
-            judge.end(Isolation::ReadUncommitted, hw, invoked_ns);
+            checker.end(Isolation::ReadUncommitted, hw, invoked_ns);
         }
         if let Some(lso) = lso {
-            judge.end(Isolation::ReadCommitted, lso, invoked_ns);
+            checker.end(Isolation::ReadCommitted, lso, invoked_ns);
         }
         if let Some(log_start) = log_start {
-            judge.log_start(log_start, invoked_ns);
+            checker.log_start(log_start, invoked_ns);
         }
     }
     if fetch.args.consistency != Consistency::Local && fetch.reports_end_of_log() {
-        judge.empty(fetch);
+        checker.empty(fetch);
     }
 }
 
-fn judge_list(mut judge: Judge<'_, '_, '_>, subjects: &Subjects<'_>) {
-    let Some((args, offset)) = listed(subjects, judge.id) else { return };
-    judge.not_beyond_births(offset, subjects.returned_ns(judge.id));
+fn check_list_offsets(mut checker: ResponseChecker<'_, '_, '_>, subjects: &Subjects<'_>) {
+    let Some((args, offset)) = listed(subjects, checker.id) else { return };
+    checker.not_beyond_births(offset, subjects.returned_ns(checker.id));
     if args.consistency == Consistency::Local {
         return;
     }
-    let invoked_ns = subjects.event(judge.id).invoked_ns;
+    let invoked_ns = subjects.event(checker.id).invoked_ns;
     match args.timestamp {
-        LATEST => judge.end(args.isolation, offset, invoked_ns),
-        EARLIEST => judge.log_start(offset, invoked_ns),
+        LATEST => checker.end(args.isolation, offset, invoked_ns),
+        EARLIEST => checker.log_start(offset, invoked_ns),
         _ => {}
     }
 }
 
-impl Judge<'_, '_, '_> {
+impl ResponseChecker<'_, '_, '_> {
     /// The end for this isolation is at least what had been proved.
     fn end(&mut self, isolation: Isolation, end: i64, invoked_ns: u64) {
         let (name, acknowledged, seen) = match isolation {
@@ -189,7 +189,7 @@ impl Judge<'_, '_, '_> {
 }
 
 /// Ends of epochs grow while the epoch lasts and stand still afterwards; no epoch ends above a later one.
-fn judge_epoch_ends(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>, key: &KeyEvents) {
+fn check_epoch_end_offsets(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>, key: &KeyEvents) {
     let successful_response = |id: &EventId| match &subjects.event(*id).operation {
         Operation::EpochEnd(Call { args, result: Some(result) }) if subjects.event(*id).is_ok() => (result
             .epoch

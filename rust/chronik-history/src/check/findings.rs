@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::describe::describe;
 use super::subjects::{EventId, Subjects};
 use crate::limits::{ANOMALIES_KEPT_PER_RULE, EVENTS_PER_ANOMALY_MAX};
+use crate::report::{Anomaly, CheckReport, Rule, Statistics};
 use crate::text::Text;
-use crate::verdict::{Anomaly, Rule, Statistics, Verdict};
 
 /// What happened and what should have been, in sentences without a full stop at the end.
 #[derive(Debug)]
@@ -58,8 +58,8 @@ impl<'s, 'a> Findings<'s, 'a> {
         kept.push(Anomaly { rule, key: key.clone(), events: numbers, explanation });
     }
 
-    pub(super) fn into_verdict(self, statistics: Statistics) -> Verdict {
-        Verdict {
+    pub(super) fn into_report(self, statistics: Statistics) -> CheckReport {
+        CheckReport {
             anomalies: self.kept.into_values().flatten().collect(),
             counts: self.counts.into_iter().collect(),
             statistics,

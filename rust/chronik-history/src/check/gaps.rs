@@ -11,7 +11,7 @@ use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::transactions::Transactions;
 use super::values::{Value, ValueId, Values};
 use crate::operation::Isolation;
-use crate::verdict::Rule;
+use crate::report::Rule;
 
 /// What is needed to say whether a record may be missing.
 pub(super) struct Gaps<'g> {
@@ -77,7 +77,7 @@ impl<'g> Gaps<'g> {
 }
 
 /// Judges what the answers of one partition leave out.
-pub(super) fn judge(
+pub(super) fn check_gaps(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     gaps: &Gaps<'_>,
@@ -88,7 +88,7 @@ pub(super) fn judge(
             check_fetch_for_gaps(findings, gaps, values, &fetch);
         }
     }
-    judge_final_phase(findings, subjects, gaps, values);
+    check_final_phase(findings, subjects, gaps, values);
 }
 
 fn check_fetch_for_gaps(
@@ -185,7 +185,7 @@ fn accuse_skip(
 }
 
 /// At the end everything acknowledged before the final phase has been read by somebody.
-fn judge_final_phase(
+fn check_final_phase(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     gaps: &Gaps<'_>,

@@ -13,7 +13,7 @@ use super::subjects::{EventId, KeyEvents, Subjects};
 use super::transactions::Transactions;
 use crate::event::{Event, Status};
 use crate::operation::{Call, Operation};
-use crate::verdict::Rule;
+use crate::report::Rule;
 
 /// Error codes after which an OffsetCommit may still take effect: a coordinator that is replaced while the commit is
 /// under way says no more than that.
@@ -50,7 +50,7 @@ impl Group {
 }
 
 /// Judges all groups of one partition.
-pub(super) fn judge(
+pub(super) fn check_groups(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     transactions: &Transactions,
@@ -100,8 +100,8 @@ pub(super) fn judge(
     }
     for (name, mut group) in groups {
         group.commits.sort_by_key(|commit| commit.invoked_ns);
-        judge_generations(findings, subjects, key, name, &group.generations);
-        judge_reads(findings, subjects, key, name, &group);
+        check_generations(findings, subjects, key, name, &group.generations);
+        check_offset_fetches(findings, subjects, key, name, &group);
     }
 }
 
@@ -114,7 +114,7 @@ fn settled_ns(event: &Event) -> Option<u64> {
     }
 }
 
-fn judge_generations(
+fn check_generations(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     key: &KeyEvents,
@@ -146,7 +146,7 @@ fn judge_generations(
 /// was settled.
 type ByOffset = BTreeMap<i64, Vec<(Commit, u64)>>;
 
-fn judge_reads(
+fn check_offset_fetches(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     key: &KeyEvents,

@@ -28,7 +28,7 @@ pub(crate) use describe::{describe_request, describe_response};
 
 use crate::event::History;
 use crate::operation::Operation;
-use crate::verdict::{Statistics, Verdict};
+use crate::report::{CheckReport, Statistics};
 use cycles::Dependencies;
 use findings::Findings;
 use floors::Floors;
@@ -38,7 +38,7 @@ use transactions::Transactions;
 use values::{Fate, Values, fate};
 
 /// Judges a history by all rules.
-pub fn check(history: &History) -> Verdict {
+pub fn check(history: &History) -> CheckReport {
     let subjects = Subjects::new(history);
     let mut findings = Findings::new(&subjects);
     let mut transactions = Transactions::new(&subjects);
@@ -49,16 +49,16 @@ pub fn check(history: &History) -> Verdict {
         values.push(Values::new(&mut findings, &subjects, &mut transactions, key));
     }
     for (key, values) in subjects.keys.iter().zip(&mut values) {
-        judge_key(&mut findings, &subjects, &transactions, &mut dependencies, key, values);
+        check_partition(&mut findings, &subjects, &transactions, &mut dependencies, key, values);
     }
-    codes::judge_all(&mut findings, &subjects);
-    topics::judge(&mut findings, &subjects);
-    zombies::judge(&mut findings, &subjects);
-    dependencies.judge(&mut findings, &subjects, &transactions);
-    findings.into_verdict(statistics(history, &subjects))
+    codes::check_codes_and_latency(&mut findings, &subjects);
+    topics::check_metadata(&mut findings, &subjects);
+    zombies::check_zombies(&mut findings, &subjects);
+    dependencies.check_cycles(&mut findings, &subjects, &transactions);
+    findings.into_report(statistics(history, &subjects))
 }
 
-fn judge_key(
+fn check_partition(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     transactions: &Transactions,
@@ -68,13 +68,13 @@ fn judge_key(
 ) {
     let floors = Floors::new(subjects, transactions, key, values);
     let gaps = Gaps::new(subjects, transactions, key, &floors);
-    ends::judge(findings, subjects, key, values, &floors);
-    gaps::judge(findings, subjects, &gaps, values);
-    polls::judge(findings, subjects, &gaps, values);
-    order::judge(findings, subjects, key, values, &floors);
-    replicas::judge(findings, subjects, &gaps, values);
+    ends::check_end_offsets(findings, subjects, key, values, &floors);
+    gaps::check_gaps(findings, subjects, &gaps, values);
+    polls::check_polls(findings, subjects, &gaps, values);
+    order::check_send_order(findings, subjects, key, values, &floors);
+    replicas::check_replicas(findings, subjects, &gaps, values);
     codes::check_partition_errors(findings, subjects, key, &floors);
-    groups::judge(findings, subjects, transactions, key);
+    groups::check_groups(findings, subjects, transactions, key);
     for fetch in subjects.successful_fetches(key) {
         dependencies.take(transactions, values, &fetch);
     }

@@ -10,25 +10,30 @@ use super::floors::Floors;
 use super::subjects::{EventId, KeyEvents, Subjects};
 use super::values::{Value, Values};
 use crate::operation::{Call, Operation};
-use crate::verdict::Rule;
+use crate::report::Rule;
 
 /// Sequences further apart than this have wrapped around; then the time of sending gives the order.
 const SEQUENCE_SPAN_MAX: i32 = 1 << 30;
 
 /// Judges the order of one partition's records.
-pub(super) fn judge(
+pub(super) fn check_send_order(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     key: &KeyEvents,
     values: &Values<'_>,
     floors: &Floors,
 ) {
-    judge_real_time(findings, key, values, floors);
-    judge_batches(findings, subjects, key, values);
-    judge_producers(findings, subjects, key, values);
+    check_real_time_order(findings, key, values, floors);
+    check_batch_contiguity(findings, subjects, key, values);
+    check_producer_order(findings, subjects, key, values);
 }
 
-fn judge_real_time(findings: &mut Findings<'_, '_>, key: &KeyEvents, values: &Values<'_>, floors: &Floors) {
+fn check_real_time_order(
+    findings: &mut Findings<'_, '_>,
+    key: &KeyEvents,
+    values: &Values<'_>,
+    floors: &Floors,
+) {
     for (offset, slot) in values.in_order.iter().filter(|(_, slot)| !slot.contested) {
         let value = values.get(slot.value);
         let Some(proof) = floors.acknowledged.before(value.born_ns).filter(|proof| proof.number > *offset)
@@ -53,7 +58,7 @@ fn settled<'v, 'a>(values: &'v Values<'a>, text: &str) -> Option<&'v Value<'a>> 
     (value.offset >= 0 && !value.repeatable && !value.duplicated && !is_contested).then_some(value)
 }
 
-fn judge_batches(
+fn check_batch_contiguity(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     key: &KeyEvents,
@@ -90,7 +95,7 @@ struct Sent<'v, 'a> {
     value: &'v Value<'a>,
 }
 
-fn judge_producers(
+fn check_producer_order(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     key: &KeyEvents,

@@ -8,22 +8,22 @@ use super::gaps::Gaps;
 use super::subjects::{EventId, Subjects, SuccessfulFetch};
 use super::values::Values;
 use crate::operation::Operation;
-use crate::verdict::Rule;
+use crate::report::Rule;
 
 /// Judges the order in which one partition's records reach their readers.
-pub(super) fn judge(
+pub(super) fn check_polls(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     gaps: &Gaps<'_>,
     values: &Values<'_>,
 ) {
     for fetch in subjects.successful_fetches(gaps.key) {
-        judge_order(findings, gaps, &fetch);
+        check_offsets_ascend(findings, gaps, &fetch);
     }
-    judge_assignments(findings, subjects, gaps, values);
+    check_consumer_positions(findings, subjects, gaps, values);
 }
 
-fn judge_order(findings: &mut Findings<'_, '_>, gaps: &Gaps<'_>, fetch: &SuccessfulFetch<'_>) {
+fn check_offsets_ascend(findings: &mut Findings<'_, '_>, gaps: &Gaps<'_>, fetch: &SuccessfulFetch<'_>) {
     let mut least = fetch.args.offset;
     for record in &fetch.result.records {
         if record.offset < least {
@@ -49,7 +49,7 @@ struct Position {
     since_ns: u64,
 }
 
-fn judge_assignments(
+fn check_consumer_positions(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     gaps: &Gaps<'_>,
@@ -84,12 +84,12 @@ fn judge_assignments(
             positions.remove(&reader);
             continue;
         }
-        judge_step(findings, gaps, values, *position, &fetch);
+        check_fetch_offset(findings, gaps, values, *position, &fetch);
         *position = Position { offset: fetch.next(), by: id, since_ns: fetch.returned_ns };
     }
 }
 
-fn judge_step(
+fn check_fetch_offset(
     findings: &mut Findings<'_, '_>,
     gaps: &Gaps<'_>,
     values: &Values<'_>,

@@ -10,10 +10,10 @@ use super::gaps::Gaps;
 use super::subjects::{EventId, KeyEvents, Subjects};
 use super::values::{Values, accuse_garbage};
 use crate::operation::{Call, DumpResult, Isolation, Operation, Record};
-use crate::verdict::Rule;
+use crate::report::Rule;
 
 /// Judges dumps and states of one partition.
-pub(super) fn judge(
+pub(super) fn check_replicas(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     gaps: &Gaps<'_>,
@@ -30,12 +30,12 @@ pub(super) fn judge(
         .collect();
     dumps.sort_by_key(|(_, dump)| dump.log_start);
     if !subjects.is_compacted(gaps.key) {
-        judge_dumps(findings, gaps.key, &dumps);
+        compare_dumps(findings, gaps.key, &dumps);
     }
     for (id, dump) in &dumps {
-        judge_against_clients(findings, gaps, values, *id, dump);
+        compare_dump_with_clients(findings, gaps, values, *id, dump);
     }
-    judge_states(findings, subjects, gaps.key);
+    compare_state_hashes(findings, subjects, gaps.key);
 }
 
 /// The union of the dumps so far, as long as they overlap.
@@ -46,7 +46,7 @@ struct Agreed<'d> {
     by: Option<EventId>,
 }
 
-fn judge_dumps(findings: &mut Findings<'_, '_>, key: &KeyEvents, dumps: &[(EventId, &DumpResult)]) {
+fn compare_dumps(findings: &mut Findings<'_, '_>, key: &KeyEvents, dumps: &[(EventId, &DumpResult)]) {
     let mut agreed = Agreed::default();
     for (id, dump) in dumps {
         if dump.log_start > agreed.end {
@@ -93,7 +93,7 @@ fn show(record: Option<&Record>) -> String {
 }
 
 /// A replica holds what clients were told that the partition holds.
-fn judge_against_clients(
+fn compare_dump_with_clients(
     findings: &mut Findings<'_, '_>,
     gaps: &Gaps<'_>,
     values: &mut Values<'_>,
@@ -140,7 +140,7 @@ fn judge_against_clients(
     }
 }
 
-fn judge_states(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>, key: &KeyEvents) {
+fn compare_state_hashes(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>, key: &KeyEvents) {
     let mut hashes: BTreeMap<u64, (u64, EventId)> = BTreeMap::new();
     for &id in &key.states {
         let Operation::State(Call { result: Some(result), .. }) = &subjects.event(id).operation else {

@@ -9,8 +9,8 @@ use super::codes::no_key;
 use super::findings::{Findings, Story};
 use super::subjects::{EventId, Subjects};
 use crate::operation::{Call, Operation};
+use crate::report::Rule;
 use crate::text::Text;
-use crate::verdict::Rule;
 
 /// What is known of one topic id.
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +43,7 @@ impl Shown<'_> {
 }
 
 /// Judges all Metadata answers.
-pub(super) fn judge(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
+pub(super) fn check_metadata(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
     let listings = metadata_listings(subjects);
     if listings.is_empty() {
         return;
@@ -51,7 +51,7 @@ pub(super) fn judge(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
     let lives = lives(subjects, &listings);
     for listing in &listings {
         for (topic, life) in &lives {
-            judge_topic(findings, subjects, listing, topic, life);
+            check_topic_listing(findings, subjects, listing, topic, life);
         }
     }
 }
@@ -107,7 +107,7 @@ fn lives<'a>(subjects: &Subjects<'a>, listings: &[Shown<'a>]) -> BTreeMap<&'a st
     lives
 }
 
-fn judge_topic(
+fn check_topic_listing(
     findings: &mut Findings<'_, '_>,
     subjects: &Subjects<'_>,
     listing: &Shown<'_>,

@@ -10,8 +10,8 @@ use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::values::Value;
 use crate::event::Status;
 use crate::operation::{Isolation, Operation, Record};
+use crate::report::Rule;
 use crate::text::Text;
-use crate::verdict::Rule;
 
 /// Error codes after which an EndTxn may still take effect: a coordinator that is replaced while the markers are under
 /// way says no more than that, and its successor carries the decision out.

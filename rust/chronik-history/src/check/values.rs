@@ -10,8 +10,8 @@ use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::transactions::{TransactionId, Transactions};
 use crate::event::{Event, Status};
 use crate::operation::{ACKS_ALL, Call, Isolation, Operation, Producer, Record, SendArgs};
+use crate::report::Rule;
 use crate::text::Text;
-use crate::verdict::Rule;
 
 /// Place of a value in [`Values`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -13,8 +13,8 @@ use super::subjects::{EventId, Subjects};
 use super::values::{Fate, fate};
 use crate::event::Event;
 use crate::operation::{Call, Operation};
+use crate::report::Rule;
 use crate::text::Text;
-use crate::verdict::Rule;
 
 /// A producer: an InitProducerId that succeeded.
 #[derive(Debug, Clone, Copy)]
@@ -56,8 +56,8 @@ impl Producers {
 }
 
 /// Judges the producers of all transactional ids.
-pub(super) fn judge(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
-    judge_epochs(findings, subjects);
+pub(super) fn check_zombies(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
+    check_epochs_are_unique(findings, subjects);
     let producers = producers(subjects);
     if producers.is_empty() {
         return;
@@ -134,7 +134,7 @@ fn accuse(findings: &mut Findings<'_, '_>, event: &Event, events: &[EventId], tr
 }
 
 /// Two producers that both were told that they are the present one.
-fn judge_epochs(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
+fn check_epochs_are_unique(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
     let mut given: BTreeMap<(i64, i16), EventId> = BTreeMap::new();
     for &id in &subjects.in_order {
         let event = subjects.event(id);

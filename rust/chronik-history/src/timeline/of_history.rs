@@ -9,7 +9,7 @@ use crate::check::check;
 use crate::event::{Event, History};
 use crate::limits::{TIMELINE_AROUND_ANOMALY_NS, TIMELINE_CHANGES_MAX};
 use crate::operation::{ACKS_ALL, Operation};
-use crate::verdict::{Anomaly, Rule};
+use crate::report::{Anomaly, Rule};
 
 #[derive(Debug, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
@@ -38,10 +38,10 @@ pub(super) fn write(out: &mut String, history: &History, began_ns: i64, kinds: &
     let changes_left_out = lines.len().saturating_sub(TIMELINE_CHANGES_MAX);
     lines.truncate(TIMELINE_CHANGES_MAX);
 
-    let verdict = check(history);
-    let cited = cited(history, &verdict.anomalies);
-    lines.extend(verdict.anomalies.iter().map(|found| anomaly(&converter, found, &cited)));
-    let anomalies_left_out = verdict.total() - verdict.anomalies.len() as u64;
+    let report = check(history);
+    let cited = cited(history, &report.anomalies);
+    lines.extend(report.anomalies.iter().map(|found| anomaly(&converter, found, &cited)));
+    let anomalies_left_out = report.total() - report.anomalies.len() as u64;
 
     let mut operations_left_out = 0;
     if fills_lanes {

@@ -113,7 +113,7 @@ fn recover(
     recovery.list_segments(&names);
     recovery.known_synced = recovery.known_synced.max(last_segment.required_index(state.generation));
     if let Some(invalid) = recovery.scan()? {
-        recovery.judge(invalid)?;
+        recovery.truncate_if_torn(invalid)?;
     }
     recovery.check_complete()?;
     if names.segments.iter().any(|(generation, first_index)| !state.has_segment(*generation, *first_index)) {
@@ -449,7 +449,7 @@ impl Recovery {
     }
 
     /// Cuts the log before the damage, unless the entry that belongs there may have been synced once.
-    fn judge(&mut self, invalid: InvalidData) -> Result<(), LogError> {
+    fn truncate_if_torn(&mut self, invalid: InvalidData) -> Result<(), LogError> {
         let InvalidData { segment_at, position, reason, may_be_torn } = invalid;
         for at in segment_at..self.files.len() {
             let from = if at == segment_at { position } else { 0 };

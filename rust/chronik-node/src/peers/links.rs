@@ -15,7 +15,7 @@ struct Fault {
 
 /// What becomes of one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum LinkDecision {
     /// It goes.
     Pass,
     /// It is lost.
@@ -38,17 +38,17 @@ impl Links {
     }
 
     /// What becomes of a message from `from` to `to`.
-    pub(crate) fn verdict(&mut self, from: NodeId, to: NodeId) -> Verdict {
+    pub(crate) fn decide(&mut self, from: NodeId, to: NodeId) -> LinkDecision {
         if self.faults.is_empty() {
-            return Verdict::Pass;
+            return LinkDecision::Pass;
         }
-        let Some(fault) = self.faults.get(&(from, to)) else { return Verdict::Pass };
+        let Some(fault) = self.faults.get(&(from, to)) else { return LinkDecision::Pass };
         if fault.cut || (fault.drop_ratio > 0.0 && self.random.chance(fault.drop_ratio)) {
-            Verdict::Drop
+            LinkDecision::Drop
         } else if fault.delay_ms > 0 {
-            Verdict::Delay(fault.delay_ms)
+            LinkDecision::Delay(fault.delay_ms)
         } else {
-            Verdict::Pass
+            LinkDecision::Pass
         }
     }
 
@@ -107,11 +107,11 @@ mod tests {
     fn a_cut_has_a_direction_and_recovers() {
         let mut links = Links::new(1);
         links.cut(A, B);
-        assert_eq!(links.verdict(A, B), Verdict::Drop);
+        assert_eq!(links.decide(A, B), LinkDecision::Drop);
         assert!(links.is_cut(A, B) && !links.is_cut(B, A));
-        assert_eq!(links.verdict(B, A), Verdict::Pass);
+        assert_eq!(links.decide(B, A), LinkDecision::Pass);
         links.recover();
-        assert_eq!(links.verdict(A, B), Verdict::Pass);
+        assert_eq!(links.decide(A, B), LinkDecision::Pass);
     }
 
     #[test]
@@ -119,7 +119,7 @@ mod tests {
         let lost = |seed| {
             let mut links = Links::new(seed);
             links.drop_ratio(A, B, 0.5);
-            (0..64).map(|_| links.verdict(A, B) == Verdict::Drop).collect::<Vec<_>>()
+            (0..64).map(|_| links.decide(A, B) == LinkDecision::Drop).collect::<Vec<_>>()
         };
         assert_eq!(lost(3), lost(3));
         assert_ne!(lost(3), lost(4));
@@ -130,7 +130,7 @@ mod tests {
     fn ending_the_last_fault_of_a_link_forgets_it() {
         let mut links = Links::new(1);
         links.delay(A, B, 5);
-        assert_eq!(links.verdict(A, B), Verdict::Delay(5));
+        assert_eq!(links.decide(A, B), LinkDecision::Delay(5));
         links.delay(A, B, 0);
         assert!(links.faults.is_empty());
     }

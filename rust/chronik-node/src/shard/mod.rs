@@ -28,7 +28,7 @@ use self::port::{Event, ShardPort};
 pub(crate) use self::thread::ShardThread;
 use crate::peers::Departure;
 use crate::peers::delayed::{Delayed, Travelling};
-use crate::peers::links::{Links, Verdict};
+use crate::peers::links::{LinkDecision, Links};
 use crate::shard::profile::Profile;
 use crate::system::clock::Clock;
 
@@ -178,15 +178,15 @@ impl Shard {
     /// Sends a message on the link from `from`, with the link's faults.
     fn send(&self, from: &HostedNode, to: NodeId, message: PeerMessage, now_ms: u64) {
         from.counters.io.peer_messages_sent.add(1);
-        let verdict = self.links.borrow_mut().verdict(from.node, to);
-        let delay_ms = match verdict {
-            Verdict::Drop => {
+        let decision = self.links.borrow_mut().decide(from.node, to);
+        let delay_ms = match decision {
+            LinkDecision::Drop => {
                 from.counters.io.peer_messages_dropped.add(1);
                 return;
             }
-            Verdict::Delay(delay_ms) => delay_ms,
-            Verdict::Pass if self.delayed.borrow().occupies(from.node, to) => 0,
-            Verdict::Pass => {
+            LinkDecision::Delay(delay_ms) => delay_ms,
+            LinkDecision::Pass if self.delayed.borrow().occupies(from.node, to) => 0,
+            LinkDecision::Pass => {
                 let departure = self.departure(from, to, &message);
                 return self.carry(from.node, to, message, departure);
             }

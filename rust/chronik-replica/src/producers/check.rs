@@ -6,7 +6,7 @@ use super::{Accepted, Marker, ProducerBatch, Stand, next_sequence};
 
 /// What to do with a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum BatchDecision {
     /// The next batch of this producer: append it.
     Append,
     /// A repetition: answer the original offset.
@@ -24,7 +24,7 @@ pub(crate) enum Verdict {
 
 /// What to do with a marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MarkerVerdict {
+pub(crate) enum MarkerDecision {
     /// Append it.
     Append,
     /// What it ends has ended already.
@@ -40,24 +40,24 @@ pub(super) fn check_batch<'a>(
     batch: &ProducerBatch,
     stand: Stand,
     batches: impl DoubleEndedIterator<Item = &'a Accepted>,
-) -> Verdict {
+) -> BatchDecision {
     if batch.epoch < stand.epoch {
-        return Verdict::Fenced(stand.epoch);
+        return BatchDecision::Fenced(stand.epoch);
     }
     let sequence = match (batch.numbers, batch.epoch > stand.epoch) {
-        (None, _) => Verdict::Append,
-        (Some(numbers), true) if numbers.first == 0 => Verdict::Append,
-        (Some(_), true) => Verdict::OutOfOrder(-1),
+        (None, _) => BatchDecision::Append,
+        (Some(numbers), true) if numbers.first == 0 => BatchDecision::Append,
+        (Some(_), true) => BatchDecision::OutOfOrder(-1),
         (Some(numbers), false) => check_sequence(numbers, batches),
     };
-    if matches!(sequence, Verdict::Duplicate(_)) || stand.open_since.is_none() {
+    if matches!(sequence, BatchDecision::Duplicate(_)) || stand.open_since.is_none() {
         return sequence;
     }
     if batch.epoch > stand.epoch {
-        return Verdict::EarlierOpen;
+        return BatchDecision::EarlierOpen;
     }
     if !batch.transactional {
-        return Verdict::WrongState;
+        return BatchDecision::WrongState;
     }
     sequence
 }
@@ -65,19 +65,19 @@ pub(super) fn check_batch<'a>(
 fn check_sequence<'a>(
     numbers: super::Numbers,
     batches: impl DoubleEndedIterator<Item = &'a Accepted>,
-) -> Verdict {
+) -> BatchDecision {
     let mut newest = None;
     for accepted in batches.rev() {
         if accepted.numbers == numbers {
-            return Verdict::Duplicate(*accepted);
+            return BatchDecision::Duplicate(*accepted);
         }
         newest = newest.or(Some(accepted.numbers.last));
     }
     match newest {
-        Some(last) if next_sequence(last) == numbers.first => Verdict::Append,
-        Some(last) => Verdict::OutOfOrder(last),
-        None if numbers.first == 0 => Verdict::Append,
-        None => Verdict::OutOfOrder(-1),
+        Some(last) if next_sequence(last) == numbers.first => BatchDecision::Append,
+        Some(last) => BatchDecision::OutOfOrder(last),
+        None if numbers.first == 0 => BatchDecision::Append,
+        None => BatchDecision::OutOfOrder(-1),
     }
 }
 
@@ -86,17 +86,17 @@ fn check_sequence<'a>(
 ///
 /// A newer coordinator's repetition is written although nothing is open: from then on it fences the older one, whose
 /// delayed markers would end the next transaction of the same epoch.
-pub(crate) fn check_marker(marker: &Marker, bumps_epoch: bool, stand: Option<Stand>) -> MarkerVerdict {
-    let Some(stand) = stand else { return MarkerVerdict::Append };
+pub(crate) fn check_marker(marker: &Marker, bumps_epoch: bool, stand: Option<Stand>) -> MarkerDecision {
+    let Some(stand) = stand else { return MarkerDecision::Append };
     if marker.epoch < stand.epoch {
-        return MarkerVerdict::Fenced(stand.epoch);
+        return MarkerDecision::Fenced(stand.epoch);
     }
     if marker.coordinator_epoch < stand.coordinator_epoch {
-        return MarkerVerdict::CoordinatorFenced(stand.coordinator_epoch);
+        return MarkerDecision::CoordinatorFenced(stand.coordinator_epoch);
     }
     let nothing_new = stand.open_since.is_none() && marker.coordinator_epoch == stand.coordinator_epoch;
     let ended = marker.epoch == stand.epoch && (bumps_epoch || nothing_new);
-    if ended && !planted(Mutant::MarkerRepeated) { MarkerVerdict::Ended } else { MarkerVerdict::Append }
+    if ended && !planted(Mutant::MarkerRepeated) { MarkerDecision::Ended } else { MarkerDecision::Append }
 }
 
 #[cfg(test)]
@@ -126,30 +126,34 @@ mod tests {
     #[test]
     fn a_batch_is_checked_by_epoch_then_repetition_then_order() {
         let known = [accepted(0, 4, 100), accepted(5, 5, 110)];
-        let verdict = |batch| check_batch(&batch, Stand::new(3), known.iter());
-        assert_eq!(verdict(batch(3, 6, 9)), Verdict::Append);
-        assert_eq!(verdict(batch(3, 0, 4)), Verdict::Duplicate(known[0]));
-        assert_eq!(verdict(batch(3, 0, 3)), Verdict::OutOfOrder(5), "other boundaries are no repetition");
-        assert_eq!(verdict(batch(3, 8, 9)), Verdict::OutOfOrder(5));
-        assert_eq!(verdict(batch(2, 6, 6)), Verdict::Fenced(3));
-        assert_eq!(verdict(batch(4, 0, 0)), Verdict::Append);
-        assert_eq!(verdict(batch(4, 6, 6)), Verdict::OutOfOrder(-1), "a new epoch starts at 0");
+        let decide = |batch| check_batch(&batch, Stand::new(3), known.iter());
+        assert_eq!(decide(batch(3, 6, 9)), BatchDecision::Append);
+        assert_eq!(decide(batch(3, 0, 4)), BatchDecision::Duplicate(known[0]));
+        assert_eq!(
+            decide(batch(3, 0, 3)),
+            BatchDecision::OutOfOrder(5),
+            "other boundaries are no repetition"
+        );
+        assert_eq!(decide(batch(3, 8, 9)), BatchDecision::OutOfOrder(5));
+        assert_eq!(decide(batch(2, 6, 6)), BatchDecision::Fenced(3));
+        assert_eq!(decide(batch(4, 0, 0)), BatchDecision::Append);
+        assert_eq!(decide(batch(4, 6, 6)), BatchDecision::OutOfOrder(-1), "a new epoch starts at 0");
         let wrapped = [accepted(i32::MAX, i32::MAX, 1)];
-        assert_eq!(check_batch(&batch(0, 0, 0), Stand::new(0), wrapped.iter()), Verdict::Append);
+        assert_eq!(check_batch(&batch(0, 0, 0), Stand::new(0), wrapped.iter()), BatchDecision::Append);
     }
 
     #[test]
     fn an_open_transaction_takes_its_own_records_only() {
         let known = [accepted(0, 4, 100)];
-        let verdict = |batch| check_batch(&batch, open(3), known.iter());
+        let decide = |batch| check_batch(&batch, open(3), known.iter());
         let within = |batch| ProducerBatch { transactional: true, ..batch };
-        assert_eq!(verdict(within(batch(3, 5, 5))), Verdict::Append);
-        assert_eq!(verdict(batch(3, 5, 5)), Verdict::WrongState, "plain records wait for its end");
-        assert_eq!(verdict(within(batch(4, 0, 0))), Verdict::EarlierOpen, "so does the next epoch");
-        assert_eq!(verdict(batch(3, 0, 4)), Verdict::Duplicate(known[0]), "a repetition adds nothing");
+        assert_eq!(decide(within(batch(3, 5, 5))), BatchDecision::Append);
+        assert_eq!(decide(batch(3, 5, 5)), BatchDecision::WrongState, "plain records wait for its end");
+        assert_eq!(decide(within(batch(4, 0, 0))), BatchDecision::EarlierOpen, "so does the next epoch");
+        assert_eq!(decide(batch(3, 0, 4)), BatchDecision::Duplicate(known[0]), "a repetition adds nothing");
         let unnumbered = ProducerBatch { numbers: None, ..within(batch(3, 0, 0)) };
-        assert_eq!(verdict(unnumbered), Verdict::Append);
-        assert_eq!(verdict(ProducerBatch { epoch: 2, ..unnumbered }), Verdict::Fenced(3));
+        assert_eq!(decide(unnumbered), BatchDecision::Append);
+        assert_eq!(decide(ProducerBatch { epoch: 2, ..unnumbered }), BatchDecision::Fenced(3));
     }
 
     #[test]
@@ -159,22 +163,22 @@ mod tests {
         let closed = Stand { coordinator_epoch: 5, ..Stand::new(3) };
         let open = Stand { coordinator_epoch: 5, ..open(3) };
         let check = |marker, stand| check_marker(&marker, false, Some(stand));
-        assert_eq!(check_marker(&marker(0, 0), false, None), MarkerVerdict::Append);
-        assert_eq!(check(marker(2, 9), open), MarkerVerdict::Fenced(3));
-        assert_eq!(check(marker(3, 4), open), MarkerVerdict::CoordinatorFenced(5));
-        assert_eq!(check(marker(3, 5), open), MarkerVerdict::Append);
-        assert_eq!(check(marker(4, 5), open), MarkerVerdict::Append, "a fence ends it too");
-        assert_eq!(check(marker(3, 5), closed), MarkerVerdict::Ended);
-        assert_eq!(check(marker(3, 6), closed), MarkerVerdict::Append, "the new coordinator fences the old");
-        assert_eq!(check(marker(4, 5), closed), MarkerVerdict::Append, "the new epoch fences the old");
+        assert_eq!(check_marker(&marker(0, 0), false, None), MarkerDecision::Append);
+        assert_eq!(check(marker(2, 9), open), MarkerDecision::Fenced(3));
+        assert_eq!(check(marker(3, 4), open), MarkerDecision::CoordinatorFenced(5));
+        assert_eq!(check(marker(3, 5), open), MarkerDecision::Append);
+        assert_eq!(check(marker(4, 5), open), MarkerDecision::Append, "a fence ends it too");
+        assert_eq!(check(marker(3, 5), closed), MarkerDecision::Ended);
+        assert_eq!(check(marker(3, 6), closed), MarkerDecision::Append, "the new coordinator fences the old");
+        assert_eq!(check(marker(4, 5), closed), MarkerDecision::Append, "the new epoch fences the old");
     }
 
     #[test]
     fn a_marker_that_bumped_the_epoch_never_ends_the_next_transaction() {
         let marker = Marker { producer: 1, epoch: 3, commit: true, coordinator_epoch: 5 };
         let next = Stand { coordinator_epoch: 5, ..open(3) };
-        assert_eq!(check_marker(&marker, true, Some(next)), MarkerVerdict::Ended);
+        assert_eq!(check_marker(&marker, true, Some(next)), MarkerDecision::Ended);
         let its_own = Stand { coordinator_epoch: 5, ..open(2) };
-        assert_eq!(check_marker(&marker, true, Some(its_own)), MarkerVerdict::Append);
+        assert_eq!(check_marker(&marker, true, Some(its_own)), MarkerDecision::Append);
     }
 }

@@ -17,7 +17,7 @@ mod verifications;
 
 pub(crate) use aborted::{Aborted, AbortedTransactions};
 pub(crate) use awaited::Awaited;
-pub(crate) use check::{MarkerVerdict, Verdict, check_marker};
+pub(crate) use check::{BatchDecision, MarkerDecision, check_marker};
 pub(crate) use pending::{Objection, Original, PendingProducers};
 pub(crate) use table::Producers;
 pub use verifications::VerificationGuard;

@@ -10,7 +10,7 @@ use chronik_mutants::{Mutant, planted};
 use chronik_wire::types::Offset;
 
 use super::check::check_batch;
-use super::{Accepted, Marker, MarkerVerdict, ProducerBatch, Producers, Stand, Verdict, check_marker};
+use super::{Accepted, BatchDecision, Marker, MarkerDecision, ProducerBatch, Producers, Stand, check_marker};
 
 /// A batch or a marker in flight, and where its producer stands once it is applied.
 #[derive(Clone, Copy, Debug)]
@@ -59,7 +59,7 @@ impl PendingProducers {
     /// Judges a batch against both levels. `Err` is a refusal or a repetition.
     pub(crate) fn check(&self, applied: &Producers, batch: &ProducerBatch) -> Result<(), Objection> {
         let pending = self.known(batch.producer);
-        let verdict = match pending.and_then(VecDeque::back) {
+        let decision = match pending.and_then(VecDeque::back) {
             None => applied.check(batch),
             Some(newest) => {
                 let of_epoch = |stand: Option<Stand>| stand.is_some_and(|it| it.epoch == newest.after.epoch);
@@ -72,13 +72,15 @@ impl PendingProducers {
                 check_batch(batch, newest.after, known.into_iter())
             }
         };
-        match verdict {
-            Verdict::Append => Ok(()),
-            Verdict::OutOfOrder(last) => Err(Objection::OutOfOrder(last)),
-            Verdict::Fenced(epoch) => Err(Objection::Fenced(epoch)),
-            Verdict::WrongState => Err(Objection::WrongState),
-            Verdict::EarlierOpen => Err(Objection::EarlierOpen),
-            Verdict::Duplicate(original) => Err(Objection::Duplicate(self.find(batch.producer, original))),
+        match decision {
+            BatchDecision::Append => Ok(()),
+            BatchDecision::OutOfOrder(last) => Err(Objection::OutOfOrder(last)),
+            BatchDecision::Fenced(epoch) => Err(Objection::Fenced(epoch)),
+            BatchDecision::WrongState => Err(Objection::WrongState),
+            BatchDecision::EarlierOpen => Err(Objection::EarlierOpen),
+            BatchDecision::Duplicate(original) => {
+                Err(Objection::Duplicate(self.find(batch.producer, original)))
+            }
         }
     }
 
@@ -88,7 +90,7 @@ impl PendingProducers {
         applied: &Producers,
         marker: &Marker,
         bumps_epoch: bool,
-    ) -> MarkerVerdict {
+    ) -> MarkerDecision {
         check_marker(marker, bumps_epoch, self.stand(applied, marker.producer))
     }
 
@@ -231,9 +233,9 @@ mod tests {
         assert_eq!(pending.open_count(&applied), 1);
         assert!(pending.stand(&applied, 7).is_some_and(|stand| stand.has_open(0)));
         assert_eq!(pending.check(&applied, &batch(0, 2)), Err(Objection::WrongState));
-        assert_eq!(pending.check_marker(&applied, &marker(0), false), MarkerVerdict::Append);
+        assert_eq!(pending.check_marker(&applied, &marker(0), false), MarkerDecision::Append);
         pending.push_marker(&applied, &marker(0), Index(3));
-        assert_eq!(pending.check_marker(&applied, &marker(0), false), MarkerVerdict::Ended);
+        assert_eq!(pending.check_marker(&applied, &marker(0), false), MarkerDecision::Ended);
         assert_eq!(pending.check(&applied, &within(0, 2)), Ok(()), "the next transaction goes on counting");
         pending.push_marker(&applied, &marker(1), Index(4));
         assert_eq!(pending.check(&applied, &within(0, 2)), Err(Objection::Fenced(1)));

@@ -6,7 +6,7 @@ use chronik_log::Index;
 use chronik_wire::types::Offset;
 
 use super::check::check_batch;
-use super::{Accepted, Marker, ProducerBatch, Stand, Verdict};
+use super::{Accepted, BatchDecision, Marker, ProducerBatch, Stand};
 use crate::limits;
 
 /// One producer.
@@ -45,11 +45,11 @@ impl Producers {
     }
 
     /// Judges a batch against the applied state alone.
-    pub(crate) fn check(&self, batch: &ProducerBatch) -> Verdict {
+    pub(crate) fn check(&self, batch: &ProducerBatch) -> BatchDecision {
         if let Some(producer) = self.by_id.get(&batch.producer) {
             return check_batch(batch, producer.stand, producer.batches.iter());
         }
-        Verdict::Append
+        BatchDecision::Append
     }
 
     /// Whether a producer that is unknown here may have been known once.
@@ -205,12 +205,16 @@ mod tests {
     fn five_batches_are_remembered() {
         let mut producers = Producers::default();
         for sequence in 0..6 {
-            assert_eq!(producers.check(&batch(1, sequence)), Verdict::Append);
+            assert_eq!(producers.check(&batch(1, sequence)), BatchDecision::Append);
             apply(&mut producers, &batch(1, sequence), i64::from(sequence) * 10, sequence as u64 + 1);
         }
         let original = Accepted { numbers: Numbers { first: 1, last: 1 }, base_offset: Offset(10) };
-        assert_eq!(producers.check(&batch(1, 1)), Verdict::Duplicate(original));
-        assert_eq!(producers.check(&batch(1, 0)), Verdict::OutOfOrder(5), "the sixth oldest is forgotten");
+        assert_eq!(producers.check(&batch(1, 1)), BatchDecision::Duplicate(original));
+        assert_eq!(
+            producers.check(&batch(1, 0)),
+            BatchDecision::OutOfOrder(5),
+            "the sixth oldest is forgotten"
+        );
     }
 
     #[test]
@@ -223,7 +227,7 @@ mod tests {
         producers.apply_clock(5_000, 2_000);
         assert_eq!(producers.len(), 1, "producer 1 was last used at 1000, producer 2 at 5000");
         assert!(producers.forgot_some());
-        assert_eq!(producers.check(&batch(1, 3)), Verdict::Append);
+        assert_eq!(producers.check(&batch(1, 3)), BatchDecision::Append);
         assert_eq!(producers.clock_ms(), 5_000);
     }
 
@@ -253,12 +257,16 @@ mod tests {
         assert_eq!(producers.apply_marker(&end(1), 1_000, Index(4)), Some(Offset(10)));
         assert_eq!(producers.first_open(), Some(Offset(20)));
         assert_eq!(producers.apply_marker(&end(1), 1_000, Index(5)), None, "nothing is open any more");
-        assert_eq!(producers.check(&within(1, 2)), Verdict::Append, "sequence numbers go on over the marker");
+        assert_eq!(
+            producers.check(&within(1, 2)),
+            BatchDecision::Append,
+            "sequence numbers go on over the marker"
+        );
         let bumped = Marker { epoch: 1, ..end(2) };
         assert_eq!(producers.apply_marker(&bumped, 1_000, Index(6)), Some(Offset(20)));
-        assert_eq!(producers.check(&within(2, 1)), Verdict::Fenced(1));
+        assert_eq!(producers.check(&within(2, 1)), BatchDecision::Fenced(1));
         let next = ProducerBatch { epoch: 1, ..within(2, 0) };
-        assert_eq!(producers.check(&next), Verdict::Append, "and begin anew with a new epoch");
+        assert_eq!(producers.check(&next), BatchDecision::Append, "and begin anew with a new epoch");
         assert_eq!((producers.first_open(), producers.open_count()), (None, 0));
     }
 

@@ -67,7 +67,7 @@ impl Names {
 
     fn raft(&mut self, message: &Message) -> Option<String> {
         let Message { index, log_term, commit, term, reject, .. } = message;
-        let verdict = |yes, no| if *reject { no } else { yes };
+        let accepted_or = |yes, no| if *reject { no } else { yes };
         let text = match message.get_msg_type() {
             MessageType::MsgAppend => match (message.entries.first(), message.entries.last()) {
                 (Some(first), Some(last)) if first.index < last.index => {
@@ -89,9 +89,9 @@ impl Names {
             MessageType::MsgRequestPreVote => {
                 format!("would you vote for me? my log ends at {index}/{log_term}")
             }
-            MessageType::MsgRequestPreVoteResponse => verdict("would vote", "would not vote").to_owned(),
+            MessageType::MsgRequestPreVoteResponse => accepted_or("would vote", "would not vote").to_owned(),
             MessageType::MsgRequestVote => format!("vote for me, my log ends at {index}/{log_term}"),
-            MessageType::MsgRequestVoteResponse => verdict("votes", "does not vote").to_owned(),
+            MessageType::MsgRequestVoteResponse => accepted_or("votes", "does not vote").to_owned(),
             MessageType::MsgSnapshot => {
                 format!("snapshot at {}", message.get_snapshot().get_metadata().index)
             }

@@ -24,7 +24,7 @@ impl BearerExchange {
             "Authentication failed: invalid OAUTHBEARER client first message",
         ))?;
         let rules = credentials.token_rules().ok_or(LoginError::InvalidCredentials)?;
-        match rules.judge(token, credentials.wall_ms()) {
+        match rules.validate(token, credentials.wall_ms()) {
             Ok(bearer) if other.is_empty() || other == bearer.user => {
                 self.expires_at_ms = Some(bearer.expires_at_ms);
                 Ok(Step::Done { user: bearer.user, last: Vec::new() })

@@ -112,7 +112,7 @@ impl TokenRules {
     ///
     /// # Errors
     /// Why the token is invalid. The message can contain single claims, but never the token.
-    pub fn judge(&self, token: &str, now_ms: i64) -> Result<Bearer, String> {
+    pub fn validate(&self, token: &str, now_ms: i64) -> Result<Bearer, String> {
         let (signed, signature) = token.rsplit_once('.').ok_or("the token is not a signed JWT")?;
         let (header, claims) = signed.split_once('.').ok_or("the token is not a signed JWT")?;
         let header: Header = part(header).ok_or("cannot decode the JWT header")?;
@@ -237,9 +237,9 @@ pub(crate) mod tests {
         let rules = rules(&issuer, &[]);
         let token = issuer.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
         let bearer = Bearer { user: "alice".to_owned(), expires_at_ms: NOW_MS + 60_000 };
-        assert_eq!(rules.judge(&token, NOW_MS), Ok(bearer.clone()));
-        assert_eq!(rules.judge(&token, NOW_MS + 89_999), Ok(bearer), "clocks may differ");
-        assert_rejected(rules.judge(&token, NOW_MS + 90_000), "expired (30 s ago)");
+        assert_eq!(rules.validate(&token, NOW_MS), Ok(bearer.clone()));
+        assert_eq!(rules.validate(&token, NOW_MS + 89_999), Ok(bearer), "clocks may differ");
+        assert_rejected(rules.validate(&token, NOW_MS + 90_000), "expired (30 s ago)");
     }
 
     #[test]
@@ -247,7 +247,7 @@ pub(crate) mod tests {
         let (issuer, other) = (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap());
         let rules = rules(&issuer, &[]);
         let foreign = other.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
-        assert_rejected(rules.judge(&foreign, NOW_MS), "the signature does not match");
+        assert_rejected(rules.validate(&foreign, NOW_MS), "the signature does not match");
         let good = issuer.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
         let parts: Vec<&str> = good.split('.').collect();
         let claims = BASE64.encode(r#"{"sub":"admin","iat":1,"exp":99999999999}"#);
@@ -257,10 +257,10 @@ pub(crate) mod tests {
             (format!("{unsigned}.{claims}."), "algorithm \"none\" is not supported"),
             (format!("{unsigned}.{claims}.{}", parts[2]), "algorithm \"none\" is not supported"),
         ] {
-            assert_rejected(rules.judge(&forged, NOW_MS), reason);
+            assert_rejected(rules.validate(&forged, NOW_MS), reason);
         }
         for broken in ["", ".", "a.b.c", "..", &good[1..]] {
-            assert!(rules.judge(broken, NOW_MS).is_err(), "{broken}");
+            assert!(rules.validate(broken, NOW_MS).is_err(), "{broken}");
         }
     }
 
@@ -273,31 +273,35 @@ pub(crate) mod tests {
         };
         let open = rules(&issuer, &[(UNSECURED_TOKENS, "true")]);
         assert_eq!(
-            open.judge(&token("none"), 0),
+            open.validate(&token("none"), 0),
             Ok(Bearer { user: "alice".to_owned(), expires_at_ms: 100_500 })
         );
-        assert_rejected(open.judge(&token("none"), NOW_MS), "expired");
+        assert_rejected(open.validate(&token("none"), NOW_MS), "expired");
         assert!(
-            open.judge(&token("ES256"), 0).is_err() && rules(&issuer, &[]).judge(&token("none"), 0).is_err()
+            open.validate(&token("ES256"), 0).is_err()
+                && rules(&issuer, &[]).validate(&token("none"), 0).is_err()
         );
     }
 
     #[test]
     fn issuer_and_audience_are_those_that_are_expected() {
-        let judge = |issuer: &TokenIssuer, name, value| {
+        let validate = |issuer: &TokenIssuer, name, value| {
             let token = issuer.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
-            rules(issuer, &[(name, value)]).judge(&token, NOW_MS).map(|bearer| bearer.user)
+            rules(issuer, &[(name, value)]).validate(&token, NOW_MS).map(|bearer| bearer.user)
         };
         let (plain, ours) = (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap().with_audience("kafka"));
-        assert_eq!(judge(&plain, EXPECTED_ISSUER, "chronik"), Ok("alice".to_owned()));
-        assert_rejected(judge(&plain, EXPECTED_ISSUER, "x"), r#"issuer "chronik" does not match "x""#);
-        assert_eq!(judge(&ours, EXPECTED_AUDIENCE, "x, kafka"), Ok("alice".to_owned()));
-        assert_rejected(judge(&ours, EXPECTED_AUDIENCE, "x"), r#"audience "kafka" does not match "x""#);
-        assert_rejected(judge(&ours, EXPECTED_AUDIENCE, ""), r#"audience "kafka" is not expected"#);
-        assert_rejected(judge(&plain, EXPECTED_AUDIENCE, "x"), "has no audience");
+        assert_eq!(validate(&plain, EXPECTED_ISSUER, "chronik"), Ok("alice".to_owned()));
+        assert_rejected(validate(&plain, EXPECTED_ISSUER, "x"), r#"issuer "chronik" does not match "x""#);
+        assert_eq!(validate(&ours, EXPECTED_AUDIENCE, "x, kafka"), Ok("alice".to_owned()));
+        assert_rejected(validate(&ours, EXPECTED_AUDIENCE, "x"), r#"audience "kafka" does not match "x""#);
+        assert_rejected(validate(&ours, EXPECTED_AUDIENCE, ""), r#"audience "kafka" is not expected"#);
+        assert_rejected(validate(&plain, EXPECTED_AUDIENCE, "x"), "has no audience");
         let of_the_mechanism = "listener.name.x.oauthbearer.sasl.oauthbearer.expected.audience";
-        assert_rejected(judge(&ours, of_the_mechanism, "x"), r#"does not match "x""#);
-        assert_eq!(judge(&plain, "sasl.oauthbearer.sub.claim.name", "iss"), Ok("chronik".to_owned()));
-        assert_rejected(judge(&plain, "sasl.oauthbearer.sub.claim.name", "email"), "email claim is missing");
+        assert_rejected(validate(&ours, of_the_mechanism, "x"), r#"does not match "x""#);
+        assert_eq!(validate(&plain, "sasl.oauthbearer.sub.claim.name", "iss"), Ok("chronik".to_owned()));
+        assert_rejected(
+            validate(&plain, "sasl.oauthbearer.sub.claim.name", "email"),
+            "email claim is missing",
+        );
     }
 }

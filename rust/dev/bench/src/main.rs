@@ -191,7 +191,7 @@ fn run(line: CommandLine) -> Result<ExitCode, BenchError> {
             // One failed measurement must not hide the others, and must not look like a success either.
             Err(error) => {
                 let mut row = Row::skipped(name, "", &format!("FAILED: {}", with_causes(&error)));
-                row.verdict = chronik_bench::report::Verdict::Missed;
+                row.status = chronik_bench::report::TargetStatus::Missed;
                 report.rows.push(row);
             }
         }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 /// Verdict on a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum TargetStatus {
     /// Reached.
     Ok,
     /// Not reached.
@@ -15,18 +15,18 @@ pub enum Verdict {
     Skipped,
 }
 
-impl Verdict {
+impl TargetStatus {
     /// Reached or not.
-    pub fn of(reached: bool) -> Verdict {
-        if reached { Verdict::Ok } else { Verdict::Missed }
+    pub fn of(reached: bool) -> TargetStatus {
+        if reached { TargetStatus::Ok } else { TargetStatus::Missed }
     }
 
     fn text(self) -> &'static str {
         match self {
-            Verdict::Ok => "ok",
-            Verdict::Missed => "MISSED",
-            Verdict::None => "-",
-            Verdict::Skipped => "skipped",
+            TargetStatus::Ok => "ok",
+            TargetStatus::Missed => "MISSED",
+            TargetStatus::None => "-",
+            TargetStatus::Skipped => "skipped",
         }
     }
 }
@@ -45,7 +45,7 @@ pub struct Row {
     /// What was to be reached.
     pub target: String,
     /// Whether it was.
-    pub verdict: Verdict,
+    pub status: TargetStatus,
     /// Cores used by generator and server; empty where that says nothing.
     pub cpu: String,
     /// What makes the number doubtful: `busy`, `client-bound`.
@@ -61,7 +61,7 @@ impl Row {
             limit: String::new(),
             ratio: String::new(),
             target: target.into(),
-            verdict: Verdict::Skipped,
+            status: TargetStatus::Skipped,
             cpu: String::new(),
             marks: Vec::new(),
         }
@@ -69,7 +69,7 @@ impl Row {
 
     /// A number by itself, without a target.
     pub fn plain(what: &str, reached: String) -> Row {
-        Row { reached, verdict: Verdict::None, ..Row::skipped(what, "", "") }
+        Row { reached, status: TargetStatus::None, ..Row::skipped(what, "", "") }
     }
 
     fn cells(&self) -> [String; 8] {
@@ -79,7 +79,7 @@ impl Row {
             self.limit.clone(),
             self.ratio.clone(),
             self.target.clone(),
-            self.verdict.text().to_owned(),
+            self.status.text().to_owned(),
             self.cpu.clone(),
             self.marks.join(", "),
         ]
@@ -142,7 +142,7 @@ impl Report {
 
     /// Whether any target was missed in a run without marks.
     pub fn missed(&self) -> bool {
-        self.rows.iter().any(|row| row.verdict == Verdict::Missed && row.marks.is_empty())
+        self.rows.iter().any(|row| row.status == TargetStatus::Missed && row.marks.is_empty())
     }
 }
 
@@ -166,15 +166,15 @@ fn quoted(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn row(verdict: Verdict, marks: Vec<&'static str>) -> Row {
-        Row { verdict, marks, ..Row::skipped("a \"b\"", "≥ 1", "2 µs") }
+    fn row(status: TargetStatus, marks: Vec<&'static str>) -> Row {
+        Row { status, marks, ..Row::skipped("a \"b\"", "≥ 1", "2 µs") }
     }
 
     #[test]
     fn columns_line_up_and_circumstances_come_first() {
         let report = Report {
             circumstances: vec![("cpu".into(), "test".into())],
-            rows: vec![row(Verdict::Ok, vec!["busy"])],
+            rows: vec![row(TargetStatus::Ok, vec!["busy"])],
         };
         let table = report.table();
         let lines: Vec<&str> = table.lines().collect();
@@ -187,7 +187,7 @@ mod tests {
     fn json_escapes_what_it_must() {
         let report = Report {
             circumstances: vec![("tab\t".into(), "\\".into())],
-            rows: vec![row(Verdict::None, vec![])],
+            rows: vec![row(TargetStatus::None, vec![])],
         };
         let json = report.json();
         assert!(json.contains(r#""tab\u0009": "\\""#) && json.contains(r#""a \"b\"""#), "{json}");
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn only_an_unmarked_miss_counts() {
-        let report = |marks| Report { rows: vec![row(Verdict::Missed, marks)], ..Report::default() };
+        let report = |marks| Report { rows: vec![row(TargetStatus::Missed, marks)], ..Report::default() };
         assert!(report(vec![]).missed());
         assert!(!report(vec!["busy"]).missed());
     }

@@ -19,17 +19,17 @@ pub use targets::TARGETS;
 
 /// What a target made of its input. Tests use it to prove that a target gets past the first check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum FuzzOutcome {
     /// The input was what the part is for, and everything promised about it was checked.
     Accepted,
     /// The input was refused, without harm.
     Rejected,
 }
 
-impl Verdict {
-    /// [`Verdict::Accepted`] if so.
-    fn accepted(accepted: bool) -> Verdict {
-        if accepted { Verdict::Accepted } else { Verdict::Rejected }
+impl FuzzOutcome {
+    /// [`FuzzOutcome::Accepted`] if so.
+    fn accepted(accepted: bool) -> FuzzOutcome {
+        if accepted { FuzzOutcome::Accepted } else { FuzzOutcome::Rejected }
     }
 }
 
@@ -42,7 +42,7 @@ pub struct Target {
     ///
     /// # Panics
     /// If a promise is broken.
-    pub run: fn(&[u8]) -> Verdict,
+    pub run: fn(&[u8]) -> FuzzOutcome,
     /// Inputs that mean something, as places to start from.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use chronik_fuzz::{TARGETS, Target, Verdict};
+use chronik_fuzz::{FuzzOutcome, TARGETS, Target};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
@@ -95,7 +95,7 @@ fn exercise(name: &str, cases: u32) {
     let mut known: Vec<Vec<u8>> = (target.seeds)();
     let mut accepted = 0;
     for seed in &known {
-        accepted += u32::from((target.run)(seed) == Verdict::Accepted);
+        accepted += u32::from((target.run)(seed) == FuzzOutcome::Accepted);
     }
     assert!(accepted > 0, "no seed of {name} gets past the first check");
     for (file, input) in kept(target) {

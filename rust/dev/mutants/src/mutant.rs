@@ -240,7 +240,7 @@ mutants! {
     RejectedRequestServed = "refused-request-served",
     /// A node that starts judges clients before it knows the cluster's users and rights. Caught by: a user that is
     /// refused though nothing about it has changed.
-    JudgedBeforeCatchingUp = "judged-before-catching-up",
+    AuthorizedBeforeCatchingUp = "judged-before-catching-up",
 
     // Silent peers.
     /// A peer counts as alive until somebody says that it is gone. Caught by: a node that fell silent and is not given

@@ -184,7 +184,7 @@ impl Auditor {
     }
 
     /// Judges the replicas that were found stopped at the last node: none may stop if its disk never failed.
-    pub(crate) fn judge_stops(&mut self, disk_failed: bool) {
+    pub(crate) fn check_stops(&mut self, disk_failed: bool) {
         for text in std::mem::take(&mut self.stopped) {
             if !disk_failed {
                 self.violate(format!("{text}, though its disk never failed"));

@@ -186,7 +186,7 @@ pub(crate) struct Node {
     /// When its last heartbeat was, on its own clock.
     last_heartbeat_ms: Cell<u64>,
     /// Since when it may give up peers for their silence, on its own clock.
-    judges_since_ms: Cell<u64>,
+    contact_reset_ms: Cell<u64>,
     timers: Timers,
     /// The work on a log under way.
     log_tasks: RefCell<BTreeMap<LogTaskKind, LogTask>>,
@@ -288,7 +288,7 @@ impl Node {
         let broker = Broker::new(state, 0, Rc::new(runtime), Hosts::single(Rc::clone(&host)))?;
         broker.start();
         let last_heartbeat_ms = Cell::new(clock.now_ms(board.now_us()));
-        let judges_since_ms = last_heartbeat_ms.clone();
+        let contact_reset_ms = last_heartbeat_ms.clone();
         let turn_us = Cell::new(plan.turn_us);
         Ok(Node {
             incarnation,
@@ -298,7 +298,7 @@ impl Node {
             turn_us,
             turn_entered: Cell::new(false),
             last_heartbeat_ms,
-            judges_since_ms,
+            contact_reset_ms,
             timers,
             log_tasks: RefCell::default(),
             connections: RefCell::default(),
@@ -347,12 +347,12 @@ impl Node {
 
     fn reset_contact_times(&self, now_ms: u64) {
         self.broker.node().view(|view| view.reset_contact_times(now_ms));
-        self.judges_since_ms.set(now_ms);
+        self.contact_reset_ms.set(now_ms);
     }
 
     /// Whether it still takes a peer for alive that has been silent since `since_us`, though its time-out is long over.
     pub(crate) fn has_missed_peer_timeout(&self, peer: NodeId, since_us: u64, now_us: u64) -> bool {
-        let since_ms = self.clock.now_ms(since_us).max(self.judges_since_ms.get());
+        let since_ms = self.clock.now_ms(since_us).max(self.contact_reset_ms.get());
         let no_contact_ms = self.clock.now_ms(now_us).saturating_sub(since_ms);
         no_contact_ms > 2 * self.timers.peer_timeout_ms && self.broker.node().view(|view| view.is_alive(peer))
     }

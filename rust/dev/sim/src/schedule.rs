@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use chronik_history::{Call, FINAL_PHASE, History, Operation, PhaseArgs, check};
 
-use crate::client::{Crowd, Remembered, Topic, create_topics, create_users, judge_copies, read_everything};
+use crate::client::{Crowd, Remembered, Topic, check_copies, create_topics, create_users, read_everything};
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::simulation::{Rewind, Simulation, Snapshot};
@@ -143,7 +143,7 @@ impl Schedule {
             }
             self.finish(&topics);
         }
-        self.judge()
+        self.into_outcome()
     }
 
     /// Creates the topics and users of the plan, before any fault.
@@ -279,7 +279,7 @@ impl Schedule {
         let keeps = cluster.retention_bytes + cluster.retention_ms == 0 && !workload.deletes_records;
         let counts = workload.copiers > 0 && keeps;
         let auditing =
-            counts.then(|| judge_copies(Rc::clone(&self.crowd), replicas.clone(), self.random.fork(3)));
+            counts.then(|| check_copies(Rc::clone(&self.crowd), replicas.clone(), self.random.fork(3)));
         let reading = read_everything(Rc::clone(&self.crowd), replicas, self.random.fork(2));
         self.simulation.board.spawn_client(Box::pin(async move {
             reading.await;
@@ -307,7 +307,7 @@ impl Schedule {
         self.accuse(history);
     }
 
-    fn judge(mut self) -> Outcome {
+    fn into_outcome(mut self) -> Outcome {
         if self.simulation.is_storm() {
             self.findings.push(Finding::new("liveness", "the nodes never come to rest"));
         }

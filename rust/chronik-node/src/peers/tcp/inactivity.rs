@@ -57,13 +57,13 @@ mod tests {
     fn a_pause_of_this_process_judges_nobody() {
         run(async {
             let signs = Cell::new(0);
-            let mut judged = std::pin::pin!(wait_for_inactivity(LIMIT, || signs.get()));
-            assert!(tokio::time::timeout(Duration::ZERO, &mut judged).await.is_err());
+            let mut inactivity = std::pin::pin!(wait_for_inactivity(LIMIT, || signs.get()));
+            assert!(tokio::time::timeout(Duration::ZERO, &mut inactivity).await.is_err());
             tokio::time::advance(100 * LIMIT).await;
             // The timer has long run out, and what came meanwhile is heard after it.
-            assert!(tokio::time::timeout(Duration::ZERO, &mut judged).await.is_err());
+            assert!(tokio::time::timeout(Duration::ZERO, &mut inactivity).await.is_err());
             signs.set(1);
-            assert!(tokio::time::timeout(LIMIT, &mut judged).await.is_err());
+            assert!(tokio::time::timeout(LIMIT, &mut inactivity).await.is_err());
         });
     }
 }

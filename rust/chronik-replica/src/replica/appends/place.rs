@@ -16,7 +16,7 @@ use crate::batch::{self, ProducerEffect};
 use crate::error::AppendError;
 use crate::ids::epoch_of;
 use crate::limits;
-use crate::producers::{Marker, MarkerVerdict, Objection, Original, ProducerBatch};
+use crate::producers::{Marker, MarkerDecision, Objection, Original, ProducerBatch};
 use crate::replica::raft_member::RaftMember;
 use crate::shared::Environment;
 use crate::snapshot::ReplicatedState;
@@ -251,16 +251,16 @@ impl Appends {
         let producer = marker.producer;
         let applied = &by.state.producers;
         match self.producers.check_marker(applied, marker, bumps_epoch) {
-            MarkerVerdict::Append => {
+            MarkerDecision::Append => {
                 self.producers.push_marker(applied, marker, index);
                 AppendDecision::Place
             }
-            MarkerVerdict::Ended => AppendDecision::Ended,
-            MarkerVerdict::Fenced(current) => {
+            MarkerDecision::Ended => AppendDecision::Ended,
+            MarkerDecision::Fenced(current) => {
                 let epoch = marker.epoch;
                 AppendDecision::Rejected(AppendError::InvalidProducerEpoch { producer, epoch, current })
             }
-            MarkerVerdict::CoordinatorFenced(current) => {
+            MarkerDecision::CoordinatorFenced(current) => {
                 let epoch = marker.coordinator_epoch;
                 AppendDecision::Rejected(AppendError::CoordinatorFenced { producer, epoch, current })
             }

@@ -6,11 +6,11 @@ use std::time::Instant;
 use chronik_metadata::Acl;
 use chronik_metadata::acl_kinds::{LITERAL, PREFIXED};
 use chronik_metadata::limits::ACLS_MAX;
-use chronik_node::security::{AclRequester, Acls, Operation, ResourceType, Verdict as Decision};
+use chronik_node::security::{AclDecision as Decision, AclRequester, Acls, Operation, ResourceType};
 
 use super::{Settings, median};
 use crate::error::BenchError;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 
 const USERS: usize = 100;
 const ALLOW: u8 = 3;
@@ -34,7 +34,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             let requester =
                 AclRequester { principal: &entry.principal, legacy: None, host: [127, 0, 0, 1].into() };
             matches!(
-                acls.judge(black_box(requester), operation, ResourceType::Topic, &entry.resource_name),
+                acls.authorize(black_box(requester), operation, ResourceType::Topic, &entry.resource_name),
                 Decision::Allowed(_)
             )
         };
@@ -51,7 +51,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let decision_ns = median(rounds_ns)?;
     Ok(vec![Row {
         target: format!("≤ {DECISION_NS_MAX} ns"),
-        verdict: Verdict::of(decision_ns <= DECISION_NS_MAX),
+        status: TargetStatus::of(decision_ns <= DECISION_NS_MAX),
         ..Row::plain(
             &format!("one decision among {ACLS_MAX} access control entries"),
             format!("{decision_ns:.0} ns"),

@@ -14,7 +14,7 @@ use crate::error::BenchError;
 use crate::latencies::Latencies;
 use crate::machine::{CpuClock, CpuUse};
 use crate::paced;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, batch};
 use crate::topics;
 
@@ -69,7 +69,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     Ok(vec![
         Row {
             target: format!("≥ {MB_PER_S_MIN} MB/s"),
-            verdict: Verdict::of(speed.median >= MB_PER_S_MIN),
+            status: TargetStatus::of(speed.median >= MB_PER_S_MIN),
             ..row(
                 "compaction, records of 1 KiB, a quarter stays, at all 3 nodes",
                 format!("{:.0} MB/s ({:.0}-{:.0})", speed.median, speed.low, speed.high),
@@ -79,7 +79,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             limit: format!("without {:.1} µs", median(rounds.iter().map(|round| round.quiet.p99_us()))?),
             ratio: show_ratio(p99),
             target: format!("≤ {P99_TIMES_MAX}"),
-            verdict: Verdict::of(p99.median <= P99_TIMES_MAX),
+            status: TargetStatus::of(p99.median <= P99_TIMES_MAX),
             ..row(
                 &format!("produce 100 B during compaction, open loop at {RATE}/s, p99"),
                 format!("{:.1} µs", median(rounds.iter().map(|round| round.beside.p99_us()))?),

@@ -12,7 +12,7 @@ use crate::coordinators::{self, GROUP, response_error};
 use crate::error::BenchError;
 use crate::latencies::Spread;
 use crate::machine::CpuClock;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::topics;
 
 const GROUP_NAME: &str = "fifty-consumers";
@@ -79,7 +79,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     Ok(vec![Row {
         limit: format!("{heartbeats} heartbeats of each"),
         target: format!("≤ {REBALANCE_MS_MAX} ms"),
-        verdict: Verdict::of(spread.median <= REBALANCE_MS_MAX),
+        status: TargetStatus::of(spread.median <= REBALANCE_MS_MAX),
         cpu: cpu.shares(),
         marks: cpu.marks(),
         ..Row::plain(

@@ -9,7 +9,7 @@ use crate::client::Client;
 use crate::error::BenchError;
 use crate::machine::{CpuClock, CpuUse};
 use crate::pump::{Lane, closed_loop};
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, batch};
 use crate::topics;
 
@@ -85,7 +85,7 @@ impl Load {
             limit: format!("fdatasync {:.0}/s", median(syncs_per_s.iter().copied())?),
             ratio: show_ratio(ratio),
             target: target.map_or_else(String::new, |target| format!("≥ {target}")),
-            verdict: target.map_or(Verdict::None, |target| Verdict::of(ratio.median >= target)),
+            status: target.map_or(TargetStatus::None, |target| TargetStatus::of(ratio.median >= target)),
             cpu: cpu.shares(),
             marks: cpu.marks(),
         })

@@ -8,7 +8,7 @@ use crate::error::BenchError;
 use crate::latencies::{Latencies, Spread};
 use crate::machine::CpuClock;
 use crate::paced;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::requests::{FetchFrame, ProduceFrame, batch};
 use crate::topics;
 
@@ -127,7 +127,7 @@ pub fn run(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError>
         } else {
             format!("≤ {INPROC_US} µs")
         },
-        verdict: Verdict::of(reached_it),
+        status: TargetStatus::of(reached_it),
         cpu: cpu.shares(),
         marks: cpu.marks(),
     }])

@@ -17,7 +17,7 @@ use crate::error::BenchError;
 use crate::latencies::Spread;
 use crate::machine::CpuClock;
 use crate::member::Member;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::topics;
 
 const MEMBERS: usize = 50;
@@ -79,7 +79,7 @@ fn rebalance(settings: &Settings, server: &Server) -> Result<Row, BenchError> {
     let spread = spread.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
     Ok(Row {
         target: format!("≤ {REBALANCE_MS_MAX} ms"),
-        verdict: Verdict::of(spread.median <= REBALANCE_MS_MAX),
+        status: TargetStatus::of(spread.median <= REBALANCE_MS_MAX),
         cpu: cpu.shares(),
         marks: cpu.marks(),
         ..Row::plain(
@@ -225,11 +225,12 @@ fn thousand(server: &Server) -> Result<Vec<Row>, BenchError> {
     let heartbeat_us = begin.elapsed().as_secs_f64() * 1e6 / (GROUPS * HEARTBEATS) as f64;
     let beating = clock.used();
     let listed = listed(server)?;
-    let row = |what: String, reached: String| Row { verdict: Verdict::None, ..Row::plain(&what, reached) };
+    let row =
+        |what: String, reached: String| Row { status: TargetStatus::None, ..Row::plain(&what, reached) };
     Ok(vec![
         Row {
             target: format!("all {GROUPS}"),
-            verdict: Verdict::of(listed == GROUPS),
+            status: TargetStatus::of(listed == GROUPS),
             cpu: forming.shares(),
             marks: forming.marks(),
             ..row(

@@ -7,7 +7,7 @@ use super::Settings;
 use crate::client::Client;
 use crate::error::BenchError;
 use crate::machine::{CpuClock, resident_bytes};
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::topics;
 
 /// Time for groups to fall asleep after their elections.
@@ -56,7 +56,7 @@ fn run(settings: &Settings, size: &Size) -> Result<Vec<Row>, BenchError> {
     let above_mib = above as f64 / f64::from(1 << 20);
     let partitions = size.partitions;
     let row = |what: &str, reached: String, target: Option<String>, reached_it: bool| Row {
-        verdict: if target.is_some() { Verdict::of(reached_it) } else { Verdict::None },
+        status: if target.is_some() { TargetStatus::of(reached_it) } else { TargetStatus::None },
         target: target.unwrap_or_default(),
         marks: idle.marks(),
         ..Row::plain(what, reached)

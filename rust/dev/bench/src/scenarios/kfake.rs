@@ -15,7 +15,7 @@ use crate::latencies::Latencies;
 use crate::machine::{CpuClock, CpuUse};
 use crate::paced;
 use crate::pump::{Lane, Outcome, closed_loop};
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, batch};
 use crate::topics;
 
@@ -88,7 +88,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             limit: format!("kfake {:.1} {unit}", median(pairs.iter().map(|(_, peer)| *peer))?),
             ratio: show_ratio(ratio),
             target: target.to_owned(),
-            verdict: Verdict::of(reached(ratio.median)),
+            status: TargetStatus::of(reached(ratio.median)),
             cpu: cpu.shares(),
             marks: cpu.marks(),
         })

@@ -16,7 +16,7 @@ use crate::error::BenchError;
 use crate::latencies::Latencies;
 use crate::machine::{CpuClock, CpuUse};
 use crate::paced::{self, wait_until};
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::requests::{FetchFrame, ProduceFrame, batch};
 use crate::topics;
 
@@ -101,7 +101,7 @@ fn cpu_row(what: &str, cpu_us: f64, echo_cpu_us: f64, cpu: CpuUse) -> Row {
         limit: format!("3 echoes {floor_us:.0} µs"),
         ratio: format!("{:.2}", cpu_us / floor_us),
         target: format!("≤ {TCP_CPU_US_MAX} µs"),
-        verdict: Verdict::of(cpu_us <= TCP_CPU_US_MAX),
+        status: TargetStatus::of(cpu_us <= TCP_CPU_US_MAX),
         cpu: cpu.shares(),
         marks: cpu.marks(),
     }
@@ -126,7 +126,7 @@ fn beside_round_trip(
             limit: format!("round trip {:.1} µs", median(pairs.map(|(_, floor)| floor))?),
             ratio: show_ratio(ratio),
             target: format!("≤ {times}"),
-            verdict: Verdict::of(ratio.median <= times),
+            status: TargetStatus::of(ratio.median <= times),
             cpu: cpu.shares(),
             marks: cpu.marks(),
         });
@@ -164,7 +164,7 @@ pub fn end_to_end_rows(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         let mut both = beside_round_trip(&what, &rounds, (2.5, 10.0), clock.used())?;
         // The goal is about the median; the 99th percentile is there to be seen.
         if let Some(p99) = both.get_mut(1) {
-            (p99.target, p99.verdict) = (String::new(), Verdict::None);
+            (p99.target, p99.status) = (String::new(), TargetStatus::None);
         }
         rows.extend(both);
     }

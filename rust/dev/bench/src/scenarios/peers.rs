@@ -8,7 +8,7 @@ use std::process::Command;
 use super::Settings;
 use crate::error::BenchError;
 use crate::machine::CpuClock;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 
 const STARTUP_SCRIPT: &str = include_str!("../../peers/startup.py");
 const FIRST_MESSAGE_SCRIPT: &str = include_str!("../../peers/first_message.py");
@@ -38,7 +38,7 @@ pub fn startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             limit: format!("mock {mock:.2} ms"),
             ratio: format!("{:.2}", chronik / mock),
             target: target.into(),
-            verdict: Verdict::of(chronik <= mock),
+            status: TargetStatus::of(chronik <= mock),
             cpu: String::new(),
             marks: Vec::new(),
         },
@@ -47,9 +47,11 @@ pub fn startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let reactions = REACTIONS.map(|(name, what, ms_max)| {
         let target = format!("≤ {ms_max} ms");
         match median(name) {
-            Ok(ms) => {
-                Row { target, verdict: Verdict::of(ms <= ms_max), ..Row::plain(what, format!("{ms:.1} ms")) }
-            }
+            Ok(ms) => Row {
+                target,
+                status: TargetStatus::of(ms <= ms_max),
+                ..Row::plain(what, format!("{ms:.1} ms"))
+            },
             Err(why) => Row::skipped(what, &target, &why),
         }
     });
@@ -78,7 +80,7 @@ pub fn first_message(settings: &Settings) -> Result<Vec<Row>, BenchError> {
                 let row = |case: &str, rest_ms: f64, reached: String, limit: String| Row {
                     limit,
                     target: target.clone(),
-                    verdict: Verdict::of(rest_ms <= FIRST_MESSAGE_MS_MAX),
+                    status: TargetStatus::of(rest_ms <= FIRST_MESSAGE_MS_MAX),
                     marks: marks.clone(),
                     ..Row::plain(&what(client, case), reached)
                 };
@@ -130,7 +132,7 @@ pub fn wheel() -> Row {
     let megabytes = bytes as f64 / 1e6;
     Row {
         target,
-        verdict: Verdict::of(megabytes <= WHEEL_MB_MAX),
+        status: TargetStatus::of(megabytes <= WHEEL_MB_MAX),
         ..Row::plain(
             &format!("{what} {}", path.file_name().unwrap_or_default().to_string_lossy()),
             format!("{megabytes:.1} MB"),

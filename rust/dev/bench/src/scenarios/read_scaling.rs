@@ -18,7 +18,7 @@ use crate::child::Server;
 use crate::client::{CLIENT_ID, Client};
 use crate::error::BenchError;
 use crate::machine::CpuClock;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::requests::{FetchFrame, ProduceFrame, batch};
 use crate::topics::{self, Broker};
 
@@ -91,7 +91,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         limit: format!("all at the leader {:.1} MB/s", median(rounds.iter().map(|(_, one)| one.received))?),
         ratio: show_ratio(ratio),
         target: format!("≥ {TIMES_MIN}"),
-        verdict: Verdict::of(ratio.median >= TIMES_MIN),
+        status: TargetStatus::of(ratio.median >= TIMES_MIN),
         cpu: cpu.shares(),
         marks: cpu.marks(),
     }])

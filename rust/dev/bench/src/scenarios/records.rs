@@ -3,7 +3,7 @@
 use super::Settings;
 use super::peers::{numbers_of, python, run_script};
 use crate::error::BenchError;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 
 const SCRIPT: &str = include_str!("../../peers/records.py");
 const ROUND_TRIP: &str = "produce() then records() in Python, p50";
@@ -22,7 +22,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let round_trip = match median_ms("round-trip") {
         Ok(ms) => Row {
             target,
-            verdict: Verdict::of(ms <= ROUND_TRIP_MS_MAX),
+            status: TargetStatus::of(ms <= ROUND_TRIP_MS_MAX),
             ..Row::plain(ROUND_TRIP, format!("{ms:.2} ms"))
         },
         Err(why) => Row::skipped(ROUND_TRIP, &target, &why),
@@ -32,7 +32,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             limit: format!("confluent-kafka {confluent_ms:.0} ms"),
             ratio: format!("{:.2}", own_ms / confluent_ms),
             target: SEEDING_TARGET.into(),
-            verdict: Verdict::of(own_ms <= confluent_ms),
+            status: TargetStatus::of(own_ms <= confluent_ms),
             ..Row::plain(SEEDING, format!("{own_ms:.0} ms"))
         },
         (Err(why), _) | (_, Err(why)) => Row::skipped(SEEDING, SEEDING_TARGET, &why),

@@ -9,7 +9,7 @@ use crate::cluster::{ClusterArgs, Peers, Storage, failed};
 use crate::error::BenchError;
 use crate::latencies::Latencies;
 use crate::machine::CpuClock;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::topics;
 
 const STARTS_PER_ROUND: usize = 20;
@@ -47,7 +47,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let marks: Vec<&'static str> = clock.used().marks().into_iter().filter(|mark| *mark == "busy").collect();
     let row = |what: &str, value_us: f64, target_ms: Option<f64>| Row {
         target: target_ms.map_or_else(String::new, |target| format!("≤ {target} ms")),
-        verdict: target_ms.map_or(Verdict::None, |target| Verdict::of(value_us <= target * 1e3)),
+        status: target_ms.map_or(TargetStatus::None, |target| TargetStatus::of(value_us <= target * 1e3)),
         marks: marks.clone(),
         ..Row::plain(what, format!("{:.2} ms", value_us / 1e3))
     };

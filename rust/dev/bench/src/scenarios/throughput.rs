@@ -7,7 +7,7 @@ use crate::client::Client;
 use crate::error::BenchError;
 use crate::machine::{CpuClock, CpuUse};
 use crate::pump::{Lane, closed_loop};
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, large_batch};
 use crate::topics;
 
@@ -90,7 +90,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             limit: format!("{limit_name} {:.0} MB/s", median(rounds.iter().map(limit_mb_per_s))?),
             ratio: show_ratio(ratio),
             target: format!("≥ {target}"),
-            verdict: Verdict::of(ratio.median >= target),
+            status: TargetStatus::of(ratio.median >= target),
             cpu: cpu.shares(),
             marks: cpu.marks(),
         })

@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::error::BenchError;
 use crate::machine::CpuClock;
 use crate::paced;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::requests::ProduceFrame;
 use crate::topics;
 
@@ -63,7 +63,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         limit: format!("earliest offset {:.1} µs", median(rounds.iter().map(|(_, direct)| *direct))?),
         ratio: show_ratio(ratio),
         target: format!("≤ {TIMES_MAX}"),
-        verdict: Verdict::of(ratio.median <= TIMES_MAX),
+        status: TargetStatus::of(ratio.median <= TIMES_MAX),
         cpu: cpu.shares(),
         marks: cpu.marks(),
     }])

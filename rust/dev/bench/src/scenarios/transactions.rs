@@ -18,7 +18,7 @@ use crate::coordinators::{self, TRANSACTION, response_error};
 use crate::error::BenchError;
 use crate::latencies::{Latencies, Spread};
 use crate::machine::CpuClock;
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::topics;
 
 const TRANSACTIONS_PER_ROUND: u64 = 1_000;
@@ -68,7 +68,7 @@ fn row(settings: &Settings, server: &Server, way: Way) -> Result<Row, BenchError
     Ok(Row {
         limit: format!("p50 {:.0} p99 {:.0} µs", latencies.p50_us(), latencies.p99_us()),
         target: format!("≥ {PER_SECOND_MIN}/s"),
-        verdict: Verdict::of(spread.median >= PER_SECOND_MIN),
+        status: TargetStatus::of(spread.median >= PER_SECOND_MIN),
         cpu: cpu.shares(),
         marks: cpu.marks(),
         ..Row::plain(

@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::error::BenchError;
 use crate::machine::CpuClock;
 use crate::pump::{Lane, closed_loop};
-use crate::report::{Row, Verdict};
+use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, batch};
 use crate::{coordinators, topics};
 
@@ -69,7 +69,7 @@ fn timeline_row(
         limit: format!("without {:.0} acks/s", median(rounds.iter().map(|(_, without)| *without))?),
         ratio: show_ratio(ratio),
         target: format!("≥ {THROUGHPUT_RATIO_MIN}"),
-        verdict: Verdict::of(ratio.median >= THROUGHPUT_RATIO_MIN),
+        status: TargetStatus::of(ratio.median >= THROUGHPUT_RATIO_MIN),
         ..Row::plain(&what, format!("{:.0} acks/s", median(rounds.iter().map(|(with, _)| *with))?))
     })
 }
@@ -109,7 +109,7 @@ pub fn metrics(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     Ok(vec![Row {
         limit: format!("{:.0} ms of CPU, {} lines", cpu_s * 1e3, text.lines().count()),
         target: format!("≤ {} %", SCRAPE_CORES_MAX * 100.0),
-        verdict: Verdict::of(cores <= SCRAPE_CORES_MAX),
+        status: TargetStatus::of(cores <= SCRAPE_CORES_MAX),
         marks: used.marks(),
         ..Row::plain(&what, format!("{:.2} % of a core", cores * 100.0))
     }])

@@ -10,7 +10,7 @@ use chronik_wire::types::{LeaderEpoch, Offset};
 use kafka_protocol::records::RecordBatchDecoder;
 
 use super::codecs::memory_allowed;
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::within;
 
@@ -21,7 +21,7 @@ const CHECKED_FROM: usize = 21;
 
 /// The first byte says whether length and checksum are made to fit, so that damage reaches what lies behind them; the
 /// rest is the batch.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let sealed = input.byte() & 1 == 1;
     let bytes = if sealed { seal(input.rest()) } else { Bytes::copy_from_slice(input.rest()) };
@@ -32,7 +32,7 @@ pub fn run(data: &[u8]) -> Verdict {
         assert!(split <= bytes.len(), "more came out than there is");
     });
     let Ok(batch) = within("a batch", allowed, || validate_produced(&bytes, &BatchLimits::default())) else {
-        return Verdict::Rejected;
+        return FuzzOutcome::Rejected;
     };
     assert_eq!(bytes.get(MAGIC_AT).copied(), Some(MAGIC as u8), "formats 0 and 1 are refused");
     assert_eq!(batch.bytes(), &bytes);
@@ -51,13 +51,13 @@ fn stamped(batch: &BatchView) {
 }
 
 /// Records that pass the check can be walked, and are as many as the header says.
-fn records(batch: &BatchView) -> Verdict {
+fn records(batch: &BatchView) -> FuzzOutcome {
     let walked = batch.records().map(|records| records.collect::<Vec<_>>());
     let rules = RecordRules { keys: true, ..RecordRules::default() };
-    let Ok(summary) = validate_records(batch, &rules) else { return Verdict::Rejected };
+    let Ok(summary) = validate_records(batch, &rules) else { return FuzzOutcome::Rejected };
     let walked = match walked {
         // Who holds the plain bytes in memory has a lower bound than who reads them once.
-        Err(BatchError::Bomb { .. }) => return Verdict::Accepted,
+        Err(BatchError::Bomb { .. }) => return FuzzOutcome::Accepted,
         walked => walked.expect("records that pass the check decompress"),
     };
     assert_eq!(walked.len(), batch.header().record_count as usize);
@@ -78,7 +78,7 @@ fn records(batch: &BatchView) -> Verdict {
             assert_eq!(set.records.len(), walked.len());
         }
     }
-    Verdict::Accepted
+    FuzzOutcome::Accepted
 }
 
 /// Makes the length field and the checksum those of the bytes.

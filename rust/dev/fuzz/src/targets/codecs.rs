@@ -4,7 +4,7 @@ use bytes::Bytes;
 use chronik_wire::batch::{BatchBuilder, BatchView, Compression};
 use chronik_wire::limits::MAX_DECOMPRESSED_BYTES;
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::within;
 
@@ -17,21 +17,21 @@ pub(super) fn memory_allowed(input_bytes: usize) -> usize {
 }
 
 /// The first byte chooses the codec and the direction, the rest is its input.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let choice = input.byte();
     let codec = Compression::ALL[usize::from(choice >> 1) % Compression::ALL.len()];
     let bytes = input.rest();
     if choice & 1 == 1 {
         there_and_back(codec, bytes);
-        return Verdict::Accepted;
+        return FuzzOutcome::Accepted;
     }
     let compressed = Bytes::copy_from_slice(bytes);
     let plain = within(codec.name(), memory_allowed(bytes.len()), || codec.decompress(&compressed));
-    let Ok(plain) = plain else { return Verdict::Rejected };
+    let Ok(plain) = plain else { return FuzzOutcome::Rejected };
     let allowed = MAX_DECOMPRESSED_BYTES.max(bytes.len());
     assert!(plain.len() <= allowed, "{codec} gave {} bytes for {}", plain.len(), bytes.len());
-    Verdict::Accepted
+    FuzzOutcome::Accepted
 }
 
 fn there_and_back(codec: Compression, value: &[u8]) {

@@ -13,7 +13,7 @@ use chronik_log::{
 };
 use chronik_wire::batch::{BatchBuilder, BatchView, Compression, Record};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 
 const DIR: &str = "topic-0";
@@ -35,7 +35,7 @@ struct Written {
 }
 
 /// The input writes a log, compacts it twice, and damages a file in between.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let config = Arc::new(LogConfig {
         segment_bytes: 150 + 8 * u64::from(input.byte()),
@@ -49,7 +49,7 @@ pub fn run(data: &[u8]) -> Verdict {
         PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)).expect("an empty disk opens");
     let written = write(&mut input, &mut log);
     if written.ends.is_empty() {
-        return Verdict::Rejected;
+        return FuzzOutcome::Rejected;
     }
     let end = |share: u8| written.ends[usize::from(share) % written.ends.len()];
     let early = CompactionPlan { up_to: end(first), tombstones_below: Offset(0), file_bytes: 400 };
@@ -59,11 +59,11 @@ pub fn run(data: &[u8]) -> Verdict {
     check(&log, early, &written);
     let corrupted = maybe_corrupt_file(&mut input, &disk);
     match compact(&mut log, late, &written) {
-        Ok(()) if corrupted => return Verdict::Accepted,
+        Ok(()) if corrupted => return FuzzOutcome::Accepted,
         Ok(()) => {}
         Err(error) => {
             assert!(corrupted && matches!(error, LogError::Corrupt { .. }), "not: {error}");
-            return Verdict::Rejected;
+            return FuzzOutcome::Rejected;
         }
     }
     check(&log, late, &written);
@@ -74,7 +74,7 @@ pub fn run(data: &[u8]) -> Verdict {
     let log = PartitionLog::open(Arc::new(disk.clone()), DIR, config).expect("a compacted log opens");
     let again = log.read(log.log_start(), log.log_end(), usize::MAX, true).expect("and can be read");
     assert_eq!(read, again);
-    Verdict::Accepted
+    FuzzOutcome::Accepted
 }
 
 fn write(input: &mut Input<'_>, log: &mut PartitionLog) -> Written {

@@ -8,7 +8,7 @@ use chronik_server::settings::{Inputs, Settings, mistake_lines};
 use chronik_server::table::table;
 use chronik_server::{compat, env};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 
 const FLAGS: &[&str] = &[
     "--config",
@@ -30,7 +30,7 @@ const FLAGS: &[&str] = &[
 const PART: &str = "\n----\n";
 
 /// The input is text: the file, then `NAME=value` lines of the environment, then `--flag=value` lines.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let text = String::from_utf8_lossy(data);
     let mut parts = text.split(PART);
     let file = parts.next().unwrap_or_default();
@@ -54,14 +54,14 @@ pub fn run(data: &[u8]) -> Verdict {
     }
     let Some(settings) = settings else {
         assert!(!mistakes.is_empty());
-        return Verdict::Rejected;
+        return FuzzOutcome::Rejected;
     };
     assert_eq!(Settings::resolve(&inputs).0.as_ref(), Some(&settings), "the same inputs give other settings");
     assert!(table(&settings).lines().count() > 10);
     assert!((1..=settings.peers.len().max(1)).contains(&settings.replication_factor.value));
     assert!((1..=settings.replication_factor.value).contains(&settings.min_insync_replicas.value));
     assert!(settings.peers.is_empty() || settings.peers.iter().any(|peer| peer.id == settings.node_id.value));
-    Verdict::Accepted
+    FuzzOutcome::Accepted
 }
 
 fn pairs(lines: &str) -> impl Iterator<Item = (String, String)> {

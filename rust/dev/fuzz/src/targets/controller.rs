@@ -8,7 +8,7 @@ use chronik_metadata::{
 };
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionIndex, TopicId};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 
 /// Records of one input, and so commands of one machine.
@@ -16,7 +16,7 @@ const COMMANDS_MAX: usize = 64;
 
 /// `data` is a log of commands, each behind its length in 16 bits; bytes that are no command must change
 /// nothing. Then the same bytes are read as a reply and as a snapshot.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut controller = Controller::new();
     let mut input = Input::new(data);
     let mut accepted = false;
@@ -34,7 +34,7 @@ pub fn run(data: &[u8]) -> Verdict {
     if let Ok(restored) = Controller::restore(&Bytes::copy_from_slice(data)) {
         assert_eq!(restored.snapshot(), data, "a state has one encoding");
     }
-    Verdict::accepted(accepted)
+    FuzzOutcome::accepted(accepted)
 }
 
 fn apply(controller: &mut Controller, bytes: &Bytes, at: Offset) -> bool {

@@ -2,18 +2,20 @@
 
 use chronik_broker::security::{DistinguishedName, LegacyPrincipal, PrincipalRules};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 
 /// An input that begins with `RULE:` is a list of mapping rules, and any other a DER name.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let text = String::from_utf8_lossy(data);
     LegacyPrincipal::of(&format!("User:{text}"), true);
     DistinguishedName::of_certificate(data);
     if text.starts_with("RULE:") {
         let rules = PrincipalRules::read(&text);
-        return Verdict::accepted(rules.is_ok_and(|rules| rules.map("CN=Jürgen,OU=a\\=b,O=Acme").is_ok()));
+        return FuzzOutcome::accepted(
+            rules.is_ok_and(|rules| rules.map("CN=Jürgen,OU=a\\=b,O=Acme").is_ok()),
+        );
     }
-    let Some(name) = DistinguishedName::from_der(data) else { return Verdict::Rejected };
+    let Some(name) = DistinguishedName::from_der(data) else { return FuzzOutcome::Rejected };
     let text = name.to_string();
     let (mut separators, mut chars) = (String::new(), text.chars());
     while let Some(c) = chars.next() {
@@ -26,7 +28,7 @@ pub fn run(data: &[u8]) -> Verdict {
     assert!(text.is_empty() || separators.split([',', '+']).all(|attribute| attribute == "="), "{text}");
     let legacy = LegacyPrincipal::of(&format!("User:{text}"), true).filter(|legacy| legacy.grants);
     assert!(legacy.is_none_or(|legacy| legacy.name != "User:CN=admin"), "{text}");
-    Verdict::Accepted
+    FuzzOutcome::Accepted
 }
 
 /// A name with several string types and a multi-valued RDN, and rules with most of the syntax.

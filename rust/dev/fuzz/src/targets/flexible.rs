@@ -9,7 +9,7 @@ use chronik_wire::header::{HeaderError, RequestHeader, decode_request};
 use chronik_wire::limits::MAX_TAGGED_FIELDS;
 use chronik_wire::messages::*;
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::bounded;
 use crate::messages::encoded;
@@ -27,11 +27,11 @@ struct Additions<'a> {
 }
 
 /// The first byte chooses an API, the second a flexible version of it; the rest says what its sender adds.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
-    let Some(api) = input.one_of(ApiKey::ALL) else { return Verdict::Rejected };
+    let Some(api) = input.one_of(ApiKey::ALL) else { return FuzzOutcome::Rejected };
     let flexible: Vec<i16> = api.layouts().filter(|version| *version >= api.flexible_from()).collect();
-    let Some(version) = input.one_of(&flexible) else { return Verdict::Rejected };
+    let Some(version) = input.one_of(&flexible) else { return FuzzOutcome::Rejected };
     let too_many = input.byte() == 0xff;
     let additions = Additions {
         header_tags: tags(&mut input),
@@ -59,7 +59,7 @@ fn tags<'a>(input: &mut Input<'a>) -> Vec<&'a [u8]> {
     (0..count).map(|_| tag()).collect()
 }
 
-fn check<R: Request>(version: i16, additions: &Additions<'_>) -> Verdict {
+fn check<R: Request>(version: i16, additions: &Additions<'_>) -> FuzzOutcome {
     let plain = encoded(&R::default(), version);
     // A body of defaults ends with the number of its tagged fields, which is 0.
     let (count, fields) = plain.split_last().expect("a flexible body has tagged fields");
@@ -84,7 +84,7 @@ fn check<R: Request>(version: i16, additions: &Additions<'_>) -> Verdict {
         let header = match RequestHeader::read(&mut reader) {
             Err(HeaderError::Malformed(error)) if additions.too_many => {
                 assert!(matches!(error.kind, DecodeErrorKind::TooManyTaggedFields { .. }), "{error}");
-                return Verdict::Rejected;
+                return FuzzOutcome::Rejected;
             }
             header => header.expect("tagged fields that nobody knows are skipped"),
         };
@@ -92,7 +92,7 @@ fn check<R: Request>(version: i16, additions: &Additions<'_>) -> Verdict {
         assert_eq!((header.api, header.version, header.correlation_id), (R::KEY, version, 77));
         let request = decode_request::<R>(reader, version).expect("what follows the body is not looked at");
         assert_eq!(encoded(&request, version), plain, "{} version {version}", R::NAME);
-        Verdict::Accepted
+        FuzzOutcome::Accepted
     })
 }
 

@@ -25,7 +25,7 @@ use chronik_wire::messages::{
 };
 use chronik_wire::types::{NodeId, Offset, TopicId};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 
 /// Records and markers of one input.
@@ -39,7 +39,7 @@ const MARKER: u8 = 4;
 
 /// `data` is a log of records and markers; records that cannot be read change nothing. Then the same bytes are read as
 /// a snapshot.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut state = GroupsState::default();
     let mut input = Input::new(data);
     let mut accepted = false;
@@ -55,7 +55,7 @@ pub fn run(data: &[u8]) -> Verdict {
         assert_eq!(restored.snapshot(), data, "a state has one encoding");
         lead(&restored);
     }
-    Verdict::accepted(accepted)
+    FuzzOutcome::accepted(accepted)
 }
 
 fn apply(state: &mut GroupsState, input: &mut Input<'_>, at: Offset) -> bool {

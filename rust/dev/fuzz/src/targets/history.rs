@@ -3,7 +3,7 @@
 
 use chronik_history::{History, check};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::within;
 
@@ -66,16 +66,18 @@ const ENDS: [(&str, &str); 5] = [("ok", "0"), ("ok", "0"), ("ok", "78"), ("info"
 
 /// Reads `data`, or what it chooses, as JSON lines. What is read is written and read again, and the checker reaches a
 /// verdict about it.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     match data.split_first() {
         Some((&CHOOSES, choices)) => read(chosen(Input::new(choices)).as_bytes()),
         _ => read(data),
     }
 }
 
-fn read(data: &[u8]) -> Verdict {
+fn read(data: &[u8]) -> FuzzOutcome {
     let allowed = FLOOR_BYTES + BYTES_PER_BYTE * data.len();
-    let Ok(history) = within("a history", allowed, || History::read(data)) else { return Verdict::Rejected };
+    let Ok(history) = within("a history", allowed, || History::read(data)) else {
+        return FuzzOutcome::Rejected;
+    };
     let mut written = Vec::new();
     history.write(&mut written).expect("memory takes all");
     let again = History::read(written.as_slice()).expect("what we write we read");
@@ -83,7 +85,7 @@ fn read(data: &[u8]) -> Verdict {
     let verdict = within("a verdict", allowed, || check(&history));
     assert_eq!(verdict.is_clean(), verdict.total() == 0);
     assert!(!verdict.to_string().is_empty());
-    Verdict::Accepted
+    FuzzOutcome::Accepted
 }
 
 /// The events that an input chooses, as text. Numbers beyond their field's type make no event.
@@ -151,7 +153,7 @@ mod tests {
     #[test]
     fn every_template_is_an_event() {
         for seed in seeds() {
-            assert_eq!(run(&seed), Verdict::Accepted, "{}", String::from_utf8_lossy(&seed));
+            assert_eq!(run(&seed), FuzzOutcome::Accepted, "{}", String::from_utf8_lossy(&seed));
         }
     }
 }

@@ -9,13 +9,13 @@ use chronik_broker::{Histogram, NodeState};
 use chronik_http::{BrokerWork, LocalNode, Offer, Site};
 
 use super::broker::node::Node;
-use crate::Verdict;
+use crate::FuzzOutcome;
 
 /// `alice:tiger` in base64, without the characters that also encode padding bits.
 const CREDENTIALS: &str = "YWxpY2U6dGlnZX";
 
 /// Sends the input to a web UI with SASL authentication.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     thread_local! {
         // HTTP requests change nothing, so one node serves all inputs.
         static NODE: Node = Node::start();
@@ -36,7 +36,7 @@ pub fn run(data: &[u8]) -> Verdict {
     let mut stream = tokio::io::join(data, &mut response);
     runtime.expect("a runtime").block_on(site.serve(&mut stream, [127, 0, 0, 1].into(), None));
     if response.is_empty() {
-        return Verdict::Rejected;
+        return FuzzOutcome::Rejected;
     }
     let (request, response) = (String::from_utf8_lossy(data), String::from_utf8_lossy(&response));
     let (head, body) = response.split_once("\r\n\r\n").expect("a complete head");
@@ -49,7 +49,7 @@ pub fn run(data: &[u8]) -> Verdict {
         !is_served || is_public || request.contains(CREDENTIALS),
         "served without the password: {request}"
     );
-    Verdict::accepted(is_served)
+    FuzzOutcome::accepted(is_served)
 }
 
 /// Requests for the page, its data and the metrics.

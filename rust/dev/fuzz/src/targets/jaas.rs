@@ -2,12 +2,12 @@
 
 use chronik_broker::security::plain_users;
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
 /// The input is used as a whole entry, as a password and as a comment.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let text = String::from_utf8_lossy(data);
     let quoted = text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n").replace('\r', r"\r");
     let (block, line) = (text.replace("*/", "* /"), text.replace(['\n', '\r'], " "));
@@ -15,7 +15,7 @@ pub fn run(data: &[u8]) -> Verdict {
     let users = plain_users(&entry).expect("a valid entry");
     assert_eq!(users.keys().collect::<Vec<_>>(), ["a"]);
     assert!(users["a"].is(&format!("x{text}")));
-    Verdict::accepted(plain_users(&text).is_ok())
+    FuzzOutcome::accepted(plain_users(&text).is_ok())
 }
 
 /// Entries with every kind of token.

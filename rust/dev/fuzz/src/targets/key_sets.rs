@@ -4,19 +4,19 @@ use std::sync::{Arc, OnceLock};
 
 use chronik_broker::security::{KEY_SET_URL, KeySet, SaslSettings, TokenIssuer};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 
 /// Reads the input as a key set, and verifies tokens with it.
-pub fn run(data: &[u8]) -> Verdict {
-    let Ok(keys) = KeySet::read(&String::from_utf8_lossy(data)) else { return Verdict::Rejected };
+pub fn run(data: &[u8]) -> FuzzOutcome {
+    let Ok(keys) = KeySet::read(&String::from_utf8_lossy(data)) else { return FuzzOutcome::Rejected };
     let config = [("sasl.enabled.mechanisms", "OAUTHBEARER"), (KEY_SET_URL, "the input")];
     let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let settings = SaslSettings::read(&config, "X", &|_| Ok(Arc::new(keys.clone()))).expect("valid settings");
     let rules = settings.token_rules.expect("OAUTHBEARER is enabled");
     for token in tokens() {
-        assert!(rules.judge(token, 0).is_err(), "a key set without the issuer's key verified {token}");
+        assert!(rules.validate(token, 0).is_err(), "a key set without the issuer's key verified {token}");
     }
-    Verdict::accepted(keys.check_usable().is_ok())
+    FuzzOutcome::accepted(keys.check_usable().is_ok())
 }
 
 /// A token of an issuer that no input knows, with its own header and with those of other algorithms.

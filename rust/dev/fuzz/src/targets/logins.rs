@@ -8,7 +8,7 @@ use chronik_broker::security::{
 };
 use chronik_metadata::{DelegationToken, ScramCredential};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 
 /// What parts the messages of an input; it is in no text.
 const PART: u8 = 0xff;
@@ -16,8 +16,8 @@ const USER: &str = "alice";
 const PASSWORD: &str = "tiger";
 
 /// The first byte chooses the mechanism, and the messages follow.
-pub fn run(data: &[u8]) -> Verdict {
-    let Some((choice, messages)) = data.split_first() else { return Verdict::Rejected };
+pub fn run(data: &[u8]) -> FuzzOutcome {
+    let Some((choice, messages)) = data.split_first() else { return FuzzOutcome::Rejected };
     let mechanism = Mechanism::ALL[usize::from(*choice) % Mechanism::ALL.len()];
     let users = users();
     let mut exchange = Exchange::new(mechanism, "nonce".to_owned());
@@ -28,15 +28,15 @@ pub fn run(data: &[u8]) -> Verdict {
                 assert_eq!(user, USER, "{mechanism:?} has let in somebody that does not exist");
                 let has_password = message.ends_with(PASSWORD.as_bytes());
                 assert!(has_password || mechanism != Mechanism::Plain, "let in without the password");
-                return Verdict::Accepted;
+                return FuzzOutcome::Accepted;
             }
             Err(error) => {
                 assert!(!error.to_string().contains(PASSWORD));
-                return Verdict::Rejected;
+                return FuzzOutcome::Rejected;
             }
         }
     }
-    Verdict::Rejected
+    FuzzOutcome::Rejected
 }
 
 /// A login by each mechanism: whole where that is one message.

@@ -7,7 +7,7 @@ use chronik_replica::{
 };
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::memory::within;
 
 /// Memory per byte received: an entry of no bytes takes three on the wire, and a raft entry in memory.
@@ -15,11 +15,11 @@ const BYTES_PER_BYTE: usize = 96;
 const FLOOR_BYTES: usize = 64 * 1024;
 
 /// Reads `data` as one message. What decodes must encode to bytes that mean the same.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let bytes = Bytes::copy_from_slice(data);
     let allowed = FLOOR_BYTES + BYTES_PER_BYTE * bytes.len();
     let Ok(message) = within("a peer message", allowed, || PeerMessage::decode(bytes)) else {
-        return Verdict::Rejected;
+        return FuzzOutcome::Rejected;
     };
     let written = Bytes::from(message.encode().concat());
     let again = PeerMessage::decode(written.clone()).expect("what we write we read");
@@ -32,7 +32,7 @@ pub fn run(data: &[u8]) -> Verdict {
         _ => panic!("{message:?} came back as {again:?}"),
     }
     assert_eq!(Bytes::from(again.encode().concat()), written);
-    Verdict::Accepted
+    FuzzOutcome::Accepted
 }
 
 /// A message of every kind.

@@ -9,12 +9,12 @@ use chronik_wire::header::{
 };
 use chronik_wire::messages::*;
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::memory::bounded;
 use crate::messages::{self, encoded};
 
 /// Reads `data` as a request frame without its length. A request that decodes must encode to bytes that mean the same.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let frame = Bytes::copy_from_slice(data);
     let read = bounded("a request", data.len(), || {
         let mut reader = Reader::new(frame.clone());
@@ -29,11 +29,11 @@ pub fn run(data: &[u8]) -> Verdict {
                 header.api,
                 header.version
             );
-            Verdict::accepted(accepted)
+            FuzzOutcome::accepted(accepted)
         }
         Err(error) => {
             check_header_error(error);
-            Verdict::Rejected
+            FuzzOutcome::Rejected
         }
     }
 }

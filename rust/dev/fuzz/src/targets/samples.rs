@@ -1,11 +1,11 @@
 //! Messages made from the input: every one survives the way through bytes, ours and the other implementation's.
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::messages::{self, Body};
 
 /// The first two bytes choose message and version, the rest fills its fields.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let (body, version) = Body::choose(&mut input);
     let bytes = (body.sample)(input.rest().to_vec(), version);
@@ -20,7 +20,7 @@ pub fn run(data: &[u8]) -> Verdict {
             assert_eq!(prefix, None, "{} version {version} is complete after {cut} bytes", body.name);
         }
     }
-    Verdict::Accepted
+    FuzzOutcome::Accepted
 }
 
 /// Every message in every version.

@@ -15,7 +15,7 @@ use chronik_coordinator::share::{
 use chronik_metadata::MetaImage;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 
 /// Records and questions of one input.
@@ -26,7 +26,7 @@ const RULES: DeliveryRules =
 
 /// `data` is a log of records; those that cannot be read change nothing. Then the same bytes are questions to its
 /// coordinator, and a snapshot.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut state = ShareStates::default();
     let mut input = Input::new(data);
     let mut accepted = false;
@@ -43,7 +43,7 @@ pub fn run(data: &[u8]) -> Verdict {
         assert_eq!(restored.snapshot(), data, "a state has one encoding");
         run_requests(restored, data);
     }
-    Verdict::accepted(accepted)
+    FuzzOutcome::accepted(accepted)
 }
 
 fn apply(state: &mut ShareStates, input: &mut Input<'_>, at: Offset) -> bool {

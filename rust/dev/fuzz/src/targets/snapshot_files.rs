@@ -5,7 +5,7 @@ use std::fs;
 
 use chronik_node::Snapshot;
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::within;
 
@@ -21,7 +21,7 @@ const BYTES_PER_CONTENT_BYTE: usize = 256;
 const SLACK_BYTES: usize = 4 << 20;
 
 /// The input is one byte for the mode, then the file or its uncompressed content.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let is_raw = input.byte() % 2 == RAW;
     let rest = input.rest();
@@ -44,11 +44,11 @@ pub fn run(data: &[u8]) -> Verdict {
             let saved = fs::read(&path).expect("the file is there");
             Snapshot::read(&path).expect("a saved snapshot can be read").save(&path).expect("and saved");
             assert!(saved == fs::read(&path).expect("the file is there"), "saving again changes the file");
-            Verdict::Accepted
+            FuzzOutcome::Accepted
         }
         Err(error) => {
             assert!(error.to_string().contains(&*path.to_string_lossy()), "{error}");
-            Verdict::Rejected
+            FuzzOutcome::Rejected
         }
     }
 }

@@ -14,7 +14,7 @@ use chronik_replica::{
 };
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::within;
 
@@ -25,7 +25,7 @@ const CHECKSUM_AT: usize = 8;
 const HOST_BYTES: usize = 1 << 20;
 
 /// The first byte chooses who reads it: the log's blob, or a replica that starts on a snapshot with this state.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     match input.byte() % 2 {
         0 => blob(input.rest()),
@@ -34,7 +34,7 @@ pub fn run(data: &[u8]) -> Verdict {
 }
 
 /// A blob with a checksum that fits decodes to what encodes to it again, or is refused.
-fn blob(bytes: &[u8]) -> Verdict {
+fn blob(bytes: &[u8]) -> FuzzOutcome {
     let mut bytes = BytesMut::from(bytes);
     if bytes.len() >= CHECKSUM_AT + 4 {
         let checksum = crc32c::crc32c(&bytes[CHECKSUM_AT + 4..]);
@@ -44,14 +44,14 @@ fn blob(bytes: &[u8]) -> Verdict {
     match within("a snapshot", 4096, || Snapshot::decode(&bytes)) {
         Ok(snapshot) => {
             assert_eq!(snapshot.encode(), bytes);
-            Verdict::Accepted
+            FuzzOutcome::Accepted
         }
-        Err(_) => Verdict::Rejected,
+        Err(_) => FuzzOutcome::Rejected,
     }
 }
 
 /// A replica starts on a log with a snapshot whose state and voters are the input's, with a controller seated.
-fn start(mut input: Input<'_>) -> Verdict {
+fn start(mut input: Input<'_>) -> FuzzOutcome {
     let voters = usize::from(input.byte());
     let conf_state = Bytes::copy_from_slice(input.take(voters));
     let machine = Bytes::copy_from_slice(input.rest());
@@ -79,13 +79,13 @@ fn start(mut input: Input<'_>) -> Verdict {
                 let controller = Controller::restore(&state).expect("it was restored a moment ago");
                 assert_eq!(controller.snapshot(), state, "a state has one encoding");
             }
-            Verdict::Accepted
+            FuzzOutcome::Accepted
         }
         Err(error) => {
             // A panic inside would have become a specification that cannot work.
             let is_expected = matches!(error, ReplicaError::Snapshot { .. } | ReplicaError::Machine { .. });
             assert!(is_expected, "a snapshot that is none is refused as that, not: {error}");
-            Verdict::Rejected
+            FuzzOutcome::Rejected
         }
     }
 }

@@ -13,7 +13,7 @@ use chronik_wire::messages::end_txn::EndTxnRequest;
 use chronik_wire::messages::init_producer_id::InitProducerIdRequest;
 use chronik_wire::types::Offset;
 
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 
 /// Records of one input.
@@ -26,7 +26,7 @@ const HAS_VALUE: u8 = 1;
 const IN_TRANSACTION: u8 = 2;
 
 /// `data` is a log of records; those that cannot be read change nothing. Then the same bytes are read as a snapshot.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut state = TransactionsState::default();
     let mut input = Input::new(data);
     let mut accepted = false;
@@ -43,7 +43,7 @@ pub fn run(data: &[u8]) -> Verdict {
         lead(&restored);
         accepted = true;
     }
-    Verdict::accepted(accepted)
+    FuzzOutcome::accepted(accepted)
 }
 
 fn apply(state: &mut TransactionsState, input: &mut Input<'_>, at: Offset) -> bool {

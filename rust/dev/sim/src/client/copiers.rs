@@ -202,7 +202,7 @@ async fn add_group(member: &Member, worker: &mut Worker, identity: &Identity) ->
 
 /// Complains of records below the group's position that were not copied, and of copies that are there twice. The logs
 /// must hold everything that was ever read.
-pub(crate) async fn judge_copies(crowd: Rc<Crowd>, replicas: Vec<(Place, Vec<NodeId>)>, random: Random) {
+pub(crate) async fn check_copies(crowd: Rc<Crowd>, replicas: Vec<(Place, Vec<NodeId>)>, random: Random) {
     let client = Client::new(&crowd, "auditor-of-copies", None, random);
     let held = |copies: bool| {
         let of_kind = replicas.iter().filter(move |(place, _)| (&*place.topic == COPIES) == copies);

@@ -35,7 +35,7 @@ use connection::Connection;
 use observations::Pending;
 
 pub(crate) use admin::{Topic, create_topics};
-pub(crate) use copiers::judge_copies;
+pub(crate) use copiers::check_copies;
 pub(crate) use crowd::Crowd;
 pub(crate) use final_reads::read_everything;
 pub(crate) use observations::Remembered;

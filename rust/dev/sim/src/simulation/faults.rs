@@ -265,7 +265,7 @@ impl Simulation {
             FaultKind::Cut { .. } | FaultKind::Noise(_) => links.heal(number),
             FaultKind::Silence { .. } => {
                 for id in victims {
-                    blackholes::judge(servers, links, number, id, sights, board.now_us());
+                    blackholes::check_failure_detection(servers, links, number, id, sights, board.now_us());
                 }
                 links.heal(number);
             }

@@ -19,7 +19,7 @@ use chronik_wire::messages::produce::{PartitionProduceData, TopicProduceData};
 use chronik_wire::messages::*;
 
 use self::node::Node;
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::messages;
 
@@ -32,7 +32,7 @@ const PARTITIONS_MAX: i32 = 32;
 
 /// The input is a list of frames, each behind its length in 16 bits; the highest bit asks for a frame made from the
 /// bytes instead, of the message that the first two choose.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let mut node = Node::start();
     node.create(TOPIC);
@@ -49,7 +49,7 @@ pub fn run(data: &[u8]) -> Verdict {
         }
     }
     serves_on(&mut node);
-    Verdict::accepted(accepted)
+    FuzzOutcome::accepted(accepted)
 }
 
 /// A request frame with fields of the input's choice.

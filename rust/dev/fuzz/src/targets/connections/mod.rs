@@ -17,7 +17,7 @@ use chronik_node::testing::{Execution, read_peer_handshake, serve_client};
 use chronik_wire::frame::{self, FrameError, FrameLimits};
 
 use self::stream::{Pace, Script};
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::within;
 
@@ -34,14 +34,14 @@ const NO_RESPONSE: u8 = b's';
 const CLOSES: u8 = b'x';
 
 /// The first byte chooses the listener, the next ones the pace of both directions, and the rest is the script.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let runtime = runtime.expect("a runtime without sockets needs no more than memory");
     if input.byte() & 1 == 1 {
         let bytes = input.rest();
         let handshake = within("a hello", CONNECTION_BYTES, || runtime.block_on(read_peer_handshake(bytes)));
-        return Verdict::accepted(handshake.is_ok());
+        return FuzzOutcome::accepted(handshake.is_ok());
     }
     let (reading, writing) = (Pace::from_input(&mut input), Pace::from_input(&mut input));
     let bytes = made_up(&mut input);
@@ -54,7 +54,7 @@ pub fn run(data: &[u8]) -> Verdict {
         let end = runtime.block_on(serve_client(script, class, |frame| served.execute(frame)));
         expected.check(&end, &served.started.borrow(), &written.borrow());
     });
-    Verdict::accepted(expected.frame_error.is_none() && !expected.responses.is_empty())
+    FuzzOutcome::accepted(expected.frame_error.is_none() && !expected.responses.is_empty())
 }
 
 /// The bytes of a client: small and large frames, raw bytes, and lengths that promise more than comes.

@@ -14,7 +14,7 @@ use chronik_log::{
 use chronik_wire::batch::BatchBuilder;
 
 use self::corruption::Corruption;
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 
 const DIR: &str = "topic-0";
@@ -40,7 +40,7 @@ impl Written {
 }
 
 /// The input writes a log, cuts the power, damages files and opens the log.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let config = Arc::new(LogConfig {
         segment_bytes: 200 + 8 * u64::from(input.byte()),
@@ -67,7 +67,7 @@ pub fn run(data: &[u8]) -> Verdict {
             let expected = matches!(error, LogError::Corrupt { .. });
             assert!(expected, "a damaged log says that it is corrupt, not: {error}");
             assert!(corrupted.any(), "a power cut alone does not spoil a log: {error}");
-            Verdict::Rejected
+            FuzzOutcome::Rejected
         }
     }
 }
@@ -170,13 +170,13 @@ fn opened(
     config: &Arc<LogConfig>,
     written: &Written,
     corrupted: &Corruption,
-) -> Verdict {
+) -> FuzzOutcome {
     let (first, last) = (log.first_index(), log.last_index());
     let entries = log.entries(first, last.next(), u64::MAX);
     let records = log.read(log.log_start(), log.log_end(), usize::MAX, true);
     if corrupted.forged {
         // Headers with a checksum of their own may say anything; they only must not hurt.
-        return Verdict::Accepted;
+        return FuzzOutcome::Accepted;
     }
     let entries = entries.expect("what was recovered can be read");
     records.expect("what was recovered can be read");
@@ -199,7 +199,7 @@ fn opened(
     disk.crash(UnsyncedPolicy::Drop);
     let again = open(disk, config);
     assert_eq!((again.first_index(), again.last_index()), (first, last.next()));
-    Verdict::Accepted
+    FuzzOutcome::Accepted
 }
 
 /// A log of many kinds of entries, then each kind of damage to each of its first files.

@@ -14,7 +14,7 @@ use chronik_replica::Faults;
 
 use self::cluster::Cluster;
 use self::model::Model;
-use crate::Verdict;
+use crate::FuzzOutcome;
 use crate::input::Input;
 
 /// Most operations of one input.
@@ -27,11 +27,11 @@ const TRANSACTIONAL: u8 = 0x30;
 const PATIENCE_MS: u64 = 20_000;
 
 /// The input is a sequence of operations, each a byte and its operands.
-pub fn run(data: &[u8]) -> Verdict {
+pub fn run(data: &[u8]) -> FuzzOutcome {
     run_with(Faults::default(), data)
 }
 
-fn run_with(planted: Faults, data: &[u8]) -> Verdict {
+fn run_with(planted: Faults, data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let mut cluster = Cluster::new(NODES, 300 + 4 * u64::from(input.byte()), planted);
     let mut model = Model::default();
@@ -43,7 +43,7 @@ fn run_with(planted: Faults, data: &[u8]) -> Verdict {
         collect(&mut cluster, &mut model);
     }
     finish(&mut cluster, &mut model);
-    Verdict::accepted(model.acknowledged() > 0)
+    FuzzOutcome::accepted(model.acknowledged() > 0)
 }
 
 fn operate(input: &mut Input<'_>, cluster: &mut Cluster, model: &mut Model) {
@@ -220,7 +220,7 @@ mod tests {
         let (ticks, produce, settle, isolate, read) = (6, 3, 5, 10, 15);
         let cut_off =
             [0, ticks, 20, produce, settle, isolate + THIRD, produce, settle, read + THIRD, ticks, 39];
-        assert_eq!(run(&cut_off), Verdict::Accepted);
+        assert_eq!(run(&cut_off), FuzzOutcome::Accepted);
         let off = Faults { gate: GateMode::Off };
         assert!(catch_unwind(|| run_with(off, &cut_off)).is_err(), "a stale read was not noticed");
     }

@@ -57,7 +57,7 @@ impl Writes {
     }
 
     /// Either may be seen first, the refusal or the record.
-    fn judge(&self, client: &Client, value: &Text) {
+    fn check_value(&self, client: &Client, value: &Text) {
         if self.rejected.borrow().contains(value) && self.stored.borrow().contains(value) {
             client.complain(&format!("{value} was refused and is in the log"));
         }
@@ -87,7 +87,7 @@ pub(super) async fn watch_writes(client: Client, writes: Rc<Writes>) {
             for record in records {
                 client.crowd.seen.saw("writes_of_users_read");
                 writes.stored.borrow_mut().insert(record.value.clone());
-                writes.judge(&client, &record.value);
+                writes.check_value(&client, &record.value);
             }
         }
     }
@@ -146,7 +146,7 @@ impl Session<'_> {
             if is_rejected && topic.name == GUARDED {
                 client.crowd.seen.saw("writes_refused");
                 writes.rejected.borrow_mut().insert(value.clone());
-                writes.judge(client, &value);
+                writes.check_value(client, &value);
             }
         }
         (!client.is_closing()).then_some(())

@@ -7,7 +7,7 @@ use crate::simulation::links::Links;
 use crate::simulation::servers::Servers;
 
 /// A node that heard nothing of another for long must have given it up, though no connection closed.
-pub(super) fn judge(
+pub(super) fn check_failure_detection(
     servers: &mut Servers,
     links: &Links,
     fault: usize,

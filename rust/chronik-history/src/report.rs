@@ -202,7 +202,7 @@ pub struct Statistics {
 
 /// What the checker found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Verdict {
+pub struct CheckReport {
     /// Broken promises, by rule and then in the order found; at most [`ANOMALIES_KEPT_PER_RULE`] of each rule.
     pub anomalies: Vec<Anomaly>,
     /// How often each broken rule was broken, kept or not.
@@ -211,7 +211,7 @@ pub struct Verdict {
     pub statistics: Statistics,
 }
 
-impl Verdict {
+impl CheckReport {
     /// True if no promise was broken.
     pub fn is_clean(&self) -> bool {
         self.counts.is_empty()
@@ -249,7 +249,7 @@ impl fmt::Display for Statistics {
     }
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for CheckReport {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_clean() {
             return write!(out, "no anomaly in {}", self.statistics);
