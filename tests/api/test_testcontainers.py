@@ -51,10 +51,10 @@ def test_variables_and_the_bound_port_take_effect(tmp_path):
 def test_users_of_a_named_listener_can_authenticate():
     container = KafkaContainer(listener_name="CLIENTS", security_protocol="SASL_PLAINTEXT")
     jaas = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";'
-    login = {"sasl_mechanism": "PLAIN", "sasl_plain_username": "alice", "sasl_plain_password": "secret"}
+    credentials = {"sasl_mechanism": "PLAIN", "sasl_plain_username": "alice", "sasl_plain_password": "secret"}
     with container.with_env("KAFKA_LISTENER_NAME_CLIENTS_PLAIN_SASL_JAAS_CONFIG", jaas):
         address = container.get_bootstrap_server()
-        with KafkaProducer(bootstrap_servers=address, security_protocol="SASL_PLAINTEXT", **login) as producer:
+        with KafkaProducer(bootstrap_servers=address, security_protocol="SASL_PLAINTEXT", **credentials) as producer:
             assert producer.send("orders", b"hello").get(timeout=60).offset == 0
 
 

@@ -10,7 +10,7 @@ import pytest
 from tests.support.cli import CHRONIK, ENVIRONMENT, run
 
 SECRET = 'hunter2 "é\\,='
-WITH_LOGIN = pytest.mark.chronik(nodes=1, security="SASL_SSL", users={"alice": SECRET})
+WITH_SASL = pytest.mark.chronik(nodes=1, security="SASL_SSL", users={"alice": SECRET})
 
 
 def attempt(folder: Path, properties: dict[str, str], line: str = "topics create orders") -> str:
@@ -31,7 +31,7 @@ def attempt(folder: Path, properties: dict[str, str], line: str = "topics create
     return output
 
 
-@WITH_LOGIN
+@WITH_SASL
 @pytest.mark.parametrize(
     ("client", "mechanism"),
     [("java", "PLAIN"), ("confluent-kafka", "SCRAM-SHA-256"), ("java", "SCRAM-SHA-512"), ("java", "OAUTHBEARER")],
@@ -43,7 +43,7 @@ def test_a_login_works_with_the_right_secret_only(chronik_cluster, tmp_path, cli
     assert "SASL_AUTHENTICATION_FAILED" in attempt(tmp_path, properties | wrong)
 
 
-@WITH_LOGIN
+@WITH_SASL
 def test_the_brokers_certificate_is_checked(chronik_cluster, tmp_path):
     properties = chronik_cluster.client_config("alice", check_revocation=True)
     assert "security.protocol (now PLAINTEXT)" in attempt(tmp_path, properties | {"security.protocol": "PLAINTEXT"})

@@ -17,7 +17,7 @@ import chronik
 from tests.support.replicas import Rises
 
 from .builds import Recipe, ToolMissingError
-from .logins import BY_TOKEN, MECHANISMS, missigned_token, write_json
+from .client_settings import BY_TOKEN, MECHANISMS, missigned_token, write_json
 from .program import Event, Program, run
 
 JOIN_SECONDS = 30.0
@@ -42,7 +42,7 @@ ACLS = [
 FAST_AUTHENTICATION_FAILURE = {"connection.failed.authentication.delay.ms": 10}
 # What clients call TOPIC_AUTHORIZATION_FAILED and SASL_AUTHENTICATION_FAILED.
 NO_RIGHT = r"(?i)topic.?authorization|not authorized to access"
-NO_LOGIN = r"(?i)authentication.?(failed|error|exception)"
+AUTHENTICATION_ERROR = r"(?i)authentication.?(failed|error|exception)"
 
 
 class Client:
@@ -242,7 +242,7 @@ class Secured(Client):
 
     write_settings = staticmethod(write_json)
 
-    def try_logins(self, cluster: chronik.Cluster, folder: Path, expected_errors: dict[str, str | None]) -> None:
+    def assert_access(self, cluster: chronik.Cluster, folder: Path, expected_errors: dict[str, str | None]) -> None:
         """With its settings in the folder each topic is written and read, or refused in words that fit the pattern."""
         for topic in expected_errors:
             cluster.create_topic(topic, partitions=1, replication_factor=3)
@@ -260,9 +260,9 @@ class Secured(Client):
 class LogsIn(Secured):
     """Logs in over TLS by every mechanism of SASL."""
 
-    password_error = NO_LOGIN
+    password_error = AUTHENTICATION_ERROR
     # A token is refused by a challenge, and the error follows the answer to that (RFC 7628). Some clients give none.
-    token_error = NO_LOGIN
+    token_error = AUTHENTICATION_ERROR
 
     @pytest.mark.chronik(security="SASL_SSL", users=USERS, acls=ACLS, config=FAST_AUTHENTICATION_FAILURE)
     def test_a_login_gives_the_rights_of_its_user_and_a_wrong_one_is_refused(self, chronik_cluster, tmp_path):
@@ -278,7 +278,7 @@ class LogsIn(Secured):
             for topic, expected_error in ((f"alice-{mechanism}", None), (f"bob-{mechanism}", NO_RIGHT)):
                 self.write_settings(tmp_path / topic, cluster, "alice", mechanism=mechanism)
                 expected_errors[topic] = expected_error
-        self.try_logins(cluster, tmp_path, expected_errors)
+        self.assert_access(cluster, tmp_path, expected_errors)
 
 
 class Certified(Secured):
@@ -289,7 +289,7 @@ class Certified(Secured):
         expected_errors = {"alice-orders": None, "bob-orders": NO_RIGHT}
         for topic in expected_errors:
             self.write_settings(tmp_path / topic, chronik_cluster, "alice")
-        self.try_logins(chronik_cluster, tmp_path, expected_errors)
+        self.assert_access(chronik_cluster, tmp_path, expected_errors)
 
 
 class Batches:

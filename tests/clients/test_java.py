@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from .builds import java
-from .logins import write_properties
+from .client_settings import write_properties
 from .scenarios import (
     QUICK_HEARTBEATS,
     Administers,

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from .builds import python
-from .scenarios import NO_LOGIN, Administers, Certified, Copies, Groups, LogsIn, Racks, Transactions, Writes
+from .scenarios import AUTHENTICATION_ERROR, Administers, Certified, Copies, Groups, LogsIn, Racks, Transactions, Writes
 
 
 class TestKafkaPython(Writes, Racks, Groups, Transactions, Copies, Administers, LogsIn, Certified):
     name, version = "kafka-python", "3.0.12"
     recipe = python("with_kafka_python.py")
     # This version drops an answer that it reads together with the end of the connection.
-    password_error = token_error = f"{NO_LOGIN}|socket disconnected"
+    password_error = token_error = f"{AUTHENTICATION_ERROR}|socket disconnected"

@@ -28,9 +28,9 @@ class Web:
             connection = http.client.HTTPConnection(address, timeout=60)
         else:
             connection = http.client.HTTPSConnection(address, timeout=60, context=self.context)
-        login = {"Authorization": self.authorization} if self.authorization else {}
+        auth_headers = {"Authorization": self.authorization} if self.authorization else {}
         try:
-            connection.request(method, path, body, login | (headers or {}))
+            connection.request(method, path, body, auth_headers | (headers or {}))
             response = connection.getresponse()
             return response.status, response.headers, response.read().decode()
         finally:

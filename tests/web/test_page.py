@@ -208,8 +208,8 @@ def test_a_user_sees_what_the_acls_allow(chronik_cluster_factory, new_page):
             producer.produce(name, f"one of the {name}")
 
     def page_with(password: str) -> Page:
-        login = {"username": "alice", "password": password}
-        return new_page(expected="status of 40[13]", ignore_https_errors=True, http_credentials=login)
+        credentials = {"username": "alice", "password": password}
+        return new_page(expected="status of 40[13]", ignore_https_errors=True, http_credentials=credentials)
 
     assert cluster.http_url.startswith("https://")
     assert page_with("wrong").goto(f"{cluster.http_url}/api/topics").status == 401

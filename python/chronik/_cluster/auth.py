@@ -174,43 +174,43 @@ def trusting_context() -> ssl.SSLContext:
     return context
 
 
-def _librdkafka(login: ClientIdentity) -> dict[str, Any]:
-    settings: dict[str, Any] = {"bootstrap.servers": login.bootstrap_servers, "security.protocol": login.protocol}
-    if login.password is not None:
+def _librdkafka(identity: ClientIdentity) -> dict[str, Any]:
+    settings: dict[str, Any] = {"bootstrap.servers": identity.bootstrap_servers, "security.protocol": identity.protocol}
+    if identity.password is not None:
         settings |= {
-            "sasl.mechanism": login.mechanism,
-            "sasl.username": login.user,
-            "sasl.password": login.password,
+            "sasl.mechanism": identity.mechanism,
+            "sasl.username": identity.user,
+            "sasl.password": identity.password,
         }
-    if login.token is not None:
-        token = login.token
+    if identity.token is not None:
+        token = identity.token
         # The client asks again before that time, and refuses a token that it takes for expired itself.
         settings |= {"sasl.mechanism": BY_TOKEN, "oauth_cb": lambda _: (token(), clock.unix_time() + _TOKEN_SECONDS)}
-    if login.authority is not None:
-        settings["ssl.ca.pem"] = login.authority
-    if login.revocation_list is not None:
-        settings["ssl.crl.location"] = str(login.file(login.revocation_list))
-    if login.certified is not None:
-        settings["ssl.certificate.pem"] = login.certified.certificate
-        settings["ssl.key.pem"] = login.certified.key
+    if identity.authority is not None:
+        settings["ssl.ca.pem"] = identity.authority
+    if identity.revocation_list is not None:
+        settings["ssl.crl.location"] = str(identity.file(identity.revocation_list))
+    if identity.certified is not None:
+        settings["ssl.certificate.pem"] = identity.certified.certificate
+        settings["ssl.key.pem"] = identity.certified.key
     return settings
 
 
-def _kafka_python(login: ClientIdentity) -> dict[str, Any]:
+def _kafka_python(identity: ClientIdentity) -> dict[str, Any]:
     def provider(token: Callable[[], str]) -> object:
         return _token_provider(("kafka.net.sasl.oauth", "kafka.sasl.oauth"), lambda _: token())
 
-    return _python(login, provider)
+    return _python(identity, provider)
 
 
-def _aiokafka(login: ClientIdentity) -> dict[str, Any]:
+def _aiokafka(identity: ClientIdentity) -> dict[str, Any]:
     def provider(token: Callable[[], str]) -> object:
         async def get_token(_: object) -> str:
             return token()
 
         return _token_provider(("aiokafka.abc",), get_token)
 
-    return _python(login, provider)
+    return _python(identity, provider)
 
 
 def _token_provider(modules: Sequence[str], token: Callable[[Any], object]) -> object:
@@ -222,51 +222,51 @@ def _token_provider(modules: Sequence[str], token: Callable[[Any], object]) -> o
     raise InvalidValueError(f"cannot import {modules[0]}; install a version of the client that supports {BY_TOKEN}")
 
 
-def _python(login: ClientIdentity, provider: Callable[[Callable[[], str]], object]) -> dict[str, Any]:
+def _python(identity: ClientIdentity, provider: Callable[[Callable[[], str]], object]) -> dict[str, Any]:
     settings: dict[str, Any] = {
-        "bootstrap_servers": login.bootstrap_servers,
-        "security_protocol": login.protocol,
+        "bootstrap_servers": identity.bootstrap_servers,
+        "security_protocol": identity.protocol,
     }
-    if login.password is not None:
+    if identity.password is not None:
         settings |= {
-            "sasl_mechanism": login.mechanism,
-            "sasl_plain_username": login.user,
-            "sasl_plain_password": login.password,
+            "sasl_mechanism": identity.mechanism,
+            "sasl_plain_username": identity.user,
+            "sasl_plain_password": identity.password,
         }
-    if login.token is not None:
-        settings |= {"sasl_mechanism": BY_TOKEN, "sasl_oauth_token_provider": provider(login.token)}
-    if login.authority is not None:
-        settings["ssl_context"] = context = ssl_context(login.authority, login.certified)
-        if login.revocation_list is not None:
-            context.load_verify_locations(login.file(login.revocation_list))
+    if identity.token is not None:
+        settings |= {"sasl_mechanism": BY_TOKEN, "sasl_oauth_token_provider": provider(identity.token)}
+    if identity.authority is not None:
+        settings["ssl_context"] = context = ssl_context(identity.authority, identity.certified)
+        if identity.revocation_list is not None:
+            context.load_verify_locations(identity.file(identity.revocation_list))
             context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
     return settings
 
 
-def _java(login: ClientIdentity) -> dict[str, Any]:
-    if login.revocation_list is not None:
+def _java(identity: ClientIdentity) -> dict[str, Any]:
+    if identity.revocation_list is not None:
         raise InvalidValueError("client='java' has no setting for revocation lists; omit check_revocation")
-    settings = {"bootstrap.servers": login.bootstrap_servers, "security.protocol": login.protocol}
-    if login.token is not None:
+    settings = {"bootstrap.servers": identity.bootstrap_servers, "security.protocol": identity.protocol}
+    if identity.token is not None:
         package = "org.apache.kafka.common.security.oauthbearer"
         settings |= {
             "sasl.mechanism": BY_TOKEN,
             "sasl.jaas.config": f"{package}.OAuthBearerLoginModule required;",
             "sasl.login.callback.handler.class": f"{package}.OAuthBearerLoginCallbackHandler",
-            "sasl.oauthbearer.token.endpoint.url": login.file(login.token()).as_uri(),
+            "sasl.oauthbearer.token.endpoint.url": identity.file(identity.token()).as_uri(),
         }
-    if login.password is not None:
-        module = "plain.PlainLoginModule" if login.mechanism == "PLAIN" else "scram.ScramLoginModule"
-        user, password = (text.replace("\\", "\\\\").replace('"', '\\"') for text in (login.user, login.password))
+    if identity.password is not None:
+        module = "plain.PlainLoginModule" if identity.mechanism == "PLAIN" else "scram.ScramLoginModule"
+        user, password = (text.replace("\\", "\\\\").replace('"', '\\"') for text in (identity.user, identity.password))
         settings |= {
-            "sasl.mechanism": login.mechanism,
+            "sasl.mechanism": identity.mechanism,
             "sasl.jaas.config": f"org.apache.kafka.common.security.{module} required "
             f'username="{user}" password="{password}";',
         }
-    if login.authority is not None:
-        settings |= {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": login.authority}
-    if login.certified is not None:
-        chain, key = login.certified.certificate, login.certified.key
+    if identity.authority is not None:
+        settings |= {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": identity.authority}
+    if identity.certified is not None:
+        chain, key = identity.certified.certificate, identity.certified.key
         settings |= {"ssl.keystore.type": "PEM", "ssl.keystore.certificate.chain": chain, "ssl.keystore.key": key}
     return settings
 

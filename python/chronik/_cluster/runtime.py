@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from .. import _chronik
 from .._common import clock
 from .._kafka.client.brokers import Brokers
-from .._kafka.connection import limited_nodes, logins
+from .._kafka.connection import credential_registry, limited_nodes
 from ..errors import ChronikError, ClusterStateError, InvalidValueError
 from . import auth, lifetime, logs, own_requests, settings
 from .client_files import ClientFiles
@@ -123,8 +123,8 @@ class Runtime:
             self.engine, self._stopped_engine = None, engine
             engine.stop_in_background()
         for node in self.nodes.values():
-            logins.forget(node.bootstrap_servers)
-            logins.forget(node.pinned_bootstrap_servers)
+            credential_registry.forget(node.bootstrap_servers)
+            credential_registry.forget(node.pinned_bootstrap_servers)
             limited_nodes.addresses.difference_update((node.bootstrap_servers, node.pinned_bootstrap_servers))
         if self._client_files is not None:
             self._client_files.remove()
@@ -195,11 +195,11 @@ class Runtime:
         if KAFKA_VERSION in self.options.config:
             for node in self.nodes.values():
                 limited_nodes.addresses.update((node.bootstrap_servers, node.pinned_bootstrap_servers))
-        login = self._own_login(engine)
-        if login is not None:
+        internal_credentials = self._internal_credentials(engine)
+        if internal_credentials is not None:
             for node in self.nodes.values():
-                logins.remember(node.bootstrap_servers, login)
-                logins.remember(node.pinned_bootstrap_servers, login)
+                credential_registry.remember(node.bootstrap_servers, internal_credentials)
+                credential_registry.remember(node.pinned_bootstrap_servers, internal_credentials)
 
     # Faults and the timeline.
 
@@ -243,7 +243,7 @@ class Runtime:
         config = auth.with_own_user(self.options.config, protocol, self.own_password)
         return self.options._replace(config=config)
 
-    def _own_login(self, engine: _chronik.Cluster) -> logins.Login | None:
+    def _internal_credentials(self, engine: _chronik.Cluster) -> credential_registry.Credentials | None:
         protocol = self.options.security
         if protocol in (None, "PLAINTEXT"):
             return None
@@ -256,4 +256,4 @@ class Runtime:
             except InvalidValueError:
                 # The cluster was given certificates, whose authority only the test knows.
                 context = auth.trusting_context()
-        return logins.Login(auth.OWN_USER, self.own_password if by_password else None, context)
+        return credential_registry.Credentials(auth.OWN_USER, self.own_password if by_password else None, context)

@@ -80,7 +80,7 @@ class Security(ClusterBase):
         if is_encrypted and not logs_in and user is not None:
             certified = engine.client_certificate(options.text("user", user), certificate)
         name = "ANONYMOUS" if user is None else user
-        login = auth.ClientIdentity(
+        identity = auth.ClientIdentity(
             bootstrap_servers=self.bootstrap_servers,
             protocol=protocol,
             user=name,
@@ -92,7 +92,7 @@ class Security(ClusterBase):
             revocation_list=engine.revocation_list() if check_revocation else None,
             file=self._runtime.client_file,
         )
-        return auth.CLIENTS[settings](login)
+        return auth.CLIENTS[settings](identity)
 
     def _client_library(self, user: str | None, client: str | None) -> str:
         """Returns the requested library, and rejects the name of a library that was passed in place of the user."""

@@ -9,7 +9,7 @@ use chronik_security::SaslSettings;
 use chronik_wire::api::ApiKey;
 use tokio::sync::{Mutex, MutexGuard};
 
-use crate::authentication::Login;
+use crate::authentication::AuthenticationState;
 use crate::internal_rpc::message::ForwardedClient;
 use crate::runtime::Runtime;
 use crate::share_groups::SessionTies;
@@ -33,7 +33,7 @@ pub struct Connection {
     produce_turn: Arc<Mutex<()>>,
     mute: Arc<Mute>,
     /// Who speaks on it.
-    pub(crate) login: Arc<Login>,
+    pub(crate) auth: Arc<AuthenticationState>,
     /// The share sessions opened over it.
     pub(crate) share_sessions: Arc<SessionTies>,
 }
@@ -58,24 +58,24 @@ impl Connection {
             is_trusted: false,
             produce_turn: Arc::default(),
             mute: Arc::default(),
-            login: Arc::default(),
+            auth: Arc::default(),
             share_sessions: Arc::default(),
         }
     }
 
     /// A connection whose client has to log in before anything else.
-    pub fn with_login(self, settings: Arc<SaslSettings>) -> Connection {
-        Connection { login: Arc::new(Login::requiring_sasl(settings)), ..self }
+    pub fn with_sasl(self, settings: Arc<SaslSettings>) -> Connection {
+        Connection { auth: Arc::new(AuthenticationState::requiring_sasl(settings)), ..self }
     }
 
     /// A connection whose client has shown by a certificate that it is `principal`.
     pub fn of_principal(self, principal: &str) -> Connection {
-        Connection { login: Arc::new(Login::known(principal, true)), ..self }
+        Connection { auth: Arc::new(AuthenticationState::known(principal, true)), ..self }
     }
 
     /// Whether the client may ask for more than its login.
     pub fn is_logged_in(&self) -> bool {
-        self.login.is_done()
+        self.auth.is_done()
     }
 
     /// True for the connection of an application: not that of another node or of the program that runs this node.
@@ -92,8 +92,8 @@ impl Connection {
     /// What a request comes over that another node passes on.
     pub(crate) fn between_nodes(client: Option<ForwardedClient>) -> Connection {
         let connection = client.map_or_else(Connection::of_the_process, |client| {
-            let login = Arc::new(Login::known(&client.principal, false));
-            Connection { login, ..Connection::new(0, SocketAddr::new(client.address, 0), false) }
+            let auth = Arc::new(AuthenticationState::known(&client.principal, false));
+            Connection { auth, ..Connection::new(0, SocketAddr::new(client.address, 0), false) }
         });
         Connection { between_nodes: true, ..connection }
     }

@@ -130,7 +130,7 @@ apis! {
 pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, frame: Bytes) -> Outcome {
     count(&broker.node.counters.requests);
     connection.unmuted(&*broker.runtime).await;
-    if connection.login.awaits_bare_token() {
+    if connection.auth.awaits_bare_token() {
         return take_bare_token(&broker.node.credentials, &*broker.runtime, connection, frame).await;
     }
     let frame_bytes = frame.len();
@@ -148,7 +148,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     let Some(api) = APIS.iter().find(|api| api.key == header.api) else {
         return Err(CloseReason::Unsupported { api_key: header.api as i16, version: header.version });
     };
-    if !connection.login.admits(header.api, arrived_ms) {
+    if !connection.auth.admits(header.api, arrived_ms) {
         return Err(CloseReason::NotLoggedIn(header.api));
     }
     let needs_access_check =
@@ -189,9 +189,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     }
     let (response, _) = encoded?;
     match response {
-        Some(response) if connection.login.has_failed() => {
-            Err(CloseReason::AuthenticationFailed { response })
-        }
+        Some(response) if connection.auth.has_failed() => Err(CloseReason::AuthenticationFailed { response }),
         response => Ok(response),
     }
 }
@@ -213,8 +211,8 @@ fn begin_story<'a>(
     if !connection.is_client() {
         under_way.discard_on_failure();
     }
-    if connection.login.principal() != ANONYMOUS {
-        under_way.story().note("user", connection.login.principal());
+    if connection.auth.principal() != ANONYMOUS {
+        under_way.story().note("user", connection.auth.principal());
     }
     Some(under_way)
 }

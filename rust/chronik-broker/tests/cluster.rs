@@ -5,6 +5,7 @@ mod harness;
 
 mod administration;
 mod apis;
+mod authentication;
 mod authorization;
 mod configs;
 mod delegation_tokens;
@@ -13,7 +14,6 @@ mod groups;
 mod interception;
 mod levels;
 mod log_life;
-mod logins;
 mod metadata;
 mod missing_files;
 mod offset_queries;

@@ -10,8 +10,8 @@ use chronik_wire::messages::*;
 use chronik_wire::types::NodeId;
 use ring::{digest, hmac};
 
+use crate::authentication::{choose, client, is_served, sasl_authenticate, settings};
 use crate::harness::{Options, TestCluster, connection};
-use crate::logins::{choose, client, is_served, sasl_authenticate, settings};
 
 fn cluster() -> TestCluster {
     let config = [

@@ -1,6 +1,6 @@
 //! A node's HTTP endpoints: the web UI and its JSON API, metrics and health checks.
 //!
-//! A [`Site`] serves one `request` on each connection: `origin` turns other sites away, `login` finds out who asks,
+//! A [`Site`] serves one `request` on each connection: `origin` turns other sites away, `authentication` finds out who asks,
 //! and `assets`, `api`, `metrics` or `health` answers. What the metadata does not know they learn by Kafka requests in
 //! the name of who asks (`visit`), so rights are judged where those of every client are.
 //!
@@ -8,11 +8,11 @@
 
 mod api;
 mod assets;
+mod authentication;
 mod groups;
 mod health;
 mod leaders;
 mod limits;
-mod login;
 mod metrics;
 mod node;
 mod origin;

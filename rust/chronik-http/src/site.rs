@@ -15,7 +15,7 @@ use crate::node::LocalNodes;
 use crate::request::Request;
 use crate::response::{HttpError, Response, Status};
 use crate::visit::Visit;
-use crate::{api, assets, health, limits, login, metrics, origin};
+use crate::{api, assets, authentication, health, limits, metrics, origin};
 
 /// A client's connection.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
@@ -102,7 +102,7 @@ impl Site {
             return Err(Status::FORBIDDEN.because(text));
         }
         let principal = match &self.sasl {
-            Some(settings) => login::principal(request, address, node, settings).await?,
+            Some(settings) => authentication::principal(request, address, node, settings).await?,
             None => certified
                 .map_or_else(|| ANONYMOUS.to_owned(), |name| certificate_principal(node.state(), &name)),
         };

@@ -30,7 +30,7 @@ pub use printable::Printable;
 pub use protocol::{SaslSettings, SecurityProtocol, mechanism_option_of, option_of, own_option_of};
 pub use random::SecretRandom;
 pub use sasl::scram::{ITERATIONS, credential_of, credential_of_salted, decoy_credential, salted_password};
-pub use sasl::{Credentials, Exchange, KnownPasswords, LoginError, Mechanism, Step};
+pub use sasl::{AuthenticationError, Credentials, Exchange, KnownPasswords, Mechanism, Step};
 pub use secret::Secret;
 pub use shared::SharedSecret;
 pub use token::{

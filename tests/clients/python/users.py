@@ -18,7 +18,7 @@ from speech import say
 ATTEMPT_SECONDS = 45
 
 
-def each_login(folder: str, topics: str, attempt: Callable[[str, dict[str, Any]], None]) -> None:
+def run_attempts(folder: str, topics: str, attempt: Callable[[str, dict[str, Any]], None]) -> None:
     """Tries each topic with its settings, which have the names of librdkafka.
 
     These clients try a refused login again and again, some inside their constructor, so each attempt has a process

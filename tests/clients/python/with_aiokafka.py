@@ -10,7 +10,7 @@ from aiokafka.abc import AbstractTokenProvider
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 from speech import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, arguments, input_ended, report_record, say
-from users import each_login, keywords
+from users import keywords, run_attempts
 
 
 async def produce(bootstrap: str, topic: str, partitions: str, values: str, **security: Any) -> None:
@@ -136,7 +136,7 @@ def login(bootstrap: str, folder: str, topics: str) -> None:
         asyncio.run(produce(bootstrap, topic, "1", topic, **security))
         asyncio.run(read(bootstrap, topic, "1", **security))
 
-    each_login(folder, topics, attempt)
+    run_attempts(folder, topics, attempt)
 
 
 class Token(AbstractTokenProvider):

@@ -17,7 +17,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 from speech import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, arguments, input_ended, say
-from users import each_login, give_up
+from users import give_up, run_attempts
 
 PROTOCOL = os.environ.get("GROUP_PROTOCOL", "classic")
 TOKEN_SECONDS = 600
@@ -212,7 +212,7 @@ def login(bootstrap: str, folder: str, topics: str) -> None:
         if error.code() == KafkaError._AUTHENTICATION:
             give_up(str(error))
 
-    each_login(folder, topics, attempt)
+    run_attempts(folder, topics, attempt)
 
 
 JOBS = {

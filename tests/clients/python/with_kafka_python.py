@@ -15,7 +15,7 @@ from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTo
 from kafka.consumer.subscription_state import ConsumerRebalanceListener
 from kafka.structs import OffsetAndMetadata
 from speech import HEARTBEAT_MS, TRANSACTIONS, arguments, input_ended, report_record, say
-from users import each_login, keywords
+from users import keywords, run_attempts
 
 IS_OLD = kafka.__version__.startswith("2.")
 if IS_OLD:
@@ -174,7 +174,7 @@ def login(bootstrap: str, folder: str, topics: str) -> None:
         produce(bootstrap, topic, "1", topic, **security)
         read(bootstrap, topic, "1", **security)
 
-    each_login(folder, topics, attempt)
+    run_attempts(folder, topics, attempt)
 
 
 class Token(AbstractTokenProvider):

@@ -53,7 +53,9 @@ def every_request(client: Broker, hmac: bytes = b"x" * 64) -> Any:
     }
 
 
-def login(token: Any, mechanism: str = SHA_256, extensions: str = ",tokenauth=true") -> tuple[Token, Token]:
+def token_scram_messages(
+    token: Any, mechanism: str = SHA_256, extensions: str = ",tokenauth=true"
+) -> tuple[Token, Token]:
     return scram(token.token_id, b64encode(token.hmac).decode(), mechanism, extensions=extensions)
 
 

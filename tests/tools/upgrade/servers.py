@@ -10,7 +10,7 @@ import subprocess
 from pathlib import Path
 
 import chronik
-from chronik._kafka.connection import logins
+from chronik._kafka.connection import credential_registry
 from chronik.testing import Connection, wait_for
 from tests.support.certificates import Authority
 from tests.support.ports import free_ports
@@ -36,14 +36,16 @@ class Servers:
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         for id in NODES:
             self._write_configuration(id)
-            logins.remember(self.addresses[id], logins.Login(USER, self._password, context))
+            credential_registry.remember(
+                self.addresses[id], credential_registry.Credentials(USER, self._password, context)
+            )
 
     def close(self) -> None:
         for process in self._running.values():
             process.kill()
             process.wait()
         for address in self.addresses.values():
-            logins.forget(address)
+            credential_registry.forget(address)
 
     def client_settings(self) -> dict[str, str]:
         """The settings of a librdkafka client."""

@@ -34,7 +34,7 @@ from ..protocol.messages import (
     metadata_result,
 )
 from . import limited_nodes
-from .logins import Login, login_at
+from .credential_registry import Credentials, credentials_for
 
 _FRAME_BYTES_MAX = 100 << 20
 _FETCH_HAS_RACK_FROM = 11
@@ -90,24 +90,26 @@ class Connection:
             raise AddressError(f"cannot connect to {address}: {error}") from error
         try:
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            login = login_at(address)
-            if login is not None:
-                self._log_in(login)
+            credentials = credentials_for(address)
+            if credentials is not None:
+                self._log_in(credentials)
         except BaseException:
             self.close()
             raise
 
-    def _log_in(self, login: Login) -> None:
-        if login.context is not None:
+    def _log_in(self, credentials: Credentials) -> None:
+        if credentials.context is not None:
             host, _ = parse_address(self.address)
             try:
-                self.socket = login.context.wrap_socket(self.socket, server_hostname=host)
+                self.socket = credentials.context.wrap_socket(self.socket, server_hostname=host)
             except OSError as error:
                 raise AddressError(f"TLS handshake with {self.address} failed: {error}") from error
-        if login.password is not None:
+        if credentials.password is not None:
             response = self.ask("SaslHandshake", 1, mechanism="PLAIN")
             check(response["error_code"], f"SASL PLAIN handshake with {self.address}")
-            response = self.ask("SaslAuthenticate", 0, auth_bytes=f"\0{login.user}\0{login.password}".encode())
+            response = self.ask(
+                "SaslAuthenticate", 0, auth_bytes=f"\0{credentials.user}\0{credentials.password}".encode()
+            )
             check(response["error_code"], f"authenticating to {self.address}")
 
     def __enter__(self) -> Connection:

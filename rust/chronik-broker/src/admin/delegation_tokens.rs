@@ -22,7 +22,7 @@ pub(crate) struct DelegationTokens<'a> {
 impl<'a> DelegationTokens<'a> {
     /// The tokens, for a client that may ask about them.
     pub(crate) async fn take(context: &'a Context) -> Result<DelegationTokens<'a>, ErrorCode> {
-        if !context.connection.login.may_delegate() {
+        if !context.connection.auth.may_delegate() {
             return Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
         }
         let key = DelegationKey::of(&context.broker.node.config.broker_config);
@@ -69,7 +69,7 @@ impl<'a> DelegationTokens<'a> {
         let max_at_ms = self.after(max_lifetime_ms, "delegation.token.max.lifetime.ms");
         let token = DelegationToken {
             owner,
-            requester: self.context.connection.login.principal().to_owned(),
+            requester: self.context.connection.auth.principal().to_owned(),
             renewers,
             issued_at_ms: self.now_ms,
             expires_at_ms: self.renewed_until_ms(-1).min(max_at_ms),
@@ -118,7 +118,7 @@ impl<'a> DelegationTokens<'a> {
         let digest = hmac_digest(hmac);
         let found = self.matching(|_, token| token.hmac_digest == digest).next();
         let (id, token) = found.ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
-        if !self.context.connection.login.names().any(|name| token.is_renewed_by(name)) {
+        if !self.context.connection.auth.names().any(|name| token.is_renewed_by(name)) {
             return Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH);
         }
         if at_ms.is_some() && token.expires_at_ms <= self.now_ms {

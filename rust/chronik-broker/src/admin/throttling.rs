@@ -14,7 +14,7 @@ pub(crate) fn quota_of(context: &Context, direction: Direction) -> Option<Quota>
     }
     let client_id = context.client_id.as_deref().unwrap_or_default();
     let mut users =
-        context.connection.login.names().map(|name| name.split_once(':').map_or(name, |(_, user)| user));
+        context.connection.auth.names().map(|name| name.split_once(':').map_or(name, |(_, user)| user));
     let user = (users.next().unwrap_or_default(), users.next());
     Quota::find(&context.broker.node.image(), &context.broker.node.config, direction, user, client_id)
 }

@@ -5,13 +5,13 @@
 //! answer that says so, and its connection is closed.
 
 mod credentials;
-mod login;
+mod state;
 
 use bytes::Bytes;
-use chronik_security::{LoginError, Step};
+use chronik_security::{AuthenticationError, Step};
 
 pub(crate) use self::credentials::CredentialStore;
-pub(crate) use self::login::{Login, SaslTokenError};
+pub(crate) use self::state::{AuthenticationState, SaslTokenError};
 use crate::connection::{CloseReason, Connection};
 use crate::request::Outcome;
 use crate::runtime::Runtime;
@@ -22,9 +22,9 @@ pub(crate) fn nonce(runtime: &dyn Runtime) -> String {
 }
 
 /// Lets a client that was refused wait for the answer, so that it cannot try passwords quickly.
-async fn log_and_delay_failure(runtime: &dyn Runtime, connection: &Connection, error: &LoginError) {
+async fn log_and_delay_failure(runtime: &dyn Runtime, connection: &Connection, error: &AuthenticationError) {
     tracing::info!(client = %connection.peer, %error, "authentication failed");
-    let delay_ms = connection.login.failure_delay_ms();
+    let delay_ms = connection.auth.failure_delay_ms();
     runtime.sleep_until(runtime.now_ms() + delay_ms).await;
 }
 
@@ -35,12 +35,12 @@ pub(crate) async fn take_token(
     connection: &Connection,
     token: &[u8],
 ) -> Result<(Bytes, u64), SaslTokenError> {
-    let credentials = store.for_listener(connection.login.settings(), runtime.wall_ms());
-    let taken = connection.login.take_token(token, &credentials, runtime.now_ms());
+    let credentials = store.for_listener(connection.auth.settings(), runtime.wall_ms());
+    let taken = connection.auth.take_token(token, &credentials, runtime.now_ms());
     match &taken {
         // Logged and delayed at its challenge, which some clients never answer.
-        Err(SaslTokenError::Login(LoginError::Token(_))) => {}
-        Ok((Step::ErrorChallenge(_, error), _)) | Err(SaslTokenError::Login(error)) => {
+        Err(SaslTokenError::AuthenticationFailed(AuthenticationError::Token(_))) => {}
+        Ok((Step::ErrorChallenge(_, error), _)) | Err(SaslTokenError::AuthenticationFailed(error)) => {
             log_and_delay_failure(runtime, connection, error).await
         }
         _ => {}
@@ -59,7 +59,9 @@ pub(crate) async fn take_bare_token(
 ) -> Outcome {
     match take_token(store, runtime, connection, &token).await {
         Ok((reply, _)) => Ok(Some(vec![reply])),
-        Err(SaslTokenError::Login(_)) => Err(CloseReason::AuthenticationFailed { response: Vec::new() }),
+        Err(SaslTokenError::AuthenticationFailed(_)) => {
+            Err(CloseReason::AuthenticationFailed { response: Vec::new() })
+        }
         Err(SaslTokenError::State(message)) => Err(CloseReason::CannotRespond(message)),
     }
 }

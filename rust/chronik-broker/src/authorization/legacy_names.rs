@@ -4,16 +4,16 @@ use chronik_metadata::EntityKind;
 use chronik_security::USER;
 
 use super::access_control::AccessControl;
-use crate::authentication::Login;
+use crate::authentication::AuthenticationState;
 
 impl AccessControl {
     /// The principal to send with a request that is forwarded to another node.
     ///
     /// The message holds one name, and the receiver may run release 0.1, which matches only that name. The legacy name is
     /// therefore sent whenever it alone decides the client's permissions.
-    pub(crate) fn forwarded_principal<'a>(&self, login: &'a Login) -> &'a str {
-        let principal = login.principal();
-        let Some(legacy) = login.granted_legacy_name().filter(|_| !self.authorizer.is_free(principal)) else {
+    pub(crate) fn forwarded_principal<'a>(&self, auth: &'a AuthenticationState) -> &'a str {
+        let principal = auth.principal();
+        let Some(legacy) = auth.granted_legacy_name().filter(|_| !self.authorizer.is_free(principal)) else {
             return principal;
         };
         let acls = self.authorizer.acls(&self.metadata.image().acls);
@@ -22,20 +22,20 @@ impl AccessControl {
     }
 
     /// Warns if the configuration names a client by its legacy form. Checks once per connection.
-    pub(crate) fn warn_of_legacy_name(&self, login: &Login) {
+    pub(crate) fn warn_of_legacy_name(&self, auth: &AuthenticationState) {
         // A legacy name that grants nothing may be another user's, whose ACLs must not be renamed.
-        let Some(legacy) = login.granted_legacy_name() else { return };
-        if !self.membership.has_caught_up() || !login.is_first_legacy_check() {
+        let Some(legacy) = auth.granted_legacy_name() else { return };
+        if !self.membership.has_caught_up() || !auth.is_first_legacy_check() {
             return;
         }
         let image = self.metadata.image();
         let mut quota_entities = image.quotas.keys().flatten();
-        if (self.authorizer.is_free(legacy) && !self.authorizer.is_free(login.principal()))
+        if (self.authorizer.is_free(legacy) && !self.authorizer.is_free(auth.principal()))
             || self.authorizer.acls(&image.acls).mention(legacy)
             || quota_entities
                 .any(|(kind, name)| *kind == EntityKind::User && name.as_deref() == legacy.strip_prefix(USER))
         {
-            self.audit.legacy_name_in_use(login.principal(), legacy);
+            self.audit.legacy_name_in_use(auth.principal(), legacy);
         }
     }
 }

@@ -13,7 +13,7 @@ use chronik_wire::error_response::TopicName;
 
 use super::access_control::AccessControl;
 use super::table::needed_rights;
-use crate::authentication::Login;
+use crate::authentication::AuthenticationState;
 use crate::connection::Connection;
 use crate::metadata::topics::find_topic;
 
@@ -27,7 +27,7 @@ struct Limited {
     access: Arc<AccessControl>,
     image: Arc<MetaImage>,
     acls: Arc<Acls>,
-    login: Arc<Login>,
+    auth: Arc<AuthenticationState>,
     host: IpAddr,
 }
 
@@ -40,7 +40,7 @@ pub(crate) type Allowed = Result<(), ErrorCode>;
 impl Rights {
     /// The rights of whoever speaks on a connection. Other nodes may do everything, unless they say whom they ask for.
     pub(crate) fn of(access: &Arc<AccessControl>, connection: &Connection, api: ApiKey) -> Rights {
-        access.warn_of_legacy_name(&connection.login);
+        access.warn_of_legacy_name(&connection.auth);
         if Rights::are_full_on(access, connection) {
             return Rights(None);
         }
@@ -50,14 +50,14 @@ impl Rights {
             acls: access.authorizer.acls(&image.acls),
             access: Arc::clone(access),
             image,
-            login: Arc::clone(&connection.login),
+            auth: Arc::clone(&connection.auth),
             host: connection.peer.ip().to_canonical(),
         })))
     }
 
     /// Whether whoever speaks on a connection may do everything, whatever entries there are.
     pub(crate) fn are_full_on(access: &AccessControl, connection: &Connection) -> bool {
-        connection.is_trusted || connection.login.names().any(|name| access.authorizer.is_free(name))
+        connection.is_trusted || connection.auth.names().any(|name| access.authorizer.is_free(name))
     }
 
     /// Whether there is nothing that the client may not do.
@@ -132,10 +132,10 @@ impl Rights {
     /// The same for whenever it is asked, by the entries of that time.
     pub(crate) fn topic_filter(&self) -> TopicFilter {
         let Some(limited) = &self.0 else { return TopicFilter::default() };
-        let (access, login, host) = (Arc::clone(&limited.access), Arc::clone(&limited.login), limited.host);
+        let (access, auth, host) = (Arc::clone(&limited.access), Arc::clone(&limited.auth), limited.host);
         TopicFilter::new(move |name| {
             let (acls, requester) =
-                (access.authorizer.acls(&access.metadata.image().acls), login.acl_requester(host));
+                (access.authorizer.acls(&access.metadata.image().acls), auth.acl_requester(host));
             access.authorizer.allows(acls.authorize(
                 requester,
                 Operation::Describe,
@@ -212,7 +212,7 @@ fn authorization_error_code(kind: ResourceType) -> ErrorCode {
 
 impl Limited {
     fn acl_requester(&self) -> AclRequester<'_> {
-        self.login.acl_requester(self.host)
+        self.auth.acl_requester(self.host)
     }
 
     /// Allowed, or why not.

@@ -37,7 +37,7 @@ impl Context {
     /// Who asks, as another node wants to know it.
     fn origin(&self) -> Origin {
         let client = (!self.rights.are_full()).then(|| ForwardedClient {
-            principal: self.broker.node.access.forwarded_principal(&self.connection.login).to_owned(),
+            principal: self.broker.node.access.forwarded_principal(&self.connection.auth).to_owned(),
             address: self.connection.peer.ip(),
         });
         Origin { client_id: self.client_id.clone(), client }

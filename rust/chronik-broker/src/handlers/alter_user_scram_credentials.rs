@@ -2,7 +2,7 @@
 //!
 //! Behaviour: any node takes it; the controller sets and removes credentials, each user on its own. Answers when every
 //! live node knows them. What comes is a salted password; what is kept recognises it and does not allow a login.
-//! Tests: tests/logins.rs, tests/broker/test_security.py.
+//! Tests: tests/authentication.rs, tests/broker/test_security.py.
 
 use std::collections::{BTreeMap, BTreeSet};
 

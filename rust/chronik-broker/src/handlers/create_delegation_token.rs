@@ -16,7 +16,7 @@ pub(crate) async fn handle(
     context: Context,
     request: CreateDelegationTokenRequest,
 ) -> HandlerResult<CreateDelegationTokenResponse> {
-    let requester = context.connection.login.principal();
+    let requester = context.connection.auth.principal();
     let owner = match request.owner_principal_name.as_deref().filter(|name| !name.is_empty()) {
         Some(name) => format!("{}:{name}", request.owner_principal_type.as_deref().unwrap_or_default()),
         None => requester.to_owned(),
@@ -41,7 +41,7 @@ async fn create(
     request: &CreateDelegationTokenRequest,
 ) -> Result<CreateDelegationTokenResponse, ErrorCode> {
     let tokens = DelegationTokens::take(context).await?;
-    if owner != context.connection.login.principal() {
+    if owner != context.connection.auth.principal() {
         context.rights.resource(ResourceType::User, owner)?;
     }
     let renewers =

@@ -34,7 +34,7 @@ pub(crate) async fn handle(
         owners.as_ref().is_none_or(|owners| token.principals().any(|principal| owners.contains(principal)))
     };
     let is_shown = |id: &str, token: &DelegationToken| {
-        token.principals().any(|principal| context.connection.login.names().any(|name| name == principal))
+        token.principals().any(|principal| context.connection.auth.names().any(|name| name == principal))
             || context.rights.include(Operation::Describe, ResourceType::DelegationToken, id)
             || context.rights.include(Operation::DescribeTokens, ResourceType::User, &token.owner)
     };

@@ -2,7 +2,7 @@
 //!
 //! Behaviour: the mechanisms for which users have credentials, and how often each password is hashed; never the keys.
 //! Without names all users that have some; a user without any is RESOURCE_NOT_FOUND, one named twice DUPLICATE_RESOURCE.
-//! Tests: tests/administration/features.rs, tests/logins.rs.
+//! Tests: tests/administration/features.rs, tests/authentication.rs.
 
 use std::collections::BTreeMap;
 

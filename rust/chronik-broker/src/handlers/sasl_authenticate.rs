@@ -4,7 +4,7 @@
 //! SASL_AUTHENTICATION_FAILED after `connection.failed.authentication.delay.ms`, and its connection is closed; a token
 //! that was not due is ILLEGAL_SASL_STATE.
 //! Versions: 1 how long the login counts (KIP-368) · 2 flexible.
-//! Tests: tests/logins.rs, tests/broker/test_security.py.
+//! Tests: tests/authentication.rs, tests/broker/test_security.py.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
@@ -31,7 +31,7 @@ pub(crate) async fn handle(
             session_lifetime_ms: i64::try_from(lifetime_ms).unwrap_or(i64::MAX),
             ..SaslAuthenticateResponse::default()
         },
-        Err(SaslTokenError::Login(error)) => {
+        Err(SaslTokenError::AuthenticationFailed(error)) => {
             error_response(ErrorCode::SASL_AUTHENTICATION_FAILED, error.to_string())
         }
         Err(SaslTokenError::State(message)) => {

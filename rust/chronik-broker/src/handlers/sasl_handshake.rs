@@ -4,7 +4,7 @@
 //! UNSUPPORTED_SASL_MECHANISM with the names of those that it does, and closes the connection; where nobody is asked to
 //! log in, or the client has done so for good, ILLEGAL_SASL_STATE.
 //! Versions: 0 the tokens follow as frames without a header.
-//! Tests: tests/logins.rs, tests/broker/test_security.py.
+//! Tests: tests/authentication.rs, tests/broker/test_security.py.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
@@ -16,8 +16,8 @@ pub(crate) async fn handle(
     context: Context,
     request: SaslHandshakeRequest,
 ) -> HandlerResult<SaslHandshakeResponse> {
-    let login = &context.connection.login;
-    let chosen = login.choose(&request.mechanism, context.version, nonce(&*context.broker.runtime));
+    let authentication = &context.connection.auth;
+    let chosen = authentication.choose(&request.mechanism, context.version, nonce(&*context.broker.runtime));
     if chosen == Err(ErrorCode::UNSUPPORTED_SASL_MECHANISM) {
         tracing::info!(
             client = %context.connection.peer,
@@ -26,5 +26,5 @@ pub(crate) async fn handle(
         );
     }
     let error_code = chosen.err().unwrap_or(ErrorCode::NONE);
-    Ok(Some(SaslHandshakeResponse { error_code, mechanisms: login.mechanisms() }))
+    Ok(Some(SaslHandshakeResponse { error_code, mechanisms: authentication.mechanisms() }))
 }

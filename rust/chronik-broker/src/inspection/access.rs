@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use chronik_security::{
-    CLUSTER_NAME, Exchange, LoginError, Mechanism, Operation, ResourceType, SaslSettings, Step, USER,
+    AuthenticationError, CLUSTER_NAME, Exchange, Mechanism, Operation, ResourceType, SaslSettings, Step, USER,
 };
 use chronik_wire::api::ApiKey;
 
-use crate::authentication::Login;
+use crate::authentication::AuthenticationState;
 use crate::authorization::Rights;
 use crate::connection::Connection;
 use crate::internal_rpc::message::ForwardedClient;
@@ -22,22 +22,22 @@ pub fn log_in(
     settings: &Arc<SaslSettings>,
     (mechanism, token): (Mechanism, &[u8]),
     wall_ms: i64,
-) -> Result<String, LoginError> {
+) -> Result<String, AuthenticationError> {
     let credentials = node.credentials.for_listener(Some(settings), wall_ms);
     match Exchange::new(mechanism, String::new()).step(token, &credentials)? {
         Step::Done { user, .. } => Ok(format!("{USER}{user}")),
         Step::ErrorChallenge(_, error) => Err(error),
-        Step::Challenge(_) => {
-            Err(LoginError::Malformed("Authentication failed: the mechanism requires several messages"))
-        }
+        Step::Challenge(_) => Err(AuthenticationError::Malformed(
+            "Authentication failed: the mechanism requires several messages",
+        )),
     }
 }
 
 /// The principal under which to serve the HTTP requests of a client whose certificate maps to `principal`.
 pub fn certificate_principal(node: &NodeState, principal: &str) -> String {
-    let login = Login::known(principal, true);
-    node.access.warn_of_legacy_name(&login);
-    node.access.forwarded_principal(&login).to_owned()
+    let auth = AuthenticationState::known(principal, true);
+    node.access.warn_of_legacy_name(&auth);
+    node.access.forwarded_principal(&auth).to_owned()
 }
 
 /// What one client may know of.

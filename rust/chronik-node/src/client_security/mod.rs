@@ -70,7 +70,7 @@ impl ListenerSecurity {
     /// What the broker is told of a client: that it has to log in, or who it is by its certificate.
     pub(crate) fn connection(&self, connection: Connection, certified: Option<&str>) -> Connection {
         match (&self.sasl, certified) {
-            (Some(settings), _) => connection.with_login(Arc::clone(settings)),
+            (Some(settings), _) => connection.with_sasl(Arc::clone(settings)),
             (None, Some(principal)) => connection.of_principal(principal),
             (None, None) => connection,
         }

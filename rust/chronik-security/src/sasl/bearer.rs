@@ -1,6 +1,6 @@
 //! OAUTHBEARER (RFC 7628): the client shows a token that says who it is.
 
-use super::{Credentials, LoginError, Step};
+use super::{AuthenticationError, Credentials, Step};
 
 /// What stands between the parts of a message.
 const SEPARATOR: char = '\u{1}';
@@ -16,26 +16,30 @@ pub(super) struct BearerExchange {
 }
 
 impl BearerExchange {
-    pub(super) fn step(&mut self, message: &[u8], credentials: &dyn Credentials) -> Result<Step, LoginError> {
+    pub(super) fn step(
+        &mut self,
+        message: &[u8],
+        credentials: &dyn Credentials,
+    ) -> Result<Step, AuthenticationError> {
         if let Some(reason) = &self.rejection_reason {
-            return Err(LoginError::Token(reason.clone()));
+            return Err(AuthenticationError::Token(reason.clone()));
         }
-        let (other, token) = parts(message).ok_or(LoginError::Malformed(
+        let (other, token) = parts(message).ok_or(AuthenticationError::Malformed(
             "Authentication failed: invalid OAUTHBEARER client first message",
         ))?;
-        let rules = credentials.token_rules().ok_or(LoginError::InvalidCredentials)?;
+        let rules = credentials.token_rules().ok_or(AuthenticationError::InvalidCredentials)?;
         match rules.validate(token, credentials.wall_ms()) {
             Ok(bearer) if other.is_empty() || other == bearer.user => {
                 self.expires_at_ms = Some(bearer.expires_at_ms);
                 Ok(Step::Done { user: bearer.user, last: Vec::new() })
             }
-            Ok(_) => Err(LoginError::Malformed(
+            Ok(_) => Err(AuthenticationError::Malformed(
                 "Authentication failed: Client requested an authorization id that is different from the \
                  token's principal name",
             )),
             Err(reason) => {
                 self.rejection_reason = Some(reason.clone());
-                Ok(Step::ErrorChallenge(INVALID_TOKEN.to_vec(), LoginError::Token(reason)))
+                Ok(Step::ErrorChallenge(INVALID_TOKEN.to_vec(), AuthenticationError::Token(reason)))
             }
         }
     }
@@ -75,7 +79,8 @@ mod tests {
         assert_eq!(good.expires_at_ms, Some(5_000));
         assert_eq!(BearerExchange::default().step(&message("a=alice", 5_000), &users), done);
         assert!(BearerExchange::default().step(&message("a=bob", 5_000), &users).is_err());
-        let expired = LoginError::Token("the token has expired (60 s ago); request a new one".to_owned());
+        let expired =
+            AuthenticationError::Token("the token has expired (60 s ago); request a new one".to_owned());
         let mut late = BearerExchange::default();
         assert_eq!(
             late.step(&message("", -60_000), &users),
@@ -90,7 +95,10 @@ mod tests {
             b"y,,\x01auth=Bearer x\x01\x01",
             b"\xff",
         ] {
-            assert!(matches!(BearerExchange::default().step(broken, &users), Err(LoginError::Malformed(_))));
+            assert!(matches!(
+                BearerExchange::default().step(broken, &users),
+                Err(AuthenticationError::Malformed(_))
+            ));
         }
     }
 }

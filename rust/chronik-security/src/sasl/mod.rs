@@ -82,7 +82,7 @@ pub trait Credentials {
 
 /// Why a client is not let in. The text is for the client; it does not say which part was wrong.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum LoginError {
+pub enum AuthenticationError {
     /// The message is not valid for the mechanism. Holds the complete text that the client receives.
     #[error("{0}")]
     Malformed(&'static str),
@@ -103,7 +103,7 @@ pub enum Step {
     /// The client has to answer this.
     Challenge(Vec<u8>),
     /// The client is refused, and hears that when it has answered this.
-    ErrorChallenge(Vec<u8>, LoginError),
+    ErrorChallenge(Vec<u8>, AuthenticationError),
     /// The client is this user, and gets a last token.
     Done {
         /// The user's name.
@@ -138,7 +138,7 @@ impl Exchange {
     ///
     /// # Errors
     /// The client is not let in.
-    pub fn step(&mut self, token: &[u8], credentials: &dyn Credentials) -> Result<Step, LoginError> {
+    pub fn step(&mut self, token: &[u8], credentials: &dyn Credentials) -> Result<Step, AuthenticationError> {
         match &mut self.0 {
             State::Plain => plain::check(token, credentials),
             State::Scram(exchange) => exchange.step(token, credentials),

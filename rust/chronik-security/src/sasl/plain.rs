@@ -1,11 +1,11 @@
 //! PLAIN: user and password in one message. A user without a password of its own is checked against its SCRAM credentials.
 
 use super::scram::fits;
-use super::{Credentials, LoginError, Mechanism, Step};
+use super::{AuthenticationError, Credentials, Mechanism, Step};
 
 /// Checks `[authorization id] NUL user NUL password`.
-pub(super) fn check(token: &[u8], credentials: &dyn Credentials) -> Result<Step, LoginError> {
-    let malformed = LoginError::Malformed;
+pub(super) fn check(token: &[u8], credentials: &dyn Credentials) -> Result<Step, AuthenticationError> {
+    let malformed = AuthenticationError::Malformed;
     let text =
         std::str::from_utf8(token).map_err(|_| malformed("Invalid SASL/PLAIN response: not valid UTF-8"))?;
     let parts: Vec<&str> = text.split('\0').collect();
@@ -33,7 +33,7 @@ pub(super) fn check(token: &[u8], credentials: &dyn Credentials) -> Result<Step,
         }),
     };
     if !is_right {
-        return Err(LoginError::InvalidCredentials);
+        return Err(AuthenticationError::InvalidCredentials);
     }
     Ok(Step::Done { user: user.to_owned(), last: Vec::new() })
 }
@@ -51,16 +51,19 @@ mod tests {
         users.passwords.insert("alice".to_owned(), Secret::new("tiger"));
         let keys = credential_of(Mechanism::ScramSha512, "lion", b"salt", 4_096);
         users.keys.insert(("bob".to_owned(), Mechanism::ScramSha512), keys);
-        let login = |token: &[u8]| check(token, &users);
+        let authenticate_with = |token: &[u8]| check(token, &users);
         let done = |user: &str| Ok(Step::Done { user: user.to_owned(), last: Vec::new() });
-        assert_eq!(login(b"\0alice\0tiger"), done("alice"));
-        assert_eq!(login(b"alice\0alice\0tiger"), done("alice"));
-        assert_eq!(login(b"\0bob\0lion"), done("bob"));
-        assert_eq!(login(b"\0alice\0lion"), Err(LoginError::InvalidCredentials));
-        assert_eq!(login(b"\0bob\0tiger"), Err(LoginError::InvalidCredentials));
-        assert_eq!(login(b"\0carol\0tiger"), Err(LoginError::InvalidCredentials));
+        assert_eq!(authenticate_with(b"\0alice\0tiger"), done("alice"));
+        assert_eq!(authenticate_with(b"alice\0alice\0tiger"), done("alice"));
+        assert_eq!(authenticate_with(b"\0bob\0lion"), done("bob"));
+        assert_eq!(authenticate_with(b"\0alice\0lion"), Err(AuthenticationError::InvalidCredentials));
+        assert_eq!(authenticate_with(b"\0bob\0tiger"), Err(AuthenticationError::InvalidCredentials));
+        assert_eq!(authenticate_with(b"\0carol\0tiger"), Err(AuthenticationError::InvalidCredentials));
         for broken in [&b""[..], b"\0\0x", b"\0alice\0", b"bob\0alice\0tiger", b"\xff\0a\0b", b"a\0b\0c\0d"] {
-            assert!(matches!(login(broken), Err(LoginError::Malformed(_))), "{broken:?}");
+            assert!(
+                matches!(authenticate_with(broken), Err(AuthenticationError::Malformed(_))),
+                "{broken:?}"
+            );
         }
     }
 }

@@ -9,7 +9,7 @@ use chronik_metadata::ScramCredential;
 use ring::{digest, hmac, pbkdf2};
 use subtle::ConstantTimeEq;
 
-use super::{Credentials, LoginError, Mechanism, Step};
+use super::{AuthenticationError, Credentials, Mechanism, Step};
 use crate::{USER, limits};
 
 /// How often a password may be hashed, as in Kafka.
@@ -158,9 +158,13 @@ impl ScramExchange {
         ScramExchange { mechanism, nonce, challenged: None, token_expires_at_ms: None }
     }
 
-    pub(super) fn step(&mut self, token: &[u8], credentials: &dyn Credentials) -> Result<Step, LoginError> {
+    pub(super) fn step(
+        &mut self,
+        token: &[u8],
+        credentials: &dyn Credentials,
+    ) -> Result<Step, AuthenticationError> {
         let text = std::str::from_utf8(token).map_err(|_| {
-            LoginError::Malformed("Authentication failed: the SCRAM message is not valid UTF-8")
+            AuthenticationError::Malformed("Authentication failed: the SCRAM message is not valid UTF-8")
         })?;
         match self.challenged.take() {
             None => self.challenge(text, credentials),
@@ -169,9 +173,10 @@ impl ScramExchange {
     }
 
     /// `n,[a=...],n=user,r=nonce`: answered with a longer nonce, the salt and the number of iterations.
-    fn challenge(&mut self, first: &str, credentials: &dyn Credentials) -> Result<Step, LoginError> {
-        const MALFORMED: LoginError =
-            LoginError::Malformed("Authentication failed: Invalid SCRAM client first message format");
+    fn challenge(&mut self, first: &str, credentials: &dyn Credentials) -> Result<Step, AuthenticationError> {
+        const MALFORMED: AuthenticationError = AuthenticationError::Malformed(
+            "Authentication failed: Invalid SCRAM client first message format",
+        );
         let after = first.strip_prefix(NO_BINDING).ok_or(MALFORMED)?;
         let (other, bare) = after.split_once(',').ok_or(MALFORMED)?;
         let mut fields = bare.split(',');
@@ -183,7 +188,7 @@ impl ScramExchange {
         }
         let other = other.strip_prefix("a=").map(unescaped);
         if other.is_some_and(|other| other.as_deref() != Some(user.as_str())) {
-            return Err(LoginError::Malformed(
+            return Err(AuthenticationError::Malformed(
                 "Authentication failed: Client requested an authorization id that is different from username",
             ));
         }
@@ -224,10 +229,11 @@ impl ScramExchange {
         last: &str,
         challenged: &Challenged,
         credentials: &dyn Credentials,
-    ) -> Result<Step, LoginError> {
-        const MALFORMED: LoginError =
-            LoginError::Malformed("Authentication failed: Invalid SCRAM client final message format");
-        let wrong = || LoginError::WrongProof(self.mechanism.name());
+    ) -> Result<Step, AuthenticationError> {
+        const MALFORMED: AuthenticationError = AuthenticationError::Malformed(
+            "Authentication failed: Invalid SCRAM client final message format",
+        );
+        let wrong = || AuthenticationError::WrongProof(self.mechanism.name());
         let (repeated, proof) = last.rsplit_once(",p=").ok_or(MALFORMED)?;
         let proof = BASE64.decode(proof).map_err(|_| MALFORMED)?;
         let is_repeated = repeated == challenged.repeated
@@ -298,7 +304,7 @@ mod tests {
             assert!(server_first.starts_with(b"r=clientserver,s=") && server_first.ends_with(b",i=4096"));
             let last = format!("c=biws,r=clientserver,p={}", BASE64.encode([7; 64]));
             let error = exchange.step(last.as_bytes(), &users).unwrap_err();
-            assert_eq!(error, LoginError::WrongProof("SCRAM-SHA-512"));
+            assert_eq!(error, AuthenticationError::WrongProof("SCRAM-SHA-512"));
         }
     }
 
@@ -345,7 +351,7 @@ mod tests {
         {
             let result =
                 ScramExchange::new(Mechanism::ScramSha256, "x".to_owned()).step(first.as_bytes(), &users);
-            assert!(matches!(result, Err(LoginError::Malformed(_))), "{first}: {result:?}");
+            assert!(matches!(result, Err(AuthenticationError::Malformed(_))), "{first}: {result:?}");
         }
         assert_eq!(unescaped("a=2Cb=3Dc"), Some("a,b=c".to_owned()));
     }

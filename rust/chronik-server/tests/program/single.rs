@@ -180,7 +180,7 @@ fn health_asks_through_the_listener_that_wants_no_login() {
     let (clients, open) = (FreePort::new(), FreePort::new());
     let clients = format!("listeners=CLIENTS://127.0.0.1:{}", clients.number());
     let both = format!("{clients},HEALTH://127.0.0.1:{}", open.number());
-    let login = [
+    let sasl_args = [
         "--set",
         "listener.security.protocol.map=CLIENTS:SASL_PLAINTEXT,HEALTH:PLAINTEXT",
         "--set",
@@ -190,10 +190,10 @@ fn health_asks_through_the_listener_that_wants_no_login() {
          org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"tiger\";",
         "--set",
     ];
-    let node = Node::start_with_args(directory.path(), &[&login[..], &[&both]].concat());
+    let node = Node::start_with_args(directory.path(), &[&sasl_args[..], &[&both]].concat());
     wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
     let health = |listeners: &str| {
-        let output = server().arg("health").args(login).arg(listeners).output().expect("the check runs");
+        let output = server().arg("health").args(sasl_args).arg(listeners).output().expect("the check runs");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
     assert_eq!(health(&both), (Some(0), String::new()));

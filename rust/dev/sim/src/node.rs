@@ -306,10 +306,10 @@ impl Node {
     }
 
     /// A client's connection, the same for all its requests.
-    pub(crate) fn connection(&self, id: u64, pinned: bool, with_login: bool) -> Connection {
+    pub(crate) fn connection(&self, id: u64, pinned: bool, requires_sasl: bool) -> Connection {
         let accept = || {
             let connection = Connection::new(id, SocketAddr::from(([127, 0, 0, 1], 1)), pinned);
-            if with_login { connection.with_login(sasl_settings()) } else { connection }
+            if requires_sasl { connection.with_sasl(sasl_settings()) } else { connection }
         };
         self.connections.borrow_mut().entry((id, pinned)).or_insert_with(accept).clone()
     }

@@ -387,7 +387,7 @@ impl Simulation {
         // A login ends with the process. Other connections hold nothing, and stand for a new one.
         let accepted_by = self
             .board
-            .with_login
+            .sasl_connections
             .borrow_mut()
             .get_mut(&connection)
             .map(|by| *by.get_or_insert(node.incarnation));

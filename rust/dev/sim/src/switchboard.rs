@@ -107,7 +107,7 @@ pub(crate) struct Switchboard {
     pub(crate) tasks: RefCell<Tasks>,
     pub(crate) calls: RefCell<BTreeMap<u64, Call>>,
     /// Connections to listeners that ask for a login, and the incarnation of the node that has accepted each.
-    pub(crate) with_login: RefCell<BTreeMap<u64, Option<Incarnation>>>,
+    pub(crate) sasl_connections: RefCell<BTreeMap<u64, Option<Incarnation>>>,
     pub(crate) trace: RefCell<Trace>,
     /// Kept only where the page of a timeline is wanted.
     pub(crate) recording: Option<Recording>,
@@ -130,7 +130,7 @@ impl Switchboard {
             agenda: RefCell::default(),
             tasks: RefCell::default(),
             calls: RefCell::default(),
-            with_login: RefCell::default(),
+            sasl_connections: RefCell::default(),
             trace: RefCell::new(Trace::new(story)),
             recording: (story == Story::AsTimeline).then(Recording::default),
             random: RefCell::new(random),

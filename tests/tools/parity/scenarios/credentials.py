@@ -23,8 +23,8 @@ def life(broker: Broker) -> Any:
         def after(*upsertions: dict[str, Any], deleted: Sequence[tuple[str, int]] = ()) -> Any:
             said = _alter(broker, *upsertions, deleted=deleted)
             broker.settle()
-            logins = [(mechanism, password) for mechanism in (SHA_256, SHA_512) for password in (PASSWORD, "new")]
-            taken = [(by, secret) for by, secret in logins if attempt(at, by, *scram(name, secret, by))["served"]]
+            attempts = [(mechanism, password) for mechanism in (SHA_256, SHA_512) for password in (PASSWORD, "new")]
+            taken = [(by, secret) for by, secret in attempts if attempt(at, by, *scram(name, secret, by))["served"]]
             return {"said": said, "described": _describe(broker, name), "taken": taken, "stays": is_served(earlier)}
 
         return {

@@ -14,7 +14,7 @@ from ..broker import READY_SECONDS, Broker, code
 from ..partition import now
 from ..sasl import HOUR_MS, SHA_256, SHA_512, attempt, is_served, scram
 from ..secured import BY_PASSWORD, PASSWORD, Operation, Resource, Session, grant, listener, right, user
-from ..tokens import create, describe, every_request, expire, login, principals, renew, shown
+from ..tokens import create, describe, every_request, expire, principals, renew, shown, token_scram_messages
 
 KEY = "a key for tokens"
 SETTINGS = BY_PASSWORD | {"delegation.token.secret.key": KEY}
@@ -120,11 +120,11 @@ def logins(broker: Broker) -> Any:
     with user(broker) as owner:
         token = _token(broker, owner)
     return {
-        "sha_256": attempt(at, SHA_256, *login(token)),
-        "sha_512": attempt(at, SHA_512, *login(token, SHA_512)),
-        "where_sessions_last_an_hour": attempt(listener(broker, "HOUR"), SHA_256, *login(token)),
-        "capital_letters": attempt(at, SHA_256, *login(token, extensions=",tokenauth=TRUE")),
-        "without_the_extension": attempt(at, SHA_256, *login(token, extensions="")),
+        "sha_256": attempt(at, SHA_256, *token_scram_messages(token)),
+        "sha_512": attempt(at, SHA_512, *token_scram_messages(token, SHA_512)),
+        "where_sessions_last_an_hour": attempt(listener(broker, "HOUR"), SHA_256, *token_scram_messages(token)),
+        "capital_letters": attempt(at, SHA_256, *token_scram_messages(token, extensions=",tokenauth=TRUE")),
+        "without_the_extension": attempt(at, SHA_256, *token_scram_messages(token, extensions="")),
         "wrong_hmac": attempt(at, SHA_256, *scram(token.token_id, "wrong", extensions=",tokenauth=true")),
         "user_as_a_token": attempt(at, SHA_256, *scram(owner.user, PASSWORD, extensions=",tokenauth=true")),
     }
@@ -137,7 +137,7 @@ def a_connection_by_token(broker: Broker) -> Any:
     own = right(Operation.DESCRIBE, Resource.TOPIC, topics["of_the_requester"])
     with user(broker, own, right(Operation.CREATE_TOKENS, Resource.USER, "*")) as requester:
         token = _token(broker, requester, owner=owner)
-    with Session(listener(broker), owner, SHA_256, *login(token)) as client:
+    with Session(listener(broker), owner, SHA_256, *token_scram_messages(token)) as client:
         return every_request(client, token.hmac) | {
             name: code(client.ask(MetadataRequest, topics=[{"name": topic}]).topics[0])
             for name, topic in topics.items()
@@ -147,7 +147,7 @@ def a_connection_by_token(broker: Broker) -> Any:
 def a_token_that_was_ended(broker: Broker) -> Any:
     with user(broker) as owner:
         token = _token(broker, owner)
-        with Session(listener(broker), owner.user, SHA_256, *login(token)) as earlier:
+        with Session(listener(broker), owner.user, SHA_256, *token_scram_messages(token)) as earlier:
             earlier.ask(MetadataRequest, topics=[])
             ended = expire(owner, token.hmac)
             broker.settle()
@@ -165,7 +165,7 @@ def a_token_that_has_run_out(broker: Broker) -> Any:
 def _used(owner: Session, token: Any) -> Any:
     return {
         "described": _listed(owner, token),
-        "login": attempt(owner.address, SHA_256, *login(token)),
+        "login": attempt(owner.address, SHA_256, *token_scram_messages(token)),
         "renewed": renew(owner, token.hmac),
         "expires_later": expire(owner, token.hmac, HOUR_MS),
         "expires_now": expire(owner, token.hmac),

@@ -33,7 +33,8 @@ use crate::limits;
 use crate::telemetry::stats::IoCounters;
 
 /// What a client may send before it has said who it is.
-const BEFORE_LOGIN: FrameLimits = FrameLimits { max_frame_bytes: chronik_wire::limits::MAX_SASL_FRAME_BYTES };
+const UNAUTHENTICATED_FRAME_LIMITS: FrameLimits =
+    FrameLimits { max_frame_bytes: chronik_wire::limits::MAX_SASL_FRAME_BYTES };
 
 /// Who executes the requests of a connection.
 pub(crate) trait Service {
@@ -70,7 +71,7 @@ pub(crate) enum Ended {
     Idle,
     /// The client has not said who it is.
     #[error("the client did not authenticate within {} s", limits::HANDSHAKE_TIMEOUT.as_secs())]
-    LoginTimeout,
+    AuthenticationTimeout,
 }
 
 /// What a client may do with its connection.
@@ -112,7 +113,7 @@ where
         share: Share::new(budget),
         idle: patience.idle,
         frames: patience.frames,
-        input: Input::new(if is_logged_in { patience.frames } else { BEFORE_LOGIN }),
+        input: Input::new(if is_logged_in { patience.frames } else { UNAUTHENTICATED_FRAME_LIMITS }),
         is_logged_in,
         is_flushed: true,
         began: now,
@@ -372,7 +373,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
 
     fn next_deadline(&self) -> (Instant, Ended) {
         if !self.is_logged_in {
-            return (self.began + limits::HANDSHAKE_TIMEOUT, Ended::LoginTimeout);
+            return (self.began + limits::HANDSHAKE_TIMEOUT, Ended::AuthenticationTimeout);
         }
         if !self.is_written() {
             return (self.write_since + self.idle, Ended::WriteStalled);

@@ -25,9 +25,9 @@ impl Connection {
     }
 
     /// A connection to a listener that asks for a login. It is of no use after a failure.
-    pub(super) fn with_login(board: &Rc<Switchboard>, client_id: &Text) -> Connection {
+    pub(super) fn with_sasl(board: &Rc<Switchboard>, client_id: &Text) -> Connection {
         let connection = Connection::new(board, client_id);
-        board.with_login.borrow_mut().insert(connection.number.get(), None);
+        board.sasl_connections.borrow_mut().insert(connection.number.get(), None);
         connection
     }
 

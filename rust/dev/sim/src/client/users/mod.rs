@@ -67,7 +67,7 @@ impl Writes {
 /// Logs in at one node after the other, and asks for what it may have and what it may not.
 pub(super) async fn work(client: Client, user: User, writes: Rc<Writes>) {
     while !client.is_closing() {
-        let connection = Connection::with_login(&client.crowd.board, &client.name);
+        let connection = Connection::with_sasl(&client.crowd.board, &client.name);
         Session { client: &client, user, node: client.some_node(), connection }.run(&writes).await;
         client.back_off().await;
     }

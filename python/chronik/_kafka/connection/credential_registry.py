@@ -8,7 +8,7 @@ if TYPE_CHECKING:
     import ssl
 
 
-class Login(NamedTuple):
+class Credentials(NamedTuple):
     """Who to be at an address, and how."""
 
     user: str
@@ -22,12 +22,12 @@ class Login(NamedTuple):
         return f"Login({self.user!r})"
 
 
-_by_address: dict[str, Login] = {}
+_by_address: dict[str, Credentials] = {}
 
 
-def remember(address: str, login: Login) -> None:
+def remember(address: str, credentials: Credentials) -> None:
     """Connections to this address log in from now on."""
-    _by_address[address] = login
+    _by_address[address] = credentials
 
 
 def forget(address: str) -> None:
@@ -35,6 +35,6 @@ def forget(address: str) -> None:
     _by_address.pop(address, None)
 
 
-def login_at(address: str) -> Login | None:
+def credentials_for(address: str) -> Credentials | None:
     """How to log in there; None where nobody asks."""
     return _by_address.get(address)

@@ -28,7 +28,7 @@ pub(crate) fn settings() -> SaslSettings {
 }
 
 pub(crate) fn client(settings: SaslSettings) -> Connection {
-    connection(false).with_login(Arc::new(settings))
+    connection(false).with_sasl(Arc::new(settings))
 }
 
 pub(crate) fn choose(

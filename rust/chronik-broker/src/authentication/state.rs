@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use chronik_security::{
-    ANONYMOUS, AclRequester, Credentials, Exchange, LegacyPrincipal, LoginError, Mechanism, SaslSettings,
-    Step, USER,
+    ANONYMOUS, AclRequester, AuthenticationError, Credentials, Exchange, LegacyPrincipal, Mechanism,
+    SaslSettings, Step, USER,
 };
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
@@ -19,14 +19,14 @@ const TOKENS_IN_REQUESTS_FROM: i16 = 1;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SaslTokenError {
     /// The client is not who it says.
-    Login(LoginError),
+    AuthenticationFailed(AuthenticationError),
     /// No token was due.
     State(&'static str),
 }
 
 /// The identity of a connection. One login at a time; requests of a connection that log in are never concurrent.
 #[derive(Debug, Default)]
-pub(crate) struct Login {
+pub(crate) struct AuthenticationState {
     /// How the client has to log in; `None` where nobody is asked.
     settings: Option<Arc<SaslSettings>>,
     /// `User:name`, once it is known.
@@ -54,16 +54,20 @@ struct UnderWay {
     bare: bool,
 }
 
-impl Login {
+impl AuthenticationState {
     /// The login of a client that is known already, by its certificate or because another node authenticated it.
-    pub(crate) fn known(principal: &str, is_from_certificate: bool) -> Login {
+    pub(crate) fn known(principal: &str, is_from_certificate: bool) -> AuthenticationState {
         let legacy = LegacyPrincipal::of(principal, is_from_certificate).into();
-        Login { principal: Arc::<str>::from(principal).into(), legacy, ..Login::default() }
+        AuthenticationState {
+            principal: Arc::<str>::from(principal).into(),
+            legacy,
+            ..AuthenticationState::default()
+        }
     }
 
     /// The login of a client that has to say who it is.
-    pub(crate) fn requiring_sasl(settings: Arc<SaslSettings>) -> Login {
-        Login { settings: Some(settings), ..Login::default() }
+    pub(crate) fn requiring_sasl(settings: Arc<SaslSettings>) -> AuthenticationState {
+        AuthenticationState { settings: Some(settings), ..AuthenticationState::default() }
     }
 
     /// Who speaks, as `User:name`.
@@ -195,12 +199,12 @@ impl Login {
         if !matches!(step, Ok(Step::Challenge(_) | Step::ErrorChallenge(..))) {
             *under_way = None;
         }
-        let step = step.map_err(|error| self.mark_failed(SaslTokenError::Login(error)))?;
+        let step = step.map_err(|error| self.mark_failed(SaslTokenError::AuthenticationFailed(error)))?;
         let Step::Done { user, .. } = &step else { return Ok((step, 0)) };
         let principal = format!("{USER}{user}");
         if **self.principal.get_or_init(|| principal.as_str().into()) != *principal {
-            let error = LoginError::Malformed("Cannot change principals during re-authentication");
-            return Err(self.mark_failed(SaslTokenError::Login(error)));
+            let error = AuthenticationError::Malformed("Cannot change principals during re-authentication");
+            return Err(self.mark_failed(SaslTokenError::AuthenticationFailed(error)));
         }
         // The owner of a delegation token can be the subject of a certificate.
         self.legacy.get_or_init(|| LegacyPrincipal::of(&principal, false));
