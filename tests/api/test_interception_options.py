@@ -131,11 +131,11 @@ REQUESTS = [
 
 def test_each_filter_matches_the_requests_that_have_its_field(cluster, connection):
     cluster.intercept(error="REQUEST_TIMED_OUT")
-    right = {"group": "g", "partition": 1, "topic": "orders", "transactional_id": "t"}
+    matching = {"group": "g", "partition": 1, "topic": "orders", "transactional_id": "t"}
     wrong = {"group": "t", "partition": 0, "transactional_id": "g", "client_id": "audit"}
     misses = [cluster.intercept(**{name: value}) for name, value in wrong.items()]
     for api, version, fields, expected in REQUESTS:
-        filters = {name: cluster.intercept(**{name: value}) for name, value in right.items()}
+        filters = {name: cluster.intercept(**{name: value}) for name, value in matching.items()}
         connection.ask(api, version, **fields)
         assert [name for name, seen in filters.items() if seen.count] == expected.split(), (api, fields)
     assert [miss.count for miss in misses] == [0] * len(wrong)

@@ -41,7 +41,7 @@ ACLS = [
 # Some clients try a wrong password at every node in turn.
 FAST_AUTHENTICATION_FAILURE = {"connection.failed.authentication.delay.ms": 10}
 # What clients call TOPIC_AUTHORIZATION_FAILED and SASL_AUTHENTICATION_FAILED.
-NO_RIGHT = r"(?i)topic.?authorization|not authorized to access"
+AUTHORIZATION_ERROR = r"(?i)topic.?authorization|not authorized to access"
 AUTHENTICATION_ERROR = r"(?i)authentication.?(failed|error|exception)"
 
 
@@ -275,7 +275,7 @@ class LogsIn(Secured):
             expected_errors[topic] = self.token_error if token else self.password_error
         cluster.set_password("alice", USERS["alice"])
         for mechanism in MECHANISMS:
-            for topic, expected_error in ((f"alice-{mechanism}", None), (f"bob-{mechanism}", NO_RIGHT)):
+            for topic, expected_error in ((f"alice-{mechanism}", None), (f"bob-{mechanism}", AUTHORIZATION_ERROR)):
                 self.write_settings(tmp_path / topic, cluster, "alice", mechanism=mechanism)
                 expected_errors[topic] = expected_error
         self.assert_access(cluster, tmp_path, expected_errors)
@@ -286,7 +286,7 @@ class Certified(Secured):
 
     @pytest.mark.chronik(security="SSL", acls=ACLS)
     def test_a_certificate_gives_the_rights_of_its_user(self, chronik_cluster, tmp_path):
-        expected_errors = {"alice-orders": None, "bob-orders": NO_RIGHT}
+        expected_errors = {"alice-orders": None, "bob-orders": AUTHORIZATION_ERROR}
         for topic in expected_errors:
             self.write_settings(tmp_path / topic, chronik_cluster, "alice")
         self.assert_access(chronik_cluster, tmp_path, expected_errors)

@@ -11,7 +11,7 @@ use chronik_wire::header::{HeaderError, RequestHeader, unsupported_version_piece
 
 use crate::apis::fallback_versions;
 use crate::authentication::take_bare_token;
-use crate::authorization::Rights;
+use crate::authorization::Permissions;
 use crate::connection::{CloseReason, Connection, RequestClass};
 use crate::counters::{BrokerCounters, count};
 use crate::execution::{Encoded, UNENCODABLE, malformed, run, run_intercepted};
@@ -152,7 +152,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         return Err(CloseReason::NotLoggedIn(header.api));
     }
     let needs_access_check =
-        !connection.is_logged_in() || !Rights::are_full_on(&broker.node.access, connection);
+        !connection.is_logged_in() || !Permissions::are_full_on(&broker.node.access, connection);
     if needs_access_check && !broker.node.membership.has_caught_up() {
         // Boxed, as it is rare and every request's future would have room for it.
         Box::pin(catch_up(&broker, header.api)).await?;
@@ -160,7 +160,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     let arrived_us = broker.runtime.now_us();
     let under_way = begin_story(&broker, connection, &header, arrived_us);
     let context = Context {
-        rights: Rights::of(&broker.node.access, connection, header.api),
+        permissions: Permissions::of(&broker.node.access, connection, header.api),
         broker: Rc::clone(&broker),
         connection: connection.clone(),
         version: header.version,

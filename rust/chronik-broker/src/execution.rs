@@ -12,7 +12,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::Named;
 use chronik_wire::header::{RequestHeader, decode_request, response_pieces};
 
-use crate::authorization::{Authorized, within_rights};
+use crate::authorization::{Authorized, authorize_and_handle};
 use crate::connection::CloseReason;
 use crate::counters::{BrokerCounters, count};
 use crate::interception::Interceptor;
@@ -38,7 +38,7 @@ where
 {
     let request = decode::<Q>(&context, &header, reader)?;
     let observer = Observer::of(&context, &request, &|| request.topics_named(header.version));
-    encode(&header, observer, within_rights(context, request, handler).await?)
+    encode(&header, observer, authorize_and_handle(context, request, handler).await?)
 }
 
 /// As [`run`], for requests that an interception can only fail as a whole.
@@ -61,7 +61,8 @@ where
         }
         None => false,
     };
-    let mut response = if is_rejected { None } else { within_rights(context, request, handler).await? };
+    let mut response =
+        if is_rejected { None } else { authorize_and_handle(context, request, handler).await? };
     if let Some(interceptor) = interceptor
         && let Some((code, body)) = interceptor.finish()?
         && let Ok(request) = decode_request::<Q>(body, header.version)

@@ -53,7 +53,7 @@ mod undecodable;
 
 pub use admin::features::CLUSTER_LEVEL_FEATURE;
 pub use admin::topics::{Created, Deleted};
-pub use authorization::{AccessControl, needed_rights};
+pub use authorization::{AccessControl, required_permissions};
 pub use broker::Broker;
 pub use chronik_coordinator::groups::{GroupControl, GroupControlError};
 pub use chronik_security as security;

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::authorization::Rights;
+use crate::authorization::Permissions;
 use crate::connection::{CloseReason, Connection};
 use crate::limits;
 use crate::parts::BrokerParts;
@@ -19,7 +19,7 @@ pub(crate) struct Context {
     /// Where the request came from.
     pub(crate) connection: Connection,
     /// What the client may do.
-    pub(crate) rights: Rights,
+    pub(crate) permissions: Permissions,
     /// The request's version.
     pub(crate) version: i16,
     /// The client's name of itself.

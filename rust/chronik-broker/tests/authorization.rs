@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_broker::security::{CLUSTER_NAME, Operation, ResourceType};
-use chronik_broker::{CloseReason, Connection, needed_rights};
+use chronik_broker::{CloseReason, Connection, required_permissions};
 use chronik_wire::api::{ApiKey, Request};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::*;
@@ -21,7 +21,7 @@ const LITERAL: i8 = 3;
 const DENY: i8 = 2;
 const ALLOW: i8 = 3;
 
-type Right = (Operation, ResourceType);
+type Permission = (Operation, ResourceType);
 
 fn cluster(config: &[(&str, &str)]) -> TestCluster {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
@@ -39,14 +39,14 @@ fn mallory() -> Connection {
 }
 
 /// Adds an entry for everything of a kind, as somebody who may.
-fn enter(cluster: &mut TestCluster, right: Right, name: &str, permission_type: i8) {
-    enter_for(cluster, "User:mallory", right, name, permission_type);
+fn enter(cluster: &mut TestCluster, permission: Permission, name: &str, permission_type: i8) {
+    enter_for(cluster, "User:mallory", permission, name, permission_type);
 }
 
 fn enter_for(
     cluster: &mut TestCluster,
     principal: &str,
-    (operation, kind): Right,
+    (operation, kind): Permission,
     name: &str,
     permission_type: i8,
 ) {
@@ -94,20 +94,20 @@ fn is_denied<R: Request>(cluster: &mut TestCluster, request: &R) -> bool {
 }
 
 /// Asks without each right that the broker's table has for an API, and with all; the rights that were missed.
-fn missed_rights(
+fn enforced_permissions(
     cluster: &mut TestCluster,
     api: ApiKey,
     is_denied: &dyn Fn(&mut TestCluster) -> bool,
-) -> Vec<(ApiKey, Right)> {
-    let mut is_denied_without = |missing: Option<&Right>| {
+) -> Vec<(ApiKey, Permission)> {
+    let mut is_denied_without = |missing: Option<&Permission>| {
         remove_all(cluster);
-        for right in needed_rights(api).iter().filter(|right| Some(*right) != missing) {
-            enter(cluster, *right, "*", ALLOW);
+        for permission in required_permissions(api).iter().filter(|permission| Some(*permission) != missing) {
+            enter(cluster, *permission, "*", ALLOW);
         }
         is_denied(cluster)
     };
-    let missed = needed_rights(api).iter().filter(|right| is_denied_without(Some(right)));
-    let missed = missed.map(|right| (api, *right)).collect();
+    let missed = required_permissions(api).iter().filter(|permission| is_denied_without(Some(permission)));
+    let missed = missed.map(|permission| (api, *permission)).collect();
     assert!(!is_denied_without(None), "{api} is refused with all it needs");
     missed
 }
@@ -124,7 +124,7 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     macro_rules! act {
         ($request:expr) => {{
             let request = $request;
-            missed.extend(missed_rights(&mut cluster, key_of(&request), &|cluster| {
+            missed.extend(enforced_permissions(&mut cluster, key_of(&request), &|cluster| {
                 is_denied(cluster, &request)
             }));
         }};
@@ -155,7 +155,7 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     act!(streams);
     let mut offsets = OffsetFetchRequest::default();
     first(&mut first(offsets.topics.get_or_insert_default()).partition_indexes);
-    missed.extend(missed_rights(&mut cluster, ApiKey::OffsetFetch, &|cluster| {
+    missed.extend(enforced_permissions(&mut cluster, ApiKey::OffsetFetch, &|cluster| {
         has_authorization_error(call_as(cluster, &mallory(), 7, &offsets))
     }));
     let mut deleted = OffsetDeleteRequest::default();
@@ -181,7 +181,7 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     };
     first(&mut first(&mut acknowledge.topics).partitions);
     acknowledge.topics[0].topic_id = topic_id;
-    missed.extend(missed_rights(&mut cluster, ApiKey::ShareAcknowledge, &|cluster| {
+    missed.extend(enforced_permissions(&mut cluster, ApiKey::ShareAcknowledge, &|cluster| {
         let member = mallory();
         call_as(cluster, &member, 1, &fetch);
         has_authorization_error(call_as(cluster, &member, 1, &acknowledge))
@@ -189,11 +189,13 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     // Later versions are for brokers.
     let mut added = AddPartitionsToTxnRequest::default();
     first(&mut first(&mut added.v3_and_below_topics).partitions);
-    missed.extend(missed_rights(&mut cluster, ApiKey::AddPartitionsToTxn, &|cluster| {
+    missed.extend(enforced_permissions(&mut cluster, ApiKey::AddPartitionsToTxn, &|cluster| {
         has_authorization_error(call_as(cluster, &mallory(), 3, &added))
     }));
     each_request!(act, topic_id);
-    let table = ApiKey::ALL.iter().flat_map(|api| needed_rights(*api).iter().map(|right| (*api, *right)));
+    let table = ApiKey::ALL
+        .iter()
+        .flat_map(|api| required_permissions(*api).iter().map(|permission| (*api, *permission)));
     let unasked: Vec<_> = table.filter(|entry| !missed.contains(entry)).collect();
     assert_eq!(unasked, [], "requests were served without these");
 }

@@ -18,7 +18,7 @@ from . import configs, messages
 from .batches import TRANSACTIONAL, batch
 from .broker import NO_ID, VERSIONS, Broker, fitting
 from .partition import now, plain
-from .secured import Operation, Resource, credential, right
+from .secured import Operation, Resource, acl, credential
 
 TIMEOUT = {"timeout_ms": 10_000}
 PARTITION = {"partition": 0, "partition_index": 0, "partition_max_bytes": 1 << 20, "timestamp": -1, "leader_epoch": 0}
@@ -191,7 +191,7 @@ class Requests:
 
     def _cluster(self) -> list[Request]:
         nobody, trial = f"{self._stem}-nobody", {"validate_only": True}
-        entry = right(Operation.READ, Resource.TOPIC, nobody, principal=f"User:{nobody}")
+        entry = acl(Operation.READ, Resource.TOPIC, nobody, principal=f"User:{nobody}")
         wanted = entry | {"resource_type_filter": Resource.GROUP, "resource_name_filter": nobody}
         entity = {"entity_type": "user", "entity_name": nobody, "match": nobody}
         quota = {"entity": [entity], "ops": [{"key": "producer_byte_rate", "value": 1000.0}]}

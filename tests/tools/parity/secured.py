@@ -92,7 +92,7 @@ def set_credentials(broker: Broker, *credentials: dict[str, Any]) -> None:
     broker.settle()
 
 
-def right(operation: Operation, resource: Resource, name: str = "kafka-cluster", **fields: Any) -> dict[str, Any]:
+def acl(operation: Operation, resource: Resource, name: str = "kafka-cluster", **fields: Any) -> dict[str, Any]:
     """An access control entry without its principal; `name*` stands for all that begin with the name."""
     pattern = PREFIXED if name.endswith("*") and name != "*" else LITERAL
     of = {"resource_type": resource, "resource_name": name.rstrip("*") or name, "resource_pattern_type": pattern}

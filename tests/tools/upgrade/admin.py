@@ -11,7 +11,7 @@ import chronik
 from chronik.testing import Connection, wait_for
 from tests.tools.parity.broker import Broker
 from tests.tools.parity.every_request import Requests
-from tests.tools.parity.secured import Operation, Resource, credential, right
+from tests.tools.parity.secured import Operation, Resource, acl, credential
 
 from .servers import NODES, SECONDS, Servers
 
@@ -102,7 +102,7 @@ class Admin:
     def _change_security(self, connection: Connection, name: str) -> None:
         succeed(connection, "AlterUserScramCredentials", 0, upsertions=[credential(name)])
         operations = (Operation.READ, Operation.WRITE)
-        acls = [right(operation, Resource.TOPIC, name, principal=f"User:{name}") for operation in operations]
+        acls = [acl(operation, Resource.TOPIC, name, principal=f"User:{name}") for operation in operations]
         succeed(connection, "CreateAcls", 1, creations=acls)
         deleted = ANY_ACL | {"resource_name_filter": name, "operation": int(Operation.WRITE)}
         succeed(connection, "DeleteAcls", 1, filters=[deleted])

@@ -1,6 +1,6 @@
 //! What a client may do.
 //!
-//! Where `authorizer.class.name` names an authorizer, dispatch has every request pass [`within_rights`] before its
+//! Where `authorizer.class.name` names an authorizer, dispatch has every request pass [`authorize_and_handle`] before its
 //! handler sees it: `table` says which operations each API asks for, `requests` where its resources stand and what a
 //! client is answered that may not have them.
 //! A request about several things loses only those that are refused. Fetches check partition by partition in their
@@ -11,14 +11,14 @@ mod audit;
 mod authorizer;
 mod legacy_names;
 mod operations;
+mod permissions;
 mod requests;
-mod rights;
 mod screen;
 mod table;
 
 pub use self::access_control::AccessControl;
 pub(crate) use self::audit::AuditLog;
 pub(crate) use self::operations::{cluster_operations, group_operations, topic_operations};
-pub(crate) use self::rights::Rights;
-pub(crate) use self::screen::{Authorized, within_rights};
-pub use self::table::needed_rights;
+pub(crate) use self::permissions::Permissions;
+pub(crate) use self::screen::{Authorized, authorize_and_handle};
+pub use self::table::required_permissions;

@@ -4,32 +4,37 @@ use chronik_security::{CLUSTER_NAME, Operation, ResourceType};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::common::OPERATIONS_UNKNOWN;
 
-use super::rights::Rights;
+use super::permissions::Permissions;
 
 /// The operations on the cluster that are allowed, if asked for.
-pub(crate) fn cluster_operations(rights: &Rights, is_requested: bool) -> i32 {
-    let can_describe = rights.include_cluster(Operation::Describe);
+pub(crate) fn cluster_operations(permissions: &Permissions, is_requested: bool) -> i32 {
+    let can_describe = permissions.include_cluster(Operation::Describe);
     if is_requested && !can_describe {
         0
     } else {
-        operations(rights, is_requested, ResourceType::Cluster, CLUSTER_NAME)
+        operations(permissions, is_requested, ResourceType::Cluster, CLUSTER_NAME)
     }
 }
 
 /// The operations on a topic that are allowed, if asked for.
-pub(crate) fn topic_operations(rights: &Rights, is_requested: bool, name: &str) -> i32 {
-    operations(rights, is_requested, ResourceType::Topic, name)
+pub(crate) fn topic_operations(permissions: &Permissions, is_requested: bool, name: &str) -> i32 {
+    operations(permissions, is_requested, ResourceType::Topic, name)
 }
 
 /// The operations on a group that are allowed, if asked for and if the group could be described.
-pub(crate) fn group_operations(rights: &Rights, is_requested: bool, name: &str, error: ErrorCode) -> i32 {
-    operations(rights, is_requested && error == ErrorCode::NONE, ResourceType::Group, name)
+pub(crate) fn group_operations(
+    permissions: &Permissions,
+    is_requested: bool,
+    name: &str,
+    error: ErrorCode,
+) -> i32 {
+    operations(permissions, is_requested && error == ErrorCode::NONE, ResourceType::Group, name)
 }
 
-fn operations(rights: &Rights, is_requested: bool, kind: ResourceType, name: &str) -> i32 {
+fn operations(permissions: &Permissions, is_requested: bool, kind: ResourceType, name: &str) -> i32 {
     if !is_requested {
         return OPERATIONS_UNKNOWN;
     }
-    let allowed = kind.operations().iter().filter(|operation| rights.include(**operation, kind, name));
+    let allowed = kind.operations().iter().filter(|operation| permissions.include(**operation, kind, name));
     allowed.fold(0, |bits, operation| bits | 1 << *operation as u8)
 }

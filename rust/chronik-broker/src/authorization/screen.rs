@@ -8,7 +8,7 @@ use chronik_mutants::{Mutant, planted};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::ErrorResponse;
 
-use super::rights::{Allowed, Rights};
+use super::permissions::{Allowed, Permissions};
 use crate::admin::features;
 use crate::connection::CloseReason;
 use crate::request::{Context, HandlerResult};
@@ -16,12 +16,16 @@ use crate::request::{Context, HandlerResult};
 /// A request, and what its client needs for it.
 pub(crate) trait Authorized: ErrorResponse {
     /// What the request as a whole needs.
-    fn check(&self, _version: i16, _rights: &Rights) -> Allowed {
+    fn check(&self, _version: i16, _permissions: &Permissions) -> Allowed {
         Ok(())
     }
 
     /// Takes out the parts that are refused.
-    fn take_denied(&mut self, _version: i16, _rights: &Rights) -> Option<DeniedItems<Self::Response>> {
+    fn take_denied(
+        &mut self,
+        _version: i16,
+        _permissions: &Permissions,
+    ) -> Option<DeniedItems<Self::Response>> {
         None
     }
 
@@ -29,7 +33,7 @@ pub(crate) trait Authorized: ErrorResponse {
     fn add(_response: &mut Self::Response, _denied: Self::Response) {}
 
     /// Takes out of an answer what the client may not see.
-    fn hide(_response: &mut Self::Response, _rights: &Rights) {}
+    fn hide(_response: &mut Self::Response, _permissions: &Permissions) {}
 
     /// Whether the client hears anything but a closed connection.
     fn expects_response(&self) -> bool {
@@ -48,7 +52,7 @@ pub(crate) struct DeniedItems<R> {
 }
 
 /// Has a request served as far as its client has the right to it.
-pub(crate) async fn within_rights<Q, F>(
+pub(crate) async fn authorize_and_handle<Q, F>(
     context: Context,
     mut request: Q,
     handler: impl FnOnce(Context, Q) -> F,
@@ -57,28 +61,28 @@ where
     Q: Authorized,
     F: Future<Output = HandlerResult<Q::Response>>,
 {
-    let (rights, version, expects_response) =
-        (context.rights.clone(), context.version, request.expects_response());
+    let (permissions, version, expects_response) =
+        (context.permissions.clone(), context.version, request.expects_response());
     // Kafka rejects a disabled API before it authorizes the request.
     if features::is_disabled(Q::KEY, context.release(), &context.broker.node.config.broker_config) {
         return Ok(Some(request.error_response(version, ErrorCode::UNSUPPORTED_VERSION)));
     }
     let mut denied = None;
-    if !rights.are_full() {
-        if let Err(code) = request.check(version, &rights) {
+    if !permissions.are_full() {
+        if let Err(code) = request.check(version, &permissions) {
             let response = request.error_response(version, code);
             return if expects_response { Ok(Some(response)) } else { Err(unacknowledged_failure(code)) };
         }
         // Not even compiled otherwise: there is a copy of this for every API.
         #[cfg(feature = "mutants")]
         if planted(Mutant::RejectedRequestServed)
-            && let Some(denied) = request.clone().take_denied(version, &rights)
+            && let Some(denied) = request.clone().take_denied(version, &permissions)
             && denied.is_all
         {
             handler(context, request).await?;
             return Ok(Some(denied.response));
         }
-        denied = request.take_denied(version, &rights);
+        denied = request.take_denied(version, &permissions);
         if let Some(denied) = denied.take_if(|denied| denied.is_all) {
             return if expects_response {
                 Ok(Some(denied.response))
@@ -88,8 +92,8 @@ where
         }
     }
     let mut response = handler(context, request).await?;
-    if let Some(response) = response.as_mut().filter(|_| !rights.are_full()) {
-        Q::hide(response, &rights);
+    if let Some(response) = response.as_mut().filter(|_| !permissions.are_full()) {
+        Q::hide(response, &permissions);
     }
     match (&mut response, denied) {
         (Some(response), Some(denied)) => Q::add(response, denied.response),

@@ -7,7 +7,7 @@ use chronik_security::ResourceType::{self, *};
 use chronik_wire::api::ApiKey as Api;
 
 /// What a client needs for the resources that a request names.
-pub fn needed_rights(api: Api) -> &'static [(Operation, ResourceType)] {
+pub fn required_permissions(api: Api) -> &'static [(Operation, ResourceType)] {
     match api {
         Api::Produce => &[(Write, TransactionalId), (Write, Topic)],
         Api::Fetch | Api::DescribeProducers => &[(Read, Topic)],

@@ -30,13 +30,13 @@ impl Context {
             version: self.version,
             client_id: self.client_id.clone().unwrap_or_default(),
             client_host: format!("/{}", self.connection.peer.ip()),
-            topics: self.rights.topic_filter(),
+            topics: self.permissions.topic_filter(),
         }
     }
 
     /// Who asks, as another node wants to know it.
     fn origin(&self) -> Origin {
-        let client = (!self.rights.are_full()).then(|| ForwardedClient {
+        let client = (!self.permissions.are_full()).then(|| ForwardedClient {
             principal: self.broker.node.access.forwarded_principal(&self.connection.auth).to_owned(),
             address: self.connection.peer.ip(),
         });

@@ -42,7 +42,7 @@ async fn create(
 ) -> Result<CreateDelegationTokenResponse, ErrorCode> {
     let tokens = DelegationTokens::take(context).await?;
     if owner != context.connection.auth.principal() {
-        context.rights.resource(ResourceType::User, owner)?;
+        context.permissions.resource(ResourceType::User, owner)?;
     }
     let renewers =
         request.renewers.iter().map(|one| format!("{}:{}", one.principal_type, one.principal_name));

@@ -59,7 +59,7 @@ pub(crate) async fn handle(
         metadata.controller_id(&context.broker.controller, &context.broker.node.view).await;
     response.brokers = brokers;
     response.cluster_authorized_operations =
-        cluster_operations(&context.rights, request.include_cluster_authorized_operations);
+        cluster_operations(&context.permissions, request.include_cluster_authorized_operations);
     Ok(Some(response))
 }
 

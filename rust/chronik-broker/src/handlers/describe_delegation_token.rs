@@ -35,8 +35,8 @@ pub(crate) async fn handle(
     };
     let is_shown = |id: &str, token: &DelegationToken| {
         token.principals().any(|principal| context.connection.auth.names().any(|name| name == principal))
-            || context.rights.include(Operation::Describe, ResourceType::DelegationToken, id)
-            || context.rights.include(Operation::DescribeTokens, ResourceType::User, &token.owner)
+            || context.permissions.include(Operation::Describe, ResourceType::DelegationToken, id)
+            || context.permissions.include(Operation::DescribeTokens, ResourceType::User, &token.owner)
     };
     let shown = all.matching(|id, token| is_requested(token) && is_shown(id, token));
     let tokens = shown.map(|(id, token)| describe(id, token, all.hmac(id))).collect();

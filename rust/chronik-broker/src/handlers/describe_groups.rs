@@ -15,7 +15,7 @@ pub(crate) async fn handle(
     context: Context,
     request: DescribeGroupsRequest,
 ) -> HandlerResult<DescribeGroupsResponse> {
-    let (rights, with_operations) = (context.rights.clone(), request.include_authorized_operations);
+    let (permissions, with_operations) = (context.permissions.clone(), request.include_authorized_operations);
     let alone = |group| DescribeGroupsRequest { groups: vec![group], include_authorized_operations: false };
     let call = |group_id| GroupCall::Describe { group_id };
     let pick = |reply| match reply {
@@ -26,7 +26,7 @@ pub(crate) async fn handle(
     let mut groups = context.describe_groups(request.groups, alone, results, call, pick).await?;
     for group in &mut groups {
         group.authorized_operations =
-            group_operations(&rights, with_operations, &group.group_id, group.error_code);
+            group_operations(&permissions, with_operations, &group.group_id, group.error_code);
     }
     Ok(Some(DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }))
 }

@@ -58,7 +58,7 @@ pub(crate) async fn handle(
     let next_cursor = if is_all_topics {
         let topics = metadata.image.topics_from(first_topic);
         // Before the pages are made: the cursor names a topic, too.
-        let mut topics = topics.filter(|topic| context.rights.see_topic(&topic.name));
+        let mut topics = topics.filter(|topic| context.permissions.see_topic(&topic.name));
         topics.find_map(|topic| page.add(topic, from_of(&topic.name)))
     } else {
         let names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
@@ -103,7 +103,7 @@ impl Page<'_> {
                 topic_id: topic.id,
                 is_internal: is_internal(&topic.name),
                 partitions: partitions.into_iter().map(Into::into).collect(),
-                topic_authorized_operations: topic_operations(&self.context.rights, true, &topic.name),
+                topic_authorized_operations: topic_operations(&self.context.permissions, true, &topic.name),
             });
             self.left -= taken;
         }
@@ -120,7 +120,7 @@ impl Page<'_> {
         self.topics.push(DescribeTopicPartitionsResponseTopic {
             error_code,
             name: Some(name.to_owned()),
-            topic_authorized_operations: topic_operations(&self.context.rights, true, name),
+            topic_authorized_operations: topic_operations(&self.context.permissions, true, name),
             ..DescribeTopicPartitionsResponseTopic::default()
         });
         None

@@ -160,7 +160,7 @@ impl Fetch {
     /// Fails the partitions that the client may not read. The ACLs are checked on every request of a session.
     fn authorize(&mut self) {
         for part in &mut self.partitions {
-            match self.context.rights.topic_named(&part.topic) {
+            match self.context.permissions.topic_named(&part.topic) {
                 Ok(()) => {}
                 // The metadata may be stale: `retry_unresolved` authorizes this partition again.
                 Err(ErrorCode::UNKNOWN_TOPIC_ID) if part.is_unresolved() => {}

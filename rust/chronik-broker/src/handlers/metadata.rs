@@ -26,7 +26,7 @@ use chronik_wire::types::TopicId;
 
 use super::{Context, HandlerResult};
 use crate::admin::topics::{check_collision, plain_topic};
-use crate::authorization::{Rights, cluster_operations, topic_operations};
+use crate::authorization::{Permissions, cluster_operations, topic_operations};
 use crate::connection::CloseReason;
 use crate::interception::{self, Faults, Subject, intercept};
 use crate::limits;
@@ -106,7 +106,7 @@ pub(crate) async fn handle(
             };
         }
     }
-    withhold(&context.rights, &mut topics, by_id.as_deref());
+    withhold(&context.permissions, &mut topics, by_id.as_deref());
     interception::finish(&context, &faults)?;
     Ok(Some(MetadataResponse {
         brokers: brokers(&context, &metadata),
@@ -114,7 +114,7 @@ pub(crate) async fn handle(
         controller_id: metadata.controller_id(&context.broker.controller, &context.broker.node.view).await,
         topics,
         cluster_authorized_operations: cluster_operations(
-            &context.rights,
+            &context.permissions,
             request.include_cluster_authorized_operations,
         ),
         ..MetadataResponse::default()
@@ -140,12 +140,16 @@ fn requested_topics(request: &MetadataRequest, version: i16) -> Option<Vec<Reque
 
 /// Takes out of the answer what the client may not know of. Of topics that it named itself it learns that, and not
 /// whether they are there.
-fn withhold(rights: &Rights, topics: &mut Vec<MetadataResponseTopic>, requested_ids: Option<&[TopicId]>) {
+fn withhold(
+    permissions: &Permissions,
+    topics: &mut Vec<MetadataResponseTopic>,
+    requested_ids: Option<&[TopicId]>,
+) {
     let Some(requested_ids) = requested_ids else {
-        return topics.retain(|topic| topic.name.as_deref().is_none_or(|name| rights.see_topic(name)));
+        return topics.retain(|topic| topic.name.as_deref().is_none_or(|name| permissions.see_topic(name)));
     };
     let is_denied = |topic: &MetadataResponseTopic| {
-        topic.name.as_deref().is_some_and(|name| rights.describe_topic(name).is_err())
+        topic.name.as_deref().is_some_and(|name| permissions.describe_topic(name).is_err())
     };
     for topic in topics.iter_mut().filter(|topic| is_denied(topic)) {
         let by_id = requested_ids.contains(&topic.topic_id);
@@ -190,10 +194,10 @@ async fn create_missing(
             continue;
         }
         // Nobody creates what it may not know of.
-        if !context.rights.see_topic(name) {
+        if !context.permissions.see_topic(name) {
             continue;
         }
-        if let Err(code) = context.rights.create_topic(name) {
+        if let Err(code) = context.permissions.create_topic(name) {
             creation_errors.insert(name.clone(), code);
             continue;
         }
@@ -270,7 +274,7 @@ fn describe(
         is_internal: is_internal(&topic.name),
         partitions: partitions.into_iter().map(MetadataResponsePartition::from).collect(),
         topic_authorized_operations: topic_operations(
-            &context.rights,
+            &context.permissions,
             request.include_topic_authorized_operations,
             &topic.name,
         ),
@@ -292,7 +296,7 @@ fn failed(
     let name = if context.version < TOPICS_BY_ID_FROM { Some(name.unwrap_or_default()) } else { name };
     let topic_authorized_operations = match requested {
         RequestedTopic::Name(name) => {
-            topic_operations(&context.rights, request.include_topic_authorized_operations, name)
+            topic_operations(&context.permissions, request.include_topic_authorized_operations, name)
         }
         _ => OPERATIONS_UNKNOWN,
     };

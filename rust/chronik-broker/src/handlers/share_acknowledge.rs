@@ -87,7 +87,7 @@ pub(super) async fn acknowledge(
     renews: bool,
 ) -> Vec<ErrorCode> {
     let may_read =
-        |((topic, _), _): &PartitionAcknowledgements| context.rights.topic_named(&TopicName::Id(*topic));
+        |((topic, _), _): &PartitionAcknowledgements| context.permissions.topic_named(&TopicName::Id(*topic));
     let denials: Vec<Option<ErrorCode>> = acknowledgements.iter().map(|one| may_read(one).err()).collect();
     let allowed =
         acknowledgements.into_iter().zip(&denials).filter(|(_, denial)| denial.is_none()).map(|(one, _)| one);

@@ -158,7 +158,7 @@ impl Fetching {
         let broker = &self.context.broker;
         let led = led_here(&self.context, &partitions, self.gate_deadline_ms).await;
         let part = |(partition, led): (SharedPartition, Result<_, ErrorCode>)| {
-            let allowed = self.context.rights.topic_named(&TopicName::Id(partition.0));
+            let allowed = self.context.permissions.topic_named(&TopicName::Id(partition.0));
             let leader = allowed
                 .and(led)
                 .map(|(key, epoch)| (key, broker.share_leaders.leader(&self.who.group, key, epoch)));

@@ -16,7 +16,7 @@ pub(crate) async fn handle(
     context: Context,
     request: StreamsGroupDescribeRequest,
 ) -> HandlerResult<StreamsGroupDescribeResponse> {
-    let (rights, with_operations) = (context.rights.clone(), request.include_authorized_operations);
+    let (permissions, with_operations) = (context.permissions.clone(), request.include_authorized_operations);
     let alone =
         |group| StreamsGroupDescribeRequest { group_ids: vec![group], include_authorized_operations: false };
     let call = |group_id| GroupCall::StreamsDescribe { group_id };
@@ -28,7 +28,7 @@ pub(crate) async fn handle(
     let mut groups = context.describe_groups(request.group_ids, alone, results, call, pick).await?;
     for group in &mut groups {
         group.authorized_operations =
-            group_operations(&rights, with_operations, &group.group_id, group.error_code);
+            group_operations(&permissions, with_operations, &group.group_id, group.error_code);
     }
     Ok(Some(StreamsGroupDescribeResponse { groups, ..StreamsGroupDescribeResponse::default() }))
 }

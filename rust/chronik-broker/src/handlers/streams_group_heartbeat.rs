@@ -62,7 +62,7 @@ async fn create_internal(context: &Context, topics: Vec<TopicInfo>) -> String {
     let missing: Vec<NewTopic> =
         topics.into_iter().map(new_topic).filter(|topic| image.topic(&topic.name).is_none()).collect();
     let names = missing.iter().map(|topic| topic.name.as_str());
-    let denied: Vec<&str> = names.filter(|name| context.rights.create_topic(name).is_err()).collect();
+    let denied: Vec<&str> = names.filter(|name| context.permissions.create_topic(name).is_err()).collect();
     if !denied.is_empty() {
         return format!("Unauthorized to CREATE on topics {}.", denied.join(", "));
     }

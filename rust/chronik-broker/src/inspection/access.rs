@@ -8,7 +8,7 @@ use chronik_security::{
 use chronik_wire::api::ApiKey;
 
 use crate::authentication::AuthenticationState;
-use crate::authorization::Rights;
+use crate::authorization::Permissions;
 use crate::connection::Connection;
 use crate::internal_rpc::message::ForwardedClient;
 use crate::node_state::NodeState;
@@ -41,14 +41,14 @@ pub fn certificate_principal(node: &NodeState, principal: &str) -> String {
 }
 
 /// What one client may know of.
-pub struct Visibility(Rights);
+pub struct Visibility(Permissions);
 
 impl Visibility {
     /// `None` while the node does not know the rights of the time of its start.
     pub fn of(node: &NodeState, client: &ForwardedClient) -> Option<Visibility> {
-        let rights =
-            Rights::of(&node.access, &Connection::between_nodes(Some(client.clone())), ApiKey::Metadata);
-        (rights.are_full() || node.membership.has_caught_up()).then_some(Visibility(rights))
+        let permissions =
+            Permissions::of(&node.access, &Connection::between_nodes(Some(client.clone())), ApiKey::Metadata);
+        (permissions.are_full() || node.membership.has_caught_up()).then_some(Visibility(permissions))
     }
 
     /// Whether it may describe a topic.

@@ -189,9 +189,10 @@ impl Cluster {
 
     /// The first start of a cluster that goes on where another one was.
     fn start_from(&self, snapshot: &Snapshot, bound: Vec<HeldPorts>) -> Result<(), ClusterError> {
-        let adds_rights =
+        let adds_users_or_acls =
             !self.options.users.is_empty() || self.options.acls.iter().flatten().next().is_some();
-        if adds_rights && 2 * snapshot.nodes.values().filter(|node| node.ran).count() <= snapshot.nodes.len()
+        if adds_users_or_acls
+            && 2 * snapshot.nodes.values().filter(|node| node.ran).count() <= snapshot.nodes.len()
         {
             let text = "cannot add users or ACLs, because most nodes in the snapshot are stopped; to use those \
                         of the saved cluster, omit users= and pass acls=[]";

@@ -44,15 +44,15 @@ impl KnownPasswords {
         if known.is_some_and(|known| bool::from(known.as_ref().ct_eq(tag.as_ref()))) {
             return true;
         }
-        let is_right = try_out();
-        if is_right {
+        let is_valid = try_out();
+        if is_valid {
             let mut by_user = self.by_user.lock();
             if by_user.len() >= USERS_MAX {
                 by_user.clear();
             }
             by_user.insert(user.to_owned(), tag);
         }
-        is_right
+        is_valid
     }
 }
 

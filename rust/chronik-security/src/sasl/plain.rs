@@ -23,7 +23,7 @@ pub(super) fn check(token: &[u8], credentials: &dyn Credentials) -> Result<Step,
             "Authentication failed: Client requested an authorization id that is different from username",
         ));
     }
-    let is_right = match credentials.password(user) {
+    let is_valid = match credentials.password(user) {
         Some(known) => known.is(password),
         None => [Mechanism::ScramSha256, Mechanism::ScramSha512].into_iter().any(|mechanism| {
             credentials.scram_credential(user, mechanism).is_some_and(|credential| {
@@ -32,7 +32,7 @@ pub(super) fn check(token: &[u8], credentials: &dyn Credentials) -> Result<Step,
             })
         }),
     };
-    if !is_right {
+    if !is_valid {
         return Err(AuthenticationError::InvalidCredentials);
     }
     Ok(Step::Done { user: user.to_owned(), last: Vec::new() })

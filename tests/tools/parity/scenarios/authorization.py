@@ -35,7 +35,7 @@ from ..messages import (
 )
 from ..normalize import normalize, reply
 from ..partition import fetch, fetch_topics, plain, produce, producer_id, wanted
-from ..secured import BY_PASSWORD, DENY, Operation, Resource, grant, right, user
+from ..secured import BY_PASSWORD, DENY, Operation, Resource, acl, grant, user
 from ..transactions import Transaction
 
 SETTINGS = BY_PASSWORD
@@ -46,20 +46,20 @@ ALL, READ, DESCRIBE = Operation.ALL, Operation.READ, Operation.DESCRIBE
 def entries(broker: Broker) -> Any:
     """What is said to Metadata, to Fetch, and to a producer that wants an id."""
     topic = broker.topic()
-    everything = right(ALL, TOPIC, topic)
+    everything = acl(ALL, TOPIC, topic)
     cases = {
         "literal": [everything],
-        "prefixed": [right(ALL, TOPIC, f"{topic[:-1]}*")],
-        "longer_prefix": [right(ALL, TOPIC, f"{topic}x*")],
-        "wildcard": [right(ALL, TOPIC, "*")],
+        "prefixed": [acl(ALL, TOPIC, f"{topic[:-1]}*")],
+        "longer_prefix": [acl(ALL, TOPIC, f"{topic}x*")],
+        "wildcard": [acl(ALL, TOPIC, "*")],
         "own_host": [everything | {"host": "127.0.0.1"}],
         "another_host": [everything | {"host": "127.0.0.9"}],
         "denied_literally": [everything, everything | {"permission_type": DENY}],
-        "denied_by_a_prefix": [everything, right(ALL, TOPIC, "par*", permission_type=DENY)],
-        "denied_by_the_wildcard": [everything, right(ALL, TOPIC, "*", permission_type=DENY)],
+        "denied_by_a_prefix": [everything, acl(ALL, TOPIC, "par*", permission_type=DENY)],
+        "denied_by_the_wildcard": [everything, acl(ALL, TOPIC, "*", permission_type=DENY)],
         "denied_at_another_host": [everything, everything | {"permission_type": DENY, "host": "127.0.0.9"}],
-        "read_is_denied": [everything, right(READ, TOPIC, topic, permission_type=DENY)],
-        "describe_is_denied": [everything, right(DESCRIBE, TOPIC, topic, permission_type=DENY)],
+        "read_is_denied": [everything, acl(READ, TOPIC, topic, permission_type=DENY)],
+        "describe_is_denied": [everything, acl(DESCRIBE, TOPIC, topic, permission_type=DENY)],
     }
     answers = {}
     for name, rights in cases.items():
@@ -100,14 +100,14 @@ def listings(broker: Broker) -> Any:
 
     return {
         "no_rights": seen(),
-        "one_of_each": seen(*(right(DESCRIBE, one, names[0]) for one in (TOPIC, GROUP, Resource.TRANSACTIONAL_ID))),
-        "cluster": seen(right(DESCRIBE, CLUSTER)),
+        "one_of_each": seen(*(acl(DESCRIBE, one, names[0]) for one in (TOPIC, GROUP, Resource.TRANSACTIONAL_ID))),
+        "cluster": seen(acl(DESCRIBE, CLUSTER)),
     }
 
 
 def one_group_of_two(broker: Broker) -> Any:
     names = [broker.name("denied"), broker.name("allowed")]
-    with user(broker, right(ALL, GROUP, names[1]), right(ALL, Resource.TRANSACTIONAL_ID, names[1])) as client:
+    with user(broker, acl(ALL, GROUP, names[1]), acl(ALL, Resource.TRANSACTIONAL_ID, names[1])) as client:
         return {
             "found": reply(client, FindCoordinatorRequest, coordinator_keys=names),
             "described": reply(client, DescribeGroupsRequest, groups=names),
@@ -127,7 +127,7 @@ def authorized_operations(broker: Broker) -> Any:
 
     def of(*operations: Operation) -> Any:
         places = ((TOPIC, topic), (GROUP, f"{group}*"), (CLUSTER,))
-        with user(broker, *(right(one, *place) for one in operations for place in places)) as client:
+        with user(broker, *(acl(one, *place) for one in operations for place in places)) as client:
             of_cluster = {"include_cluster_authorized_operations": True}
             metadata = client.ask(
                 MetadataRequest, 10, topics=topics, include_topic_authorized_operations=True, **of_cluster
@@ -154,7 +154,7 @@ def authorized_operations(broker: Broker) -> Any:
 
 def new_topics(broker: Broker) -> Any:
     stem = broker.name()
-    creates, describes = right(Operation.CREATE, TOPIC, f"{stem}*"), right(DESCRIBE, TOPIC, f"{stem}*")
+    creates, describes = acl(Operation.CREATE, TOPIC, f"{stem}*"), acl(DESCRIBE, TOPIC, f"{stem}*")
 
     def made(*rights: dict[str, Any]) -> Any:
         with user(broker, *rights) as client:
@@ -170,8 +170,8 @@ def new_topics(broker: Broker) -> Any:
         "describe": made(describes),
         "create": made(creates),
         "create_and_describe": made(creates, describes),
-        "create_on_the_cluster_and_describe": made(right(Operation.CREATE, CLUSTER), describes),
-        "create_and_describe_configs": made(creates, right(Operation.DESCRIBE_CONFIGS, TOPIC, f"{stem}*")),
+        "create_on_the_cluster_and_describe": made(acl(Operation.CREATE, CLUSTER), describes),
+        "create_and_describe_configs": made(creates, acl(Operation.DESCRIBE_CONFIGS, TOPIC, f"{stem}*")),
     }
 
 
@@ -179,8 +179,8 @@ def a_pattern(broker: Broker) -> Any:
     """A member (KIP-848) is assigned the topics that it may describe, whether or not it may read them."""
     stem, group = broker.name(), broker.name()
     ids = {end: broker.topic_id(broker.topic(name=f"{stem}-{end}")) for end in ("read", "described", "hidden")}
-    rights = (right(READ, TOPIC, f"{stem}-read"), right(DESCRIBE, TOPIC, f"{stem}-described"))
-    with user(broker, right(READ, GROUP, group), *rights) as client:
+    rights = (acl(READ, TOPIC, f"{stem}-read"), acl(DESCRIBE, TOPIC, f"{stem}-described"))
+    with user(broker, acl(READ, GROUP, group), *rights) as client:
         member = Member(client, group)
         joined = code(member.join(subscribed_topic_names=None, subscribed_topic_regex=f"{stem}.*"))
         wait_for(lambda: member.beat().error_code or member.partitions, READY_SECONDS, f"partitions of {group}")
@@ -200,7 +200,7 @@ def groups_with_a_hidden_topic(broker: Broker) -> Any:
         "share": ShareGroupDescribeRequest,
         "streams": StreamsGroupDescribeRequest,
     }
-    with user(broker, right(READ, GROUP, f"{stem}*"), right(DESCRIBE, TOPIC, names[0])) as client:
+    with user(broker, acl(READ, GROUP, f"{stem}*"), acl(DESCRIBE, TOPIC, names[0])) as client:
         groups = {end: client.ask(kind, group_ids=[f"{stem}-{end}"]).groups[0] for end, kind in kinds.items()}
         offsets = client.ask(DescribeShareGroupOffsetsRequest, groups=[{"group_id": f"{stem}-share", "topics": None}])
         session = {"group_id": f"{stem}-share", "member_id": member.id}
@@ -222,7 +222,7 @@ def groups_with_a_hidden_topic(broker: Broker) -> Any:
 def a_right_that_is_withdrawn(broker: Broker) -> Any:
     """From a fetch session, whose later requests name no topic."""
     topic = broker.topic()
-    with user(broker, right(READ, TOPIC, topic)) as client:
+    with user(broker, acl(READ, TOPIC, topic)) as client:
         session = fetch_topics(client, [wanted(topic)], session_epoch=0).session_id
         of_user = {"principal_filter": f"User:{client.user}", "resource_name_filter": topic, "host_filter": None}
         broker.ask(
@@ -232,7 +232,7 @@ def a_right_that_is_withdrawn(broker: Broker) -> Any:
         broker.settle()
         produce(broker, topic, plain())
         withdrawn = normalize(fetch_topics(client, [], session_id=session, session_epoch=1))
-        grant(broker, client.user, right(READ, TOPIC, topic))
+        grant(broker, client.user, acl(READ, TOPIC, topic))
         return {
             "withdrawn": withdrawn,
             "back": normalize(fetch_topics(client, [], session_id=session, session_epoch=2)),
@@ -243,10 +243,10 @@ def a_right_that_comes_late(broker: Broker) -> Any:
     """For a fetch session that began with a refusal."""
     _, names = _shown_and_hidden(broker)
     produce(broker, names[1], plain())
-    with user(broker, right(READ, TOPIC, names[0])) as client:
+    with user(broker, acl(READ, TOPIC, names[0])) as client:
         first = fetch_topics(client, [wanted(name) for name in names], session_epoch=0)
         again = fetch_topics(client, [], session_id=first.session_id, session_epoch=1)
-        grant(broker, client.user, right(READ, TOPIC, names[1]))
+        grant(broker, client.user, acl(READ, TOPIC, names[1]))
         granted = fetch_topics(client, [], session_id=first.session_id, session_epoch=2)
         return {"first": normalize(first), "again": normalize(again), "granted": normalize(granted)}
 

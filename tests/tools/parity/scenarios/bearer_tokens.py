@@ -9,7 +9,7 @@ from kafka.protocol.metadata import MetadataRequest
 
 from ..broker import Broker, code
 from ..sasl import BEARER, attempt, bearer, log_in, log_in_bare, outcome, unsecured
-from ..secured import Operation, Resource, Session, grant, listener, right, secured
+from ..secured import Operation, Resource, Session, acl, grant, listener, secured
 
 SETTINGS = secured(BEARER) | {"chronik.sasl.oauthbearer.unsecured": "true"}
 
@@ -77,7 +77,7 @@ def sessions(broker: Broker) -> Any:
 
 def the_subject_is_the_user(broker: Broker) -> Any:
     topic = broker.topic()
-    grant(broker, "alice", right(Operation.DESCRIBE, Resource.TOPIC, topic))
+    grant(broker, "alice", acl(Operation.DESCRIBE, Resource.TOPIC, topic))
 
     def described(name: str) -> str:
         with Session(listener(broker), name, BEARER, bearer(unsecured(sub=name))) as client:

@@ -13,7 +13,7 @@ from chronik.testing import wait_for
 from ..broker import READY_SECONDS, Broker, code
 from ..partition import now
 from ..sasl import HOUR_MS, SHA_256, SHA_512, attempt, is_served, scram
-from ..secured import BY_PASSWORD, PASSWORD, Operation, Resource, Session, grant, listener, right, user
+from ..secured import BY_PASSWORD, PASSWORD, Operation, Resource, Session, acl, grant, listener, user
 from ..tokens import create, describe, every_request, expire, principals, renew, shown, token_scram_messages
 
 KEY = "a key for tokens"
@@ -79,16 +79,16 @@ def descriptions(broker: Broker) -> Any:
 
 def for_another_owner(broker: Broker) -> Any:
     owner = broker.name("owner")
-    rights = {
+    cases = {
         "no_right": [],
-        "create_tokens": [right(Operation.CREATE_TOKENS, Resource.USER, f"User:{owner}")],
-        "create_tokens_by_the_bare_name": [right(Operation.CREATE_TOKENS, Resource.USER, owner)],
-        "describe_tokens": [right(Operation.DESCRIBE_TOKENS, Resource.USER, f"User:{owner}")],
-        "all_on_all_users": [right(Operation.ALL, Resource.USER, "*")],
-        "all_on_the_cluster": [right(Operation.ALL, Resource.CLUSTER)],
+        "create_tokens": [acl(Operation.CREATE_TOKENS, Resource.USER, f"User:{owner}")],
+        "create_tokens_by_the_bare_name": [acl(Operation.CREATE_TOKENS, Resource.USER, owner)],
+        "describe_tokens": [acl(Operation.DESCRIBE_TOKENS, Resource.USER, f"User:{owner}")],
+        "all_on_all_users": [acl(Operation.ALL, Resource.USER, "*")],
+        "all_on_the_cluster": [acl(Operation.ALL, Resource.CLUSTER)],
     }
     answers = {}
-    for name, of_requester in rights.items():
+    for name, of_requester in cases.items():
         with user(broker, *of_requester, stem="requester") as requester:
             answers[name] = shown(create(requester, owner))
     return answers
@@ -100,10 +100,10 @@ def who_may_do_what(broker: Broker) -> Any:
         users = {role: stack.enter_context(user(broker, stem=role)) for role in roles}
         owner, requester = users["owner"].user, users["requester"]
         for role in ("requester", "creates_tokens"):
-            grant(broker, users[role].user, right(Operation.CREATE_TOKENS, Resource.USER, f"User:{owner}"))
+            grant(broker, users[role].user, acl(Operation.CREATE_TOKENS, Resource.USER, f"User:{owner}"))
         token = create(requester, owner, renewers=principals(users["renewer"].user))
-        grant(broker, users["describes_tokens"].user, right(Operation.DESCRIBE_TOKENS, Resource.USER, f"User:{owner}"))
-        of_token = right(Operation.DESCRIBE, Resource.DELEGATION_TOKEN, token.token_id)
+        grant(broker, users["describes_tokens"].user, acl(Operation.DESCRIBE_TOKENS, Resource.USER, f"User:{owner}"))
+        of_token = acl(Operation.DESCRIBE, Resource.DELEGATION_TOKEN, token.token_id)
         grant(broker, users["describes_the_token"].user, of_token)
         return {"token": describe(requester, token.token_id, principals(requester.user))} | {
             role: {
@@ -133,9 +133,9 @@ def logins(broker: Broker) -> Any:
 def a_connection_by_token(broker: Broker) -> Any:
     """It has the rights of the owner, not of the requester, and gets at no token."""
     owner, topics = broker.name("owner"), {"of_the_owner": broker.topic(), "of_the_requester": broker.topic()}
-    grant(broker, owner, right(Operation.DESCRIBE, Resource.TOPIC, topics["of_the_owner"]))
-    own = right(Operation.DESCRIBE, Resource.TOPIC, topics["of_the_requester"])
-    with user(broker, own, right(Operation.CREATE_TOKENS, Resource.USER, "*")) as requester:
+    grant(broker, owner, acl(Operation.DESCRIBE, Resource.TOPIC, topics["of_the_owner"]))
+    own = acl(Operation.DESCRIBE, Resource.TOPIC, topics["of_the_requester"])
+    with user(broker, own, acl(Operation.CREATE_TOKENS, Resource.USER, "*")) as requester:
         token = _token(broker, requester, owner=owner)
     with Session(listener(broker), owner, SHA_256, *token_scram_messages(token)) as client:
         return every_request(client, token.hmac) | {

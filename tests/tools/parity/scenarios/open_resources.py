@@ -9,7 +9,7 @@ from kafka.protocol.admin import DescribeClusterRequest
 from ..broker import Broker, code
 from ..normalize import reply
 from ..partition import fetch, producer_id
-from ..secured import BY_PASSWORD, DENY, Operation, Resource, grant, right, user
+from ..secured import BY_PASSWORD, DENY, Operation, Resource, acl, grant, user
 
 SETTINGS = BY_PASSWORD | {"allow.everyone.if.no.acl.found": "true"}
 
@@ -19,7 +19,7 @@ def topics(broker: Broker) -> Any:
 
     def read(name: str, operation: Operation = Operation.READ, end: str = "", **fields: Any) -> str:
         topic = broker.topic()
-        grant(broker, name, right(operation, Resource.TOPIC, topic + end, **fields))
+        grant(broker, name, acl(operation, Resource.TOPIC, topic + end, **fields))
         return code(fetch(client, topic))
 
     with user(broker) as client:
@@ -43,5 +43,5 @@ def the_cluster(broker: Broker) -> Any:
 
 def a_super_user_is_denied_nothing(broker: Broker) -> Any:
     topic = broker.topic()
-    grant(broker, "ANONYMOUS", right(Operation.ALL, Resource.TOPIC, topic, permission_type=DENY))
+    grant(broker, "ANONYMOUS", acl(Operation.ALL, Resource.TOPIC, topic, permission_type=DENY))
     return code(fetch(broker, topic))

@@ -12,7 +12,7 @@ from kafka.protocol.metadata import ApiVersionsRequest
 from ..broker import Broker, code
 from ..every_request import Request, Requests
 from ..normalize import normalize
-from ..secured import BY_PASSWORD, DENY, Operation, Resource, right, user
+from ..secured import BY_PASSWORD, DENY, Operation, Resource, acl, user
 
 SETTINGS = BY_PASSWORD
 NAMED = (Resource.TOPIC, Resource.GROUP, Resource.TRANSACTIONAL_ID)
@@ -57,8 +57,8 @@ def one_topic_of_two(broker: Broker) -> Any:
     stem = broker.name()
     denied = f"{stem}-denied"
     requests = _about(broker, stem, denied, f"{stem}-allowed").with_topics()
-    denial = right(Operation.ALL, Resource.TOPIC, denied, permission_type=DENY)
-    with user(broker, denial, *_rights(stem, Operation.ALL, *NAMED)) as client:
+    denial = acl(Operation.ALL, Resource.TOPIC, denied, permission_type=DENY)
+    with user(broker, denial, *_acls(stem, Operation.ALL, *NAMED)) as client:
         return {one.name: _send(client, one, _errors) for one in requests}
 
 
@@ -67,8 +67,8 @@ def a_topic_that_is_not_there(broker: Broker) -> Any:
 
     def errors_with(*operations: Operation) -> Any:
         stem = broker.name()
-        rights = _rights(stem, Operation.ALL, Resource.GROUP, Resource.TRANSACTIONAL_ID)
-        with user(broker, *rights, *(right(one, Resource.TOPIC, stem) for one in operations)) as client:
+        rights = _acls(stem, Operation.ALL, Resource.GROUP, Resource.TRANSACTIONAL_ID)
+        with user(broker, *rights, *(acl(one, Resource.TOPIC, stem) for one in operations)) as client:
             return {one.name: _send(client, one, _errors) for one in Requests(stem, {stem: uuid.uuid4()}).with_topics()}
 
     return {"no_right": errors_with(), "describe": errors_with(Operation.DESCRIBE)}
@@ -87,13 +87,13 @@ def _about(broker: Broker, stem: str, *names: str) -> Requests:
     return requests
 
 
-def _rights(stem: str, operation: Operation, *resources: Resource) -> list[dict[str, Any]]:
-    return [right(operation, one, f"{stem}*") if one in NAMED else right(operation, one) for one in resources]
+def _acls(stem: str, operation: Operation, *resources: Resource) -> list[dict[str, Any]]:
+    return [acl(operation, one, f"{stem}*") if one in NAMED else acl(operation, one) for one in resources]
 
 
 def _errors_with_permission(broker: Broker, operation: Operation, *resources: Resource) -> dict[str, str]:
     stem = broker.name()
-    with user(broker, *_rights(stem, operation, *resources)) as client:
+    with user(broker, *_acls(stem, operation, *resources)) as client:
         return {one.name: _send(client, one, _errors) for one in _about_a_topic(broker, stem)}
 
 

@@ -3,7 +3,7 @@
 use chronik_security::Operation;
 use chronik_wire::messages::*;
 
-use crate::authorization::rights::{Allowed, Rights};
+use crate::authorization::permissions::{Allowed, Permissions};
 use crate::authorization::screen::Authorized;
 
 /// Anybody may ask.
@@ -15,8 +15,8 @@ macro_rules! open_to_all {
 macro_rules! of_the_cluster {
     ($($request:ident)*) => { $(
         impl Authorized for $request {
-            fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-                rights.cluster()
+            fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+                permissions.cluster()
             }
         }
     )* };
@@ -40,10 +40,10 @@ of_the_cluster! {
 }
 
 impl Authorized for WriteTxnMarkersRequest {
-    fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-        if rights.include_cluster(Operation::Alter) {
+    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+        if permissions.include_cluster(Operation::Alter) {
             return Ok(());
         }
-        rights.cluster()
+        permissions.cluster()
     }
 }

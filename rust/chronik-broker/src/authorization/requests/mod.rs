@@ -5,9 +5,13 @@
 
 /// Asks about a list, one by one: `items => answers, |version, rights, item| what it needs`.
 macro_rules! one_by_one {
-    ($items:ident => $answers:ident, |$version:ident, $rights:ident, $item:ident| $allowed:expr) => {
+    ($items:ident => $answers:ident, |$version:ident, $permissions:ident, $item:ident| $allowed:expr) => {
         #[allow(clippy::needless_update, reason = "some requests have nothing but their list")]
-        fn take_denied(&mut self, $version: i16, $rights: &Rights) -> Option<DeniedItems<Self::Response>> {
+        fn take_denied(
+            &mut self,
+            $version: i16,
+            $permissions: &Permissions,
+        ) -> Option<DeniedItems<Self::Response>> {
             let respond = |denied, code| {
                 let request = Self { $items: denied, ..Self::default() };
                 request.error_response($version, code)

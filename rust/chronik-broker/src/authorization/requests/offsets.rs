@@ -4,7 +4,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, TopicName};
 use chronik_wire::messages::*;
 
-use crate::authorization::rights::{Allowed, Rights};
+use crate::authorization::permissions::{Allowed, Permissions};
 use crate::authorization::screen::{Authorized, DeniedItems, screen, split};
 
 /// The first version that names topics by id.
@@ -13,35 +13,39 @@ const COMMIT_BY_ID_FROM: i16 = 10;
 const FETCH_GROUPS_FROM: i16 = 8;
 
 impl Authorized for OffsetCommitRequest {
-    fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-        rights.group(&self.group_id)
+    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+        permissions.group(&self.group_id)
     }
 
-    one_by_one!(topics => topics, |version, rights, topic| {
+    one_by_one!(topics => topics, |version, permissions, topic| {
         let name = TopicName::of(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
-        rights.topic_named(&name)
+        permissions.topic_named(&name)
     });
 }
 
 impl Authorized for TxnOffsetCommitRequest {
-    fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-        rights.transactional_id(&self.transactional_id)?;
-        rights.group(&self.group_id)
+    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+        permissions.transactional_id(&self.transactional_id)?;
+        permissions.group(&self.group_id)
     }
 
-    one_by_one!(topics => topics, |version, rights, topic| rights.topic(&topic.name));
+    one_by_one!(topics => topics, |version, permissions, topic| permissions.topic(&topic.name));
 }
 
 impl Authorized for OffsetFetchRequest {
-    fn check(&self, version: i16, rights: &Rights) -> Allowed {
-        if version >= FETCH_GROUPS_FROM { Ok(()) } else { rights.group(&self.group_id) }
+    fn check(&self, version: i16, permissions: &Permissions) -> Allowed {
+        if version >= FETCH_GROUPS_FROM { Ok(()) } else { permissions.group(&self.group_id) }
     }
 
-    fn take_denied(&mut self, version: i16, rights: &Rights) -> Option<DeniedItems<OffsetFetchResponse>> {
+    fn take_denied(
+        &mut self,
+        version: i16,
+        permissions: &Permissions,
+    ) -> Option<DeniedItems<OffsetFetchResponse>> {
         let respond = |groups, code| {
             OffsetFetchRequest { groups, ..OffsetFetchRequest::default() }.error_response(version, code)
         };
-        let of_group = |group: &offset_fetch::OffsetFetchRequestGroup| rights.group(&group.group_id);
+        let of_group = |group: &offset_fetch::OffsetFetchRequestGroup| permissions.group(&group.group_id);
         let denied = screen(&mut self.groups, of_group, respond, Self::add);
         let (mut response, is_all) = match denied {
             Some(denied) => (denied.response, denied.is_all),
@@ -51,7 +55,7 @@ impl Authorized for OffsetFetchRequest {
             let Some(topics) = &mut group.topics else { continue };
             let of_topic = |topic: &offset_fetch::OffsetFetchRequestTopics| {
                 let name = TopicName::of(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
-                rights.topic_named(&name)
+                permissions.topic_named(&name)
             };
             let denied = split(topics, of_topic).into_iter().flat_map(|(code, topics)| {
                 topics.into_iter().map(move |topic| denied_topic_response(topic, code))
@@ -63,7 +67,7 @@ impl Authorized for OffsetFetchRequest {
                 response.groups.push(offset_fetch::OffsetFetchResponseGroup { group_id, topics, error_code });
             }
         }
-        let of_topic = |topic: &offset_fetch::OffsetFetchRequestTopic| rights.topic(&topic.name);
+        let of_topic = |topic: &offset_fetch::OffsetFetchRequestTopic| permissions.topic(&topic.name);
         for (code, topics) in self.topics.as_mut().map(|topics| split(topics, of_topic)).unwrap_or_default() {
             let request = OffsetFetchRequest { topics: Some(topics), ..OffsetFetchRequest::default() };
             // The version that says it of each partition.
@@ -85,12 +89,12 @@ impl Authorized for OffsetFetchRequest {
         }
     }
 
-    fn hide(response: &mut OffsetFetchResponse, rights: &Rights) {
-        response.topics.retain(|topic| rights.see_topic(&topic.name));
+    fn hide(response: &mut OffsetFetchResponse, permissions: &Permissions) {
+        response.topics.retain(|topic| permissions.see_topic(&topic.name));
         for group in &mut response.groups {
             group.topics.retain(|topic| {
                 let name = TopicName::of(topic.name.is_empty(), &topic.name, topic.topic_id);
-                rights.see_topic_named(&name)
+                permissions.see_topic_named(&name)
             });
         }
     }
@@ -116,11 +120,15 @@ fn denied_topic_response(
 }
 
 impl Authorized for OffsetDeleteRequest {
-    fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-        rights.group(&self.group_id)
+    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+        permissions.group(&self.group_id)
     }
 
-    fn take_denied(&mut self, _version: i16, rights: &Rights) -> Option<DeniedItems<OffsetDeleteResponse>> {
+    fn take_denied(
+        &mut self,
+        _version: i16,
+        permissions: &Permissions,
+    ) -> Option<DeniedItems<OffsetDeleteResponse>> {
         let respond = |topics: Vec<offset_delete::OffsetDeleteRequestTopic>, error_code| {
             let topic = |topic: offset_delete::OffsetDeleteRequestTopic| {
                 let partitions = topic.partitions.into_iter().map(|partition| {
@@ -135,7 +143,7 @@ impl Authorized for OffsetDeleteRequest {
             let topics = topics.into_iter().map(topic).collect();
             OffsetDeleteResponse { topics, ..OffsetDeleteResponse::default() }
         };
-        screen(&mut self.topics, |topic| rights.topic(&topic.name), respond, Self::add)
+        screen(&mut self.topics, |topic| permissions.topic(&topic.name), respond, Self::add)
     }
 
     fn add(response: &mut OffsetDeleteResponse, denied: OffsetDeleteResponse) {

@@ -8,15 +8,15 @@ use chronik_wire::messages::describe_share_group_offsets::{
 };
 use chronik_wire::messages::*;
 
-use crate::authorization::rights::{Allowed, Rights};
+use crate::authorization::permissions::{Allowed, Permissions};
 use crate::authorization::screen::{Authorized, DeniedItems, screen};
 
 /// Reads records for a share group; the topics are checked in the handler, partition by partition.
 macro_rules! of_a_share_member {
     ($($request:ident)*) => { $(
         impl Authorized for $request {
-            fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-                rights.group(self.group_id.as_deref().unwrap_or_default())
+            fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+                permissions.group(self.group_id.as_deref().unwrap_or_default())
             }
         }
     )* };
@@ -25,9 +25,13 @@ macro_rules! of_a_share_member {
 of_a_share_member! { ShareFetchRequest ShareAcknowledgeRequest }
 
 impl Authorized for DescribeShareGroupOffsetsRequest {
-    fn take_denied(&mut self, version: i16, rights: &Rights) -> Option<DeniedItems<Self::Response>> {
+    fn take_denied(
+        &mut self,
+        version: i16,
+        permissions: &Permissions,
+    ) -> Option<DeniedItems<Self::Response>> {
         let respond = |groups, code| Self { groups }.error_response(version, code);
-        let denied = screen(&mut self.groups, |group| rights.group(&group.group_id), respond, Self::add);
+        let denied = screen(&mut self.groups, |group| permissions.group(&group.group_id), respond, Self::add);
         let mut response = denied.map(|denied| denied.response).unwrap_or_default();
         let code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
         let partition = |partition_index| DescribeShareGroupOffsetsResponsePartition {
@@ -38,7 +42,7 @@ impl Authorized for DescribeShareGroupOffsetsRequest {
         };
         for group in &mut self.groups {
             let Some(topics) = &mut group.topics else { continue };
-            let denied = topics.extract_if(.., |topic| rights.topic(&topic.topic_name).is_err());
+            let denied = topics.extract_if(.., |topic| permissions.topic(&topic.topic_name).is_err());
             let topics = denied.map(|topic| DescribeShareGroupOffsetsResponseTopic {
                 topic_name: topic.topic_name,
                 partitions: topic.partitions.into_iter().map(partition).collect(),
@@ -70,22 +74,22 @@ impl Authorized for DescribeShareGroupOffsetsRequest {
         }
     }
 
-    fn hide(response: &mut DescribeShareGroupOffsetsResponse, rights: &Rights) {
+    fn hide(response: &mut DescribeShareGroupOffsetsResponse, permissions: &Permissions) {
         for group in &mut response.groups {
-            group.topics.retain(|topic| rights.see_topic(&topic.topic_name));
+            group.topics.retain(|topic| permissions.see_topic(&topic.topic_name));
         }
     }
 }
 
 impl Authorized for AlterShareGroupOffsetsRequest {
-    fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-        rights.group(&self.group_id)
+    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+        permissions.group(&self.group_id)
     }
 
     fn take_denied(
         &mut self,
         _version: i16,
-        rights: &Rights,
+        permissions: &Permissions,
     ) -> Option<DeniedItems<AlterShareGroupOffsetsResponse>> {
         use alter_share_group_offsets::{
             AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsResponsePartition,
@@ -108,7 +112,7 @@ impl Authorized for AlterShareGroupOffsetsRequest {
             let responses = topics.into_iter().map(topic).collect();
             AlterShareGroupOffsetsResponse { responses, ..AlterShareGroupOffsetsResponse::default() }
         };
-        screen(&mut self.topics, |topic| rights.topic(&topic.topic_name), respond, Self::add)
+        screen(&mut self.topics, |topic| permissions.topic(&topic.topic_name), respond, Self::add)
     }
 
     fn add(response: &mut AlterShareGroupOffsetsResponse, denied: AlterShareGroupOffsetsResponse) {
@@ -117,14 +121,14 @@ impl Authorized for AlterShareGroupOffsetsRequest {
 }
 
 impl Authorized for DeleteShareGroupOffsetsRequest {
-    fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-        rights.group(&self.group_id)
+    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+        permissions.group(&self.group_id)
     }
 
     fn take_denied(
         &mut self,
         _version: i16,
-        rights: &Rights,
+        permissions: &Permissions,
     ) -> Option<DeniedItems<DeleteShareGroupOffsetsResponse>> {
         use delete_share_group_offsets::{
             DeleteShareGroupOffsetsRequestTopic, DeleteShareGroupOffsetsResponseTopic,
@@ -138,7 +142,7 @@ impl Authorized for DeleteShareGroupOffsetsRequest {
             let responses = topics.into_iter().map(topic).collect();
             DeleteShareGroupOffsetsResponse { responses, ..DeleteShareGroupOffsetsResponse::default() }
         };
-        screen(&mut self.topics, |topic| rights.topic(&topic.topic_name), respond, Self::add)
+        screen(&mut self.topics, |topic| permissions.topic(&topic.topic_name), respond, Self::add)
     }
 
     fn add(response: &mut DeleteShareGroupOffsetsResponse, denied: DeleteShareGroupOffsetsResponse) {

@@ -5,41 +5,41 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::ErrorResponse;
 use chronik_wire::messages::*;
 
-use crate::authorization::rights::{Allowed, Rights};
+use crate::authorization::permissions::{Allowed, Permissions};
 use crate::authorization::screen::{Authorized, DeniedItems, screen};
 
 /// The first version of AddPartitionsToTxn that only brokers send.
 const TRANSACTIONS_FROM: i16 = 4;
 
 impl Authorized for InitProducerIdRequest {
-    fn check(&self, _version: i16, rights: &Rights) -> Allowed {
+    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
         match &self.transactional_id {
-            Some(id) => rights.transactional_id(id),
-            None => rights.idempotent_write(),
+            Some(id) => permissions.transactional_id(id),
+            None => permissions.idempotent_write(),
         }
     }
 }
 
 impl Authorized for AddPartitionsToTxnRequest {
-    fn check(&self, version: i16, rights: &Rights) -> Allowed {
+    fn check(&self, version: i16, permissions: &Permissions) -> Allowed {
         if version >= TRANSACTIONS_FROM {
-            return rights.cluster();
+            return permissions.cluster();
         }
-        rights.transactional_id(&self.v3_and_below_transactional_id)
+        permissions.transactional_id(&self.v3_and_below_transactional_id)
     }
 
     /// One that is refused keeps the others out of the transaction as well.
     fn take_denied(
         &mut self,
         version: i16,
-        rights: &Rights,
+        permissions: &Permissions,
     ) -> Option<DeniedItems<AddPartitionsToTxnResponse>> {
         let respond = |v3_and_below_topics, code| {
             let request = AddPartitionsToTxnRequest { v3_and_below_topics, ..Default::default() };
             request.error_response(version, code)
         };
         let topics = &mut self.v3_and_below_topics;
-        let allowed = |topic: &add_partitions_to_txn::AddPartitionsToTxnTopic| rights.topic(&topic.name);
+        let allowed = |topic: &add_partitions_to_txn::AddPartitionsToTxnTopic| permissions.topic(&topic.name);
         let mut denied = screen(topics, allowed, respond, Self::add)?;
         Self::add(&mut denied.response, respond(std::mem::take(topics), ErrorCode::OPERATION_NOT_ATTEMPTED));
         Some(DeniedItems { is_all: true, ..denied })
@@ -51,33 +51,33 @@ impl Authorized for AddPartitionsToTxnRequest {
 }
 
 impl Authorized for AddOffsetsToTxnRequest {
-    fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-        rights.transactional_id(&self.transactional_id)?;
-        rights.group(&self.group_id)
+    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+        permissions.transactional_id(&self.transactional_id)?;
+        permissions.group(&self.group_id)
     }
 }
 
 impl Authorized for EndTxnRequest {
-    fn check(&self, _version: i16, rights: &Rights) -> Allowed {
-        rights.transactional_id(&self.transactional_id)
+    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+        permissions.transactional_id(&self.transactional_id)
     }
 }
 
 impl Authorized for DescribeTransactionsRequest {
-    one_by_one!(transactional_ids => transaction_states, |version, rights, id| {
-        rights.transactional_id(id)
+    one_by_one!(transactional_ids => transaction_states, |version, permissions, id| {
+        permissions.transactional_id(id)
     });
 
-    fn hide(response: &mut DescribeTransactionsResponse, rights: &Rights) {
+    fn hide(response: &mut DescribeTransactionsResponse, permissions: &Permissions) {
         for state in &mut response.transaction_states {
-            state.topics.retain(|topic| rights.see_topic(&topic.topic));
+            state.topics.retain(|topic| permissions.see_topic(&topic.topic));
         }
     }
 }
 
 impl Authorized for ListTransactionsRequest {
-    fn hide(response: &mut ListTransactionsResponse, rights: &Rights) {
-        let seen = |id: &str| rights.include(Operation::Describe, ResourceType::TransactionalId, id);
+    fn hide(response: &mut ListTransactionsResponse, permissions: &Permissions) {
+        let seen = |id: &str| permissions.include(Operation::Describe, ResourceType::TransactionalId, id);
         response.transaction_states.retain(|state| seen(&state.transactional_id));
     }
 }

@@ -255,28 +255,28 @@ fn syncs_and_heartbeats_of_another_generation_member_or_protocol_are_refused() {
         let request_id = broker.send(GroupCall::Sync(request), 5);
         assert_eq!(broker.synced(request_id).error_code, error);
     };
-    let right = sync(&leader, &[]);
-    assert_error(SyncGroupRequest { generation_id: 1, ..right.clone() }, ErrorCode::ILLEGAL_GENERATION);
-    assert_error(SyncGroupRequest { generation_id: 3, ..right.clone() }, ErrorCode::ILLEGAL_GENERATION);
+    let valid = sync(&leader, &[]);
+    assert_error(SyncGroupRequest { generation_id: 1, ..valid.clone() }, ErrorCode::ILLEGAL_GENERATION);
+    assert_error(SyncGroupRequest { generation_id: 3, ..valid.clone() }, ErrorCode::ILLEGAL_GENERATION);
     assert_error(
-        SyncGroupRequest { member_id: "ghost".into(), ..right.clone() },
+        SyncGroupRequest { member_id: "ghost".into(), ..valid.clone() },
         ErrorCode::UNKNOWN_MEMBER_ID,
     );
     assert_error(
-        SyncGroupRequest { group_id: "other".into(), ..right.clone() },
+        SyncGroupRequest { group_id: "other".into(), ..valid.clone() },
         ErrorCode::UNKNOWN_MEMBER_ID,
     );
-    assert_error(SyncGroupRequest { group_id: String::new(), ..right.clone() }, ErrorCode::INVALID_GROUP_ID);
+    assert_error(SyncGroupRequest { group_id: String::new(), ..valid.clone() }, ErrorCode::INVALID_GROUP_ID);
     let other = Some("roundrobin".to_owned());
     assert_error(
-        SyncGroupRequest { protocol_name: other.clone(), ..right.clone() },
+        SyncGroupRequest { protocol_name: other.clone(), ..valid.clone() },
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
     );
     assert_error(
-        SyncGroupRequest { protocol_type: other, ..right.clone() },
+        SyncGroupRequest { protocol_type: other, ..valid.clone() },
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
     );
-    assert_error(SyncGroupRequest { protocol_name: None, protocol_type: None, ..right }, ErrorCode::NONE);
+    assert_error(SyncGroupRequest { protocol_name: None, protocol_type: None, ..valid }, ErrorCode::NONE);
     assert_eq!(broker.heartbeat(&leader.member_id, 1), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(broker.heartbeat("ghost", 2), ErrorCode::UNKNOWN_MEMBER_ID);
 }

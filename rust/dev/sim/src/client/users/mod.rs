@@ -115,7 +115,7 @@ impl Session<'_> {
             return None;
         }
         // If this had an effect, the guest would be served.
-        self.send_request(operator::ACLS_VERSION, &operator::right_of(User::Guest)).await?;
+        self.send_request(operator::ACLS_VERSION, &operator::create_write_acl_request(User::Guest)).await?;
         for _ in 0..client.random.below(SESSION_WRITES_MAX) {
             self.write(writes).await?;
             client.back_off().await;

@@ -62,7 +62,7 @@ pub(crate) async fn change_users(client: Client) {
 }
 
 /// The request that lets a user write.
-pub(super) fn right_of(user: User) -> CreateAclsRequest {
+pub(super) fn create_write_acl_request(user: User) -> CreateAclsRequest {
     let creation = AclCreation {
         resource_type: ResourceType::Topic as i8,
         resource_name: GUARDED.to_owned(),
@@ -76,7 +76,8 @@ pub(super) fn right_of(user: User) -> CreateAclsRequest {
 }
 
 async fn grant(client: &Client, user: User) -> bool {
-    let response = client.send_request(client.some_node(), false, ACLS_VERSION, &right_of(user)).await;
+    let response =
+        client.send_request(client.some_node(), false, ACLS_VERSION, &create_write_acl_request(user)).await;
     matches!(response, Ok(Some(response)) if response.results[0].error_code.is_none())
 }
 

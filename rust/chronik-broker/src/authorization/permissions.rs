@@ -12,14 +12,14 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
 
 use super::access_control::AccessControl;
-use super::table::needed_rights;
+use super::table::required_permissions;
 use crate::authentication::AuthenticationState;
 use crate::connection::Connection;
 use crate::metadata::topics::find_topic;
 
 /// The rights of the client of a request. Clones are the same rights.
 #[derive(Clone)]
-pub(crate) struct Rights(Option<Rc<Limited>>);
+pub(crate) struct Permissions(Option<Rc<Limited>>);
 
 /// The rights of a client that may not do everything.
 struct Limited {
@@ -37,15 +37,15 @@ const NO_TOPIC: &str = "/";
 /// Allowed, or the error that says what is not.
 pub(crate) type Allowed = Result<(), ErrorCode>;
 
-impl Rights {
+impl Permissions {
     /// The rights of whoever speaks on a connection. Other nodes may do everything, unless they say whom they ask for.
-    pub(crate) fn of(access: &Arc<AccessControl>, connection: &Connection, api: ApiKey) -> Rights {
+    pub(crate) fn of(access: &Arc<AccessControl>, connection: &Connection, api: ApiKey) -> Permissions {
         access.warn_of_legacy_name(&connection.auth);
-        if Rights::are_full_on(access, connection) {
-            return Rights(None);
+        if Permissions::are_full_on(access, connection) {
+            return Permissions(None);
         }
         let image = access.metadata.image();
-        Rights(Some(Rc::new(Limited {
+        Permissions(Some(Rc::new(Limited {
             api,
             acls: access.authorizer.acls(&image.acls),
             access: Arc::clone(access),
@@ -83,7 +83,7 @@ impl Rights {
     pub(crate) fn resource(&self, kind: ResourceType, name: &str) -> Allowed {
         let Some(limited) = &self.0 else { return Ok(()) };
         // What the table does not foresee is refused.
-        let needed = needed_rights(limited.api)
+        let needed = required_permissions(limited.api)
             .iter()
             .find(|(_, of)| *of == kind)
             .ok_or(authorization_error_code(kind))?;
