@@ -16,9 +16,9 @@ from chronik.testing import Connection, encode_batch, wait_for
 EVENTS_PER_CLASS = 4096
 
 
-def events(cluster, kind, **wanted):
+def events(cluster, kind, **fields):
     found = map(json.loads, events_of(cluster).lines.splitlines())
-    found = [event for event in found if event["kind"] == kind and wanted.items() <= event.items()]
+    found = [event for event in found if event["kind"] == kind and fields.items() <= event.items()]
     return sorted(found, key=lambda event: event.get("at_us", 0))
 
 

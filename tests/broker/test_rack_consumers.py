@@ -185,10 +185,10 @@ def test_librdkafka_sees_no_false_end_at_a_follower_that_is_cut_off(chronik_clus
     consumer.assign([ConfluentTopicPartition(topic, 0, 0)])
     seen: list[bytes | int] = []
 
-    def has_seen(wanted: list[bytes | int]) -> bool:
+    def has_seen(expected: list[bytes | int]) -> bool:
         for message in consumer.consume(100, 0.05):
             seen.append(message.error().code() if message.error() else message.value())
-        return seen == wanted
+        return seen == expected
 
     end = KafkaError._PARTITION_EOF
     try:

@@ -240,8 +240,8 @@ def test_a_thousand_fetches_at_the_tail_share_two_rounds(chronik_cluster, topic,
 
 
 def send_fetch(connection: Connection, topic: str, offset: int, *, wait_ms: int = 20_000) -> int:
-    wanted = {"topic": topic, "partitions": [{"fetch_offset": offset, "partition_max_bytes": 1 << 20}]}
-    return connection.start("Fetch", 11, topics=[wanted], max_wait_ms=wait_ms, min_bytes=1)
+    requested = {"topic": topic, "partitions": [{"fetch_offset": offset, "partition_max_bytes": 1 << 20}]}
+    return connection.start("Fetch", 11, topics=[requested], max_wait_ms=wait_ms, min_bytes=1)
 
 
 def receive_fetch(connection: Connection, correlation: int) -> FetchResult:

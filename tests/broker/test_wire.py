@@ -18,9 +18,9 @@ API_VERSIONS = 18
 
 def test_answers_leave_in_request_order_although_a_later_one_is_ready_first(chronik_cluster, topic, replicas):
     connection = replicas.at(replicas.leader)
-    wanted = {"topic": topic, "partitions": [{"partition_max_bytes": 1000}]}
+    requested = {"topic": topic, "partitions": [{"partition_max_bytes": 1000}]}
     begun = time.monotonic()
-    first = connection.start("Fetch", 11, topics=[wanted], max_wait_ms=400, min_bytes=1)
+    first = connection.start("Fetch", 11, topics=[requested], max_wait_ms=400, min_bytes=1)
     second = connection.start("Metadata", 7, topics=[{"name": topic}])
     assert connection.finish("Fetch", 11, first)["responses"][0]["partitions"][0]["error_code"] == 0
     assert time.monotonic() - begun > 0.3
@@ -130,9 +130,9 @@ def test_a_short_limit_starves_no_partition(chronik_cluster, chronik_topic):
     for partition in range(3):
         with Connection(chronik_cluster.leader(chronik_topic, partition).bootstrap_servers) as connection:
             assert connection.produce(chronik_topic, [b"x" * 100], partition=partition).error_code == 0
-    wanted = [FetchPartition(chronik_topic, partition, 0) for partition in range(3)]
+    requested = [FetchPartition(chronik_topic, partition, 0) for partition in range(3)]
     with Connection(node.bootstrap_servers) as connection:
-        responses = connection.fetch_many(wanted)
+        responses = connection.fetch_many(requested)
     assert {response.partition for response in responses if response.values} == {0, 1, 2}
 
 

@@ -18,15 +18,15 @@ from tests.support.paths import ROOT
 
 def python_with(requirements: list[str], name: str) -> Path:
     """The Python of the environment `target/<name>`, which is made unless it is there with these packages."""
-    wanted = f"{sys.base_prefix} {sys.version} {' '.join(requirements)}"
+    fingerprint = f"{sys.base_prefix} {sys.version} {' '.join(requirements)}"
     folder = ROOT / "target" / name
     stamp = folder / ".made-of"
     with locked(name.replace("/", "-")):
-        if not stamp.is_file() or stamp.read_text() != wanted:
+        if not stamp.is_file() or stamp.read_text() != fingerprint:
             shutil.rmtree(folder, ignore_errors=True)
             venv.create(folder, symlinks=True)
             _install(folder, requirements)
-            stamp.write_text(wanted)
+            stamp.write_text(fingerprint)
     return folder / "bin" / "python"
 
 

@@ -55,9 +55,9 @@ class Scrape:
     families: list
 
     def values(self, name, **labels):
-        wanted = {label: str(value) for label, value in labels.items()}.items()
+        required_labels = {label: str(value) for label, value in labels.items()}.items()
         samples = (sample for family in self.families for sample in family.samples)
-        return [sample.value for sample in samples if sample.name == name and wanted <= sample.labels.items()]
+        return [sample.value for sample in samples if sample.name == name and required_labels <= sample.labels.items()]
 
     def sum(self, name, **labels):
         return sum(self.values(name, **labels))

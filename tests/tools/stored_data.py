@@ -279,8 +279,8 @@ def compressions(address: str, topic: str) -> set[str]:
 def fill(address: str) -> dict[str, Any]:
     """Writes something of every kind. Returns what to expect later."""
     admin = AdminClient({"bootstrap.servers": address})
-    wanted = [NewTopic(topic, count, len(NODES), config=config) for topic, (count, config) in TOPICS.items()]
-    for future in admin.create_topics(wanted).values():
+    new_topics = [NewTopic(topic, count, len(NODES), config=config) for topic, (count, config) in TOPICS.items()]
+    for future in admin.create_topics(new_topics).values():
         future.result(SECONDS)
     for compression in COMPRESSIONS:
         _produce(address, "orders", [f"{compression} {number} ".ljust(200, "-") for number in range(3)], compression)

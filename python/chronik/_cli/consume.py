@@ -68,7 +68,7 @@ def _read(
     )
     committed: Offsets = {}
     # If the records may reach a terminal, a progress bar would be mixed in with them.
-    with Progress("reading", "record", total, wanted=is_file(sys.stdout) and not options.quiet) as progress:
+    with Progress("reading", "record", total, enabled=is_file(sys.stdout) and not options.quiet) as progress:
         while left and not consumer.is_done():
             for served in consumer.poll():
                 del served.records[left:]

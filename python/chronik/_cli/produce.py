@@ -42,7 +42,7 @@ def produce(brokers: Brokers, options: Namespace) -> None:
     if is_typed and not options.quiet:
         note("Type one record per line. Press Ctrl-D to finish.")
     try:
-        with Progress("writing", "record", total, wanted=not (is_typed or options.quiet)) as progress:
+        with Progress("writing", "record", total, enabled=not (is_typed or options.quiet)) as progress:
             _write(producer, paths, options, progress)
     except BaseException:
         uncertain = sum(producer.uncertain.values())
@@ -62,7 +62,7 @@ def _is_missing(brokers: Brokers, topic: str) -> bool:
 def _check(paths: list[str], options: Namespace) -> int | None:
     """Validates files first, so that none is partially written. Returns the record count, or None for a pipe."""
     count, is_whole = 0, True
-    with Progress("checking", "record", None, wanted=not options.quiet) as progress:
+    with Progress("checking", "record", None, enabled=not options.quiet) as progress:
         for path in paths:
             with _reading(path):
                 mode = os.stat(sys.stdin.fileno() if path == _STANDARD_INPUT else path).st_mode

@@ -153,10 +153,10 @@ def bar(done: int, total: int, width: int = _BAR_WIDTH) -> str:
 class Progress:
     """A progress line on standard error, shown only in a terminal and erased at the end."""
 
-    def __init__(self, doing: str, thing: str, total: int | None, *, wanted: bool = True) -> None:
+    def __init__(self, doing: str, thing: str, total: int | None, *, enabled: bool = True) -> None:
         """Without a ``total`` things are only counted."""
         self._doing, self._thing, self._total = doing, thing, total
-        self._is_shown = wanted and can_redraw(sys.stderr)
+        self._is_shown = enabled and can_redraw(sys.stderr)
         self._began = clock.monotonic()
         self._due = self._began + limits.PROGRESS_DELAY_SECONDS
 

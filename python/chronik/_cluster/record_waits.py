@@ -85,9 +85,9 @@ class RecordWait:
 
     def _explain(self, failure: ChronikError | None) -> str:
         records = self._reader.all_records()
-        wanted = summaries.counted(self._count, "record" if self._where is None else "matching record")
+        expected = summaries.counted(self._count, "record" if self._where is None else "matching record")
         found = f"{len(records):,} arrived" + ("" if self._where is None else f", {len(self._matches()):,} matched")
-        lines = [f"timed out after {self._timeout:g} s waiting for {wanted} in topic {self._topic!r}; {found}"]
+        lines = [f"timed out after {self._timeout:g} s waiting for {expected} in topic {self._topic!r}; {found}"]
         lines += [f"  {line}" for line in summaries.last_records(records)]
         failure = failure or _transient_failure(lambda: lines.extend(self._describe_topics()))
         if failure is not None:

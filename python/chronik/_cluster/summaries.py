@@ -36,10 +36,10 @@ def last_records(records: Sequence[Record]) -> list[str]:
 
 def offset_ranges(brokers: Brokers, partitions: Iterable[tuple[str, int]]) -> dict[str, dict[int, range]]:
     """Returns the offsets that each partition holds, by topic."""
-    wanted = sorted(partitions)
-    starts, ends = (try_list_offsets(brokers, wanted, edge) for edge in (EARLIEST, LATEST))
+    requested = sorted(partitions)
+    starts, ends = (try_list_offsets(brokers, requested, edge) for edge in (EARLIEST, LATEST))
     topics: dict[str, dict[int, range]] = {}
-    for topic, number in wanted:
+    for topic, number in requested:
         topics.setdefault(topic, {})[number] = range(starts[topic, number], ends[topic, number])
     return topics
 

@@ -62,8 +62,8 @@ class Timelines:
 
     def report(self, item: pytest.Item, report: pytest.TestReport) -> None:
         """Writes the files that this outcome calls for, and names them in the report."""
-        is_wanted = report.failed or (self._always and report.when == "call")
-        if self._has_failed or not is_wanted:
+        should_write = report.failed or (self._always and report.when == "call")
+        if self._has_failed or not should_write:
             return
         self._has_failed = report.failed
         clusters = [cluster for known in list(self._of_test) if (cluster := known()) is not None]
@@ -71,9 +71,9 @@ class Timelines:
             self._notes.append((clock.monotonic_ns(), _failure(report)))
         # After its teardown a cluster is no longer as the test left it.
         has_state = report.failed and report.when != "teardown"
-        wants_state = self._config.getoption("chronik_snapshot") or self._config.getini("chronik_snapshot")
+        is_snapshot_enabled = self._config.getoption("chronik_snapshot") or self._config.getini("chronik_snapshot")
         writers = {"timeline": self._write_timeline}
-        if has_state and wants_state:
+        if has_state and is_snapshot_enabled:
             writers["snapshot"] = self._write_snapshot
         for number, cluster in enumerate(clusters, start=1):
             stem = _file_stem(item.nodeid) + (f"-{number}" if number > 1 else "")

@@ -134,10 +134,10 @@ fn a_compacted_topic_refuses_records_without_a_key() {
 #[test]
 fn a_topics_own_codec_replaces_the_producers() {
     let mut cluster = TestCluster::start(1, &Options::default());
-    for (topic, wanted) in
+    for (topic, compression_type) in
         [("t-zstd", "zstd"), ("t-plain", "uncompressed"), ("t-lz4", "lz4"), ("t-any", "producer")]
     {
-        cluster.create_topic(topic, 1, &[("compression.type", wanted)]);
+        cluster.create_topic(topic, 1, &[("compression.type", compression_type)]);
         for (number, codec) in (0_i64..).zip(Compression::ALL) {
             let batch = BatchBuilder::new().compression(codec);
             let batch =
@@ -147,7 +147,7 @@ fn a_topics_own_codec_replaces_the_producers() {
             let stored = split_batches(data.records.to_bytes()).next().expect("a batch").expect("whole");
             stored.verify_checksum().expect("a checksum of its own");
             let stored_codec = stored.header().attributes.compression().expect("known");
-            let expected = match wanted {
+            let expected = match compression_type {
                 "producer" => codec.name(),
                 "uncompressed" => "none",
                 other => other,

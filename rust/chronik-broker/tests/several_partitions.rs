@@ -120,7 +120,7 @@ fn a_session_serves_every_partition_though_one_fills_most_of_each_answer() {
             assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
         }
     }
-    let wanted = |partition: i32, fetch_offset: i64| FetchPartition {
+    let fetch_partition = |partition: i32, fetch_offset: i64| FetchPartition {
         partition,
         fetch_offset,
         partition_max_bytes: 1 << 20,
@@ -129,7 +129,7 @@ fn a_session_serves_every_partition_though_one_fills_most_of_each_answer() {
     let mut request = fetch_request("t", 0, 0);
     // Room for one batch and a half.
     (request.max_bytes, request.session_epoch) = (1_000, 0);
-    request.topics[0].partitions = vec![wanted(0, 0), wanted(1, 0)];
+    request.topics[0].partitions = vec![fetch_partition(0, 0), fetch_partition(1, 0)];
     let mut next = [0, 0];
     for epoch in 1..=4 {
         let response = cluster.call(ONE, FETCH_VERSION, &request);
@@ -139,7 +139,7 @@ fn a_session_serves_every_partition_though_one_fills_most_of_each_answer() {
             let count = values(data).len() as i64;
             if count > 0 {
                 next[data.partition_index as usize] += count;
-                moved.push(wanted(data.partition_index, next[data.partition_index as usize]));
+                moved.push(fetch_partition(data.partition_index, next[data.partition_index as usize]));
             }
         }
         request.topics[0].partitions = moved;

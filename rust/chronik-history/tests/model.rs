@@ -15,8 +15,8 @@ fn options() -> impl Strategy<Value = Options> {
 }
 
 /// Places of the events that can be spoilt in some way.
-fn places(history: &History, wanted: impl Fn(&Event) -> bool) -> Vec<usize> {
-    (0..history.events.len()).filter(|place| wanted(&history.events[*place])).collect()
+fn places(history: &History, predicate: impl Fn(&Event) -> bool) -> Vec<usize> {
+    (0..history.events.len()).filter(|place| predicate(&history.events[*place])).collect()
 }
 
 /// One of them, by the seed.

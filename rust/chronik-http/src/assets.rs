@@ -35,8 +35,8 @@ static FILES: &[(&str, &str)] = files![
 
 /// The file at this path.
 pub(crate) fn at(path: &str) -> Option<Response> {
-    let wanted = if path == "/" { "index.html" } else { path.strip_prefix('/')? };
-    let (name, content) = FILES.iter().find(|(name, _)| *name == wanted)?;
+    let file_name = if path == "/" { "index.html" } else { path.strip_prefix('/')? };
+    let (name, content) = FILES.iter().find(|(name, _)| *name == file_name)?;
     let content_type = match name.rsplit_once('.')?.1 {
         "html" => "text/html",
         "css" => "text/css",

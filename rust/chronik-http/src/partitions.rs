@@ -44,12 +44,12 @@ pub(crate) type ReplicaKey = (NodeId, PartitionKey);
 /// What replicas say of themselves; those that cannot be asked are missing. Unlike ListOffsets this wakes none.
 pub(crate) async fn replicas(
     visit: &Visit<'_>,
-    mut wanted: Vec<ReplicaKey>,
+    mut keys: Vec<ReplicaKey>,
 ) -> BTreeMap<ReplicaKey, DescribeLogDirsPartition> {
-    wanted.sort_unstable();
-    wanted.dedup();
+    keys.sort_unstable();
+    keys.dedup();
     let mut found = BTreeMap::new();
-    for of_node in wanted.chunk_by(|one, other| one.0 == other.0) {
+    for of_node in keys.chunk_by(|one, other| one.0 == other.0) {
         let node = of_node[0].0;
         let topics = of_node.chunk_by(|one, other| one.1.topic == other.1.topic).filter_map(|of_topic| {
             let topic = visit.image.topic_by_id(of_topic[0].1.topic)?.name.to_string();

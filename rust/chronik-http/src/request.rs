@@ -80,7 +80,7 @@ impl Request {
 
     /// Tells whether a name contains `search`, in whichever case.
     pub(crate) fn search(&self) -> impl Fn(&str) -> bool + use<> {
-        let wanted = self.text("search").unwrap_or_default().to_lowercase();
-        move |name| wanted.is_empty() || name.to_lowercase().contains(&wanted)
+        let search = self.text("search").unwrap_or_default().to_lowercase();
+        move |name| search.is_empty() || name.to_lowercase().contains(&search)
     }
 }

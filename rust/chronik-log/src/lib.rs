@@ -17,7 +17,7 @@
 //!   [`index_of_offset`](PartitionLog::index_of_offset). Nothing else turns an index into an offset.
 //! - *Retention*: [`retention_candidate`](PartitionLog::retention_candidate) proposes,
 //!   [`set_log_start`](PartitionLog::set_log_start) obeys the replicated decision,
-//!   [`wants_boundary_snapshot`](PartitionLog::wants_boundary_snapshot) and
+//!   [`next_snapshot_boundary`](PartitionLog::next_snapshot_boundary) and
 //!   [`save_snapshot`](PartitionLog::save_snapshot) keep the state at segment ends,
 //!   [`drop_segments_below_log_start`](PartitionLog::drop_segments_below_log_start) lets segments go, and
 //!   [`begin_snapshot_job`](PartitionLog::begin_snapshot_job) hands out what of both waits for the disk.

@@ -90,7 +90,7 @@ impl SegmentJob {
     }
 
     /// Whether the replica's state should be stored, too: then the next start has little to read and little to apply.
-    pub fn wants_state(&self) -> bool {
+    pub fn needs_snapshot(&self) -> bool {
         self.is_of_active
     }
 

@@ -237,7 +237,7 @@ impl World {
             Op::SaveBoundarySnapshot => {
                 // The replica applies only what is persisted.
                 let from = self.model.first_index.prev();
-                if let Some(index) = self.log().wants_boundary_snapshot(from) {
+                if let Some(index) = self.log().next_snapshot_boundary(from) {
                     self.save_snapshot(index);
                 }
             }

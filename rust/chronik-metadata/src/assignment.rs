@@ -212,11 +212,11 @@ impl Assignment {
         brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
     ) {
         let original = self.original();
-        let unwanted = |node: &NodeId| !target.contains(node);
+        let is_not_in_target = |node: &NodeId| !target.contains(node);
         let added = target.iter().copied().filter(|node| !original.contains(node));
-        let dropped = self.adding.iter().copied().filter(unwanted);
+        let dropped = self.adding.iter().copied().filter(is_not_in_target);
         let adding: Vec<NodeId> = added.chain(dropped).collect();
-        let removing: Vec<NodeId> = self.replicas.iter().copied().filter(unwanted).collect();
+        let removing: Vec<NodeId> = self.replicas.iter().copied().filter(is_not_in_target).collect();
         let replicas: Vec<NodeId> = target.iter().chain(&removing).copied().collect();
         let mut members = Vec::with_capacity(replicas.len());
         for node in &replicas {

@@ -13,8 +13,8 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 use common::{Rig, broker, topic};
 
-fn grow(rig: &mut Rig, wishes: Vec<MorePartitions>) -> Vec<Option<ErrorCode>> {
-    let action = Action::CreatePartitions(CreatePartitions { topics: wishes, live: vec![] });
+fn grow(rig: &mut Rig, requests: Vec<MorePartitions>) -> Vec<Option<ErrorCode>> {
+    let action = Action::CreatePartitions(CreatePartitions { topics: requests, live: vec![] });
     match rig.run(action).body {
         ReplyBody::PartitionsCreated(outcomes) => {
             outcomes.into_iter().map(|outcome| outcome.err().map(|error| error.code)).collect()
@@ -79,8 +79,8 @@ fn bad_growth_gets_kafkas_codes_and_changes_nothing() {
         (more("t", 3, Some(&[&[1, 9]])), assigned),
         (more("t", 3, Some(&[&[]])), assigned),
     ];
-    for (wish, expected) in cases {
-        assert_eq!(grow(&mut rig, vec![wish.clone()]), [Some(expected)], "{wish:?}");
+    for (request, expected) in cases {
+        assert_eq!(grow(&mut rig, vec![request.clone()]), [Some(expected)], "{request:?}");
     }
     let twice = grow(&mut rig, vec![more("t", 3, None), more("t", 4, None)]);
     assert_eq!(twice, [Some(ErrorCode::INVALID_REQUEST); 2]);

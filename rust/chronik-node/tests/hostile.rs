@@ -64,12 +64,12 @@ fn two_thousand_idle_connections_harm_nobody() {
     let mut descriptors = rustix::process::getrlimit(limit);
     descriptors.current = descriptors.maximum;
     rustix::process::setrlimit(limit, descriptors).unwrap();
-    let wanted = 2_000.min(descriptors.current.map_or(2_000, |most| most as usize / 3));
+    let connection_count = 2_000.min(descriptors.current.map_or(2_000, |most| most as usize / 3));
     let cluster = with_topic(|_| {});
     let idle: Vec<TcpStream> =
-        (0..wanted).map(|_| TcpStream::connect(("127.0.0.1", port(&cluster))).unwrap()).collect();
+        (0..connection_count).map(|_| TcpStream::connect(("127.0.0.1", port(&cluster))).unwrap()).collect();
     eventually("all are open", || {
-        cluster.node_stats(NodeId(1)).unwrap()["connections_open"] as usize >= wanted
+        cluster.node_stats(NodeId(1)).unwrap()["connections_open"] as usize >= connection_count
     });
     for (number, mut stream) in idle.iter().enumerate() {
         // Half a frame each, of all lengths.

@@ -292,9 +292,9 @@ mod tests {
     }
 
     fn target(members: &[(i32, u32)]) -> Vec<TargetMember> {
-        let wish =
+        let to_voter =
             |(node, generation): &(i32, u32)| TargetMember { id: member(*node, *generation), votes: true };
-        members.iter().map(wish).collect()
+        members.iter().map(to_voter).collect()
     }
 
     fn initial(nodes: &[i32]) -> Members {

@@ -28,14 +28,14 @@ pub(crate) struct LogStorage {
     cold: RefCell<ColdReads>,
     /// Whether a follower may be sent entries that are not in memory.
     may_read_for_follower: Cell<bool>,
-    wanted_for_follower: Cell<bool>,
+    disk_read_requested: Cell<bool>,
 }
 
 /// Entries for members that lag, which have to be read from the disk first. Raft is called back with its contexts.
 #[derive(Default)]
 struct ColdReads {
     contexts: Vec<GetEntriesContext>,
-    wanted: Option<ColdBytes>,
+    requested: Option<ColdBytes>,
     /// Bytes are being fetched.
     fetching: bool,
     /// How often the entries from an index on were not in memory, although they had been fetched.
@@ -51,27 +51,27 @@ impl LogStorage {
             has_to_wait: Cell::new(false),
             cold: RefCell::default(),
             may_read_for_follower: Cell::new(true),
-            wanted_for_follower: Cell::new(false),
+            disk_read_requested: Cell::new(false),
         }
     }
 
     /// From now on a follower is sent entries from the disk, or is not.
     pub(crate) fn set_may_read_for_follower(&self, may_read: bool) {
         self.may_read_for_follower.set(may_read);
-        self.wanted_for_follower.set(false);
+        self.disk_read_requested.set(false);
     }
 
     /// Whether a follower wanted entries from the disk since then, whether it got them or not.
-    pub(crate) fn wanted_for_follower(&self) -> bool {
-        self.wanted_for_follower.get()
+    pub(crate) fn disk_read_requested(&self) -> bool {
+        self.disk_read_requested.get()
     }
 
     /// What is to be fetched now, if something is and nothing is under way.
     pub(crate) fn take_cold_read(&self) -> Option<ColdBytes> {
         let mut cold = self.cold.borrow_mut();
-        let wanted = if cold.fetching { None } else { cold.wanted.take() };
-        cold.fetching |= wanted.is_some();
-        wanted
+        let requested = if cold.fetching { None } else { cold.requested.take() };
+        cold.fetching |= requested.is_some();
+        requested
     }
 
     /// The bytes were fetched: whom raft is to be called back for.
@@ -127,7 +127,7 @@ impl Storage for LogStorage {
         // not applied. A replica campaigns only when there is no such entry, so any portion tells it as much.
         let max_bytes = max_size.into().unwrap_or(limits::APPEND_MESSAGE_BYTES_MAX);
         if context.can_async() && !self.log.holds_in_memory(Index(low)) {
-            self.wanted_for_follower.set(true);
+            self.disk_read_requested.set(true);
             if !self.may_read_for_follower.get() {
                 return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
             }
@@ -148,7 +148,7 @@ impl Storage for LogStorage {
                 cold.misses.clear();
             }
             cold.misses.insert(low, misses);
-            cold.wanted.get_or_insert(bytes);
+            cold.requested.get_or_insert(bytes);
             // One beyond the bound is sent its entries when it is heard of again.
             if cold.contexts.len() < limits::COLD_READS_MAX {
                 cold.contexts.push(context);

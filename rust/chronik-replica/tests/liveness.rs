@@ -79,7 +79,7 @@ fn a_group_does_not_hibernate_before_it_has_reported_a_finished_move() {
     world.hold = Some(Box::new(
         move |flight| matches!(&flight.message, ReplicaMessage::Raft(message) if flight.to == NodeId(1) && message.commit > known),
     ));
-    world.want(&[(1, 0), (2, 0)]);
+    world.set_target(&[(1, 0), (2, 0)]);
     world.until("node 3 is removed", |world| world.voters(1) == [1, 2]);
     let is_heartbeat_response = |flight: &Flight| {
         matches!(&flight.message, ReplicaMessage::Raft(message)

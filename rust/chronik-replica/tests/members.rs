@@ -40,7 +40,7 @@ fn swap_a_member() {
     let mut world = three_of(4);
     produce_some(&mut world, 20);
     world.stay(4, 1);
-    world.want(&[(4, 1), (1, 0), (2, 0)]);
+    world.set_target(&[(4, 1), (1, 0), (2, 0)]);
     arrives(&mut world);
     assert_eq!(world.voters(1), [1, 2, 4]);
     world.until("node 4 has it all", |world| world.view(4).high_watermark == Offset(20));
@@ -72,7 +72,7 @@ fn a_leader_that_leaves_hands_over_and_is_removed_by_its_heir() {
     let mut world = three_of(4);
     produce_some(&mut world, 5);
     world.stay(4, 1);
-    world.want(&[(2, 0), (3, 0), (4, 1)]);
+    world.set_target(&[(2, 0), (3, 0), (4, 1)]);
     arrives(&mut world);
     assert_eq!(world.counters(1).leaders_leaving.get(), 1);
     let leader = world.confirmed_leader(KEY).unwrap().0;
@@ -89,7 +89,7 @@ fn a_group_moves_to_other_nodes_altogether_while_it_is_written_to() {
     for (node, generation) in [(4, 1), (5, 2), (6, 3)] {
         world.stay(node, generation);
     }
-    world.want(&[(4, 1), (5, 2), (6, 3)]);
+    world.set_target(&[(4, 1), (5, 2), (6, 3)]);
     let mut acknowledged = 10;
     for number in 0..400 {
         if let Some(leader) = world.confirmed_leader(KEY) {
@@ -118,7 +118,7 @@ fn a_group_moves_to_other_nodes_altogether_while_it_is_written_to() {
 fn a_removed_replica_sends_its_readers_elsewhere() {
     let mut world = three_of(3);
     produce_some(&mut world, 3);
-    world.want(&[(1, 0), (2, 0)]);
+    world.set_target(&[(1, 0), (2, 0)]);
     arrives(&mut world);
     world.ticks(5);
     assert_eq!(world.voters(1), [1, 2]);
@@ -133,7 +133,7 @@ fn a_removed_replica_that_does_not_know_disturbs_nobody() {
     let mut world = three_of(4);
     world.isolate(3);
     world.stay(4, 1);
-    world.want(&[(1, 0), (2, 0), (4, 1)]);
+    world.set_target(&[(1, 0), (2, 0), (4, 1)]);
     arrives(&mut world);
     let term = world.host(1).replica(KEY).unwrap().term();
     world.ticks(200);
@@ -161,7 +161,7 @@ fn a_new_member_far_behind_starts_from_a_snapshot_older_than_itself() {
     world.host(1).move_log_start(KEY, Offset(30)).unwrap();
     world.settle();
     world.stay(4, 1);
-    world.want(&[(1, 0), (2, 0), (4, 1)]);
+    world.set_target(&[(1, 0), (2, 0), (4, 1)]);
     arrives(&mut world);
     world.until("node 4 has it all", |world| world.view(4).high_watermark == Offset(40));
     assert!(world.counters(4).snapshots_installed.get() > 0);
@@ -188,7 +188,7 @@ fn a_crash_at_any_step_delays_the_change_and_loses_nothing() {
             produce_some(&mut world, 8);
             world.stay(4, 1);
             world.stay(5, 2);
-            world.want(&[(1, 0), (4, 1), (5, 2)]);
+            world.set_target(&[(1, 0), (4, 1), (5, 2)]);
             world.ticks(at);
             world.crash(victim, UnsyncedPolicy::Drop);
             world.notify_peer_down(victim, at % 2 == 0);
@@ -215,7 +215,7 @@ fn the_whole_group_dies_in_the_middle_and_goes_on() {
         let mut world = three_of(4);
         produce_some(&mut world, 8);
         world.stay(4, 1);
-        world.want(&[(1, 0), (2, 0), (4, 1)]);
+        world.set_target(&[(1, 0), (2, 0), (4, 1)]);
         world.ticks(at);
         for node in 1..=4 {
             world.crash(node, UnsyncedPolicy::Drop);
@@ -243,7 +243,7 @@ fn a_minority_cannot_change_the_members() {
             world.cut(other, node);
         }
     }
-    world.want(&[(1, 0), (4, 1)]);
+    world.set_target(&[(1, 0), (4, 1)]);
     world.ticks(300);
     assert_eq!(world.voters(1), [1, 2, 3], "nothing was committed");
     world.recover();
@@ -258,9 +258,9 @@ fn a_change_of_mind_ends_where_it_began() {
     produce_some(&mut world, 3);
     for ticks in 0..6 {
         world.stay(4, 10 + ticks as u32);
-        world.want(&[(1, 0), (2, 0), (4, 10 + ticks as u32)]);
+        world.set_target(&[(1, 0), (2, 0), (4, 10 + ticks as u32)]);
         world.ticks(ticks);
-        world.want(&[(1, 0), (2, 0), (3, 0)]);
+        world.set_target(&[(1, 0), (2, 0), (3, 0)]);
         arrives(&mut world);
         world.drop_replica(4);
         let leader = world.confirmed_leader(KEY).unwrap().0;
@@ -280,7 +280,7 @@ fn a_sleeping_group_wakes_for_a_change_and_sleeps_again() {
     world.ticks(200);
     assert!(is_hibernating(&mut world));
     world.stay(4, 1);
-    world.want(&[(1, 0), (2, 0), (4, 1)]);
+    world.set_target(&[(1, 0), (2, 0), (4, 1)]);
     arrives(&mut world);
     world.drop_replica(3);
     world.ticks(200);
@@ -293,7 +293,7 @@ fn the_in_sync_set_follows_the_members() {
     let mut world = three_of(4);
     produce_some(&mut world, 3);
     world.stay(4, 1);
-    world.want(&[(1, 0), (2, 0), (4, 1)]);
+    world.set_target(&[(1, 0), (2, 0), (4, 1)]);
     arrives(&mut world);
     let nodes = |world: &World| world.view(1).in_sync.iter().map(|node| node.0).collect::<Vec<_>>();
     assert_eq!(nodes(&world), [1, 2, 4]);
@@ -309,7 +309,7 @@ fn a_lost_disk_is_admitted_again_and_then_another_node_may_die() {
     world.restart_wiped(3, VoterStatus::Learner);
     world.until("it follows without a vote", |world| world.view(3).high_watermark == Offset(20));
     world.stay(3, 1);
-    world.want(&[(1, 0), (2, 0), (3, 1)]);
+    world.set_target(&[(1, 0), (2, 0), (3, 1)]);
     arrives(&mut world);
     produce_some(&mut world, 1);
     world.crash(1, UnsyncedPolicy::Drop);
@@ -333,7 +333,7 @@ fn a_stand_in_becomes_the_member_that_its_group_calls() {
     world.host(3).create_replica(spec).unwrap();
     world.until("it follows without a vote", |world| world.view(3).high_watermark == Offset(20));
     assert_eq!(world.host(3).replica(KEY).unwrap().member().generation, 0);
-    world.want(&[(1, 0), (2, 0), (3, 77)]);
+    world.set_target(&[(1, 0), (2, 0), (3, 77)]);
     arrives(&mut world);
     assert_eq!(world.host(3).replica(KEY).unwrap().member().generation, 77);
     produce_some(&mut world, 1);
@@ -363,10 +363,10 @@ fn what_was_meant_for_an_earlier_member_reaches_no_other() {
         flight.from == NodeId(3) && is_ack
     }));
     produce_some(&mut world, 5);
-    world.want(&[(1, 0), (2, 0)]);
+    world.set_target(&[(1, 0), (2, 0)]);
     arrives(&mut world);
     world.stay(3, 1);
-    world.want(&[(1, 0), (2, 0), (3, 1)]);
+    world.set_target(&[(1, 0), (2, 0), (3, 1)]);
     world.ticks(3);
     let late = std::mem::take(&mut world.held);
     assert!(!late.is_empty());
@@ -390,15 +390,15 @@ fn only_so_many_groups_catch_up_at_a_time() {
     }
     world.settle();
     // Node 2 has no replicas yet: nobody catches up.
-    let wanted = |members: &[(i32, u32)]| {
-        let wish = |(node, generation): &(i32, u32)| TargetMember {
+    let to_target = |members: &[(i32, u32)]| {
+        let to_voter = |(node, generation): &(i32, u32)| TargetMember {
             id: MemberId { node: NodeId(*node), generation: *generation },
             votes: true,
         };
-        members.iter().map(wish).collect::<Vec<_>>()
+        members.iter().map(to_voter).collect::<Vec<_>>()
     };
     for number in 0..groups {
-        world.host(1).set_target(key(number), wanted(&[(1, 0), (2, 1)]));
+        world.host(1).set_target(key(number), to_target(&[(1, 0), (2, 1)]));
     }
     world.ticks(20);
     let joining = |world: &mut World| {
@@ -428,7 +428,7 @@ fn a_live_voter_stays_while_the_majority_needs_it() {
     produce_some(&mut world, 3);
     world.ticks(200);
     world.crash(3, UnsyncedPolicy::Drop);
-    world.want(&[(1, 0), (3, 0)]);
+    world.set_target(&[(1, 0), (3, 0)]);
     world.ticks(100);
     assert_eq!(world.voters(1), [1, 2, 3]);
     produce_some(&mut world, 1);
@@ -480,7 +480,7 @@ mod planted {
         // Its appends never arrive, so it never gets a vote; whoever leads.
         world.isolate(4);
         world.stay(4, 1);
-        world.want(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
+        world.set_target(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
         world.ticks(10);
         let membership = world.host(1).replica(KEY).unwrap().membership();
         assert_eq!(membership.joining.len() + membership.voters.len(), 4, "{membership:?}");
@@ -491,7 +491,7 @@ mod planted {
     fn a_removed_member_is_no_help() {
         let mut world = three_of(3);
         produce_some(&mut world, 5);
-        world.want(&[(1, 0), (2, 0)]);
+        world.set_target(&[(1, 0), (2, 0)]);
         arrives(&mut world);
         world.crash(2, UnsyncedPolicy::Drop);
         let mut response = world.append(1, batch(&["one is not enough"]));
@@ -505,7 +505,7 @@ mod planted {
         world.stay(4, 1);
         world.isolate(1);
         world.no_ticks.extend(world.ids());
-        world.want(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
+        world.set_target(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
         let membership = world.host(1).replica(KEY).unwrap().membership();
         assert!(membership.joining.is_empty(), "the leader believes in what nobody agreed on");
     }

@@ -172,18 +172,18 @@ impl Acls {
         kind: ResourceType,
     ) -> Option<bool> {
         let of_type = self.types.get(&(kind as u8))?;
-        let wanted = |by_principal: &ByPrincipal, deny: bool| {
+        let has_rule = |by_principal: &ByPrincipal, deny: bool| {
             rules_for(by_principal, requester)
                 .any(|rule| concerns(rule, operation) && (rule.acl.permission == DENY) == deny)
         };
         // What is denied for a pattern is denied for every narrower one.
         let is_denied = |name: &str, literally: bool| {
-            let everywhere = of_type.literal.get(WILDCARD).is_some_and(|rules| wanted(rules, true));
-            let here = literally && of_type.literal.get(name).is_some_and(|rules| wanted(rules, true));
-            everywhere || here || of_type.prefixes_of(name).any(|rules| wanted(rules, true))
+            let everywhere = of_type.literal.get(WILDCARD).is_some_and(|rules| has_rule(rules, true));
+            let here = literally && of_type.literal.get(name).is_some_and(|rules| has_rule(rules, true));
+            everywhere || here || of_type.prefixes_of(name).any(|rules| has_rule(rules, true))
         };
         let allowed = |names: &HashMap<String, ByPrincipal>, literally: bool| {
-            names.iter().any(|(name, rules)| wanted(rules, false) && !is_denied(name, literally))
+            names.iter().any(|(name, rules)| has_rule(rules, false) && !is_denied(name, literally))
         };
         Some(allowed(&of_type.literal, true) || allowed(&of_type.prefixed, false))
     }

@@ -124,13 +124,21 @@ def unpacked_kafka_python() -> Path:
 
 def environment_of_kafka_python() -> Path:
     """The Python of an environment that has what the suite imports."""
-    environment, wanted = FOLDER / "venv", Path(__file__).parent / "requirements.txt"
+    environment, requirements = FOLDER / "venv", Path(__file__).parent / "requirements.txt"
     ready = environment / ".ready"
-    if not ready.is_file() or ready.read_text() != wanted.read_text():
+    if not ready.is_file() or ready.read_text() != requirements.read_text():
         subprocess.run([sys.executable, "-m", "venv", "--clear", str(environment)], check=True)
-        install = [str(environment / "bin" / "python"), "-m", "pip", "install", "--quiet", "--requirement", str(wanted)]
+        install = [
+            str(environment / "bin" / "python"),
+            "-m",
+            "pip",
+            "install",
+            "--quiet",
+            "--requirement",
+            str(requirements),
+        ]
         subprocess.run(install, check=True)
-        ready.write_text(wanted.read_text())
+        ready.write_text(requirements.read_text())
     return environment / "bin" / "python"
 
 

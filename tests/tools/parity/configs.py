@@ -17,8 +17,8 @@ VALUES = ("", "-3", "-2", "-1", "0", "1", "99", "1.5", "abc", "true", "922337203
 
 
 def describe(broker: Broker, kind: int, name: str, keys: Sequence[str] | None = None, **fields: Any) -> Any:
-    wanted = {"resource_type": kind, "resource_name": name, "configuration_keys": keys}
-    return broker.ask(DescribeConfigsRequest, resources=[wanted], **fields).results[0]
+    resource = {"resource_type": kind, "resource_name": name, "configuration_keys": keys}
+    return broker.ask(DescribeConfigsRequest, resources=[resource], **fields).results[0]
 
 
 def alter(broker: Broker, kind: int, name: str, *changes: tuple[str, int, str | None], trial: bool = False) -> str:

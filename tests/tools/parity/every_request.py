@@ -192,7 +192,7 @@ class Requests:
     def _cluster(self) -> list[Request]:
         nobody, trial = f"{self._stem}-nobody", {"validate_only": True}
         entry = acl(Operation.READ, Resource.TOPIC, nobody, principal=f"User:{nobody}")
-        wanted = entry | {"resource_type_filter": Resource.GROUP, "resource_name_filter": nobody}
+        acl_filter = entry | {"resource_type_filter": Resource.GROUP, "resource_name_filter": nobody}
         entity = {"entity_type": "user", "entity_name": nobody, "match": nobody}
         quota = {"entity": [entity], "ops": [{"key": "producer_byte_rate", "value": 1000.0}]}
         feature = {"feature": "transaction.version", "max_version_level": 2}
@@ -204,9 +204,9 @@ class Requests:
             ),
             Request(admin.UpdateFeaturesRequest, trial | {"feature_updates": [feature]}),
             Request(messages.UnregisterBrokerRequest, {"broker_id": 99}),
-            Request(admin.DescribeAclsRequest, wanted),
+            Request(admin.DescribeAclsRequest, acl_filter),
             Request(admin.CreateAclsRequest, {"creations": [entry]}),
-            Request(admin.DeleteAclsRequest, {"filters": [wanted]}),
+            Request(admin.DeleteAclsRequest, {"filters": [acl_filter]}),
             Request(admin.DescribeClientQuotasRequest, {"components": [entity]}),
             Request(admin.AlterClientQuotasRequest, trial | {"entries": [quota]}),
             Request(admin.DescribeUserScramCredentialsRequest, {"users": [{"name": nobody}]}),

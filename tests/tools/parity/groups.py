@@ -78,5 +78,5 @@ def commit(
 def committed(broker: Broker, group: str, *topics: str, version: int = 9, **fields: Any) -> Any:
     """The answer about one group; without topics it is about all that the group has."""
     places = [{"name": topic, "partition_indexes": [0]} for topic in topics] or None
-    wanted = {"group_id": group, "topics": places} | fields
-    return broker.ask(OffsetFetchRequest, version, groups=[wanted], require_stable=False).groups[0]
+    group_entry = {"group_id": group, "topics": places} | fields
+    return broker.ask(OffsetFetchRequest, version, groups=[group_entry], require_stable=False).groups[0]

@@ -50,7 +50,7 @@ def fetch_topics(broker: Broker, topics: list[dict[str, Any]], **fields: Any) ->
     return broker.ask(FetchRequest, FETCH, topics=topics, **fields)
 
 
-def wanted(topic: str, offset: int = 0, *, partition: int = 0, **fields: Any) -> dict[str, Any]:
+def fetch_entry(topic: str, offset: int = 0, *, partition: int = 0, **fields: Any) -> dict[str, Any]:
     """A partition as a Fetch names it."""
     fields = {"partition": partition, "fetch_offset": offset, "partition_max_bytes": 1 << 20} | fields
     fields = {"current_leader_epoch": -1, "last_fetched_epoch": -1, "log_start_offset": -1} | fields
@@ -58,7 +58,7 @@ def wanted(topic: str, offset: int = 0, *, partition: int = 0, **fields: Any) ->
 
 
 def fetch(broker: Broker, topic: str, offset: int = 0, *, isolation_level: int = 0, **fields: Any) -> Any:
-    response = fetch_topics(broker, [wanted(topic, offset, **fields)], isolation_level=isolation_level)
+    response = fetch_topics(broker, [fetch_entry(topic, offset, **fields)], isolation_level=isolation_level)
     return response.responses[0].partitions[0]
 
 

@@ -220,8 +220,8 @@ def _exists(topic: FieldDict) -> bool:
     return True
 
 
-def require_partitions(topic: str, wanted: Iterable[int], count: int) -> None:
+def require_partitions(topic: str, requested: Iterable[int], count: int) -> None:
     """Refuses numbers that a topic of ``count`` partitions does not have."""
-    for partition in wanted:
+    for partition in requested:
         if not 0 <= partition < count:
             raise NotFoundError(f"topic {topic!r} has no partition {partition}; expected 0 to {count - 1}")

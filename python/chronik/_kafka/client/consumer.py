@@ -192,8 +192,8 @@ class Consumer:
         else:
             cursor.backoff = None
             for records, after in decode_batches(self._topic, result, self._brokers.settings.hints.unreadable_batch):
-                if wanted := [record for record in records if cursor.offset <= record.offset < cursor.end]:
-                    yield Served(number, node, node != self._leader(number), wanted)
+                if in_range := [record for record in records if cursor.offset <= record.offset < cursor.end]:
+                    yield Served(number, node, node != self._leader(number), in_range)
                 cursor.offset = min(max(cursor.offset, after), cursor.end)
                 # An answer is filled in the order of the request, so who had a turn goes last.
                 self.cursors[number] = self.cursors.pop(number)

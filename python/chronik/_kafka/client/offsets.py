@@ -35,48 +35,52 @@ def by_topic(entries: Iterable[tuple[TopicPartition, FieldDict]], name: str = "n
     return [{name: topic, "partitions": partitions} for topic, partitions in topics.items()]
 
 
-def list_offsets(brokers: Brokers, wanted: Collection[TopicPartition], timestamp: int, isolation: int = 0) -> Offsets:
+def list_offsets(
+    brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int, isolation: int = 0
+) -> Offsets:
     """The offset of each partition at a time, ``EARLIEST`` or ``LATEST``; -1 where no record is as late."""
     found: Offsets = {}
-    brokers.retry(lambda: _query_leaders(brokers, wanted, timestamp, isolation, found))
+    brokers.retry(lambda: _query_leaders(brokers, partitions, timestamp, isolation, found))
     return found
 
 
 def try_list_offsets(
-    brokers: Brokers, wanted: Collection[TopicPartition], timestamp: int, isolation: int = 0
+    brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int, isolation: int = 0
 ) -> Offsets:
     """Like ``list_offsets``, but makes a single attempt."""
     found: Offsets = {}
-    _query_leaders(brokers, wanted, timestamp, isolation, found)
+    _query_leaders(brokers, partitions, timestamp, isolation, found)
     return found
 
 
-def known_offsets(brokers: Brokers, wanted: Collection[TopicPartition], timestamp: int) -> Offsets:
+def known_offsets(brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int) -> Offsets:
     """Like ``list_offsets``, but leaves out the partitions whose offsets are not available within a short timeout."""
     found: Offsets = {}
     with contextlib.suppress(GaveUpError, KafkaError):
-        brokers.retry(lambda: _query_leaders(brokers, wanted, timestamp, 0, found), limits.OPTIONAL_SECONDS)
+        brokers.retry(lambda: _query_leaders(brokers, partitions, timestamp, 0, found), limits.OPTIONAL_SECONDS)
     return found
 
 
-def resolve(brokers: Brokers, wanted: Collection[TopicPartition], position: Position, isolation: int = 0) -> Offsets:
+def resolve(
+    brokers: Brokers, partitions: Collection[TopicPartition], position: Position, isolation: int = 0
+) -> Offsets:
     """The offset that a position has in each partition, or the nearest that its log has."""
-    starts, ends = (list_offsets(brokers, wanted, edge, isolation) for edge in (EARLIEST, LATEST))
+    starts, ends = (list_offsets(brokers, partitions, edge, isolation) for edge in (EARLIEST, LATEST))
     if position.kind == "time":
-        found = list_offsets(brokers, wanted, position.value, isolation)
+        found = list_offsets(brokers, partitions, position.value, isolation)
         offsets = {key: ends[key] if offset < 0 else offset for key, offset in found.items()}
     elif position.kind == "before_end":
         offsets = {key: end - position.value for key, end in ends.items()}
     else:
-        offsets = dict.fromkeys(wanted, position.value)
-    return {key: max(starts[key], min(offsets[key], ends[key])) for key in wanted}
+        offsets = dict.fromkeys(partitions, position.value)
+    return {key: max(starts[key], min(offsets[key], ends[key])) for key in partitions}
 
 
 def _query_leaders(
-    brokers: Brokers, wanted: Collection[TopicPartition], timestamp: int, isolation: int, found: Offsets
+    brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int, isolation: int, found: Offsets
 ) -> None:
     """Adds to ``found`` what the leaders tell, and raises if anything is missing after that."""
-    missing = set(wanted) - found.keys()
+    missing = set(partitions) - found.keys()
     leaders = {
         (topic["name"], partition["partition_index"]): partition["leader_id"]
         for topic in brokers.metadata({topic for topic, _ in missing})["topics"]

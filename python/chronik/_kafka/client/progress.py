@@ -45,9 +45,9 @@ def read_progress(brokers: Brokers, state: GroupState, topics: Iterable[str]) ->
 def _has_only_markers(brokers: Brokers, leader: int, key: TopicPartition, position: int, end: int) -> bool:
     """Some clients commit the offset after their last record, and never see the marker that ends its transaction."""
     topic, number = key
-    wanted = {"partition": number, "fetch_offset": position, "partition_max_bytes": limits.MARKER_FETCH_BYTES}
+    partition = {"partition": number, "fetch_offset": position, "partition_max_bytes": limits.MARKER_FETCH_BYTES}
     response = brokers.request(
-        leader, "Fetch", max_bytes=limits.FETCH_BYTES, topics=[{"topic": topic, "partitions": [wanted]}]
+        leader, "Fetch", max_bytes=limits.FETCH_BYTES, topics=[{"topic": topic, "partitions": [partition]}]
     )
     check(response.get("error_code", 0), f"reading {topic}/{number}")
     results = [result for topic in response["responses"] for result in topic["partitions"]]

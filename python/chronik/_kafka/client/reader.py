@@ -81,8 +81,8 @@ class TopicReader:
         """
         if self._brokers.is_linearizable:
             return {}
-        wanted = [(self._topic, number) for partitions in self._leaders.values() for number in partitions]
-        ends = try_list_offsets(self._brokers, wanted, LATEST, self._isolation)
+        requested = [(self._topic, number) for partitions in self._leaders.values() for number in partitions]
+        ends = try_list_offsets(self._brokers, requested, LATEST, self._isolation)
         return {number: end for (_, number), end in ends.items()}
 
     def _read_from(self, leader: int, unread: list[int], ends: dict[int, int]) -> None:
@@ -133,9 +133,9 @@ class TopicReader:
         self._offsets[number] = start
 
     def _fetch(self, partitions: Iterable[int], max_bytes: int) -> FieldDict:
-        wanted = [
+        requested = [
             {"partition": number, "fetch_offset": self._offsets.get(number, 0), "partition_max_bytes": max_bytes}
             for number in partitions
         ]
-        topics = [{"topic": self._topic, "partitions": wanted}]
+        topics = [{"topic": self._topic, "partitions": requested}]
         return {"max_bytes": limits.FETCH_BYTES, "isolation_level": self._isolation, "topics": topics}

@@ -341,10 +341,10 @@ class Connection:
         Example:
             assert connection.fetch("orders", offset=1).values == [b"second"]
         """
-        wanted = FetchPartition(topic, partition, offset, leader_epoch, max_bytes)
-        return self.fetch_many([wanted], max_wait_ms=max_wait_ms, min_bytes=min_bytes, isolation=isolation, rack=rack)[
-            0
-        ]
+        requested = FetchPartition(topic, partition, offset, leader_epoch, max_bytes)
+        return self.fetch_many(
+            [requested], max_wait_ms=max_wait_ms, min_bytes=min_bytes, isolation=isolation, rack=rack
+        )[0]
 
     def fetch_many(
         self,

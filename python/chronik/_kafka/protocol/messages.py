@@ -152,13 +152,13 @@ def _partition(partition: FieldDict) -> PartitionInfo:
 def fetch_topics(partitions: Iterable[FetchPartition]) -> list[FieldDict]:
     """The field ``topics`` of a Fetch."""
     by_topic: dict[str, list[FieldDict]] = {}
-    for wanted in partitions:
-        by_topic.setdefault(wanted.topic, []).append(
+    for requested in partitions:
+        by_topic.setdefault(requested.topic, []).append(
             {
-                "partition": wanted.partition,
-                "current_leader_epoch": wanted.leader_epoch,
-                "fetch_offset": wanted.offset,
-                "partition_max_bytes": wanted.max_bytes,
+                "partition": requested.partition,
+                "current_leader_epoch": requested.leader_epoch,
+                "fetch_offset": requested.offset,
+                "partition_max_bytes": requested.max_bytes,
             }
         )
     return [{"topic": topic, "partitions": entries} for topic, entries in by_topic.items()]

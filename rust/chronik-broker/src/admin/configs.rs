@@ -31,7 +31,7 @@ pub(crate) const CLIENT_METRICS: i8 = 16;
 pub(crate) const GROUP: i8 = 32;
 
 /// What a request asks of one resource, or why it cannot be asked.
-pub(crate) type Wish = Result<ConfigChange, ItemError>;
+pub(crate) type CheckedConfigChange = Result<ConfigChange, ItemError>;
 
 /// Changes configuration by way of the controller.
 pub(crate) struct Configs {
@@ -85,7 +85,11 @@ impl Configs {
 
     /// The wish to change a resource. What a group asks for must keep within the bounds that this broker was started
     /// with; the controller knows only what all brokers share.
-    pub(crate) fn wish(&self, resource: ConfigResource, mut change: Change) -> Wish {
+    pub(crate) fn validate_change(
+        &self,
+        resource: ConfigResource,
+        mut change: Change,
+    ) -> CheckedConfigChange {
         let (image, config) = (self.metadata.image(), &self.config);
         if let Change::Incremental(ops) = &mut change {
             // Nothing is left of a setting that nobody could make.
@@ -102,12 +106,12 @@ impl Configs {
     /// `validate_only` nothing is changed. One outcome per wish, in order.
     pub(crate) async fn alter(
         &self,
-        wishes: Vec<Wish>,
+        checked_changes: Vec<CheckedConfigChange>,
         validate_only: bool,
         deadline_ms: u64,
     ) -> Vec<Result<(), ItemError>> {
         let changes: Vec<ConfigChange> =
-            wishes.iter().filter_map(|wish| wish.as_ref().ok().cloned()).collect();
+            checked_changes.iter().filter_map(|checked| checked.as_ref().ok().cloned()).collect();
         let valid_count = changes.len();
         let outcomes = if valid_count == 0 {
             Vec::new()
@@ -116,8 +120,8 @@ impl Configs {
             carried_out.unwrap_or_else(|error| vec![Err(error); valid_count])
         };
         let mut outcomes = outcomes.into_iter();
-        let outcome = |wish: Wish| {
-            let change = wish?;
+        let outcome = |checked: CheckedConfigChange| {
+            let change = checked?;
             let outcome = outcomes.next().unwrap_or_else(|| Err(no_outcome()));
             if let (Ok(()), ConfigResource::Topic(topic)) = (&outcome, &change.resource) {
                 warn_of_ineffective_configs(topic, change.change.names());
@@ -127,7 +131,7 @@ impl Configs {
                 _ => error,
             })
         };
-        wishes.into_iter().map(outcome).collect()
+        checked_changes.into_iter().map(outcome).collect()
     }
 
     async fn carry_out_alteration(

@@ -39,14 +39,14 @@ impl<'a> DelegationTokens<'a> {
         self.key.hmac(id)
     }
 
-    /// Those that are `wanted`, with their ids.
+    /// Those that are `predicate`, with their ids.
     pub(crate) fn matching(
         &self,
-        wanted: impl Fn(&str, &DelegationToken) -> bool,
+        predicate: impl Fn(&str, &DelegationToken) -> bool,
     ) -> impl Iterator<Item = (&String, &DelegationToken)> {
         let forget_before_ms = self.forget_before_ms();
         self.image.delegation_tokens.iter().filter(move |(id, token)| {
-            token.expires_at_ms >= forget_before_ms && wanted(id, token) && self.key.has_made(id, token)
+            token.expires_at_ms >= forget_before_ms && predicate(id, token) && self.key.has_made(id, token)
         })
     }
 
@@ -144,9 +144,9 @@ impl<'a> DelegationTokens<'a> {
     }
 
     /// The end of a period that a client wants and a setting bounds.
-    fn after(&self, wanted_ms: i64, bound: &str) -> i64 {
+    fn after(&self, requested_ms: i64, bound: &str) -> i64 {
         let bound_ms = self.setting(bound);
-        self.now_ms.saturating_add(if wanted_ms > 0 { wanted_ms.min(bound_ms) } else { bound_ms })
+        self.now_ms.saturating_add(if requested_ms > 0 { requested_ms.min(bound_ms) } else { bound_ms })
     }
 
     fn forget_before_ms(&self) -> i64 {

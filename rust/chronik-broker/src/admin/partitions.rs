@@ -18,16 +18,16 @@ impl Topics {
     /// REQUEST_TIMED_OUT: the topic has grown and is not known everywhere at `deadline_ms`.
     pub(crate) async fn create_partitions(
         &self,
-        wishes: Vec<MorePartitions>,
+        requests: Vec<MorePartitions>,
         validate_only: bool,
         deadline_ms: u64,
     ) -> Vec<Result<(), ItemError>> {
-        let precheck: Vec<Option<ItemError>> = wishes.iter().map(check).collect();
-        let valid: Vec<MorePartitions> = wishes
+        let precheck: Vec<Option<ItemError>> = requests.iter().map(check).collect();
+        let valid: Vec<MorePartitions> = requests
             .into_iter()
             .zip(&precheck)
             .filter(|(_, precheck)| precheck.is_none())
-            .map(|(wish, _)| wish)
+            .map(|(request, _)| request)
             .collect();
         let valid_count = valid.len();
         let outcomes = if valid_count == 0 {
@@ -75,9 +75,9 @@ impl Topics {
 }
 
 /// The coordinator of a group or transaction follows from the number of partitions: it must stay what it is.
-fn check(wish: &MorePartitions) -> Option<ItemError> {
-    let message = || format!("Cannot change the number of partitions of internal topic {}.", wish.name);
-    is_internal(&wish.name)
+fn check(request: &MorePartitions) -> Option<ItemError> {
+    let message = || format!("Cannot change the number of partitions of internal topic {}.", request.name);
+    is_internal(&request.name)
         .then(|| ItemError { code: ErrorCode::INVALID_TOPIC_EXCEPTION, message: message() })
 }
 

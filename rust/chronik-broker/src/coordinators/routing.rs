@@ -172,9 +172,12 @@ impl Context {
     /// # Errors
     /// Each on its own: the code for what does not exist; COORDINATOR_LOAD_IN_PROGRESS, so that the client tries again,
     /// where that could not be found out.
-    pub(crate) async fn topics_of(&self, wanted: &[(TopicName, i32)]) -> Vec<Result<Arc<Topic>, ErrorCode>> {
+    pub(crate) async fn topics_of(
+        &self,
+        partitions: &[(TopicName, i32)],
+    ) -> Vec<Result<Arc<Topic>, ErrorCode>> {
         let deadline_ms = self.gate_deadline_ms();
-        let found = self.broker.lookup.find(deadline_ms, wanted, |_, _, target| target.topic).await;
+        let found = self.broker.lookup.find(deadline_ms, partitions, |_, _, target| target.topic).await;
         let topic = |found: Result<Arc<Topic>, Absent>| {
             found.map_err(|absent| match absent {
                 Absent::Unknown(code) => code,

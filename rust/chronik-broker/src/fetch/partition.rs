@@ -45,7 +45,7 @@ pub(crate) struct ReadOptions {
 #[derive(Debug, Clone)]
 pub(crate) struct FetchSpec {
     target: Target,
-    wanted: FetchPartition,
+    request: FetchPartition,
     options: ReadOptions,
     /// The index at which the read gate opened; zero if it has not been passed.
     passed: Index,
@@ -53,8 +53,8 @@ pub(crate) struct FetchSpec {
 
 impl FetchSpec {
     /// The spec of a read that has not passed the gate.
-    pub(crate) fn new(target: Target, wanted: &FetchPartition, options: &ReadOptions) -> FetchSpec {
-        FetchSpec { target, wanted: wanted.clone(), options: options.clone(), passed: Index::ZERO }
+    pub(crate) fn new(target: Target, request: &FetchPartition, options: &ReadOptions) -> FetchSpec {
+        FetchSpec { target, request: request.clone(), options: options.clone(), passed: Index::ZERO }
     }
 
     /// The same read after the gate has opened at index `passed`.
@@ -73,8 +73,8 @@ pub(crate) struct ReadLimit {
 
 impl ReadLimit {
     /// The limit for one partition of a response in which the other partitions hold `used_bytes`.
-    pub(crate) fn new(wanted: &FetchPartition, response_max_bytes: usize, used_bytes: usize) -> ReadLimit {
-        let partition_max_bytes = usize::try_from(wanted.partition_max_bytes).unwrap_or(0);
+    pub(crate) fn new(request: &FetchPartition, response_max_bytes: usize, used_bytes: usize) -> ReadLimit {
+        let partition_max_bytes = usize::try_from(request.partition_max_bytes).unwrap_or(0);
         ReadLimit {
             max_bytes: partition_max_bytes.min(response_max_bytes.saturating_sub(used_bytes)),
             at_least_one: used_bytes == 0,
@@ -125,16 +125,16 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) ->
         return Admission::Finished(Box::new(error_with_leader_hint(spec, code, Some(&view))));
     }
     if let Some(replica) = better_replica(spec, &view) {
-        return Admission::Finished(Box::new(redirected(spec.wanted.partition, replica)));
+        return Admission::Finished(Box::new(redirected(spec.request.partition, replica)));
     }
-    if planted(Mutant::OutOfRangeWhenBehind) && spec.wanted.fetch_offset > view.high_watermark.0 {
+    if planted(Mutant::OutOfRangeWhenBehind) && spec.request.fetch_offset > view.high_watermark.0 {
         return Admission::Finished(Box::new(error_with_leader_hint(
             spec,
             ErrorCode::OFFSET_OUT_OF_RANGE,
             Some(&view),
         )));
     }
-    let claims_the_end = spec.wanted.fetch_offset >= end(spec, &view).0;
+    let claims_the_end = spec.request.fetch_offset >= end(spec, &view).0;
     let mut gated = match spec.target.consistency {
         ReadConsistency::Linearizable => true,
         ReadConsistency::Tail => claims_the_end,
@@ -188,7 +188,7 @@ pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_arrival: Role, li
     if let Some(code) = find_rejection(spec, &view, role_at_arrival) {
         return final_result(error_with_leader_hint(spec, code, Some(&view)));
     }
-    if spec.wanted.current_leader_epoch > view.leader_epoch.0 {
+    if spec.request.current_leader_epoch > view.leader_epoch.0 {
         return final_result(error_with_leader_hint(spec, ErrorCode::UNKNOWN_LEADER_EPOCH, Some(&view)));
     }
     if let Some(diverging) = divergence(host, spec) {
@@ -196,7 +196,7 @@ pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_arrival: Role, li
         data.diverging_epoch = diverging;
         return final_result(data);
     }
-    let from = Offset(spec.wanted.fetch_offset);
+    let from = Offset(spec.request.fetch_offset);
     if from < view.log_start || from > view.high_watermark {
         return final_result(error_with_leader_hint(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view)));
     }
@@ -236,7 +236,7 @@ pub(crate) fn error_data(partition: i32, code: ErrorCode) -> PartitionData {
 
 /// An error response that also names the current leader, if the error sends the client there.
 fn error_with_leader_hint(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadView>) -> PartitionData {
-    let mut data = error_data(spec.wanted.partition, code);
+    let mut data = error_data(spec.request.partition, code);
     let points_to_leader =
         code == ErrorCode::NOT_LEADER_OR_FOLLOWER || code == ErrorCode::FENCED_LEADER_EPOCH;
     let leader = view.filter(|_| points_to_leader).and_then(|view| Some((view.leader?, view.leader_epoch)));
@@ -258,7 +258,7 @@ fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_arrival: Role) -> O
     if view.role == Role::Follower && !spec.options.followers_serve {
         return Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    let client_epoch = spec.wanted.current_leader_epoch;
+    let client_epoch = spec.request.current_leader_epoch;
     if client_epoch != LeaderEpoch::NONE.0 && client_epoch < view.leader_epoch.0 {
         return Some(ErrorCode::FENCED_LEADER_EPOCH);
     }
@@ -288,7 +288,7 @@ fn end(spec: &FetchSpec, view: &ReadView) -> Offset {
 
 fn figures(spec: &FetchSpec, view: &ReadView) -> PartitionData {
     PartitionData {
-        partition_index: spec.wanted.partition,
+        partition_index: spec.request.partition,
         high_watermark: view.high_watermark.0,
         last_stable_offset: view.last_stable_offset.0,
         log_start_offset: view.log_start.0,
@@ -315,11 +315,11 @@ fn aborted_among(
 
 /// Where the client's log and this one part (KIP-595), if the client's last epoch ended here before its position.
 fn divergence(host: &Host, spec: &FetchSpec) -> Option<EpochEndOffset> {
-    let epoch = spec.wanted.last_fetched_epoch;
+    let epoch = spec.request.last_fetched_epoch;
     if epoch == LeaderEpoch::NONE.0 {
         return None;
     }
     let end = host.epoch_end_offset(spec.target.key, LeaderEpoch(epoch)).ok()??;
-    let diverges = end.epoch.0 < epoch || end.end_offset.0 < spec.wanted.fetch_offset;
+    let diverges = end.epoch.0 < epoch || end.end_offset.0 < spec.request.fetch_offset;
     diverges.then_some(EpochEndOffset { epoch: end.epoch.0, end_offset: end.end_offset.0 })
 }

@@ -18,7 +18,7 @@ const EPOCH_FULL: i32 = -1;
 const EPOCH_NEW: i32 = 0;
 
 /// A partition as a fetch names it.
-pub(crate) type Wanted = (TopicName, FetchPartition);
+pub(crate) type RequestedPartition = (TopicName, FetchPartition);
 
 /// What one Fetch is to do.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub(crate) struct Plan {
     /// The session that the answer belongs to.
     pub(crate) session: PlanKind,
     /// Every partition to evaluate, in order.
-    pub(crate) wanted: Vec<Wanted>,
+    pub(crate) partitions: Vec<RequestedPartition>,
 }
 
 /// How a Fetch relates to sessions.
@@ -50,7 +50,7 @@ struct SentOffsets {
 
 #[derive(Debug)]
 struct Cached {
-    wanted: FetchPartition,
+    request: FetchPartition,
     last_sent: Option<SentOffsets>,
 }
 
@@ -88,15 +88,15 @@ impl SessionCache {
         version: i16,
         by_id: bool,
     ) -> Result<Plan, ErrorCode> {
-        let named = wanted_of(request, by_id);
+        let named = requested_partitions(request, by_id);
         if version < 7 || request.session_epoch == EPOCH_FULL || request.session_epoch == EPOCH_NEW {
             if request.session_id != NO_SESSION {
                 self.sessions.remove(&request.session_id);
             }
-            let wants_session = version >= 7 && request.session_epoch == EPOCH_NEW;
+            let creates_session = version >= 7 && request.session_epoch == EPOCH_NEW;
             let session =
-                if wants_session { PlanKind::New(self.create(&named)) } else { PlanKind::Sessionless };
-            return Ok(Plan { session, wanted: named });
+                if creates_session { PlanKind::New(self.create(&named)) } else { PlanKind::Sessionless };
+            return Ok(Plan { session, partitions: named });
         }
         self.uses += 1;
         let session =
@@ -112,26 +112,26 @@ impl SessionCache {
                 session.partitions.shift_remove(&(topic.clone(), *partition));
             }
         }
-        for (topic, wanted) in named {
-            let key = (topic, wanted.partition);
+        for (topic, partition_request) in named {
+            let key = (topic, partition_request.partition);
             // Reading on from another place is no reason to be told the same figures again.
             let last_sent = session.partitions.get(&key).and_then(|cached| cached.last_sent);
-            session.partitions.insert(key, Cached { wanted, last_sent });
+            session.partitions.insert(key, Cached { request: partition_request, last_sent });
         }
         if session.partitions.is_empty() {
             self.sessions.remove(&request.session_id);
-            return Ok(Plan { session: PlanKind::Sessionless, wanted: Vec::new() });
+            return Ok(Plan { session: PlanKind::Sessionless, partitions: Vec::new() });
         }
         if session.partitions.len() > limits::FETCH_PARTITIONS_MAX {
             self.sessions.remove(&request.session_id);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
-        let wanted = session
+        let partition_request = session
             .partitions
             .iter()
-            .map(|((topic, _), cached)| (topic.clone(), cached.wanted.clone()))
+            .map(|((topic, _), cached)| (topic.clone(), cached.request.clone()))
             .collect();
-        Ok(Plan { session: PlanKind::Incremental(request.session_id), wanted })
+        Ok(Plan { session: PlanKind::Incremental(request.session_id), partitions: partition_request })
     }
 
     /// Whether a result has to be in the answer; remembers what the client is told.
@@ -182,7 +182,7 @@ impl SessionCache {
         session.partitions = ahead.into_iter().chain(behind).collect();
     }
 
-    fn create(&mut self, named: &[Wanted]) -> i32 {
+    fn create(&mut self, named: &[RequestedPartition]) -> i32 {
         if named.is_empty() || named.len() > limits::FETCH_PARTITIONS_MAX || self.most == 0 {
             return NO_SESSION;
         }
@@ -196,8 +196,11 @@ impl SessionCache {
         self.uses += 1;
         let partitions = named
             .iter()
-            .map(|(topic, wanted)| {
-                ((topic.clone(), wanted.partition), Cached { wanted: wanted.clone(), last_sent: None })
+            .map(|(topic, partition_request)| {
+                (
+                    (topic.clone(), partition_request.partition),
+                    Cached { request: partition_request.clone(), last_sent: None },
+                )
             })
             .collect();
         self.sessions.insert(id, Session { epoch: 1, used_at: self.uses, partitions });
@@ -217,15 +220,15 @@ impl SessionCache {
 }
 
 /// The partitions of a request in order. Of one that it names twice the last counts.
-fn wanted_of(request: &FetchRequest, by_id: bool) -> Vec<Wanted> {
-    let mut wanted = IndexMap::new();
+fn requested_partitions(request: &FetchRequest, by_id: bool) -> Vec<RequestedPartition> {
+    let mut partitions = IndexMap::new();
     for topic in &request.topics {
         let name = TopicName::of(by_id, &topic.topic, topic.topic_id);
-        wanted.extend(
+        partitions.extend(
             topic.partitions.iter().map(|partition| ((name.clone(), partition.partition), partition.clone())),
         );
     }
-    wanted.into_iter().map(|((topic, _), partition)| (topic, partition)).collect()
+    partitions.into_iter().map(|((topic, _), partition)| (topic, partition)).collect()
 }
 
 fn next_epoch(epoch: i32) -> i32 {
@@ -273,7 +276,7 @@ mod tests {
         let id = open(&mut cache);
         assert!(cache.record_result(PlanKind::New(id), &topic(), &result(0, 5)));
         let plan = cache.begin(&request(id, 1, &[]), 12, false).expect("continues");
-        assert_eq!(plan.wanted.len(), 2);
+        assert_eq!(plan.partitions.len(), 2);
         assert!(!cache.record_result(plan.session, &topic(), &result(0, 5)));
         assert!(cache.record_result(plan.session, &topic(), &result(0, 6)));
     }
@@ -308,7 +311,7 @@ mod tests {
         let mut forget = request(id, 1, &[]);
         forget.forgotten_topics_data =
             vec![ForgottenTopic { topic: "t".to_owned(), partitions: vec![0], ..ForgottenTopic::default() }];
-        assert_eq!(cache.begin(&forget, 12, false).expect("continues").wanted.len(), 1);
+        assert_eq!(cache.begin(&forget, 12, false).expect("continues").partitions.len(), 1);
         let full = cache.begin(&request(id, -1, &[0]), 12, false).expect("served");
         assert_eq!(full.session, PlanKind::Sessionless);
         assert!(cache.begin(&request(id, 2, &[]), 12, false).is_err());
@@ -325,7 +328,7 @@ mod tests {
             ..ForgottenTopic::default()
         }];
         let plan = cache.begin(&forget, 12, false).expect("answered");
-        assert_eq!((plan.session, plan.wanted.len()), (PlanKind::Sessionless, 0));
+        assert_eq!((plan.session, plan.partitions.len()), (PlanKind::Sessionless, 0));
         assert!(cache.sessions.is_empty());
     }
 

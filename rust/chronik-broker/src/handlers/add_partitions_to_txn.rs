@@ -54,17 +54,17 @@ async fn add(
     context: &Context,
     transaction: AddPartitionsToTxnTransaction,
 ) -> Result<AddPartitionsToTxnResult, CloseReason> {
-    let wanted: Vec<_> = transaction
+    let requested: Vec<_> = transaction
         .topics
         .iter()
         .flat_map(|topic| {
             topic.partitions.iter().map(|partition| (TopicName::Name(topic.name.clone()), *partition))
         })
         .collect();
-    if wanted.len() > limits::REQUEST_PARTITIONS_MAX {
+    if requested.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in AddPartitionsToTxn request"));
     }
-    let found = context.broker.lookup.find(context.gate_deadline_ms(), &wanted, |_, _, _| ()).await;
+    let found = context.broker.lookup.find(context.gate_deadline_ms(), &requested, |_, _, _| ()).await;
     if found.iter().any(Result::is_err) {
         return Ok(not_attempted(transaction, found));
     }

@@ -16,15 +16,15 @@ use chronik_wire::messages::alter_configs::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::configs::Wish;
+use crate::admin::configs::CheckedConfigChange;
 
 pub(crate) async fn handle(
     context: Context,
     request: AlterConfigsRequest,
 ) -> HandlerResult<AlterConfigsResponse> {
-    let wishes = request.resources.iter().map(|resource| wish(&context, resource)).collect();
+    let changes = request.resources.iter().map(|resource| to_config_change(&context, resource)).collect();
     let deadline_ms = context.admin_deadline_ms();
-    let outcomes = context.broker.configs.alter(wishes, request.validate_only, deadline_ms).await;
+    let outcomes = context.broker.configs.alter(changes, request.validate_only, deadline_ms).await;
     let response = |(resource, outcome): (AlterConfigsResource, Result<(), chronik_metadata::ItemError>)| {
         let error = outcome.err();
         AlterConfigsResourceResponse {
@@ -38,8 +38,8 @@ pub(crate) async fn handle(
     Ok(Some(AlterConfigsResponse { throttle_time_ms: 0, responses }))
 }
 
-fn wish(context: &Context, resource: &AlterConfigsResource) -> Wish {
+fn to_config_change(context: &Context, resource: &AlterConfigsResource) -> CheckedConfigChange {
     let named = context.broker.configs.resource(resource.resource_type, &resource.resource_name)?;
     let configs = resource.configs.iter().map(|config| (config.name.clone(), config.value.clone()));
-    context.broker.configs.wish(named, Change::Replace(configs.collect()))
+    context.broker.configs.validate_change(named, Change::Replace(configs.collect()))
 }

@@ -24,7 +24,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<AlterPartitionReassignmentsResponse> {
     let deadline_ms = context.deadline_ms(request.timeout_ms);
     let allow = request.allow_replication_factor_change;
-    let partitions = request.topics.iter().flat_map(wishes).collect();
+    let partitions = request.topics.iter().flat_map(to_reassignments).collect();
     let action =
         Action::AlterReassignments(AlterReassignments { partitions, allow_replication_factor_change: allow });
     let called = context.broker.controller.call(action, deadline_ms).await;
@@ -58,7 +58,7 @@ pub(crate) async fn handle(
     }))
 }
 
-fn wishes(topic: &ReassignableTopic) -> impl Iterator<Item = AlterReassignment> + '_ {
+fn to_reassignments(topic: &ReassignableTopic) -> impl Iterator<Item = AlterReassignment> + '_ {
     topic.partitions.iter().map(|partition| AlterReassignment {
         topic: topic.name.clone(),
         partition: PartitionIndex(partition.partition_index),

@@ -24,14 +24,14 @@ pub(crate) async fn handle(
     let own: NodeId = config.node;
     let directory = config.log_dir();
     let mut results: Vec<AlterReplicaLogDirTopicResult> = Vec::new();
-    for wanted in request.dirs {
-        for topic in wanted.topics {
+    for requested_dir in request.dirs {
+        for topic in requested_dir.topics {
             let known = metadata.image.topic(&topic.name);
             let outcome = |index: &i32| {
                 let assignment = known.and_then(|known| known.partitions.get(usize::try_from(*index).ok()?));
                 let error_code = if !assignment.is_some_and(|held| held.replicas.contains(&own)) {
                     ErrorCode::REPLICA_NOT_AVAILABLE
-                } else if wanted.path == directory {
+                } else if requested_dir.path == directory {
                     ErrorCode::NONE
                 } else {
                     ErrorCode::LOG_DIR_NOT_FOUND

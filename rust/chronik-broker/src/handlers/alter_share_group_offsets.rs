@@ -38,8 +38,8 @@ pub(crate) async fn handle(
     if request.group_id.is_empty() {
         return Ok(Some(error_response(ErrorCode::INVALID_GROUP_ID)));
     }
-    let (wanted, mut response) = sort_out(&context, &request.topics).await;
-    if let Err(error_code) = move_to(&context, &request.group_id, &wanted, &mut response).await {
+    let (start_offsets, mut response) = sort_out(&context, &request.topics).await;
+    if let Err(error_code) = move_to(&context, &request.group_id, &start_offsets, &mut response).await {
         return Ok(Some(error_response(error_code)));
     }
     Ok(Some(response))
@@ -51,13 +51,13 @@ fn error_response(error_code: ErrorCode) -> AlterShareGroupOffsetsResponse {
 }
 
 /// Where which partition shall begin.
-type Wanted = BTreeMap<(TopicId, i32), (String, i64)>;
+type StartOffsets = BTreeMap<(TopicId, i32), (String, i64)>;
 
 /// What can be done, and the answer in which it has still to be filled in what became of that.
 async fn sort_out(
     context: &Context,
     topics: &[AlterShareGroupOffsetsRequestTopic],
-) -> (Wanted, AlterShareGroupOffsetsResponse) {
+) -> (StartOffsets, AlterShareGroupOffsetsResponse) {
     let names: Vec<_> = topics
         .iter()
         .flat_map(|topic| {
@@ -67,7 +67,7 @@ async fn sort_out(
         .collect();
     let mut found = context.topics_of(&names).await.into_iter();
     let image = context.broker.node.image();
-    let mut wanted = Wanted::new();
+    let mut start_offsets = StartOffsets::new();
     let mut response = AlterShareGroupOffsetsResponse::default();
     for topic in topics {
         let topic_id = image.topic(&topic.topic_name).map_or(TopicId::ZERO, |topic| topic.id);
@@ -79,7 +79,7 @@ async fn sort_out(
                 Some(Ok(_)) if partition.start_offset < 0 => ErrorCode::INVALID_REQUEST,
                 Some(Ok(found)) => {
                     let place = (topic.topic_name.clone(), partition.start_offset);
-                    wanted.insert((found.id, partition_index), place);
+                    start_offsets.insert((found.id, partition_index), place);
                     ErrorCode::NONE
                 }
                 Some(Err(code)) => code,
@@ -98,17 +98,17 @@ async fn sort_out(
             partitions,
         });
     }
-    (wanted, response)
+    (start_offsets, response)
 }
 
 async fn move_to(
     context: &Context,
     group: &str,
-    wanted: &Wanted,
+    start_offsets: &StartOffsets,
     response: &mut AlterShareGroupOffsetsResponse,
 ) -> Result<(), ErrorCode> {
     let mut topics: BTreeMap<TopicId, ShareTopicPartitions> = BTreeMap::new();
-    for ((topic_id, partition), (name, _)) in wanted {
+    for ((topic_id, partition), (name, _)) in start_offsets {
         let topic = topics.entry(*topic_id).or_insert_with(|| ShareTopicPartitions {
             topic_id: *topic_id,
             topic_name: name.clone(),
@@ -123,7 +123,7 @@ async fn move_to(
         _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
     let replies = call_share_coordinators(context, group, &topics, |topic, partition| {
-        let start = wanted.get(&(topic, partition)).map_or(0, |(_, offset)| *offset);
+        let start = start_offsets.get(&(topic, partition)).map_or(0, |(_, offset)| *offset);
         ShareCall::Initialize { state_epoch, start: Offset(start) }
     })
     .await;

@@ -35,9 +35,9 @@ pub(crate) async fn handle(
         .iter()
         .map(|topic| {
             let present = image.topic(&topic.name).map(|topic| topic.partitions.len());
-            let wanted = usize::try_from(topic.count).unwrap_or(0);
+            let requested_count = usize::try_from(topic.count).unwrap_or(0);
             // What will be refused costs nothing.
-            match present.and_then(|present| wanted.checked_sub(present)) {
+            match present.and_then(|present| requested_count.checked_sub(present)) {
                 Some(added) => mutations.admit(added),
                 None => Ok(()),
             }
@@ -45,8 +45,9 @@ pub(crate) async fn handle(
         .collect();
     let throttle_time_ms = mutations.throttle_time_ms();
     let admissible = request.topics.into_iter().zip(&admitted).filter(|(_, admitted)| admitted.is_ok());
-    let wishes = admissible.map(|(topic, _)| wish(topic)).collect();
-    let outcomes = context.broker.topics.create_partitions(wishes, request.validate_only, deadline_ms).await;
+    let increases = admissible.map(|(topic, _)| to_partition_increase(topic)).collect();
+    let outcomes =
+        context.broker.topics.create_partitions(increases, request.validate_only, deadline_ms).await;
     let mut outcomes = outcomes.into_iter();
     let results = names.into_iter().zip(admitted).map(|(name, admitted)| {
         let error = admitted.and_then(|()| next_outcome(&mut outcomes)).err();
@@ -66,7 +67,7 @@ fn next_outcome<T>(outcomes: &mut impl Iterator<Item = Result<T, ItemError>>) ->
     })
 }
 
-fn wish(topic: CreatePartitionsTopic) -> MorePartitions {
+fn to_partition_increase(topic: CreatePartitionsTopic) -> MorePartitions {
     let nodes = |assigned: CreatePartitionsAssignment| assigned.broker_ids.into_iter().map(NodeId).collect();
     MorePartitions {
         name: topic.name,

@@ -46,20 +46,23 @@ pub(crate) async fn handle(
         return Err(CloseReason::CannotRespond("too many partitions in DeleteRecords request"));
     }
     let deadline_ms = context.deadline_ms(request.timeout_ms.max(limits::QUORUM_WAIT_MS_MIN));
-    let wanted: Vec<_> = request
+    let requested: Vec<_> = request
         .topics
         .iter()
         .flat_map(|topic| {
-            let name = |wanted: &DeleteRecordsPartition| {
-                (TopicName::Name(topic.name.clone()), wanted.partition_index)
+            let name = |requested: &DeleteRecordsPartition| {
+                (TopicName::Name(topic.name.clone()), requested.partition_index)
             };
             topic.partitions.iter().map(name)
         })
         .collect();
-    let offsets: Vec<i64> =
-        request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|wanted| wanted.offset)).collect();
+    let offsets: Vec<i64> = request
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|requested| requested.offset))
+        .collect();
     // Every partition is under way before any is waited for.
-    let begun = context.broker.lookup.find(context.gate_deadline_ms(), &wanted, |place, image, target| {
+    let begun = context.broker.lookup.find(context.gate_deadline_ms(), &requested, |place, image, target| {
         let offset = offsets.get(place).copied().unwrap_or(HIGH_WATERMARK);
         begin(&context, image, &target, offset, deadline_ms)
     });
@@ -75,13 +78,13 @@ pub(crate) async fn handle(
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for wanted in topic.partitions {
+        for requested in topic.partitions {
             let result = match moving.next().unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR)) {
                 Ok(moving) => finish(&context, moving, deadline_ms).await,
                 Err(code) => Err(code),
             };
             partitions.push(DeleteRecordsPartitionResult {
-                partition_index: wanted.partition_index,
+                partition_index: requested.partition_index,
                 low_watermark: result.as_ref().map_or(Offset::UNKNOWN.0, |log_start| log_start.0),
                 error_code: result.err().unwrap_or(ErrorCode::NONE),
             });

@@ -65,13 +65,13 @@ fn error_response(error: ItemError) -> HandlerResult<DescribeClientQuotasRespons
 }
 
 /// What the name of one kind must be.
-enum Wanted {
+enum EntityNameFilter {
     Name(String),
     Default,
     Anything,
 }
 
-fn filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, Wanted>, ItemError> {
+fn filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, EntityNameFilter>, ItemError> {
     let mut filter = BTreeMap::new();
     for component in components {
         let shown = &component.entity_type;
@@ -84,10 +84,10 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, Wanted>, 
             code: ErrorCode::UNSUPPORTED_VERSION,
             message: format!("Unsupported entity type {shown}. Expected user, client-id or ip."),
         })?;
-        let wanted = match (component.match_type, &component.match_name) {
-            (EXACT, Some(name)) => Wanted::Name(name.clone()),
-            (DEFAULT, None) => Wanted::Default,
-            (SPECIFIED, None) => Wanted::Anything,
+        let name_filter = match (component.match_type, &component.match_name) {
+            (EXACT, Some(name)) => EntityNameFilter::Name(name.clone()),
+            (DEFAULT, None) => EntityNameFilter::Default,
+            (SPECIFIED, None) => EntityNameFilter::Anything,
             (EXACT, None) => {
                 return Err(invalid_request(
                     "Request specified MATCH_TYPE_EXACT, but set match string to null.".to_owned(),
@@ -105,7 +105,7 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, Wanted>, 
                 )));
             }
         };
-        if filter.insert(kind, wanted).is_some() {
+        if filter.insert(kind, name_filter).is_some() {
             return Err(invalid_request(format!(
                 "Entity type {shown} cannot appear more than once in the filter."
             )));
@@ -118,12 +118,12 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, Wanted>, 
     Ok(filter)
 }
 
-fn matches(filter: &BTreeMap<EntityKind, Wanted>, strict: bool, entity: &QuotaEntity) -> bool {
-    let met = |(kind, wanted): (&EntityKind, &Wanted)| {
-        entity.get(kind).is_some_and(|name| match wanted {
-            Wanted::Name(wanted) => name.as_ref() == Some(wanted),
-            Wanted::Default => name.is_none(),
-            Wanted::Anything => true,
+fn matches(filter: &BTreeMap<EntityKind, EntityNameFilter>, strict: bool, entity: &QuotaEntity) -> bool {
+    let met = |(kind, name_filter): (&EntityKind, &EntityNameFilter)| {
+        entity.get(kind).is_some_and(|name| match name_filter {
+            EntityNameFilter::Name(name_filter) => name.as_ref() == Some(name_filter),
+            EntityNameFilter::Default => name.is_none(),
+            EntityNameFilter::Anything => true,
         })
     };
     filter.iter().all(met) && (!strict || entity.len() == filter.len())

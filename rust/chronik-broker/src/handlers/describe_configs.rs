@@ -94,12 +94,12 @@ fn describe(
             return Err(item_error(ErrorCode::INVALID_REQUEST, &message));
         }
     };
-    let wanted = resource.configuration_keys.as_ref().filter(|names| !names.is_empty());
-    let is_wanted = |entry: &Entry| match wanted {
+    let requested_keys = resource.configuration_keys.as_ref().filter(|names| !names.is_empty());
+    let is_requested = |entry: &Entry| match requested_keys {
         Some(names) => names.iter().any(|name| name == entry.name()),
         None => !entry.key.is_internal() || entry.resolved.is_set(),
     };
-    Ok(entries.into_iter().filter(is_wanted).collect())
+    Ok(entries.into_iter().filter(is_requested).collect())
 }
 
 fn topic_entries(

@@ -21,7 +21,7 @@ pub(crate) async fn handle(
     context: Context,
     request: DescribeLogDirsRequest,
 ) -> HandlerResult<DescribeLogDirsResponse> {
-    let wanted: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
+    let requested: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
         let pairs = topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(|partition| (&*topic.topic, *partition)));
@@ -33,7 +33,10 @@ pub(crate) async fn handle(
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for replica in replicas {
         let Some(topic) = image.topic_by_id(replica.key.topic) else { continue };
-        if wanted.as_ref().is_none_or(|wanted| wanted.contains(&(&topic.name, replica.key.partition.0))) {
+        if requested
+            .as_ref()
+            .is_none_or(|requested| requested.contains(&(&topic.name, replica.key.partition.0)))
+        {
             topics.entry(&topic.name).or_default().push(described(&replica, request.include_progress));
         }
     }

@@ -36,9 +36,9 @@ pub(crate) async fn handle(
         let name = TopicName::Name(topic.name.clone());
         topic.partition_indexes.iter().map(move |partition| (name.clone(), *partition)).collect::<Vec<_>>()
     };
-    let wanted: Vec<_> = request.topics.iter().flat_map(of_topic).collect();
+    let requested: Vec<_> = request.topics.iter().flat_map(of_topic).collect();
     // Every gate is entered before any is waited for.
-    let gates = context.broker.lookup.find(deadline_ms, &wanted, |_, _, target| {
+    let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
         (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
     });

@@ -78,12 +78,12 @@ async fn describe(
             };
         }
     };
-    let wanted = match group.topics {
+    let requested = match group.topics {
         None => known,
         Some(topics) => named(context, topics).await,
     };
     let exist = |topic: &&ShareTopicPartitions| topic.topic_id != TopicId::ZERO;
-    let existing: Vec<ShareTopicPartitions> = wanted.iter().filter(exist).cloned().collect();
+    let existing: Vec<ShareTopicPartitions> = requested.iter().filter(exist).cloned().collect();
     let replies = call_share_coordinators(context, &group_id, &existing, |_, _| ShareCall::Summarize).await;
     let summaries: BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>> = replies
         .into_iter()
@@ -95,7 +95,7 @@ async fn describe(
         .collect();
     let lags =
         if context.version >= LAG_FROM { lags(context, &existing, &summaries).await } else { Lags::new() };
-    let topics = wanted.into_iter().map(|topic| described(topic, &summaries, &lags)).collect();
+    let topics = requested.into_iter().map(|topic| described(topic, &summaries, &lags)).collect();
     DescribeShareGroupOffsetsResponseGroup { group_id, topics, ..Default::default() }
 }
 

@@ -59,8 +59,8 @@ pub(crate) async fn handle(
     }
     let image = context.broker.node.image();
     let all = request.topic_partitions.is_none();
-    let wanted = request.topic_partitions.unwrap_or_else(|| every_partition(&image));
-    let mut elections: Vec<Election> = wanted
+    let requested = request.topic_partitions.unwrap_or_else(|| every_partition(&image));
+    let mut elections: Vec<Election> = requested
         .iter()
         .flat_map(|topic| {
             topic.partitions.iter().map(|index| Election::new(&context, &image, kind, topic, *index))

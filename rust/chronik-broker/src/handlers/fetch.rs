@@ -40,7 +40,7 @@ use crate::fetch::leader_hint::endpoints;
 use crate::fetch::parked::Parked;
 use crate::fetch::partition::{self, FetchSpec, Racks, ReadLimit, ReadOptions, Target};
 use crate::fetch::progress::{PartitionFetch, State};
-use crate::fetch::session::{Plan, PlanKind, Wanted};
+use crate::fetch::session::{Plan, PlanKind, RequestedPartition};
 use crate::interception::{self, Faults, Subject, intercept, topic_name};
 use crate::limits;
 use crate::metadata::lookup::find_partition;
@@ -65,11 +65,11 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
         Ok(plan) => plan,
         Err(code) => return Ok(Some(FetchResponse { error_code: code, ..FetchResponse::default() })),
     };
-    if plan.wanted.len() > limits::FETCH_PARTITIONS_MAX {
+    if plan.partitions.len() > limits::FETCH_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in Fetch request"));
     }
-    let faults = intercept(&mut context, ApiKey::Fetch, &|image| subject(image, &plan.wanted)).await;
-    let mut fetch = Fetch::new(context, &request, plan.wanted);
+    let faults = intercept(&mut context, ApiKey::Fetch, &|image| subject(image, &plan.partitions)).await;
+    let mut fetch = Fetch::new(context, &request, plan.partitions);
 
     // 1. Find the partitions in this node's metadata and authorize the client.
     fetch.resolve();
@@ -113,7 +113,7 @@ struct Fetch {
 }
 
 impl Fetch {
-    fn new(context: Context, request: &FetchRequest, wanted: Vec<Wanted>) -> Fetch {
+    fn new(context: Context, request: &FetchRequest, requested: Vec<RequestedPartition>) -> Fetch {
         let config = &context.broker.node.config;
         let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(limits::FETCH_WAIT_MS_MAX);
         let gate_ms = wait_ms.max(limits::GATE_WAIT_MS_MIN).min(config.gate_cap_ms);
@@ -126,9 +126,9 @@ impl Fetch {
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(settings.fetch_max_bytes);
         let max_bytes = max_bytes.min(limits::FETCH_RESPONSE_BYTES_MAX).min(room_bytes);
         Fetch {
-            partitions: wanted
+            partitions: requested
                 .into_iter()
-                .map(|(topic, wanted)| PartitionFetch::new(topic, wanted))
+                .map(|(topic, requested)| PartitionFetch::new(topic, requested))
                 .collect(),
             options: ReadOptions {
                 version: context.version,
@@ -447,7 +447,7 @@ impl Fetch {
 }
 
 /// The partitions of the session, for interceptions: an incremental request lists only those that have changed.
-fn subject(image: &MetaImage, partitions: &[Wanted]) -> Subject {
+fn subject(image: &MetaImage, partitions: &[RequestedPartition]) -> Subject {
     let mut subject = Subject::default();
     for (topic, requested) in partitions {
         subject.add_partitions(image, topic, vec![requested.partition]);

@@ -18,15 +18,15 @@ use chronik_wire::messages::incremental_alter_configs::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::configs::{Wish, invalid_request};
+use crate::admin::configs::{CheckedConfigChange, invalid_request};
 
 pub(crate) async fn handle(
     context: Context,
     request: IncrementalAlterConfigsRequest,
 ) -> HandlerResult<IncrementalAlterConfigsResponse> {
-    let wishes = request.resources.iter().map(|resource| wish(&context, resource)).collect();
+    let changes = request.resources.iter().map(|resource| to_config_change(&context, resource)).collect();
     let deadline_ms = context.admin_deadline_ms();
-    let outcomes = context.broker.configs.alter(wishes, request.validate_only, deadline_ms).await;
+    let outcomes = context.broker.configs.alter(changes, request.validate_only, deadline_ms).await;
     let response = |(resource, outcome): (AlterConfigsResource, Result<(), ItemError>)| {
         let error = outcome.err();
         AlterConfigsResourceResponse {
@@ -40,10 +40,10 @@ pub(crate) async fn handle(
     Ok(Some(IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses }))
 }
 
-fn wish(context: &Context, resource: &AlterConfigsResource) -> Wish {
+fn to_config_change(context: &Context, resource: &AlterConfigsResource) -> CheckedConfigChange {
     let named = context.broker.configs.resource(resource.resource_type, &resource.resource_name)?;
     let ops: Vec<ConfigOp> = resource.configs.iter().map(operation).collect::<Result<_, _>>()?;
-    context.broker.configs.wish(named, Change::Incremental(ops))
+    context.broker.configs.validate_change(named, Change::Incremental(ops))
 }
 
 fn operation(config: &AlterableConfig) -> Result<ConfigOp, ItemError> {

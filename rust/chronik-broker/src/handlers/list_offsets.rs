@@ -49,17 +49,19 @@ pub(crate) async fn handle(
     let committed_only = request.isolation_level == READ_COMMITTED;
     let deadline_ms = context.gate_deadline_ms();
     let name = |topic: &ListOffsetsTopic| TopicName::Name(topic.name.clone());
-    let wanted: Vec<_> = request
+    let requested: Vec<_> = request
         .topics
         .iter()
-        .flat_map(|topic| topic.partitions.iter().map(move |wanted| (name(topic), wanted.partition_index)))
+        .flat_map(|topic| {
+            topic.partitions.iter().map(move |requested| (name(topic), requested.partition_index))
+        })
         .collect();
     let mut times: HashMap<&(TopicName, i32), usize> = HashMap::new();
-    wanted.iter().for_each(|one| *times.entry(one).or_default() += 1);
+    requested.iter().for_each(|one| *times.entry(one).or_default() += 1);
     let twice: HashSet<(TopicName, i32)> =
         times.into_iter().filter(|(_, times)| *times > 1).map(|(one, _)| one.clone()).collect();
     // Every gate is entered before any is waited for.
-    let gates = context.broker.lookup.find(deadline_ms, &wanted, |_, _, target| {
+    let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
         (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
     });
@@ -70,26 +72,26 @@ pub(crate) async fn handle(
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for wanted in topic.partitions {
+        for requested in topic.partitions {
             let pending_gate = gates.next();
-            let named = (TopicName::Name(topic.name.clone()), wanted.partition_index);
+            let named = (TopicName::Name(topic.name.clone()), requested.partition_index);
             if !twice.is_empty() && twice.contains(&named) {
                 if reported.insert(named) {
                     partitions.push(respond(
                         &context,
-                        wanted.partition_index,
+                        requested.partition_index,
                         Err(ErrorCode::INVALID_REQUEST),
                     ));
                 }
                 continue;
             }
             let found = match pending_gate {
-                Some(Ok(gate)) => settle(&context, gate, &wanted, committed_only).await,
+                Some(Ok(gate)) => settle(&context, gate, &requested, committed_only).await,
                 Some(Err(Absent::Unknown(code))) => Err(code),
                 Some(Err(Absent::Unconfirmed)) => Err(ErrorCode::LEADER_NOT_AVAILABLE),
                 None => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
             };
-            partitions.push(respond(&context, wanted.partition_index, found));
+            partitions.push(respond(&context, requested.partition_index, found));
         }
         topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
     }
@@ -103,12 +105,12 @@ type Gate = crate::hosts::HostReply<
 async fn settle(
     context: &Context,
     (key, gate): (PartitionKey, Gate),
-    wanted: &ListOffsetsPartition,
+    requested: &ListOffsetsPartition,
     committed_only: bool,
 ) -> Result<Found, ErrorCode> {
     let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let version = context.version;
-    if version < known_since(wanted.timestamp) {
+    if version < known_since(requested.timestamp) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
     let gate = gate.await.map_err(|_| gone)?;
@@ -118,11 +120,11 @@ async fn settle(
         let pass = gate.await.map_err(|_| gone)?;
         pass.map_err(|error| errors::list_offsets_gate(error.kind, version))?.index
     };
-    let wanted = wanted.clone();
+    let requested = requested.clone();
     context
         .broker
         .logs
-        .read(key, move |host| find_offset(host, (key, pass), &wanted, committed_only))
+        .read(key, move |host| find_offset(host, (key, pass), &requested, committed_only))
         .await
         .map_err(|_| gone)?
 }
@@ -131,7 +133,7 @@ async fn settle(
 fn find_offset(
     host: &mut Host,
     (key, pass): (PartitionKey, Index),
-    wanted: &ListOffsetsPartition,
+    requested: &ListOffsetsPartition,
     committed_only: bool,
 ) -> Result<Found, ErrorCode> {
     let view = host.view(key).map_err(|error| errors::replica(&error))?;
@@ -139,10 +141,10 @@ fn find_offset(
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
     errors::check_pass(pass, &view)?;
-    errors::check_epoch(wanted.current_leader_epoch, view.leader_epoch)?;
+    errors::check_epoch(requested.current_leader_epoch, view.leader_epoch)?;
     let epoch = view.leader_epoch.0;
     let end = if committed_only { view.last_stable_offset } else { view.high_watermark };
-    match wanted.timestamp {
+    match requested.timestamp {
         LATEST_TIMESTAMP => Ok((end.0, NONE, epoch)),
         EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP => Ok((view.log_start.0, NONE, epoch)),
         LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => Ok(NOTHING),

@@ -54,14 +54,14 @@ async fn sort_out(
     topics: Vec<OffsetCommitRequestTopic>,
 ) -> (Vec<OffsetCommitRequestTopic>, OffsetCommitResponse) {
     let by_id = context.version >= BY_ID_FROM;
-    let wanted: Vec<_> = topics
+    let requested: Vec<_> = topics
         .iter()
         .flat_map(|topic| {
             let name = TopicName::of(by_id, &topic.name, topic.topic_id);
             topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
         })
         .collect();
-    let mut found = context.topics_of(&wanted).await.into_iter();
+    let mut found = context.topics_of(&requested).await.into_iter();
     let mut response = OffsetCommitResponse::default();
     let mut known = Vec::with_capacity(topics.len());
     for mut topic in topics {

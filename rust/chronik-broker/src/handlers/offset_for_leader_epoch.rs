@@ -34,13 +34,13 @@ pub(crate) async fn handle(
     }
     let deadline_ms = context.gate_deadline_ms();
     let name = |topic: &OffsetForLeaderTopic| TopicName::Name(topic.topic.clone());
-    let wanted: Vec<_> = request
+    let requested: Vec<_> = request
         .topics
         .iter()
-        .flat_map(|topic| topic.partitions.iter().map(move |wanted| (name(topic), wanted.partition)))
+        .flat_map(|topic| topic.partitions.iter().map(move |requested| (name(topic), requested.partition)))
         .collect();
     // Every gate is entered before any is waited for.
-    let gates = context.broker.lookup.find(deadline_ms, &wanted, |_, _, target| {
+    let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
         (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
     });
@@ -48,16 +48,16 @@ pub(crate) async fn handle(
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for wanted in topic.partitions {
+        for requested in topic.partitions {
             let result = match gates.next() {
-                Some(Ok(gate)) => settle(&context, gate, &wanted).await,
+                Some(Ok(gate)) => settle(&context, gate, &requested).await,
                 Some(Err(Absent::Unknown(code))) => Err(code),
                 Some(Err(Absent::Unconfirmed)) => Err(ErrorCode::OFFSET_NOT_AVAILABLE),
                 None => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
             };
             partitions.push(match result {
                 Ok((epoch, end_offset)) => EpochEndOffset {
-                    partition: wanted.partition,
+                    partition: requested.partition,
                     error_code: ErrorCode::NONE,
                     leader_epoch: epoch,
                     end_offset,
@@ -65,7 +65,7 @@ pub(crate) async fn handle(
                 Err(code) => {
                     context.broker.node.counters.count_code(code);
                     EpochEndOffset {
-                        partition: wanted.partition,
+                        partition: requested.partition,
                         error_code: errors::for_version(code, ApiKey::OffsetForLeaderEpoch, context.version),
                         leader_epoch: -1,
                         end_offset: -1,
@@ -83,17 +83,17 @@ type Gate = HostReply<oneshot::Receiver<Result<GatePass, GateError>>>;
 async fn settle(
     context: &Context,
     (key, gate): (PartitionKey, Gate),
-    wanted: &OffsetForLeaderPartition,
+    requested: &OffsetForLeaderPartition,
 ) -> Result<(i32, i64), ErrorCode> {
     let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let gate = gate.await.map_err(|_| gone)?;
     let pass = gate.await.map_err(|_| gone)?.map_err(|error| errors::epoch_gate(error.kind))?.index;
-    let wanted = wanted.clone();
+    let requested = requested.clone();
     context
         .broker
         .logs
         .read(key, move |host| {
-            find_epoch_end(host, (key, pass), wanted.current_leader_epoch, wanted.leader_epoch)
+            find_epoch_end(host, (key, pass), requested.current_leader_epoch, requested.leader_epoch)
         })
         .await
         .map_err(|_| gone)?

@@ -81,11 +81,11 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
         transaction: ProducedTransaction::of(&request, version),
         faults,
     };
-    let (wanted, mut records) = flatten(request, version);
-    if wanted.len() > limits::REQUEST_PARTITIONS_MAX {
+    let (partitions, mut records) = flatten(request, version);
+    if partitions.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in Produce request"));
     }
-    let pending = start_all(&context, &wanted, &mut records, &common).await;
+    let pending = start_all(&context, &partitions, &mut records, &common).await;
     match pending.iter().find(|step| !matches!(step, Pending::Rejected(_))) {
         Some(Pending::Forwarded(..)) => context.step("is forwarded to the leader"),
         Some(_) if acks == Acks::All => context.step("waits for a majority of the replicas"),
@@ -93,7 +93,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     }
 
     let mut results = Vec::with_capacity(pending.len());
-    for ((topic, partition), step) in wanted.into_iter().zip(pending) {
+    for ((topic, partition), step) in partitions.into_iter().zip(pending) {
         results.push((topic, finish(&context, partition, step).await));
     }
     if common.faults.has_errors() {
@@ -119,15 +119,15 @@ fn inject_errors(image: &MetaImage, faults: &Faults, results: &mut [(TopicName, 
 
 /// The partitions of a request, and the batch for each.
 fn flatten(request: ProduceRequest, version: i16) -> (Vec<(TopicName, i32)>, Vec<Option<Bytes>>) {
-    let (mut wanted, mut records) = (Vec::new(), Vec::new());
+    let (mut partitions, mut records) = (Vec::new(), Vec::new());
     for topic in request.topic_data {
         let name = || TopicName::of(version >= BY_ID_FROM, &topic.name, topic.topic_id);
         for partition in topic.partition_data {
-            wanted.push((name(), partition.index));
+            partitions.push((name(), partition.index));
             records.push(partition.records);
         }
     }
-    (wanted, records)
+    (partitions, records)
 }
 
 /// Hands every batch whose topic is known to its replica before the first suspension, the others once they are. Those
@@ -135,13 +135,13 @@ fn flatten(request: ProduceRequest, version: i16) -> (Vec<(TopicName, i32)>, Vec
 /// overtaken.
 async fn start_all(
     context: &Context,
-    wanted: &[(TopicName, i32)],
+    partitions: &[(TopicName, i32)],
     records: &mut [Option<Bytes>],
     common: &Common,
 ) -> Vec<Pending> {
     let in_order =
         if planted(Mutant::ProducesOvertake) { None } else { Some(context.connection.produce_turn().await) };
-    let started = context.broker.lookup.find(common.deadline_ms, wanted, |place, image, target| {
+    let started = context.broker.lookup.find(common.deadline_ms, partitions, |place, image, target| {
         let records = records.get_mut(place).and_then(Option::take);
         start(context, image, target, records, common)
     });

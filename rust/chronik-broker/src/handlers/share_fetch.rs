@@ -15,7 +15,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-use chronik_coordinator::share::{AcquireMode, AcquiredRange, Wanted};
+use chronik_coordinator::share::{AcquireMode, AcquireRequest, AcquiredRange};
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
@@ -57,8 +57,8 @@ pub(crate) async fn handle(
         Err(code) => return error_response(code),
     };
     let renews = context.version >= RENEWALS_FROM && request.is_renew_ack;
-    let wants = request.max_bytes | request.min_bytes | request.max_records | request.max_wait_ms;
-    if renews && wants != 0 {
+    let fetch_limits = request.max_bytes | request.min_bytes | request.max_records | request.max_wait_ms;
+    if renews && fetch_limits != 0 {
         return error_response(ErrorCode::INVALID_REQUEST);
     }
     if request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
@@ -187,14 +187,15 @@ impl Fetching {
                 return;
             }
             handle.changes.borrow_and_update();
-            let wanted = Wanted {
+            let acquire = AcquireRequest {
                 member: Arc::clone(&self.who.member),
                 records_max: self.records_max - records,
                 batch_records: self.batch_records,
                 mode: self.mode,
             };
             let (reply, receiver) = oneshot::channel();
-            let message = ShareLeaderRequest::Fetch { wanted, bytes_max: self.bytes_max - bytes, reply };
+            let message =
+                ShareLeaderRequest::Fetch { request: acquire, bytes_max: self.bytes_max - bytes, reply };
             let result = async {
                 handle.inbox.send(message).await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
                 receiver.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?

@@ -49,9 +49,9 @@ async fn call_share_coordinators(
     requested: Vec<(TopicId, i32, ShareCall)>,
 ) -> Vec<(TopicId, i32, ShareReply)> {
     let group: Arc<str> = Arc::from(group);
-    let wanted: Vec<(TopicName, i32)> =
+    let partitions: Vec<(TopicName, i32)> =
         requested.iter().map(|(topic, partition, _)| (TopicName::Id(*topic), *partition)).collect();
-    let found = context.broker.lookup.find(context.gate_deadline_ms(), &wanted, |_, _, _| ()).await;
+    let found = context.broker.lookup.find(context.gate_deadline_ms(), &partitions, |_, _, _| ()).await;
     let mut replies = Vec::with_capacity(requested.len());
     for ((topic, partition, call), found) in requested.into_iter().zip(found) {
         let reply = match found {

@@ -130,14 +130,14 @@ async fn sort_out(
     context: &Context,
     topics: Vec<TxnOffsetCommitRequestTopic>,
 ) -> (Vec<TxnOffsetCommitRequestTopic>, TxnOffsetCommitResponse) {
-    let wanted: Vec<_> = topics
+    let requested: Vec<_> = topics
         .iter()
         .flat_map(|topic| {
             let name = TopicName::Name(topic.name.clone());
             topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
         })
         .collect();
-    let mut found = context.topics_of(&wanted).await.into_iter();
+    let mut found = context.topics_of(&requested).await.into_iter();
     let mut response = TxnOffsetCommitResponse::default();
     let mut known = Vec::with_capacity(topics.len());
     for mut topic in topics {

@@ -25,18 +25,18 @@ pub(crate) async fn handle(
     context: Context,
     request: WriteTxnMarkersRequest,
 ) -> HandlerResult<WriteTxnMarkersResponse> {
-    let (wanted, markers) = flatten(&context, &request);
-    if wanted.len() > limits::REQUEST_PARTITIONS_MAX {
+    let (partitions, markers) = flatten(&context, &request);
+    if partitions.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in WriteTxnMarkers request"));
     }
     let broker = &context.broker;
     let deadline_ms = context.arrived_ms + limits::MARKER_WAIT_MS_MAX;
     // All are under way before any is waited for.
-    let started = broker.lookup.find(deadline_ms, &wanted, |place, _, target| {
+    let started = broker.lookup.find(deadline_ms, &partitions, |place, _, target| {
         let marker = *markers.get(place)?;
         Some(write_marker(&broker.hosts, &broker.node.counters, target.key, marker, deadline_ms))
     });
-    let mut codes = Vec::with_capacity(wanted.len());
+    let mut codes = Vec::with_capacity(partitions.len());
     for started in started.await {
         codes.push(match started {
             Ok(Some(writing)) => writing.await,
@@ -51,17 +51,17 @@ pub(crate) async fn handle(
 /// Every partition of every marker, and the marker for it.
 fn flatten(context: &Context, request: &WriteTxnMarkersRequest) -> (Vec<(TopicName, i32)>, Vec<EndMarker>) {
     let timestamp_ms = context.broker.runtime.wall_ms();
-    let (mut wanted, mut markers) = (Vec::new(), Vec::new());
+    let (mut partitions, mut markers) = (Vec::new(), Vec::new());
     for marker in &request.markers {
         let end = end_marker(marker, timestamp_ms);
         for topic in &marker.topics {
             for partition in &topic.partition_indexes {
-                wanted.push((TopicName::Name(topic.name.clone()), *partition));
+                partitions.push((TopicName::Name(topic.name.clone()), *partition));
                 markers.push(end);
             }
         }
     }
-    (wanted, markers)
+    (partitions, markers)
 }
 
 fn end_marker(marker: &WritableTxnMarker, timestamp_ms: i64) -> EndMarker {

@@ -50,19 +50,19 @@ impl TopicLookup {
         TopicLookup { metadata, controller }
     }
 
-    /// Finds each partition and hands it to `found` with its place in `wanted`. Those that are known already are
+    /// Finds each partition and hands it to `found` with its place in `requested`. Those that are known already are
     /// handed over before the first suspension, in order; the others after the metadata gate, if they turn out to
     /// exist. So a name that nobody knows neither holds back nor spoils the partitions beside it.
     pub(crate) async fn find<T>(
         &self,
         deadline_ms: u64,
-        wanted: &[(TopicName, i32)],
+        requested: &[(TopicName, i32)],
         mut found: impl FnMut(usize, &Arc<MetaImage>, Target) -> T,
     ) -> Vec<Result<T, Absent>> {
         let image = self.metadata.image();
         let mut missing = Vec::new();
-        let mut results = Vec::with_capacity(wanted.len());
-        for (place, (topic, partition)) in wanted.iter().enumerate() {
+        let mut results = Vec::with_capacity(requested.len());
+        for (place, (topic, partition)) in requested.iter().enumerate() {
             results.push(match find_partition(&image, topic, *partition) {
                 Some(target) => Ok(found(place, &image, target)),
                 None => {
@@ -77,7 +77,8 @@ impl TopicLookup {
         }
         let image = self.metadata.image();
         for place in missing {
-            let (Some((topic, partition)), Some(result)) = (wanted.get(place), results.get_mut(place)) else {
+            let (Some((topic, partition)), Some(result)) = (requested.get(place), results.get_mut(place))
+            else {
                 continue;
             };
             *result = match find_partition(&image, topic, *partition) {

@@ -12,11 +12,11 @@ pub(crate) fn run<T: Send + 'static>(
     runtime: &dyn Runtime,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> LocalFuture<Option<T>> {
-    let progress = Arc::new(Mutex::new(Progress { is_wanted: true, done: None }));
+    let progress = Arc::new(Mutex::new(Progress { should_run: true, done: None }));
     let owner = Owner(Arc::clone(&progress));
     let has_run = runtime.run_blocking(Box::new(move || {
         let mut progress = progress.lock();
-        progress.done = progress.is_wanted.then(work);
+        progress.done = progress.should_run.then(work);
     }));
     Box::pin(async move {
         has_run.await;
@@ -26,7 +26,7 @@ pub(crate) fn run<T: Send + 'static>(
 
 /// Locked for as long as the work takes.
 struct Progress<T> {
-    is_wanted: bool,
+    should_run: bool,
     done: Option<T>,
 }
 
@@ -40,6 +40,6 @@ impl<T> Owner<T> {
 
 impl<T> Drop for Owner<T> {
     fn drop(&mut self) {
-        *self.0.lock() = Progress { is_wanted: false, done: None };
+        *self.0.lock() = Progress { should_run: false, done: None };
     }
 }

@@ -42,7 +42,7 @@ pub(crate) struct Partitions {
     coordinators: Rc<Coordinators>,
     corrupt_replicas: Rc<CorruptReplicas>,
     /// Directories of replicas that are gone, until the same pass over the image removes them.
-    unwanted: RefCell<Vec<String>>,
+    directories_to_remove: RefCell<Vec<String>>,
 }
 
 impl Partitions {
@@ -66,7 +66,7 @@ impl Partitions {
             shard,
             coordinators,
             corrupt_replicas,
-            unwanted: RefCell::default(),
+            directories_to_remove: RefCell::default(),
         })
     }
 }

@@ -18,8 +18,8 @@ use crate::hosts::Hosts;
 
 impl Partitions {
     /// Removes the directories of the replicas that have just gone.
-    pub(super) async fn remove_unwanted(&self) {
-        let directories = self.unwanted.take();
+    pub(super) async fn remove_queued_directories(&self) {
+        let directories = self.directories_to_remove.take();
         let Some(first) = directories.first().cloned() else { return };
         let replicas = directories.iter().filter_map(|directory| partition_of(directory)).collect();
         if let Some(Err(error)) = self.remove_directories(directories).await {
@@ -34,7 +34,7 @@ impl Partitions {
         let disk = Arc::clone(self.hosts.own().borrow().disk());
         let node = self.config.node.0;
         let remove = move || {
-            let mut unwanted = Vec::new();
+            let mut removable = Vec::new();
             for directory in directories {
                 if is_marked_diverged(&*disk, &directory)? {
                     tracing::warn!(
@@ -43,10 +43,10 @@ impl Partitions {
                         "keeping the directory of a diverged replica; inspect it with `chronik-server dump`, then delete it"
                     );
                 } else {
-                    unwanted.push(directory);
+                    removable.push(directory);
                 }
             }
-            disk.remove_dirs(&unwanted)
+            disk.remove_dirs(&removable)
         };
         blocking::run(&*self.runtime, remove).await
     }

@@ -63,13 +63,13 @@ impl Partitions {
                 done.topics.clear();
                 done.image = Arc::default();
                 self.remove_unplaced(&image);
-                self.remove_unwanted().await;
+                self.remove_queued_directories().await;
                 self.remove_orphaned_data(&image, &done.openings).await;
                 self.unregister_unassigned(&image).await;
             }
             let missing = self.reconcile(&image, &mut done);
             self.start_replicas(missing, &mut done).await;
-            self.remove_unwanted().await;
+            self.remove_queued_directories().await;
             if done.held_back.is_empty() {
                 self.replicas.set_placed(self.shard, image.offset);
             }
@@ -87,7 +87,7 @@ impl Partitions {
                     () = self.runtime.sleep_until(again_at_ms), if !done.unopened.is_empty() => break,
                 };
                 self.on_log_read(&image, new, log, &mut done);
-                self.remove_unwanted().await;
+                self.remove_queued_directories().await;
             }
             done.retries.append(&mut done.unopened);
             done.retries.append(&mut done.held_back);
@@ -105,7 +105,7 @@ impl Partitions {
         if !new.is_in(image, self.config.node) {
             drop(log);
             if done.is_current {
-                self.unwanted.borrow_mut().push(new.spec.dir);
+                self.directories_to_remove.borrow_mut().push(new.spec.dir);
             }
         } else if self.create_replica(new, log).is_err_and(|error| error.is_passing()) {
             done.unopened.insert(topic);
@@ -145,7 +145,7 @@ impl Partitions {
             if done.found.contains(&new.spec.dir) {
                 done.openings.add(new, &self.hosts.own().borrow());
             } else if !new.is_in(&image, self.config.node) {
-                self.unwanted.borrow_mut().push(new.spec.dir);
+                self.directories_to_remove.borrow_mut().push(new.spec.dir);
             } else if self.create_replica(new, None).is_err_and(|error| error.is_passing()) {
                 done.unopened.insert(topic);
             }
@@ -163,7 +163,7 @@ impl Partitions {
             }
         }
         if self.shard == 0 && done.is_current {
-            self.want_quorum(image);
+            self.set_metadata_group_target(image);
         }
         let node = self.config.node;
         let overrides = [None, Some(node)].map(|whose| image.broker_overrides(whose).clone());
@@ -202,12 +202,12 @@ impl Partitions {
     }
 
     /// Says who shall belong to the metadata group.
-    fn want_quorum(&self, image: &MetaImage) {
-        let wanted = image.target_quorum(&self.config.voters);
+    fn set_metadata_group_target(&self, image: &MetaImage) {
+        let target = image.target_quorum(&self.config.voters);
         let named =
             |(member, votes): (chronik_metadata::Member, bool)| TargetMember { id: id_of(&member), votes };
-        let wanted = wanted.into_iter().map(named).collect();
-        self.hosts.own().borrow_mut().set_target(PartitionKey::META, wanted);
+        let target = target.into_iter().map(named).collect();
+        self.hosts.own().borrow_mut().set_target(PartitionKey::META, target);
     }
 
     /// Removes the replicas that have moved away from this node, or that are members no more.
@@ -234,7 +234,7 @@ impl Partitions {
                 timeline.note_removed_leader(self.runtime.now_us(), node, topic, change);
             }
             // One that was never created leaves nothing behind.
-            self.unwanted.borrow_mut().extend(host.close_replica(key));
+            self.directories_to_remove.borrow_mut().extend(host.close_replica(key));
         }
     }
 
@@ -256,7 +256,7 @@ impl Partitions {
                 host.set_settings(key, settings.clone());
                 host.set_log_config(key, Arc::clone(&log));
                 if done.is_current {
-                    host.set_target(key, wanted(assignment));
+                    host.set_target(key, target_members(assignment));
                     if assignment.is_moving() {
                         host.expect_arrival(key);
                     }
@@ -288,7 +288,7 @@ impl Partitions {
                 settings: settings.clone(),
                 machine: None,
             };
-            let target = done.is_current.then(|| wanted(assignment));
+            let target = done.is_current.then(|| target_members(assignment));
             missing.push(NewReplica { topic: Arc::clone(topic), spec, target });
         }
         missing
@@ -321,7 +321,7 @@ fn id_of(member: &chronik_metadata::Member) -> MemberId {
 }
 
 /// The members that a partition's group shall have. All of them vote.
-fn wanted(assignment: &Assignment) -> Vec<TargetMember> {
+fn target_members(assignment: &Assignment) -> Vec<TargetMember> {
     assignment.target_members().map(|member| TargetMember { id: id_of(member), votes: true }).collect()
 }
 

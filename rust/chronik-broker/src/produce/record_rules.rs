@@ -51,9 +51,9 @@ pub(crate) fn suited(
         return Err(reject_records(&summary.rejected, &rules));
     }
     let codec = header.attributes.compression()?;
-    let stored = match settings.compression.filter(|wanted| *wanted != codec) {
-        Some(wanted) => {
-            recompress(&batch, wanted, settings.max_message_bytes.min(crate::limits::BATCH_BYTES_MAX))?
+    let stored = match settings.compression.filter(|topic_codec| *topic_codec != codec) {
+        Some(topic_codec) => {
+            recompress(&batch, topic_codec, settings.max_message_bytes.min(crate::limits::BATCH_BYTES_MAX))?
         }
         None => batch.into_bytes(),
     };

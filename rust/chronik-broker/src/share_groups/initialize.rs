@@ -121,12 +121,12 @@ pub(crate) async fn forget_shares(
 /// The partitions that satisfy a condition; topics without any are left out.
 fn those(
     topics: &[ShareTopicPartitions],
-    wanted: impl Fn(TopicId, i32) -> bool,
+    predicate: impl Fn(TopicId, i32) -> bool,
 ) -> Vec<ShareTopicPartitions> {
     let list = |topic: &ShareTopicPartitions| {
         let partitions = topic.partitions.iter().copied();
         let partitions: Vec<i32> =
-            partitions.filter(|partition| wanted(topic.topic_id, *partition)).collect();
+            partitions.filter(|partition| predicate(topic.topic_id, *partition)).collect();
         (!partitions.is_empty()).then(|| ShareTopicPartitions { partitions, ..topic.clone() })
     };
     topics.iter().filter_map(list).collect()

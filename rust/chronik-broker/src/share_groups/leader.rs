@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_coordinator::share::{
-    Accepted, AcknowledgeType, Acknowledgement, AcquiredRange, ReadRange, ShareCall, ShareKey,
-    SharePartition, SharePartitionState, ShareReply, ShareResponse, Wanted,
+    Accepted, AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, ReadRange, ShareCall,
+    ShareKey, SharePartition, SharePartitionState, ShareReply, ShareResponse,
 };
 use chronik_metadata::config_catalogue::AutoOffsetReset;
 use chronik_wire::error_code::ErrorCode;
@@ -249,14 +249,14 @@ impl ShareLeader {
         // What is late by now is late for whoever asks.
         self.take_back_late();
         match leader_request {
-            ShareLeaderRequest::Fetch { wanted, bytes_max, reply } => {
+            ShareLeaderRequest::Fetch { request, bytes_max, reply } => {
                 if reply.is_closed() {
                     return;
                 }
-                let acquired = self.fetch(&wanted, bytes_max).await;
-                if let Err(Ok(unwanted)) = reply.send(acquired) {
+                let acquired = self.fetch(&request, bytes_max).await;
+                if let Err(Ok(undelivered)) = reply.send(acquired) {
                     // Whoever asked has gone and never got them.
-                    self.share.take_back(&wanted.member, &unwanted.ranges);
+                    self.share.take_back(&request.member, &undelivered.ranges);
                     self.note_change();
                 }
             }
@@ -271,7 +271,7 @@ impl ShareLeader {
         }
     }
 
-    async fn fetch(&mut self, wanted: &Wanted, bytes_max: usize) -> Result<Acquired, ErrorCode> {
+    async fn fetch(&mut self, request: &AcquireRequest, bytes_max: usize) -> Result<Acquired, ErrorCode> {
         let rules = self.rules();
         for _ in 0..limits::SHARE_READS_PER_FETCH_MAX {
             let Some(from) = self.share.next_fetch_offset(&rules.delivery) else { break };
@@ -287,7 +287,7 @@ impl ShareLeader {
             let found = found.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)??;
             self.share.on_log_start(found.log_start);
             let now_ms = self.leaders.runtime.clock_ms();
-            let ranges = self.share.acquire(wanted, from, &found.ranges, &rules.delivery, now_ms);
+            let ranges = self.share.acquire(request, from, &found.ranges, &rules.delivery, now_ms);
             if !ranges.is_empty() {
                 assert_acquired(&ranges, &found.ranges);
                 let batches = batches_with(found, &ranges);

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_coordinator::share::{Acknowledgement, AcquiredRange, Wanted};
+use chronik_coordinator::share::{Acknowledgement, AcquireRequest, AcquiredRange};
 use chronik_wire::error_code::ErrorCode;
 use tokio::sync::oneshot;
 
 /// What a leader is asked.
 pub(crate) enum ShareLeaderRequest {
     /// Records for a member; none if there are none.
-    Fetch { wanted: Wanted, bytes_max: usize, reply: oneshot::Sender<Result<Acquired, ErrorCode>> },
+    Fetch { request: AcquireRequest, bytes_max: usize, reply: oneshot::Sender<Result<Acquired, ErrorCode>> },
     /// A member says what became of records.
     Acknowledge {
         member: Arc<str>,

@@ -109,7 +109,7 @@ impl Aborted {
 /// Those of the batches that have something of what was acquired.
 pub(super) fn batches_with(found: Found, acquired: &[AcquiredRange]) -> Vec<Bytes> {
     let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Vec::new() };
-    let wanted = |range: &ReadRange| range.last >= first.first && range.first <= last.last;
+    let overlaps = |range: &ReadRange| range.last >= first.first && range.first <= last.last;
     let batches = found.batches.into_iter().zip(&found.ranges);
-    batches.filter(|(_, range)| wanted(range)).map(|(batch, _)| batch).collect()
+    batches.filter(|(_, range)| overlaps(range)).map(|(batch, _)| batch).collect()
 }

@@ -26,13 +26,13 @@ pub(crate) async fn led_here(
     partitions: &[SharedPartition],
     deadline_ms: u64,
 ) -> Vec<Result<(PartitionKey, LeaderEpoch), ErrorCode>> {
-    let wanted: Vec<(TopicName, i32)> =
+    let requested: Vec<(TopicName, i32)> =
         partitions.iter().map(|(topic, partition)| (TopicName::Id(*topic), *partition)).collect();
     let broker = &context.broker;
     let enter = |_, _: &_, target: crate::metadata::lookup::Target| {
         (target.key, enter(&broker.hosts, target.key, deadline_ms))
     };
-    let gates = broker.lookup.find(deadline_ms, &wanted, enter).await;
+    let gates = broker.lookup.find(deadline_ms, &requested, enter).await;
     let mut led = Vec::with_capacity(gates.len());
     for gate in gates {
         led.push(match gate {

@@ -40,9 +40,9 @@ fn the_directory_shows_every_replica_with_its_size() {
     let names: Vec<_> = before.keys().map(|(name, index)| (name.as_str(), *index)).collect();
     assert_eq!(names, [("t", 0), ("t", 1), ("u", 0)], "internal logs are not shown");
     cluster.send("t", &"x".repeat(1_000));
-    let wanted = DescribableLogDirTopic { topic: "t".to_owned(), partitions: vec![0, 9] };
+    let requested = DescribableLogDirTopic { topic: "t".to_owned(), partitions: vec![0, 9] };
     for version in 1..=5 {
-        let after = sizes(&mut cluster, version, Some(vec![wanted.clone()]));
+        let after = sizes(&mut cluster, version, Some(vec![requested.clone()]));
         let t0 = ("t".to_owned(), 0);
         assert_eq!(after.len(), 1, "only what was asked about and is here");
         assert!(after[&t0] >= before[&t0] + 1_000, "{before:?} {after:?}");

@@ -8,13 +8,13 @@ use chronik_wire::types::NodeId;
 use crate::harness::{Options, TestCluster};
 
 /// A topic, the number of partitions it shall have, and the replicas of the new ones.
-type Wish<'a> = (&'a str, i32, Option<&'a [&'a [i32]]>);
+type PartitionIncrease<'a> = (&'a str, i32, Option<&'a [&'a [i32]]>);
 
 fn grow(
     cluster: &mut TestCluster,
     node: i32,
     version: i16,
-    (name, count, by_hand): Wish<'_>,
+    (name, count, by_hand): PartitionIncrease<'_>,
     validate_only: bool,
 ) -> ErrorCode {
     let assigned = |nodes: &&[i32]| CreatePartitionsAssignment { broker_ids: nodes.to_vec() };
@@ -70,14 +70,14 @@ fn a_check_foretells_and_changes_nothing() {
 fn bad_growth_gets_kafkas_codes() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 2, &[]);
-    let cases: [(Wish<'_>, ErrorCode); 5] = [
+    let cases: [(PartitionIncrease<'_>, ErrorCode); 5] = [
         (("absent", 3, None), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
         (("t", 1, None), ErrorCode::INVALID_PARTITIONS),
         (("t", 4, Some(&[&[1, 2, 3]])), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
         (("t", 3, Some(&[&[1, 2, 9]])), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
         (("__consumer_offsets", 99, None), ErrorCode::INVALID_TOPIC_EXCEPTION),
     ];
-    for (wish, expected) in cases {
-        assert_eq!(grow(&mut cluster, 2, 3, wish, false), expected, "{wish:?}");
+    for (increase, expected) in cases {
+        assert_eq!(grow(&mut cluster, 2, 3, increase, false), expected, "{increase:?}");
     }
 }

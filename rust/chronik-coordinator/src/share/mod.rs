@@ -28,8 +28,8 @@ mod tests;
 pub use delivery::{DeliveryState, StateBatch};
 pub use machine::{ShareConfig, ShareCoordinator};
 pub use partition::{
-    Accepted, AcknowledgeType, Acknowledgement, AcquireMode, AcquiredRange, DeliveryRules, ReadRange,
-    SharePartition, StateWrite, Wanted,
+    Accepted, AcknowledgeType, Acknowledgement, AcquireMode, AcquireRequest, AcquiredRange, DeliveryRules,
+    ReadRange, SharePartition, StateWrite,
 };
 pub use record::{read_batches, wire_batches};
 pub use request::{

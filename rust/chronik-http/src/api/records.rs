@@ -20,14 +20,14 @@ pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, 
     let topic = request.required("topic")?;
     let reader = LogReader::of(visit, &topic, request.number("partition")?.unwrap_or(0))?;
     let offsets = reader.offsets().await?;
-    let wanted = match (request.number("offset")?, request.number("timestamp")?) {
+    let requested_offset = match (request.number("offset")?, request.number("timestamp")?) {
         (Some(offset), _) => offset,
         (None, Some(timestamp)) => {
             Some(reader.offset_at(timestamp).await?).filter(|found| *found >= 0).unwrap_or(offsets.end)
         }
         (None, None) => offsets.end - limits::RECORDS_MAX as i64,
     };
-    let first = wanted.min(offsets.end).max(offsets.start);
+    let first = requested_offset.min(offsets.end).max(offsets.start);
     let mut records = Vec::new();
     let mut take = |record: &Record, is_marker| {
         records.push(shown(record, is_marker));

@@ -48,8 +48,9 @@ pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Val
     let topic = visit.topic(&request.required("name")?)?;
     let all = partitions::of(visit, topic);
     let shown = request.part_of(&all)?;
-    let wanted = shown.iter().flat_map(|one| one.assignment.replicas.iter().map(|node| (*node, one.key)));
-    let replicas = partitions::replicas(visit, wanted.collect()).await;
+    let replica_keys =
+        shown.iter().flat_map(|one| one.assignment.replicas.iter().map(|node| (*node, one.key)));
+    let replicas = partitions::replicas(visit, replica_keys.collect()).await;
     // As with DescribeLogDirs.
     let shows_sizes = visit.visibility.of_cluster();
     let partitions = shown.iter().map(|partition| {

@@ -52,7 +52,7 @@ impl Incoming {
     }
 
     /// What is needed next; `None` if everything is there.
-    pub(crate) fn wants(&self) -> Option<PrefixPlace> {
+    pub(crate) fn next_position(&self) -> Option<PrefixPlace> {
         let file = self.manifest.files.get(self.at)?;
         let (up_to, tombstones_below) = self.manifest.id();
         Some(PrefixPlace { up_to, tombstones_below, file: file.number, position: self.position })
@@ -66,7 +66,7 @@ impl Incoming {
 
     /// The whole prefix; `None` if something is missing.
     pub(crate) fn into_prefix(self) -> Option<Prefix> {
-        let whole = self.wants().is_none() && self.files.len() == self.manifest.files.len();
+        let whole = self.next_position().is_none() && self.files.len() == self.manifest.files.len();
         whole.then_some(Prefix { manifest: self.manifest, files: self.files })
     }
 

@@ -198,15 +198,15 @@ impl PrefixCheck {
         let before = self.position;
         while self.position < self.mark.size_bytes && self.position - before < bytes {
             let rest = usize::try_from(self.mark.size_bytes - self.position).unwrap_or(usize::MAX);
-            let wanted = rest.min(SCAN_WINDOW_BYTES);
-            let read = match file.read_at(self.position, wanted, wanted) {
+            let length = rest.min(SCAN_WINDOW_BYTES);
+            let read = match file.read_at(self.position, length, length) {
                 Err(DiskError::PastEnd { .. }) => {
                     return corrupt(file.len(), "compacted file has an unexpected length");
                 }
                 read => read?,
             };
-            self.crc = crc32c_append(self.crc, &read[..wanted]);
-            self.position += wanted as u64;
+            self.crc = crc32c_append(self.crc, &read[..length]);
+            self.position += length as u64;
         }
         let is_whole = self.position == self.mark.size_bytes;
         if is_whole && self.crc != self.mark.crc {

@@ -148,7 +148,7 @@ fn fill(log: &mut PartitionLog, history: &History, until: usize) {
             let hard = HardState { term: entry.term, vote: 1, commit: entry.index };
             log.set_hard_state(hard, true).unwrap();
         }
-        if let Some(boundary) = log.wants_boundary_snapshot(entry.index.prev()) {
+        if let Some(boundary) = log.next_snapshot_boundary(entry.index.prev()) {
             log.save_snapshot(&snapshot_at(log, boundary)).unwrap();
             log.run_snapshot_jobs().unwrap();
         }
@@ -584,16 +584,16 @@ fn a_compacted_file_without_a_good_index_file_is_read_and_gets_one() {
 fn transfer(from: &PartitionLog, to: &mut PartitionLog, spoil: Option<usize>) -> Result<(), LogError> {
     let snapshot = from.snapshot()?.unwrap();
     assert!(!snapshot.prefix.is_empty());
-    let mut wanted = to.receive_prefix(&snapshot.prefix)?;
+    let mut next_position = to.receive_prefix(&snapshot.prefix)?;
     let mut pieces = 0;
-    while let Some(place) = wanted {
+    while let Some(place) = next_position {
         let mut piece = from.prefix_piece(place)?.unwrap();
         if spoil == Some(pieces) {
             let mut bad = piece.to_vec();
             bad[60] ^= 1;
             piece = Bytes::from(bad);
         }
-        wanted = to.take_prefix_piece(place, piece)?;
+        next_position = to.take_prefix_piece(place, piece)?;
         pieces += 1;
     }
     to.install_snapshot(&Snapshot::decode(&snapshot.encode()).unwrap())
@@ -711,7 +711,7 @@ fn the_candidate_obeys_ratio_lags_and_limit() {
     assert_eq!(log.compaction_candidate(now_ms, &overdue, history.end), Some(whole));
     log.roll_older_than(now_ms, 1);
     assert_eq!(
-        log.wants_boundary_snapshot(log.last_index()),
+        log.next_snapshot_boundary(log.last_index()),
         Some(log.last_index()),
         "the active segment is closed"
     );

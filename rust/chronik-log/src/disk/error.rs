@@ -33,7 +33,7 @@ pub enum DiskError {
         file: String,
     },
     /// A read past the end of a file.
-    #[error("cannot read {wanted} bytes at position {position} of {file}: the file has {length} bytes")]
+    #[error("cannot read {requested} bytes at position {position} of {file}: the file has {length} bytes")]
     PastEnd {
         /// The file.
         file: String,
@@ -42,7 +42,7 @@ pub enum DiskError {
         /// Where the read begins.
         position: u64,
         /// How many bytes it wants at least.
-        wanted: usize,
+        requested: usize,
     },
     /// A sync of this file failed before. Never retried.
     #[error("an earlier sync of {file} failed; stop the replica")]

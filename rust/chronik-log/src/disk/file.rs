@@ -400,22 +400,22 @@ pub(super) fn names(path: &Path) -> Result<Vec<String>, DiskError> {
     Ok(names)
 }
 
-/// Reads as many bytes as `wanted` says from a file of `length` bytes.
+/// Reads as many bytes as `requested` says from a file of `length` bytes.
 pub(super) fn read_file(
     file: &File,
     path: &Path,
     length: u64,
     position: u64,
-    wanted: RangeInclusive<usize>,
+    requested: RangeInclusive<usize>,
 ) -> Result<Bytes, DiskError> {
-    let at_least = *wanted.start();
+    let at_least = *requested.start();
     let past_end =
-        || DiskError::PastEnd { file: path.display().to_string(), length, position, wanted: at_least };
+        || DiskError::PastEnd { file: path.display().to_string(), length, position, requested: at_least };
     let available = usize::try_from(length.saturating_sub(position)).unwrap_or(usize::MAX);
     if at_least > available {
         return Err(past_end());
     }
-    let most = at_least.max(*wanted.end()).min(available);
+    let most = at_least.max(*requested.end()).min(available);
     let mut buffer = Vec::with_capacity(most);
     while buffer.len() < most {
         let from = position + buffer.len() as u64;

@@ -171,8 +171,8 @@ impl Compacted {
     }
 
     /// What is needed next of the prefix that is being received.
-    pub(super) fn wants(&self) -> Option<PrefixPlace> {
-        self.incoming.as_ref().and_then(|incoming| incoming.wants())
+    pub(super) fn next_chunk_position(&self) -> Option<PrefixPlace> {
+        self.incoming.as_ref().and_then(|incoming| incoming.next_position())
     }
 
     /// Takes bytes of the prefix that is being received; those of any other place are ignored.
@@ -183,7 +183,9 @@ impl Compacted {
         interval: u32,
         dir: &mut LogDir,
     ) -> Result<(), LogError> {
-        let Some(incoming) = self.incoming.as_mut().filter(|incoming| incoming.wants() == Some(place)) else {
+        let Some(incoming) =
+            self.incoming.as_mut().filter(|incoming| incoming.next_position() == Some(place))
+        else {
             return Ok(());
         };
         let taken = incoming.take(dir.disk(), dir.name(), bytes, interval);
@@ -206,7 +208,7 @@ impl Compacted {
     /// If it is not whole.
     pub(super) fn adopt_incoming(&mut self, manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
         assert!(
-            self.is_receiving(manifest) && self.wants().is_none(),
+            self.is_receiving(manifest) && self.next_chunk_position().is_none(),
             "a snapshot is installed when its prefix is there"
         );
         // A full disk is met here, and what has come stays for another attempt.

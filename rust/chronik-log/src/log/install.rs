@@ -28,7 +28,7 @@ impl PartitionLog {
             self.ensure_created()?;
             self.compacted.receive(manifest);
         }
-        Ok(self.compacted.wants())
+        Ok(self.compacted.next_chunk_position())
     }
 
     /// Takes bytes of the prefix that is being received; says what is needed next, `None` if that is everything. Bytes
@@ -40,7 +40,7 @@ impl PartitionLog {
     ) -> Result<Option<PrefixPlace>, LogError> {
         self.dir.check_writable()?;
         self.compacted.take_piece(place, bytes, self.config.index_interval_bytes, &mut self.dir)?;
-        Ok(self.compacted.wants())
+        Ok(self.compacted.next_chunk_position())
     }
 
     /// Replaces the whole log by a state: it has no entry after the snapshot's index, and everything at or below

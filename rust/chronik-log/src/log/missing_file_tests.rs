@@ -42,7 +42,7 @@ fn compacted() -> MemDisk {
     let mut log = create(&disk);
     (1..=LAST).for_each(|index| append(&mut log, index, 1).unwrap());
     log.set_hard_state(HardState { commit: Index(LAST), ..log.hard_state() }, true).unwrap();
-    while let Some(index) = log.wants_boundary_snapshot(Index::ZERO) {
+    while let Some(index) = log.next_snapshot_boundary(Index::ZERO) {
         let snapshot = Snapshot {
             index,
             term: Term(1),

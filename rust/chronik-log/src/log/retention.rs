@@ -68,7 +68,7 @@ impl PartitionLog {
     /// compacted prefix below the log start go at once.
     ///
     /// If the active segment is such a one it is closed, so that
-    /// [`wants_boundary_snapshot`](Self::wants_boundary_snapshot) asks for the snapshot that lets it go.
+    /// [`next_snapshot_boundary`](Self::next_snapshot_boundary) asks for the snapshot that lets it go.
     pub fn drop_segments_below_log_start(&mut self) -> Result<usize, LogError> {
         self.dir.check_writable()?;
         let not_needed_below = self.log_start().max(self.compacted.end());

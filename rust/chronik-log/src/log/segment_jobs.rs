@@ -100,7 +100,7 @@ impl PartitionLog {
     }
 
     /// Whether [`begin_segment_job`](Self::begin_segment_job) may bring one.
-    pub fn may_want_segment_job(&self) -> bool {
+    pub fn may_need_segment_job(&self) -> bool {
         !self.segments.closed().is_empty()
             || self.compacted.prefix().is_some()
             || self.segments.all().last().is_some_and(|segment| segment.unread)

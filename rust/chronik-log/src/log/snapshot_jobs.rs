@@ -14,7 +14,7 @@ impl PartitionLog {
     ///
     /// Ask after every append and stop applying there: the state as of that index exists only until the next
     /// entry is applied. Missing one costs disk space, since its segment is dropped only with a later one.
-    pub fn wants_boundary_snapshot(&self, applied: Index) -> Option<Index> {
+    pub fn next_snapshot_boundary(&self, applied: Index) -> Option<Index> {
         let closed = self.segments.closed();
         let from = closed.partition_point(|segment| segment.last_index() < applied);
         closed[from..].iter().map(Segment::last_index).find(|index| !self.snapshots.is_taken(*index))
@@ -37,7 +37,7 @@ impl PartitionLog {
     }
 
     /// Whether [`begin_snapshot_job`](Self::begin_snapshot_job) brings one.
-    pub fn wants_snapshot_job(&self) -> bool {
+    pub fn needs_snapshot_job(&self) -> bool {
         let is_done = self.leftovers.is_empty()
             && self.snapshots.waiting().is_empty()
             && self.compacted.unsynced().is_none();
@@ -47,7 +47,7 @@ impl PartitionLog {
     /// The job that removes the files of dropped segments and of a replaced prefix, and stores the snapshots that were
     /// saved; `None` if there is nothing to do. One at a time; the log goes on meanwhile.
     pub fn begin_snapshot_job(&mut self) -> Option<SnapshotJob> {
-        if !self.wants_snapshot_job() {
+        if !self.needs_snapshot_job() {
             return None;
         }
         let (leftovers, log_is_open) = self.leftovers.take();

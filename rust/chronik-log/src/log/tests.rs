@@ -426,10 +426,10 @@ fn retention_drops_whole_segments_once_their_boundary_has_a_snapshot() {
     log.set_log_start(target).unwrap();
     assert!(matches!(log.read(Offset(0), Offset(3), 1, true), Err(LogError::OutOfRange { .. })));
     assert_eq!(log.drop_segments_below_log_start().unwrap(), 0, "no snapshot, no drop");
-    let boundary = log.wants_boundary_snapshot(segments[1].last_index).unwrap();
+    let boundary = log.next_snapshot_boundary(segments[1].last_index).unwrap();
     assert_eq!(boundary, segments[1].last_index);
     log.save_snapshot(&state_at(&log, boundary.0)).unwrap();
-    assert_eq!(log.wants_boundary_snapshot(boundary), Some(segments[2].last_index));
+    assert_eq!(log.next_snapshot_boundary(boundary), Some(segments[2].last_index));
     log.run_snapshot_jobs().unwrap();
     assert_eq!(log.segments(), segments[2..]);
     let term = log.term(boundary).unwrap();
@@ -458,9 +458,9 @@ fn an_expired_active_segment_is_closed_and_dropped() {
     let candidate = log.retention_candidate(1_000, Some(10), None, log.log_end());
     assert_eq!(candidate, Some(log.log_end()));
     log.set_log_start(log.log_end()).unwrap();
-    assert_eq!(log.wants_boundary_snapshot(Index(10)), None);
+    assert_eq!(log.next_snapshot_boundary(Index(10)), None);
     assert_eq!(log.drop_segments_below_log_start().unwrap(), 0);
-    assert_eq!(log.wants_boundary_snapshot(Index(10)), Some(Index(10)));
+    assert_eq!(log.next_snapshot_boundary(Index(10)), Some(Index(10)));
     log.save_snapshot(&state_at(&log, 10)).unwrap();
     log.run_snapshot_jobs().unwrap();
     assert_eq!((log.size_bytes(), log.first_index(), log.last_index()), (0, Index(11), Index(10)));

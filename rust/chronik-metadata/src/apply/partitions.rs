@@ -25,30 +25,30 @@ pub(crate) fn create(state: &mut State, create: &CreatePartitions) -> Vec<Result
     create.topics.iter().map(one).collect()
 }
 
-fn create_one(state: &mut State, wish: &MorePartitions, live: &[NodeId]) -> Result<TopicId, ItemError> {
-    let known = state.image.topic(&wish.name);
-    let topic = known.cloned().ok_or_else(|| unknown_topic(&TopicRef::Name(wish.name.clone())))?;
+fn create_one(state: &mut State, request: &MorePartitions, live: &[NodeId]) -> Result<TopicId, ItemError> {
+    let known = state.image.topic(&request.name);
+    let topic = known.cloned().ok_or_else(|| unknown_topic(&TopicRef::Name(request.name.clone())))?;
     let present = topic.partitions.len();
-    let wanted = usize::try_from(wish.count).unwrap_or(0);
-    if wanted <= present {
-        let message = if wanted == present {
+    let requested_count = usize::try_from(request.count).unwrap_or(0);
+    if requested_count <= present {
+        let message = if requested_count == present {
             format!("Topic already has {present} partition(s).")
         } else {
             format!(
                 "The topic {} currently has {present} partition(s); {} would not be an increase.",
-                wish.name, wish.count
+                request.name, request.count
             )
         };
         return Err(ItemError::new(ErrorCode::INVALID_PARTITIONS, message));
     }
-    partition_count(wish.count, 1)?;
-    let added = wanted - present;
+    partition_count(request.count, 1)?;
+    let added = requested_count - present;
     // What a reassignment adds for a while is no part of the factor.
     let factor = topic.partitions.first().map_or(1, Assignment::replication_factor);
     // While removed brokers are not replaced, new partitions begin with the same vacancies as the first one.
     let vacancies: Vec<NodeId> = topic.partitions.iter().take(1).flat_map(Assignment::vacancies).collect();
     let replicas = factor - vacancies.len();
-    let mut partitions = match &wish.assignments {
+    let mut partitions = match &request.assignments {
         Some(by_hand) => check_manual(state, added, replicas, by_hand)?,
         None => place(state, live, added, replicas)?,
     };

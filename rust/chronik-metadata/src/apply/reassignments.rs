@@ -20,25 +20,25 @@ pub(crate) fn alter(state: &mut State, alter: &AlterReassignments) -> Vec<Result
     alter.partitions.iter().map(|partition| alter_one(state, partition, same_factor)).collect()
 }
 
-fn alter_one(state: &mut State, wish: &AlterReassignment, same_factor: bool) -> Result<(), ItemError> {
-    let topic = state.image.topic(&wish.topic).cloned();
+fn alter_one(state: &mut State, request: &AlterReassignment, same_factor: bool) -> Result<(), ItemError> {
+    let topic = state.image.topic(&request.topic).cloned();
     let Some((topic, known)) =
-        topic.and_then(|topic| Some((topic.clone(), topic.partition(wish.partition)?.clone())))
+        topic.and_then(|topic| Some((topic.clone(), topic.partition(request.partition)?.clone())))
     else {
-        let message = match state.image.topic(&wish.topic) {
-            Some(_) => format!("Unable to find partition {}:{}.", wish.topic, wish.partition),
-            None => format!("Unable to find a topic named {}.", wish.topic),
+        let message = match state.image.topic(&request.topic) {
+            Some(_) => format!("Unable to find partition {}:{}.", request.topic, request.partition),
+            None => format!("Unable to find a topic named {}.", request.topic),
         };
         return Err(ItemError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message));
     };
     let mut assignment = known;
-    match &wish.replicas {
+    match &request.replicas {
         None if !assignment.is_moving() => {
             return Err(ItemError::new(
                 ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
                 format!(
                     "No partition reassignment is in progress. There is nothing to cancel for {}-{}.",
-                    wish.topic, wish.partition
+                    request.topic, request.partition
                 ),
             ));
         }
@@ -63,7 +63,7 @@ fn alter_one(state: &mut State, wish: &AlterReassignment, same_factor: bool) -> 
             assignment.displaced.clear();
         }
     }
-    put(&mut state.image, &topic, [(PartitionKey::new(topic.id, wish.partition), assignment)]);
+    put(&mut state.image, &topic, [(PartitionKey::new(topic.id, request.partition), assignment)]);
     Ok(())
 }
 

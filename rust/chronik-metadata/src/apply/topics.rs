@@ -175,15 +175,17 @@ pub(crate) fn circle<'a>(state: &'a State, live: &[NodeId]) -> Placement<'a> {
 }
 
 pub(crate) fn replication_factor(requested: i16, default: i16, brokers: usize) -> Result<usize, ItemError> {
-    let wanted = match (requested, default) {
+    let effective = match (requested, default) {
         (-1, -1) => REPLICATION_FACTOR_DEFAULT.min(brokers).try_into().unwrap_or(i16::MAX),
         (-1, default) => default,
         (requested, _) => requested,
     };
     let most = brokers.min(limits::REPLICAS_MAX);
-    match usize::try_from(wanted) {
+    match usize::try_from(effective) {
         Ok(count) if (1..=most).contains(&count) => Ok(count),
-        _ => Err(ItemError::new(ErrorCode::INVALID_REPLICATION_FACTOR, unreachable_factor(wanted, brokers))),
+        _ => {
+            Err(ItemError::new(ErrorCode::INVALID_REPLICATION_FACTOR, unreachable_factor(effective, brokers)))
+        }
     }
 }
 
@@ -203,8 +205,8 @@ fn unreachable_factor(factor: i16, brokers: usize) -> String {
 }
 
 pub(crate) fn partition_count(requested: i32, default: i32) -> Result<usize, ItemError> {
-    let wanted = if requested == -1 { default } else { requested };
-    match usize::try_from(wanted) {
+    let effective = if requested == -1 { default } else { requested };
+    match usize::try_from(effective) {
         Ok(count) if (1..=limits::PARTITIONS_PER_TOPIC_MAX).contains(&count) => Ok(count),
         Ok(0) | Err(_) => Err(ItemError::new(
             ErrorCode::INVALID_PARTITIONS,
@@ -213,7 +215,7 @@ pub(crate) fn partition_count(requested: i32, default: i32) -> Result<usize, Ite
         Ok(_) => Err(ItemError::new(
             ErrorCode::INVALID_PARTITIONS,
             format!(
-                "Excessively large number of partitions per request. A topic can have at most {} partitions, not {wanted}.",
+                "Excessively large number of partitions per request. A topic can have at most {} partitions, not {effective}.",
                 limits::PARTITIONS_PER_TOPIC_MAX
             ),
         )),

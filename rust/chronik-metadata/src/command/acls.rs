@@ -72,9 +72,10 @@ coded_struct!(AclFilter {
 impl AclFilter {
     /// Whether an entry is meant.
     pub fn matches(&self, acl: &Acl) -> bool {
-        let number = |wanted: u8, actual: u8| wanted == ANY || wanted == actual;
-        let text =
-            |wanted: &Option<String>, actual: &str| wanted.as_deref().is_none_or(|wanted| wanted == actual);
+        let number = |expected: u8, actual: u8| expected == ANY || expected == actual;
+        let text = |expected: &Option<String>, actual: &str| {
+            expected.as_deref().is_none_or(|expected| expected == actual)
+        };
         number(self.resource_type, acl.resource_type)
             && self.matches_name(acl)
             && text(&self.principal, &acl.principal)

@@ -222,7 +222,7 @@ impl HostedNode {
     /// Hands the next work on logs to its threads, if there is any.
     pub(crate) fn start_log_tasks(&self) {
         for kind in LogTaskKind::ALL {
-            if self.host.borrow().wants_log_task(kind)
+            if self.host.borrow().has_pending_log_task(kind)
                 && let Err(error) = self.start_log_task(kind)
             {
                 tracing::warn!(node = %self.node, %error, "cannot start a thread for background log tasks");

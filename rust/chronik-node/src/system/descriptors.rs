@@ -8,15 +8,15 @@ pub(crate) const SELECTABLE: u64 = 1_024;
 #[cfg(unix)]
 const MACOS_OPEN_MAX: u64 = 10_240;
 
-/// Raises the limit to `wanted`, or as far as the system allows without privileges, and returns what holds then. macOS
+/// Raises the limit to `requested`, or as far as the system allows without privileges, and returns what holds then. macOS
 /// begins with 256, most of Linux with 1,024, for the sake of programs that use `select`.
 #[cfg(unix)]
-pub(crate) fn raise_limit(wanted: u64) -> u64 {
+pub(crate) fn raise_limit(requested: u64) -> u64 {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
     let limit = getrlimit(Resource::Nofile);
     let now = limit.current.unwrap_or(u64::MAX);
-    let allowed = wanted.min(limit.maximum.unwrap_or(u64::MAX));
+    let allowed = requested.min(limit.maximum.unwrap_or(u64::MAX));
     for target in [allowed, MACOS_OPEN_MAX] {
         let raised = Rlimit { current: Some(target), maximum: limit.maximum };
         if target > now && target <= allowed && setrlimit(Resource::Nofile, raised).is_ok() {

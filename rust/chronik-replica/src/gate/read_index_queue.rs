@@ -74,7 +74,7 @@ impl ReadIndexQueue {
     }
 
     /// Whether requests wait for a context that may be opened now.
-    pub(crate) fn wants_context(&self) -> bool {
+    pub(crate) fn needs_context(&self) -> bool {
         !self.waiting.is_empty() && self.contexts.len() < limits::READ_INDEX_CONTEXTS_MAX
     }
 
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(read_index_queue.on_read_state(8), None, "unknown context");
         assert_eq!(read_index_queue.on_read_state(7).unwrap(), vec![request(1, 1, 100), request(2, 1, 100)]);
         assert_eq!(read_index_queue.on_read_state(7), None, "a context answers once");
-        assert!(read_index_queue.wants_context());
+        assert!(read_index_queue.needs_context());
     }
 
     #[test]
@@ -162,15 +162,15 @@ mod tests {
         let mut read_index_queue = ReadIndexQueue::default();
         for id in 0..limits::READ_INDEX_CONTEXTS_MAX as u64 {
             read_index_queue.submit(request(1, id, 100)).unwrap();
-            assert!(read_index_queue.wants_context());
+            assert!(read_index_queue.needs_context());
             read_index_queue.open_context(id);
         }
         for id in limits::READ_INDEX_CONTEXTS_MAX..limits::READ_INDEX_REQUESTS_MAX {
             read_index_queue.submit(request(1, id as u64, 100)).unwrap();
         }
-        assert!(!read_index_queue.wants_context(), "no further context until one is answered");
+        assert!(!read_index_queue.needs_context(), "no further context until one is answered");
         assert!(read_index_queue.submit(request(1, 0, 100)).is_err());
         read_index_queue.on_read_state(0).unwrap();
-        assert!(read_index_queue.wants_context());
+        assert!(read_index_queue.needs_context());
     }
 }

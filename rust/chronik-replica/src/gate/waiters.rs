@@ -113,7 +113,7 @@ impl<W> ReadGate<W> {
     }
 
     /// Whether a round should be started now, given that a leader is known.
-    pub(crate) fn wants_round(&self, now_ms: u64) -> bool {
+    pub(crate) fn should_start_round(&self, now_ms: u64) -> bool {
         self.round.is_none()
             && !self.next.is_empty()
             && self.resting_until_ms.is_none_or(|until| until <= now_ms)
@@ -245,13 +245,13 @@ mod tests {
     fn a_request_never_joins_a_round_in_flight() {
         let mut gate = gate();
         gate.enter(1, 1_000).unwrap();
-        assert!(gate.wants_round(0));
+        assert!(gate.should_start_round(0));
         gate.start_round(10, RoundTarget::Remote(NodeId(1)), 0);
         gate.enter(2, 1_000).unwrap();
-        assert!(!gate.wants_round(0), "one round in flight");
+        assert!(!gate.should_start_round(0), "one round in flight");
         let passed = gate.on_response(10, Index(5), Index(5)).unwrap();
         assert_eq!(passed, vec![(1, Ok(GatePass { waited: false, index: Index(5) }))]);
-        assert!(gate.wants_round(0), "the later request needs its own round");
+        assert!(gate.should_start_round(0), "the later request needs its own round");
     }
 
     #[test]
@@ -276,7 +276,7 @@ mod tests {
         assert!(gate.on_response(1, Index(7), Index(5)).unwrap().is_empty());
         assert!(gate.on_applied(Index(6)).is_empty());
         gate.on_leader_change();
-        assert!(!gate.wants_round(0), "an answer stays good over a leader change");
+        assert!(!gate.should_start_round(0), "an answer stays good over a leader change");
         assert_eq!(gate.on_applied(Index(8)), vec![(1, Ok(GatePass { waited: true, index: Index(7) }))]);
     }
 
@@ -287,12 +287,12 @@ mod tests {
         gate.start_round(1, RoundTarget::Remote(NodeId(1)), 0);
         assert!(gate.on_leader_change());
         assert_eq!(gate.on_response(1, Index(1), Index(1)), None);
-        assert!(gate.wants_round(0), "at once");
+        assert!(gate.should_start_round(0), "at once");
         gate.start_round(2, RoundTarget::Remote(NodeId(2)), 0);
         assert!(gate.on_rejection(2, 50));
         assert!(!gate.on_rejection(2, 50));
-        assert!(!gate.wants_round(149));
-        assert!(gate.wants_round(150), "after a rest");
+        assert!(!gate.should_start_round(149));
+        assert!(gate.should_start_round(150), "after a rest");
         gate.start_round(3, RoundTarget::Remote(NodeId(2)), 150);
         assert!(!gate.on_tick(249, true).1);
         assert!(gate.on_tick(250, true).1, "lost");

@@ -102,8 +102,8 @@ impl Host {
     }
 
     /// Whether [`take_log_task`](Self::take_log_task) may bring something.
-    pub fn wants_log_task(&self, kind: LogTaskKind) -> bool {
-        self.log_task.wants_one(kind, &self.replicas.shared.queues)
+    pub fn has_pending_log_task(&self, kind: LogTaskKind) -> bool {
+        self.log_task.has_pending(kind, &self.replicas.shared.queues)
     }
 
     /// The next task of a kind; `None` if there is nothing to do or one is under way.

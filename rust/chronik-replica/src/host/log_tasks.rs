@@ -152,7 +152,7 @@ impl LogTaskState {
     }
 
     /// Whether [`take`](Self::take) may bring something.
-    pub(super) fn wants_one(&self, kind: LogTaskKind, queues: &WorkQueues) -> bool {
+    pub(super) fn has_pending(&self, kind: LogTaskKind, queues: &WorkQueues) -> bool {
         let WorkQueues { uncompacted, closed_segments, unread_segments, snapshotting, .. } = queues;
         let idle = match kind {
             LogTaskKind::Long => {

@@ -214,7 +214,7 @@ impl Host {
 
     /// Whether a turn has something to do.
     pub fn is_dirty(&self) -> bool {
-        self.replicas.shared.wants_turn() || self.sync.wants_turn(&self.replicas.shared.queues)
+        self.replicas.shared.needs_turn() || self.sync.needs_turn(&self.replicas.shared.queues)
     }
 
     /// Whether anything here depends on `on_tick`. Without it, only an input can make a difference.

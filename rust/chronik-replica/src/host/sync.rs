@@ -118,7 +118,7 @@ pub(super) struct SyncState {
 }
 
 impl SyncState {
-    pub(super) fn wants_turn(&self, queues: &WorkQueues) -> bool {
+    pub(super) fn needs_turn(&self, queues: &WorkQueues) -> bool {
         self.under_way.is_none() && !queues.unsynced.is_empty()
     }
 
@@ -143,7 +143,7 @@ impl SyncState {
         }
         if logs.is_empty() {
             // Those that were left wait for no report.
-            want_next_job(&mut replicas.shared.queues);
+            schedule_next_job(&mut replicas.shared.queues);
             return None;
         }
         self.started += 1;
@@ -162,7 +162,7 @@ impl SyncState {
         for LogSynced { key, result } in report.logs.into_iter().filter(|log| !removed.contains(&log.key)) {
             replicas.with(key, |replica, shared| replica.on_synced(result, shared));
         }
-        want_next_job(&mut replicas.shared.queues);
+        schedule_next_job(&mut replicas.shared.queues);
     }
 }
 
@@ -180,7 +180,7 @@ fn take_unsynced(replicas: &mut Replicas) -> BTreeSet<PartitionKey> {
 }
 
 /// If logs wait, their job leaves with the next turn.
-fn want_next_job(queues: &mut WorkQueues) {
+fn schedule_next_job(queues: &mut WorkQueues) {
     if let Some(key) = queues.unsynced.first().copied() {
         queues.mark_dirty(key);
     }

@@ -168,7 +168,7 @@ impl Replica {
         queues: &mut WorkQueues,
     ) -> Result<(), LogError> {
         let applied = self.applied();
-        if self.log().wants_boundary_snapshot(applied) != Some(applied) {
+        if self.log().next_snapshot_boundary(applied) != Some(applied) {
             return Ok(());
         }
         let snapshot = self.snapshot(env.level);
@@ -190,7 +190,7 @@ impl Replica {
             _ => snapshots::see_to_job(&mut self.member, env, queues)?,
         }
         self.keep_to_size(env, queues);
-        segments::want_job(&self.member, queues);
+        segments::request_segment_job(&self.member, queues);
         Ok(())
     }
 

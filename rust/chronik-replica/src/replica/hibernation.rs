@@ -175,7 +175,7 @@ impl Replica {
             member.free_buffers();
             self.readies.free_buffers();
             self.appends.free_buffers();
-            queues.want_no_ticks(member.key());
+            queues.stop_ticking(member.key());
             env.counters.group_sleeps.increment();
         }
     }

@@ -104,7 +104,7 @@ impl Replica {
         env.counters.replicas_opened.increment();
         queues.awake.insert(key);
         replica.request_compaction_job(queues);
-        segments::want_job(&replica.member, queues);
+        segments::request_segment_job(&replica.member, queues);
         snapshots::resume(&mut replica.member, env, queues).map_err(log_error)?;
         replica.readies.sync_what_was_read(&mut replica.member, env, queues).map_err(log_error)?;
         if replica.designated || replica.member.is_sole_voter() {

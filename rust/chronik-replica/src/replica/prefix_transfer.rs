@@ -43,7 +43,7 @@ pub(super) fn serve_piece(
 struct Transfer {
     from: NodeId,
     message: Message,
-    wanted: PrefixPlace,
+    requested: PrefixPlace,
     requested_ms: u64,
     /// Times the present piece was asked for again.
     repeats: u32,
@@ -84,17 +84,17 @@ impl PrefixTransfer {
             self.clear();
             return Ok(false);
         }
-        let Some(wanted) = settle(received, member, env)? else {
+        let Some(requested) = settle(received, member, env)? else {
             self.clear();
             return Ok(true);
         };
-        let repeats = |transfer: &Transfer| transfer.wanted == wanted && transfer.from == from;
+        let repeats = |transfer: &Transfer| transfer.requested == requested && transfer.from == from;
         match self.0.take().filter(|transfer| repeats(transfer)) {
             Some(mut transfer) => {
                 transfer.message = message.clone();
                 self.0 = Some(transfer);
             }
-            None => self.request_chunk(from, message.clone(), (wanted, 0), member, env, outbox),
+            None => self.request_chunk(from, message.clone(), (requested, 0), member, env, outbox),
         }
         Ok(true)
     }
@@ -103,13 +103,13 @@ impl PrefixTransfer {
         &mut self,
         from: NodeId,
         message: Message,
-        (wanted, repeats): (PrefixPlace, u32),
+        (requested, repeats): (PrefixPlace, u32),
         member: &RaftMember,
         env: &Environment,
         outbox: &mut Outbox,
     ) {
-        outbox.send(from, member.key(), ReplicaMessage::PrefixRequest { place: wanted }, env.level);
-        self.0 = Some(Box::new(Transfer { from, message, wanted, requested_ms: env.now_ms, repeats }));
+        outbox.send(from, member.key(), ReplicaMessage::PrefixRequest { place: requested }, env.level);
+        self.0 = Some(Box::new(Transfer { from, message, requested, requested_ms: env.now_ms, repeats }));
     }
 
     /// A piece came. With the last one the snapshot that waited for it is returned.
@@ -124,7 +124,7 @@ impl PrefixTransfer {
         env: &Environment,
         outbox: &mut Outbox,
     ) -> Result<Option<Message>, String> {
-        let expected = |transfer: &mut Box<Transfer>| transfer.from == from && transfer.wanted == place;
+        let expected = |transfer: &mut Box<Transfer>| transfer.from == from && transfer.requested == place;
         let Some(transfer) = self.0.take_if(expected) else { return Ok(None) };
         if bytes.is_empty() {
             // The prefix was replaced: the leader sends another snapshot when it hears that this one went nowhere.
@@ -136,8 +136,8 @@ impl PrefixTransfer {
         }
         let received = member.log_mut().take_prefix_piece(place, bytes);
         let whole = matches!(received, Ok(None));
-        if let Some(wanted) = settle(received, member, env)? {
-            self.request_chunk(from, transfer.message, (wanted, 0), member, env, outbox);
+        if let Some(requested) = settle(received, member, env)? {
+            self.request_chunk(from, transfer.message, (requested, 0), member, env, outbox);
             return Ok(None);
         }
         Ok(whole.then_some(transfer.message))
@@ -149,8 +149,8 @@ impl PrefixTransfer {
         let due = |transfer: &mut Box<Transfer>| env.now_ms.saturating_sub(transfer.requested_ms) >= due_ms;
         let Some(transfer) = self.0.take_if(due) else { return };
         if transfer.repeats < limits::PREFIX_REQUESTS_REPEATED_MAX {
-            let Transfer { from, message, wanted, repeats, .. } = *transfer;
-            self.request_chunk(from, message, (wanted, repeats + 1), member, env, outbox);
+            let Transfer { from, message, requested, repeats, .. } = *transfer;
+            self.request_chunk(from, message, (requested, repeats + 1), member, env, outbox);
         }
     }
 }
@@ -162,9 +162,9 @@ fn settle(
     env: &Environment,
 ) -> Result<Option<PrefixPlace>, String> {
     match received {
-        Ok(wanted) => {
+        Ok(requested) => {
             member.room.forget_full();
-            Ok(wanted)
+            Ok(requested)
         }
         Err(error) if is_disk_full(&error) => {
             member.room.note_full(env);

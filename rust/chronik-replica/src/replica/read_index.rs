@@ -97,15 +97,15 @@ impl ReadIndexExchange {
         let cap_ms = env.config.gate_cap_ms.min(limits::READ_INDEX_WAIT_MS_MAX);
         self.gate.clamp_deadlines(env.now_ms + cap_ms);
         self.queue.date(env.now_ms);
-        if self.gate.wants_round(env.now_ms) {
+        if self.gate.should_start_round(env.now_ms) {
             self.start_round(member, env, outbox);
         }
-        if self.queue.wants_context() && member.leads() && member.has_committed_in_own_term() {
+        if self.queue.needs_context() && member.leads() && member.has_committed_in_own_term() {
             let context = self.open_context(member, env);
             env.counters.read_index_calls.increment();
             member.read_index(context);
         }
-        if planted(Mutant::OwnTermNotAwaited) && self.queue.wants_context() && member.leads() {
+        if planted(Mutant::OwnTermNotAwaited) && self.queue.needs_context() && member.leads() {
             let request_ctx = self.open_context(member, env);
             self.on_read_state(
                 &ReadState { index: member.committed().0, request_ctx },
@@ -296,7 +296,7 @@ impl ReadIndexExchange {
             tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), "round lost");
         }
         settle(expired, member, env);
-        if self.gate.wants_round(env.now_ms) {
+        if self.gate.should_start_round(env.now_ms) {
             member.mark_dirty(queues);
         }
     }

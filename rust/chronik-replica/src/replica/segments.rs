@@ -37,14 +37,14 @@ impl Replica {
             let last_index = self.log().last_index();
             let rested = std::mem::replace(&mut self.rest, Rest { last_index, since_ms: env.now_ms });
             self.member.log_mut().rest_behind(rested.last_index);
-            want_job(&self.member, queues);
+            request_segment_job(&self.member, queues);
         }
     }
 
     /// The next thing to do.
     pub(crate) fn take_segment_job(&self, level: Level) -> Option<SegmentJob> {
         let mut job = self.log().begin_segment_job().filter(|_| !self.member.is_stopped())?;
-        if job.wants_state() && self.applied() > Index::ZERO {
+        if job.needs_snapshot() && self.applied() > Index::ZERO {
             job.store_state(self.snapshot(level));
         }
         Some(job)
@@ -82,7 +82,7 @@ impl Replica {
             Ok(()) => {
                 let counters = &shared.env.counters;
                 if is_checked { &counters.segments_checked } else { &counters.segments_indexed }.increment();
-                want_job(member, &mut shared.queues);
+                request_segment_job(member, &mut shared.queues);
                 self.request_snapshot_job(shared);
             }
             Err(error) if is_disk_full(&error) => member.room.note_full(&shared.env),
@@ -133,8 +133,8 @@ impl Replica {
 }
 
 /// Asks for a job, should there be anything to do.
-pub(super) fn want_job(member: &RaftMember, queues: &mut WorkQueues) {
-    if !member.is_stopped() && member.log().may_want_segment_job() {
+pub(super) fn request_segment_job(member: &RaftMember, queues: &mut WorkQueues) {
+    if !member.is_stopped() && member.log().may_need_segment_job() {
         queues.closed_segments.insert(member.key());
     }
 }

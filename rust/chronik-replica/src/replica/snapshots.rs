@@ -18,7 +18,7 @@ pub(super) fn see_to_job(
     env: &Environment,
     queues: &mut WorkQueues,
 ) -> Result<(), LogError> {
-    if member.is_stopped() || !member.log().wants_snapshot_job() {
+    if member.is_stopped() || !member.log().needs_snapshot_job() {
         return Ok(());
     }
     if env.config.sync == SyncMode::Inline {

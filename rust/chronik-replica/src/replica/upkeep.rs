@@ -160,7 +160,7 @@ impl Replica {
         }
         self.save_boundary_or_stop(shared);
         // A closed segment can be compacted only after its last entry is applied.
-        if !self.is_cleanup_idle() || self.log().wants_boundary_snapshot(self.applied()).is_some() {
+        if !self.is_cleanup_idle() || self.log().next_snapshot_boundary(self.applied()).is_some() {
             return false;
         }
         let limit = self.last_stable_offset();

@@ -89,9 +89,9 @@ impl Environment {
 
     /// Whether the disk has room for `bytes` beside a reserve kept for raft's own records.
     pub(crate) fn has_room(&self, bytes: usize, reserve_bytes: u64) -> bool {
-        let wanted_bytes = reserve_bytes.saturating_add(bytes as u64);
+        let required_bytes = reserve_bytes.saturating_add(bytes as u64);
         let known = self.room.get();
-        if self.now_ms < known.until_ms && known.ample_bytes >= wanted_bytes {
+        if self.now_ms < known.until_ms && known.ample_bytes >= required_bytes {
             self.room.set(KnownRoom { ample_bytes: known.ample_bytes - bytes as u64, ..known });
             return true;
         }
@@ -99,7 +99,7 @@ impl Environment {
         let Some(free_bytes) = self.disk.available_bytes().ok().flatten() else { return true };
         let ample_bytes = free_bytes.saturating_sub(limits::DISK_ROOM_AMPLE_BYTES);
         self.room.set(KnownRoom { ample_bytes, until_ms: self.now_ms + limits::DISK_ROOM_KNOWN_MS });
-        free_bytes >= wanted_bytes
+        free_bytes >= required_bytes
     }
 
     /// Thousands of replicas may wait for the disk, and try again with every tick.

@@ -46,7 +46,7 @@ impl Shared {
     }
 
     /// Whether a turn has something to do.
-    pub(crate) fn wants_turn(&self) -> bool {
+    pub(crate) fn needs_turn(&self) -> bool {
         !self.queues.dirty.is_empty() || self.outbox.has_messages()
     }
 

@@ -65,7 +65,7 @@ impl WorkQueues {
 
     /// A replica wants no ticks any more. The last one takes the memory of them along: the next will come after a
     /// pause.
-    pub(crate) fn want_no_ticks(&mut self, key: PartitionKey) {
+    pub(crate) fn stop_ticking(&mut self, key: PartitionKey) {
         self.awake.remove(key);
         if self.awake.is_empty() {
             self.ticked_ms.clear();
@@ -91,7 +91,7 @@ impl WorkQueues {
 
     /// A replica has stopped: nobody works for it any more.
     pub(crate) fn forget_work(&mut self, key: PartitionKey) {
-        self.want_no_ticks(key);
+        self.stop_ticking(key);
         self.unsynced.remove(&key);
         self.adding_members.release(key);
         self.catch_up.forget(key);

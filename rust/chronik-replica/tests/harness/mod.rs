@@ -38,7 +38,7 @@ pub struct Node {
     /// Which member it is of a group that it does not belong to from the beginning.
     pub stays: BTreeMap<PartitionKey, u32>,
     /// Who shall belong to its groups.
-    pub wanted: BTreeMap<PartitionKey, Vec<TargetMember>>,
+    pub targets: BTreeMap<PartitionKey, Vec<TargetMember>>,
     pub frozen: bool,
     /// What its disk is worth.
     pub voter_status: VoterStatus,
@@ -113,7 +113,7 @@ impl World {
                     counters: Arc::new(ReplicaCounters::default()),
                     keys: BTreeMap::new(),
                     stays: BTreeMap::new(),
-                    wanted: BTreeMap::new(),
+                    targets: BTreeMap::new(),
                     frozen: false,
                     voter_status: VoterStatus::Voter,
                     hold_syncs: false,
@@ -238,8 +238,8 @@ impl World {
         }
         let host = node.host.as_mut().unwrap();
         host.create_replica(spec).unwrap();
-        if let Some(wanted) = node.wanted.get(&key) {
-            host.set_target(key, wanted.clone());
+        if let Some(target) = node.targets.get(&key) {
+            host.set_target(key, target.clone());
         }
     }
 
@@ -260,24 +260,24 @@ impl World {
     }
 
     /// Everybody hears who shall belong to the group: (node, generation).
-    pub fn want(&mut self, members: &[(i32, u32)]) {
+    pub fn set_target(&mut self, members: &[(i32, u32)]) {
         for node in self.ids() {
-            self.want_at(node.0, members);
+            self.set_target_at(node.0, members);
         }
         self.settle();
     }
 
     /// One node hears who shall belong to the group.
-    pub fn want_at(&mut self, node: i32, members: &[(i32, u32)]) {
-        let wish = |(node, generation): &(i32, u32)| TargetMember {
+    pub fn set_target_at(&mut self, node: i32, members: &[(i32, u32)]) {
+        let to_voter = |(node, generation): &(i32, u32)| TargetMember {
             id: MemberId { node: NodeId(*node), generation: *generation },
             votes: true,
         };
-        let wanted: Vec<TargetMember> = members.iter().map(wish).collect();
+        let target: Vec<TargetMember> = members.iter().map(to_voter).collect();
         let node = self.node(node);
-        node.wanted.insert(KEY, wanted.clone());
+        node.targets.insert(KEY, target.clone());
         if let Some(host) = &mut node.host {
-            host.set_target(KEY, wanted);
+            host.set_target(KEY, target);
         }
     }
 

@@ -227,11 +227,11 @@ impl Stage {
 
     /// `hold FROM TO appends|heartbeat-answers|barriers|answers`: such messages stay under way.
     fn hold(&mut self, from: i32, to: i32, what: &str) -> Option<()> {
-        let raft = |flight: &Flight, wanted| match &flight.message {
-            ReplicaMessage::Raft(message) => message.get_msg_type() == wanted,
+        let raft = |flight: &Flight, message_type| match &flight.message {
+            ReplicaMessage::Raft(message) => message.get_msg_type() == message_type,
             _ => false,
         };
-        let wanted: Box<dyn Fn(&Flight) -> bool> = match what {
+        let matches_kind: Box<dyn Fn(&Flight) -> bool> = match what {
             "appends" => Box::new(move |flight| raft(flight, MessageType::MsgAppend)),
             "append-answers" => Box::new(move |flight| raft(flight, MessageType::MsgAppendResponse)),
             "heartbeat-answers" => Box::new(move |flight| raft(flight, MessageType::MsgHeartbeatResponse)),
@@ -245,7 +245,7 @@ impl Stage {
         };
         let (from, to) = (NodeId(from), NodeId(to));
         self.world.hold =
-            Some(Box::new(move |flight| flight.from == from && flight.to == to && wanted(flight)));
+            Some(Box::new(move |flight| flight.from == from && flight.to == to && matches_kind(flight)));
         Some(())
     }
 

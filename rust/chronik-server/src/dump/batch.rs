@@ -20,8 +20,8 @@ impl Dump<'_> {
                 break;
             }
             let Some(segment) = files.segment(at)? else { continue };
-            let has_wanted = segment.end_offset > from || from.0 == 0;
-            let Some(entries) = files.entries(at, from)?.filter(|_| has_wanted) else { continue };
+            let is_in_range = segment.end_offset > from || from.0 == 0;
+            let Some(entries) = files.entries(at, from)?.filter(|_| is_in_range) else { continue };
             writeln!(self.out, "{}", segment.name)?;
             let path = format!("{}/{}", replica.dir, segment.name);
             for entry in entries {

@@ -137,7 +137,7 @@ impl Dump<'_> {
         match place::find(path)? {
             Place::DataDirectory(disk) if self.request.is_detailed() => {
                 let image = metadata_on(&disk)?;
-                for replica in self.wanted(&replicas(&disk, &image)?)? {
+                for replica in self.select_replicas(&replicas(&disk, &image)?)? {
                     self.partition(replica, &LogFiles::open(&disk, &replica.dir)?)?;
                 }
                 Ok(())
@@ -159,7 +159,7 @@ impl Dump<'_> {
     }
 
     /// The partitions that the request names.
-    fn wanted<'r>(&self, replicas: &'r [Replica]) -> Result<Vec<&'r Replica>, DumpError> {
+    fn select_replicas<'r>(&self, replicas: &'r [Replica]) -> Result<Vec<&'r Replica>, DumpError> {
         let Request { topic, partition, .. } = self.request;
         let of_topic = |replica: &&Replica| topic.as_ref().is_none_or(|topic| *topic == replica.topic);
         if let Some(topic) = topic.as_ref().filter(|_| !replicas.iter().any(|replica| of_topic(&replica))) {
@@ -167,12 +167,12 @@ impl Dump<'_> {
             return Err(DumpError::NothingThere(problem));
         }
         let of_number = |replica: &&Replica| partition.is_none_or(|number| number == replica.partition);
-        let wanted: Vec<_> = replicas.iter().filter(of_topic).filter(of_number).collect();
+        let selected: Vec<_> = replicas.iter().filter(of_topic).filter(of_number).collect();
         match partition {
-            Some(number) if wanted.is_empty() => Err(DumpError::NothingThere(format!(
+            Some(number) if selected.is_empty() => Err(DumpError::NothingThere(format!(
                 "no replica of partition {number} found; omit --partition to list all replicas"
             ))),
-            _ => Ok(wanted),
+            _ => Ok(selected),
         }
     }
 

@@ -57,27 +57,27 @@ pub(super) fn resolve(
 }
 
 fn fit(
-    wanted: Option<Sourced<usize>>,
+    requested: Option<Sourced<usize>>,
     default: usize,
     most: usize,
     what: &str,
     of: &str,
     findings: &mut Findings,
 ) -> Sourced<usize> {
-    match wanted {
+    match requested {
         None if default > most => Sourced::derived(most, format!("default, limited by the number of {of}")),
         None => Sourced::default_value(default),
-        Some(wanted) if wanted.value <= most => wanted,
-        Some(wanted) => {
-            let text = format!("{what} {} is larger than the number of {of} ({most})", wanted.value);
-            match &wanted.source {
+        Some(requested) if requested.value <= most => requested,
+        Some(requested) => {
+            let text = format!("{what} {} is larger than the number of {of} ({most})", requested.value);
+            match &requested.source {
                 Source::Environment(name) => {
                     findings.warn(*name, format!("{text}; using {most}"));
                     Sourced::derived(most, format!("{name}, capped"))
                 }
                 source => {
                     findings.mistake(source.to_string(), text);
-                    wanted
+                    requested
                 }
             }
         }

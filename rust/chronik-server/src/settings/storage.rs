@@ -90,9 +90,9 @@ fn data_dir(
         own.or_else(|| KAFKA_DATA_DIR.iter().find_map(|name| kafka_config.parsed(name, first_of_list)));
     let Some(named) = named else { return Sourced::default_value(default) };
     if is_new_name && (inputs.holds_data)(&default) && !(inputs.holds_data)(&named.value) {
-        let (found, wanted) = (default.display(), named.value.display());
+        let (found, configured_path) = (default.display(), named.value.display());
         let text = format!(
-            "using {found}, which contains this node's data; stop the node and move the data to {wanted}"
+            "using {found}, which contains this node's data; stop the node and move the data to {configured_path}"
         );
         findings.warn(named.source.to_string(), text);
         return Sourced::default_value(default);

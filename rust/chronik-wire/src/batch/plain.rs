@@ -72,8 +72,8 @@ impl Source for PlainStream<'_> {
         }
         let end = self.position + length;
         while self.position < end {
-            let wanted = end - self.position;
-            let passed = self.more()?.len().min(wanted);
+            let remaining = end - self.position;
+            let passed = self.more()?.len().min(remaining);
             self.reader.consume(passed);
             self.position += passed;
         }

@@ -370,7 +370,7 @@ impl Node {
     /// Takes the next work on a log up, if there is any and none of its kind is under way.
     pub(crate) fn begin_log_task(&self, kind: LogTaskKind) -> bool {
         let mut log_tasks = self.log_tasks.borrow_mut();
-        if log_tasks.contains_key(&kind) || !self.host.borrow().wants_log_task(kind) {
+        if log_tasks.contains_key(&kind) || !self.host.borrow().has_pending_log_task(kind) {
             return false;
         }
         log_tasks.extend(self.host.borrow_mut().take_log_task(kind).map(|task| (kind, task)));

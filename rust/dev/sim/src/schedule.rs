@@ -138,7 +138,7 @@ impl Schedule {
             self.crowd.start(&topics, &mut self.random);
             self.simulation.enter_faults();
             let end_us = self.simulation.board.now_us() + self.simulation.plan.duration_ms * 1_000;
-            while self.simulation.run_until(end_us, Simulation::wants_rewind) {
+            while self.simulation.run_until(end_us, Simulation::has_pending_rewind) {
                 self.rewind(&topics);
             }
             self.finish(&topics);

@@ -98,8 +98,8 @@ impl Simulation {
     }
 
     /// Whether something is to be done with the state of the cluster.
-    pub(crate) fn wants_rewind(&self) -> bool {
-        self.faults.wants_rewind()
+    pub(crate) fn has_pending_rewind(&self) -> bool {
+        self.faults.has_pending_rewind()
     }
 
     /// What is to be done with it now, once.

@@ -26,11 +26,11 @@ def access_control(broker: Broker) -> Any:
     """Nobody has said that there are rules."""
     rule = {"resource_type": 2, "resource_name": "a", "resource_pattern_type": 3, "host": "*"}
     rule |= {"principal": "User:a", "operation": 3, "permission_type": 3}
-    wanted = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
+    acl_filter = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
     return {
-        "described": reply(broker, DescribeAclsRequest, **wanted),
+        "described": reply(broker, DescribeAclsRequest, **acl_filter),
         "created": reply(broker, CreateAclsRequest, creations=[rule]),
-        "deleted": reply(broker, DeleteAclsRequest, filters=[wanted]),
+        "deleted": reply(broker, DeleteAclsRequest, filters=[acl_filter]),
     }
 
 
@@ -127,8 +127,8 @@ def _alter(broker: Broker, entity: Entity, values: dict[str, float | None], *, t
 
 
 def _describe(broker: Broker, *components: tuple[str, int, str | None], strict: bool = False) -> Any:
-    wanted = [{"entity_type": kind, "match_type": how, "match": name} for kind, how, name in components]
-    response = reply(broker, DescribeClientQuotasRequest, components=wanted, strict=strict)
+    filters = [{"entity_type": kind, "match_type": how, "match": name} for kind, how, name in components]
+    response = reply(broker, DescribeClientQuotasRequest, components=filters, strict=strict)
     if isinstance(response, dict) and response["entries"]:
         response["entries"].sort(key=str)
     return response

@@ -34,7 +34,7 @@ from ..messages import (
     StreamsGroupHeartbeatRequest,
 )
 from ..normalize import normalize, reply
-from ..partition import fetch, fetch_topics, plain, produce, producer_id, wanted
+from ..partition import fetch, fetch_entry, fetch_topics, plain, produce, producer_id
 from ..secured import BY_PASSWORD, DENY, Operation, Resource, acl, grant, user
 from ..transactions import Transaction
 
@@ -223,7 +223,7 @@ def a_right_that_is_withdrawn(broker: Broker) -> Any:
     """From a fetch session, whose later requests name no topic."""
     topic = broker.topic()
     with user(broker, acl(READ, TOPIC, topic)) as client:
-        session = fetch_topics(client, [wanted(topic)], session_epoch=0).session_id
+        session = fetch_topics(client, [fetch_entry(topic)], session_epoch=0).session_id
         of_user = {"principal_filter": f"User:{client.user}", "resource_name_filter": topic, "host_filter": None}
         broker.ask(
             DeleteAclsRequest,
@@ -244,7 +244,7 @@ def a_right_that_comes_late(broker: Broker) -> Any:
     _, names = _shown_and_hidden(broker)
     produce(broker, names[1], plain())
     with user(broker, acl(READ, TOPIC, names[0])) as client:
-        first = fetch_topics(client, [wanted(name) for name in names], session_epoch=0)
+        first = fetch_topics(client, [fetch_entry(name) for name in names], session_epoch=0)
         again = fetch_topics(client, [], session_id=first.session_id, session_epoch=1)
         grant(broker, client.user, acl(READ, TOPIC, names[1]))
         granted = fetch_topics(client, [], session_id=first.session_id, session_epoch=2)

@@ -185,9 +185,9 @@ def deletion(broker: Broker) -> Any:
     there, empty = broker.name("there"), broker.name("empty")
     joined(broker, there)
     leave(broker, empty, (joined(broker, empty).member_id, None))
-    wanted = [there, empty, broker.name("none")]
+    group_ids = [there, empty, broker.name("none")]
     return {
-        "first": reply(broker, DeleteGroupsRequest, groups_names=wanted),
+        "first": reply(broker, DeleteGroupsRequest, groups_names=group_ids),
         "again": reply(broker, DeleteGroupsRequest, groups_names=[empty]),
         "twice": reply(broker, DeleteGroupsRequest, groups_names=[there, there]),
         "nothing": reply(broker, DeleteGroupsRequest, groups_names=[]),

@@ -97,8 +97,8 @@ def disks(broker: Broker) -> Any:
     produce(broker, topic, plain(3))
 
     def describe(name: str, *partitions: int) -> Any:
-        wanted = [{"topic": name, "partitions": [*partitions]}]
-        return broker.ask(DescribeLogDirsRequest, topics=wanted)
+        topics = [{"topic": name, "partitions": [*partitions]}]
+        return broker.ask(DescribeLogDirsRequest, topics=topics)
 
     found = describe(topic, 0, 1).results[0]
     sizes = [one.partition_size > 0 for one in sorted(found.topics[0].partitions, key=lambda one: one.partition_index)]

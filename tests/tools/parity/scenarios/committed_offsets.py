@@ -87,10 +87,10 @@ def by_id(broker: Broker) -> Any:
         place = {"partition_index": 0, "committed_offset": 5, "committed_metadata": ""}
         topics = [{"topic_id": topic_id, "partitions": [place]}]
         fields = {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": ""}
-        wanted = [{"group_id": group, "topics": [{"topic_id": topic_id, "partition_indexes": [0]}]}]
+        groups = [{"group_id": group, "topics": [{"topic_id": topic_id, "partition_indexes": [0]}]}]
         return {
             "committed": reply(broker, OffsetCommitRequest, 10, topics=topics, **fields),
-            "read": reply(broker, OffsetFetchRequest, 10, groups=wanted, require_stable=False),
+            "read": reply(broker, OffsetFetchRequest, 10, groups=groups, require_stable=False),
         }
 
     return {

@@ -73,7 +73,7 @@ def descriptions(broker: Broker) -> Any:
             "group": principals(owner.user, kind="Group"),
         }
         return {f"version_{version}": describe(owner, token.token_id, None, version) for version in (1, 2, 3)} | {
-            f"of_{name}": _listed(owner, token, wanted) for name, wanted in owners.items()
+            f"of_{name}": _listed(owner, token, owner_filter) for name, owner_filter in owners.items()
         }
 
 

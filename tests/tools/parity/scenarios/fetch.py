@@ -12,12 +12,12 @@ from ..normalize import normalize, reply
 from ..partition import (
     FETCH,
     fetch,
+    fetch_entry,
     fetch_topics,
     leader_epoch,
     now,
     plain,
     produce,
-    wanted,
 )
 from ..transactions import Transaction
 
@@ -34,7 +34,7 @@ def limits_of_bytes(broker: Broker) -> Any:
     limits = {"negative": -1, "0": 0, "one_batch": len(plain(3)), "both": 2 * len(plain(3))}
     return {
         f"{name_of_all}_{name}": _first(
-            fetch_topics(broker, [wanted(topic, partition_max_bytes=limit)], max_bytes=of_all)
+            fetch_topics(broker, [fetch_entry(topic, partition_max_bytes=limit)], max_bytes=of_all)
         )
         for name_of_all, of_all in limits.items()
         for name, limit in limits.items()
@@ -50,8 +50,8 @@ def partitions_that_are_none(broker: Broker) -> Any:
         "topic_without_a_name": normalize(fetch(broker, "")),
         "id": _by_id(broker, uuid.uuid4()),
         "id_of_zeros": _by_id(broker, uuid.UUID(int=0)),
-        "one_of_two": normalize(fetch_topics(broker, [wanted(topic), wanted(broker.name("unknown"))])),
-        "partition_twice": normalize(fetch_topics(broker, [wanted(topic), wanted(topic, 5)])),
+        "one_of_two": normalize(fetch_topics(broker, [fetch_entry(topic), fetch_entry(broker.name("unknown"))])),
+        "partition_twice": normalize(fetch_topics(broker, [fetch_entry(topic), fetch_entry(topic, 5)])),
     }
 
 
@@ -68,7 +68,7 @@ def epochs(broker: Broker) -> Any:
 
 def replicas_that_are_none(broker: Broker) -> Any:
     topic = _filled(broker)
-    by_id = {"topic_id": broker.topic_id(topic), "partitions": wanted(topic)["partitions"]}
+    by_id = {"topic_id": broker.topic_id(topic), "partitions": fetch_entry(topic)["partitions"]}
     replica = {"replica_id": 99, "replica_epoch": -1}
     return {
         "unknown": reply(broker, FetchRequest, 17, **_request(topic) | {"topics": [by_id]}, replica_state=replica),
@@ -81,7 +81,7 @@ def waiting(broker: Broker) -> Any:
     """More is wanted than there is: the answer comes after the wait, with what there is."""
     topic = _filled(broker)
     begin = now()
-    answer = _first(fetch_topics(broker, [wanted(topic, 3)], min_bytes=1 << 20, max_wait_ms=300))
+    answer = _first(fetch_topics(broker, [fetch_entry(topic, 3)], min_bytes=1 << 20, max_wait_ms=300))
     return {"answer": answer, "waited": now() - begin >= 290}
 
 
@@ -100,7 +100,7 @@ def transactions(broker: Broker) -> Any:
 
 def sessions(broker: Broker) -> Any:
     topic, other = _filled(broker), broker.topic(name=broker.name("other"))
-    whole = fetch_topics(broker, [wanted(topic), wanted(other)], session_epoch=0)
+    whole = fetch_topics(broker, [fetch_entry(topic), fetch_entry(other)], session_epoch=0)
     session = whole.session_id
     produce(broker, other, plain())
 
@@ -114,10 +114,10 @@ def sessions(broker: Broker) -> Any:
     return {
         "new": normalize(whole),
         "what_is_new": fetch_in_session(1),
-        "nothing_new": fetch_in_session(2, (wanted(topic, 6), wanted(other, 1))),
+        "nothing_new": fetch_in_session(2, (fetch_entry(topic, 6), fetch_entry(other, 1))),
         "again": fetch_in_session(2),
         "far_ahead": fetch_in_session(9),
-        "one_forgotten": fetch_in_session(3, (wanted(other, 0),), (topic,)),
+        "one_forgotten": fetch_in_session(3, (fetch_entry(other, 0),), (topic,)),
         "the_other_too": fetch_in_session(4, (), (other,)),
         "after_the_last": fetch_in_session(5),
         "unknown": fetch_in_session(1, session_id=123456),
@@ -139,11 +139,11 @@ def _filled(broker: Broker) -> str:
 
 
 def _request(topic: str) -> dict[str, Any]:
-    return {"max_wait_ms": 0, "min_bytes": 1, "topics": [wanted(topic)]}
+    return {"max_wait_ms": 0, "min_bytes": 1, "topics": [fetch_entry(topic)]}
 
 
 def _by_id(broker: Broker, topic_id: uuid.UUID) -> Any:
-    partitions = wanted("")["partitions"]
+    partitions = fetch_entry("")["partitions"]
     return reply(
         broker, FetchRequest, 17, max_wait_ms=0, min_bytes=1, topics=[{"topic_id": topic_id, "partitions": partitions}]
     )

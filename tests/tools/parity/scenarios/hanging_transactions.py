@@ -35,11 +35,11 @@ def offsets(broker: Broker) -> Any:
     commit(broker, group, topic, 1)
     one.add_offsets(group)
     one.commit_offset(group, topic)
-    wanted = [{"group_id": group, "topics": [{"name": topic, "partition_indexes": [0]}]}]
+    groups = [{"group_id": group, "topics": [{"name": topic, "partition_indexes": [0]}]}]
     place = [{"name": topic, "partitions": [{"partition_index": 0}]}]
     return {
         "read": normalize(committed(broker, group, topic)),
-        "read_only_if_stable": reply(broker, OffsetFetchRequest, 9, groups=wanted, require_stable=True),
+        "read_only_if_stable": reply(broker, OffsetFetchRequest, 9, groups=groups, require_stable=True),
         "committed_besides": commit(broker, group, topic, 3),
         "deleted": reply(broker, OffsetDeleteRequest, group_id=group, topics=place),
         "group_deleted": reply(broker, DeleteGroupsRequest, groups_names=[group]),

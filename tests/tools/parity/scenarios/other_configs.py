@@ -166,8 +166,8 @@ def lists_of_resources(broker: Broker) -> Any:
     broker.settle()
     kinds = {"topics": [TOPIC], "brokers": [BROKER], "loggers": [LOGGER], "groups": [GROUP], "unknown": [3], "all": []}
     answers = {}
-    for name, wanted in kinds.items():
-        response = broker.ask(ListConfigResourcesRequest, resource_types=wanted)
+    for name, resource_types in kinds.items():
+        response = broker.ask(ListConfigResourcesRequest, resource_types=resource_types)
         answers[name] = [code(response), sorted({one.resource_type for one in response.config_resources})]
     return answers
 

@@ -157,13 +157,15 @@ def log_append_time_claimed_by_the_producer(broker: Broker) -> Any:
 def compression(broker: Broker) -> Any:
     """Each codec into a topic of each `compression.type`: the codec that is kept."""
     kept = {}
-    for wanted in ("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"):
-        topic = broker.topic({"compression.type": wanted})
+    for compression_type in ("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"):
+        topic = broker.topic({"compression.type": compression_type})
         for codec in CODECS.values():
             assert code(produce(broker, topic, batch([(b"k", b"v" * 100, now())] * 2, codec=codec))) == "NONE"
         headers = stored(broker, topic)
         assert all(header["checksum_fits"] for header in headers)
-        kept[wanted] = [next(name for name, bit in CODECS.items() if bit == one["attributes"]) for one in headers]
+        kept[compression_type] = [
+            next(name for name, bit in CODECS.items() if bit == one["attributes"]) for one in headers
+        ]
     return kept
 
 

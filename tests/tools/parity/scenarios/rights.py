@@ -55,7 +55,7 @@ def filters(broker: Broker) -> Any:
     _create(broker, name)
     _create(broker, name[:-1], resource_pattern_type=PREFIXED, permission_type=DENY)
     broker.settle()
-    wanted: dict[str, dict[str, Any]] = {
+    changes: dict[str, dict[str, Any]] = {
         "literal": {"pattern_type_filter": LITERAL},
         "prefixed": {"pattern_type_filter": PREFIXED, "resource_name_filter": name[:-1]},
         "matching": {"pattern_type_filter": MATCH},
@@ -69,7 +69,7 @@ def filters(broker: Broker) -> Any:
         "unknown_pattern": {"pattern_type_filter": 0},
         "unknown_resource": {"resource_type_filter": 0},
     }
-    answers = {key: reply(broker, DescribeAclsRequest, **_filter(name) | change) for key, change in wanted.items()}
+    answers = {key: reply(broker, DescribeAclsRequest, **_filter(name) | change) for key, change in changes.items()}
     answers["matching"]["resources"].sort(key=str)
     return answers
 

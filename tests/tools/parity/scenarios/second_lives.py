@@ -14,7 +14,7 @@ from ..broker import READY_SECONDS, Broker, code
 from ..groups import commit, committed
 from ..members import Member
 from ..normalize import normalize, reply
-from ..partition import list_offsets, now, plain, produce, producer_id, wanted
+from ..partition import fetch_entry, list_offsets, now, plain, produce, producer_id
 from ..transactions import Transaction
 
 
@@ -79,7 +79,7 @@ def ids_of_the_first(broker: Broker) -> Any:
     produce(broker, topic, plain())
     gone = broker.topic_id(topic)
     _again(broker, topic)
-    places = [{"topic_id": gone, "partitions": wanted(topic)["partitions"]}]
+    places = [{"topic_id": gone, "partitions": fetch_entry(topic)["partitions"]}]
     commits = [{"topic_id": gone, "partitions": [{"partition_index": 0, "committed_offset": 1}]}]
     member = {"group_id": broker.name(), "generation_id_or_member_epoch": -1, "member_id": ""}
     return {

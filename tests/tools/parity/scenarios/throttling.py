@@ -9,7 +9,7 @@ from kafka.protocol.producer import ProduceRequest
 
 from ..batches import batch
 from ..broker import Broker, code
-from ..partition import fetch_topics, now, plain, produce, wanted
+from ..partition import fetch_entry, fetch_topics, now, plain, produce
 
 LARGE = 50_000
 
@@ -28,7 +28,7 @@ def reading(broker: Broker) -> Any:
     topic = broker.topic()
     produce(broker, topic, _large())
     with _limited(broker, "consumer_byte_rate") as client:
-        responses = [fetch_topics(client, [wanted(topic)]) for _ in range(2)]
+        responses = [fetch_topics(client, [fetch_entry(topic)]) for _ in range(2)]
     return [
         {
             "waits": response.throttle_time_ms > 0,

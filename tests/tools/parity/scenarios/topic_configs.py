@@ -112,7 +112,7 @@ def topics_that_are_none(broker: Broker) -> Any:
 
 def description_of_some_keys(broker: Broker) -> Any:
     topic = broker.topic()
-    wanted = {"one": ["retention.ms"], "unknown": ["no.such.key"], "twice": ["retention.ms"] * 2}
-    return {name: normalize(describe(broker, TOPIC, topic, names)) for name, names in wanted.items()} | {
+    cases = {"one": ["retention.ms"], "unknown": ["no.such.key"], "twice": ["retention.ms"] * 2}
+    return {name: normalize(describe(broker, TOPIC, topic, names)) for name, names in cases.items()} | {
         "none": len(describe(broker, TOPIC, topic, []).configs) == len(describe(broker, TOPIC, topic).configs)
     }

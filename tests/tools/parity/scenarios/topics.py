@@ -86,10 +86,10 @@ def creation_with_assignments(broker: Broker) -> Any:
 
 def only_validated(broker: Broker) -> Any:
     topic, existing = broker.name(), broker.topic()
-    wanted = {"num_partitions": 2, "replication_factor": 1, "assignments": [], "configs": []}
+    defaults = {"num_partitions": 2, "replication_factor": 1, "assignments": [], "configs": []}
 
     def create(name: str, **fields: Any) -> Any:
-        topics = [{"name": name} | wanted | fields]
+        topics = [{"name": name} | defaults | fields]
         response = broker.ask(CreateTopicsRequest, topics=topics, timeout_ms=5000, validate_only=True)
         return _made(response.topics[0])
 

@@ -112,7 +112,7 @@ fn join_consumers(
     let protocol_name = request.protocols.first().map(|(name, _)| name.clone());
     let (session_timeout_ms, rebalance_timeout_ms) =
         (request.session_timeout_ms, request.rebalance_timeout_ms);
-    let wanted = ConsumerGroupMemberMetadataValue {
+    let metadata = ConsumerGroupMemberMetadataValue {
         classic_member_metadata: Some(migrate::classic_metadata(session_timeout_ms, &request.protocols)),
         instance_id: request.instance_id,
         rack_id: subscription.rack_id,
@@ -123,7 +123,7 @@ fn join_consumers(
         rebalance_timeout_ms,
         server_assignor: None,
     };
-    update::update(ctx, group, &id, wanted, Some(&owned), &TopicFilter::default())
+    update::update(ctx, group, &id, metadata, Some(&owned), &TopicFilter::default())
         .map_err(|error| (id.to_string(), error))?;
     restart_session(ctx, group, &id);
     ctx.timers.cancel(group, Timer::ClassicJoin(id.clone()));

@@ -155,8 +155,8 @@ fn join_or_stay(
     }
     let before = ctx.state.consumer(&group).and_then(|consumer| consumer.members.get(&id));
     let before_assigned = before.map(|member| member.assigned.clone());
-    let wanted = wanted(before, request, caller);
-    update::update(ctx, &group, &id, wanted, owned.as_ref(), &caller.topics)
+    let metadata = updated_metadata(before, request, caller);
+    update::update(ctx, &group, &id, metadata, owned.as_ref(), &caller.topics)
         .map_err(|error| heartbeat_error(error, "The member must abandon all its partitions and rejoin."))?;
     restart_session(ctx, &group, &id);
     let member = ctx.state.consumer(&group).and_then(|consumer| consumer.members.get(&id));
@@ -275,36 +275,36 @@ pub(super) fn move_in(ctx: &mut Context<'_>, group: &Arc<str>, former: &Arc<str>
 }
 
 /// What a member wants from now on: what it did, but for what it says.
-fn wanted(
+fn updated_metadata(
     known: Option<&Member>,
     request: &ConsumerGroupHeartbeatRequest,
     caller: &Caller,
 ) -> ConsumerGroupMemberMetadataValue {
-    let mut wanted = known.map(|member| member.metadata.clone()).unwrap_or_default();
-    wanted.client_id.clone_from(&caller.client_id);
-    wanted.client_host.clone_from(&caller.client_host);
-    wanted.classic_member_metadata = None;
+    let mut metadata = known.map(|member| member.metadata.clone()).unwrap_or_default();
+    metadata.client_id.clone_from(&caller.client_id);
+    metadata.client_host.clone_from(&caller.client_host);
+    metadata.classic_member_metadata = None;
     if request.instance_id.is_some() {
-        wanted.instance_id.clone_from(&request.instance_id);
+        metadata.instance_id.clone_from(&request.instance_id);
     }
     if request.rack_id.is_some() {
-        wanted.rack_id.clone_from(&request.rack_id);
+        metadata.rack_id.clone_from(&request.rack_id);
     }
     if request.rebalance_timeout_ms != -1 {
-        wanted.rebalance_timeout_ms = request.rebalance_timeout_ms;
+        metadata.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }
     if request.server_assignor.is_some() {
-        wanted.server_assignor.clone_from(&request.server_assignor);
+        metadata.server_assignor.clone_from(&request.server_assignor);
     }
     if let Some(names) = &request.subscribed_topic_names {
-        wanted.subscribed_topic_names.clone_from(names);
-        wanted.subscribed_topic_names.sort();
-        wanted.subscribed_topic_names.dedup();
+        metadata.subscribed_topic_names.clone_from(names);
+        metadata.subscribed_topic_names.sort();
+        metadata.subscribed_topic_names.dedup();
     }
     if let Some(pattern) = &request.subscribed_topic_regex {
-        wanted.subscribed_topic_regex = (!pattern.is_empty()).then(|| pattern.clone());
+        metadata.subscribed_topic_regex = (!pattern.is_empty()).then(|| pattern.clone());
     }
-    wanted
+    metadata
 }
 
 fn assignment(member: &Member) -> Assignment {

@@ -10,7 +10,7 @@ use chronik_wire::messages::group_records::{
     ConsumerGroupTargetAssignmentMetadataValue,
 };
 
-use super::assignor::{self, Wish, Wishes};
+use super::assignor::{self, AssignorInput, MemberSubscription};
 use super::{reconcile, revokes_by_timer, subscribe};
 use crate::groups::context::Context;
 use crate::groups::partitions::Partitions;
@@ -28,7 +28,7 @@ pub(super) fn update(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
-    wanted: ConsumerGroupMemberMetadataValue,
+    metadata: ConsumerGroupMemberMetadataValue,
     owned: Option<&Partitions>,
     filter: &TopicFilter,
 ) -> Result<(), ErrorCode> {
@@ -41,12 +41,12 @@ pub(super) fn update(
     }
     let known = known.map(|member| &member.metadata);
     let resubscribed = known.is_none_or(|known| {
-        known.subscribed_topic_names != wanted.subscribed_topic_names
-            || known.subscribed_topic_regex != wanted.subscribed_topic_regex
+        known.subscribed_topic_names != metadata.subscribed_topic_names
+            || known.subscribed_topic_regex != metadata.subscribed_topic_regex
     });
-    let pattern = wanted.subscribed_topic_regex.clone();
-    if known != Some(&wanted) {
-        write_member(ctx, group, id, wanted)?;
+    let pattern = metadata.subscribed_topic_regex.clone();
+    if known != Some(&metadata) {
+        write_member(ctx, group, id, metadata)?;
     }
     if let Some(pattern) = pattern {
         subscribe::filter_pattern(ctx, group, &pattern, filter);
@@ -60,9 +60,9 @@ fn write_member(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
-    wanted: ConsumerGroupMemberMetadataValue,
+    metadata: ConsumerGroupMemberMetadataValue,
 ) -> Result<(), ErrorCode> {
-    let record = GroupRecord::Member { group: group.clone(), member: id.clone(), value: Some(wanted) };
+    let record = GroupRecord::Member { group: group.clone(), member: id.clone(), value: Some(metadata) };
     if !record.can_be_stored() {
         return Err(ErrorCode::INVALID_REQUEST);
     }
@@ -116,7 +116,7 @@ fn assign_if_behind(ctx: &mut Context<'_>, group: &Arc<str>) {
     let assign = assignor::by_name(&preferred_assignor(consumer, &ctx.config.consumer.assignors))
         .or_else(|| assignor::by_name("uniform"));
     let Some(assign) = assign else { return };
-    let targets = assign(&wishes(ctx, consumer));
+    let targets = assign(&assignor_input(ctx, consumer));
     let assignment_epoch = consumer.epoch;
     let changed: Vec<_> =
         targets.into_iter().filter(|(id, target)| consumer.targets.get(id) != Some(target)).collect();
@@ -147,20 +147,20 @@ pub(super) fn preferred_assignor(consumer: &ConsumerGroup, assignors: &[String])
     preferred.or_else(|| assignors.first().cloned()).unwrap_or_default()
 }
 
-fn wishes(ctx: &Context<'_>, consumer: &ConsumerGroup) -> Wishes {
+fn assignor_input(ctx: &Context<'_>, consumer: &ConsumerGroup) -> AssignorInput {
     let image = &ctx.config.topics;
-    let mut wishes = Wishes::default();
+    let mut input = AssignorInput::default();
     for (id, member) in &consumer.members {
         let topics = subscribe::subscribed_ids(image, consumer, member);
         for topic in topics.iter().filter_map(|topic| image.topic_by_id(*topic)) {
             let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-            wishes.partition_counts.insert(topic.id, count);
+            input.partition_counts.insert(topic.id, count);
         }
         let instance_id = member.metadata.instance_id.clone();
         let former = consumer.targets.get(id).cloned().unwrap_or_default();
-        wishes.members.insert(id.clone(), Wish { instance_id, topics, former });
+        input.members.insert(id.clone(), MemberSubscription { instance_id, topics, former });
     }
-    wishes
+    input
 }
 
 fn take_step(

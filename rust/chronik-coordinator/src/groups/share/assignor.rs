@@ -17,7 +17,7 @@ pub(crate) const NAME: &str = "simple";
 
 /// What one member wants, and what it had.
 #[derive(Debug, Default)]
-pub(crate) struct Wish {
+pub(crate) struct MemberSubscription {
     /// The topics it wants.
     pub(crate) topics: BTreeSet<TopicId>,
     /// Its former target.
@@ -26,15 +26,16 @@ pub(crate) struct Wish {
 
 /// What each member shall have, out of the partitions there are.
 pub(crate) fn assign(
-    wishes: &BTreeMap<Arc<str>, Wish>,
+    member_subscriptions: &BTreeMap<Arc<str>, MemberSubscription>,
     assignable: &Partitions,
 ) -> BTreeMap<Arc<str>, Partitions> {
     let mut targets: BTreeMap<Arc<str>, Partitions> =
-        wishes.keys().map(|id| (id.clone(), Partitions::default())).collect();
-    let subscriptions: BTreeSet<&BTreeSet<TopicId>> = wishes.values().map(|wish| &wish.topics).collect();
+        member_subscriptions.keys().map(|id| (id.clone(), Partitions::default())).collect();
+    let subscriptions: BTreeSet<&BTreeSet<TopicId>> =
+        member_subscriptions.values().map(|subscription| &subscription.topics).collect();
     let lots: Vec<Partitions> = if subscriptions.len() <= 1 {
-        let wanted = |topic: TopicId| subscriptions.iter().all(|topics| topics.contains(&topic));
-        vec![assignable.filtered(|topic, _| wanted(*topic))]
+        let is_subscribed = |topic: TopicId| subscriptions.iter().all(|topics| topics.contains(&topic));
+        vec![assignable.filtered(|topic, _| is_subscribed(*topic))]
     } else {
         let of_topic = |(topic, partitions): (TopicId, &BTreeSet<i32>)| {
             partitions.iter().map(|partition| (topic, *partition)).collect()
@@ -42,9 +43,14 @@ pub(crate) fn assign(
         assignable.topics().map(of_topic).collect()
     };
     for lot in lots.iter().filter(|lot| !lot.is_empty()) {
-        let wants = |wish: &Wish| lot.topics().all(|(topic, _)| wish.topics.contains(&topic));
-        let members: Vec<_> =
-            wishes.iter().filter(|(_, wish)| wants(wish)).map(|(id, wish)| (id, &wish.former)).collect();
+        let subscribes_to_set = |subscription: &MemberSubscription| {
+            lot.topics().all(|(topic, _)| subscription.topics.contains(&topic))
+        };
+        let members: Vec<_> = member_subscriptions
+            .iter()
+            .filter(|(_, subscription)| subscribes_to_set(subscription))
+            .map(|(id, subscription)| (id, &subscription.former))
+            .collect();
         for (id, share) in divide(&members, lot) {
             let target = targets.entry(id).or_default();
             *target = target.union(&share);
@@ -54,8 +60,8 @@ pub(crate) fn assign(
 }
 
 /// Divides partitions among members who want all of them.
-fn divide(members: &[(&Arc<str>, &Partitions)], wanted: &Partitions) -> BTreeMap<Arc<str>, Partitions> {
-    let (member_count, partition_count) = (members.len(), wanted.len());
+fn divide(members: &[(&Arc<str>, &Partitions)], partitions: &Partitions) -> BTreeMap<Arc<str>, Partitions> {
+    let (member_count, partition_count) = (members.len(), partitions.len());
     if member_count == 0 || partition_count == 0 {
         return BTreeMap::new();
     }
@@ -63,7 +69,7 @@ fn divide(members: &[(&Arc<str>, &Partitions)], wanted: &Partitions) -> BTreeMap
     let places = sharing * partition_count;
     let quota = |at: usize| (places * (at + 1)).div_ceil(member_count) - (places * at).div_ceil(member_count);
     // How many have each partition, the least shared first.
-    let mut readers: BTreeMap<(TopicId, i32), usize> = wanted.iter().map(|at| (at, 0)).collect();
+    let mut readers: BTreeMap<(TopicId, i32), usize> = partitions.iter().map(|at| (at, 0)).collect();
     let mut kept: Vec<Partitions> = Vec::with_capacity(member_count);
     for (at, (_, former)) in members.iter().enumerate() {
         let mut keeps = Partitions::default();
@@ -105,8 +111,8 @@ mod tests {
 
     use super::*;
 
-    fn wish(topics: &[u128], former: &[(u128, i32)]) -> Wish {
-        Wish {
+    fn subscription(topics: &[u128], former: &[(u128, i32)]) -> MemberSubscription {
+        MemberSubscription {
             topics: topics.iter().map(|topic| TopicId(*topic)).collect(),
             former: former.iter().map(|&(topic, partition)| (TopicId(topic), partition)).collect(),
         }
@@ -116,27 +122,39 @@ mod tests {
         list.iter().map(|&(topic, partition)| (TopicId(topic), partition)).collect()
     }
 
-    fn lengths(wishes: &[(&str, Wish)], assignable: &Partitions) -> Vec<usize> {
-        let wishes: BTreeMap<Arc<str>, Wish> = wishes
+    fn lengths(member_subscriptions: &[(&str, MemberSubscription)], assignable: &Partitions) -> Vec<usize> {
+        let member_subscriptions: BTreeMap<Arc<str>, MemberSubscription> = member_subscriptions
             .iter()
-            .map(|(id, wish)| {
-                let wish = Wish { topics: wish.topics.clone(), former: wish.former.clone() };
-                (Arc::from(*id), wish)
+            .map(|(id, subscription)| {
+                let subscription = MemberSubscription {
+                    topics: subscription.topics.clone(),
+                    former: subscription.former.clone(),
+                };
+                (Arc::from(*id), subscription)
             })
             .collect();
-        assign(&wishes, assignable).values().map(Partitions::len).collect()
+        assign(&member_subscriptions, assignable).values().map(Partitions::len).collect()
     }
 
     #[test]
     fn few_members_divide_and_many_share() {
         let three = partitions(&[(1, 0), (1, 1), (1, 2)]);
-        assert_eq!(lengths(&[("a", wish(&[1], &[]))], &three), [3]);
-        assert_eq!(lengths(&[("a", wish(&[1], &[])), ("b", wish(&[1], &[]))], &three), [2, 1]);
+        assert_eq!(lengths(&[("a", subscription(&[1], &[]))], &three), [3]);
+        assert_eq!(
+            lengths(&[("a", subscription(&[1], &[])), ("b", subscription(&[1], &[]))], &three),
+            [2, 1]
+        );
         let one = partitions(&[(1, 0)]);
-        assert_eq!(lengths(&[("a", wish(&[1], &[])), ("b", wish(&[1], &[]))], &one), [1, 1]);
-        assert_eq!(lengths(&[("a", wish(&[2], &[])), ("b", wish(&[1, 2], &[]))], &one), [0, 1]);
+        assert_eq!(lengths(&[("a", subscription(&[1], &[])), ("b", subscription(&[1], &[]))], &one), [1, 1]);
+        assert_eq!(
+            lengths(&[("a", subscription(&[2], &[])), ("b", subscription(&[1, 2], &[]))], &one),
+            [0, 1]
+        );
         let both = partitions(&[(1, 0), (1, 1), (2, 0), (2, 1)]);
-        assert_eq!(lengths(&[("a", wish(&[1], &[])), ("b", wish(&[1, 2], &[]))], &both), [1, 3]);
+        assert_eq!(
+            lengths(&[("a", subscription(&[1], &[])), ("b", subscription(&[1, 2], &[]))], &both),
+            [1, 3]
+        );
     }
 
     proptest! {
@@ -153,26 +171,26 @@ mod tests {
                 .zip(&counts)
                 .flat_map(|(topic, count)| (0..*count).map(move |partition| (TopicId(topic), partition)))
                 .collect();
-            let mut wishes: BTreeMap<Arc<str>, Wish> = BTreeMap::new();
+            let mut member_subscriptions: BTreeMap<Arc<str>, MemberSubscription> = BTreeMap::new();
             for (at, (topics, former)) in members.iter().enumerate() {
                 let topics: Vec<u128> = topics.iter().copied().collect();
-                wishes.insert(Arc::from(format!("m{at}")), wish(&topics, former));
+                member_subscriptions.insert(Arc::from(format!("m{at}")), subscription(&topics, former));
             }
-            let targets = assign(&wishes, &assignable);
-            prop_assert_eq!(targets.len(), wishes.len());
-            for (id, wish) in &wishes {
-                let wanted = assignable.filtered(|topic, _| wish.topics.contains(topic));
-                prop_assert!(targets[id].is_subset(&wanted));
-                prop_assert!(wanted.is_empty() || !targets[id].is_empty(), "{} has nothing", id);
-                for (topic, partition) in wanted.iter() {
+            let targets = assign(&member_subscriptions, &assignable);
+            prop_assert_eq!(targets.len(), member_subscriptions.len());
+            for (id, subscription) in &member_subscriptions {
+                let subscribed = assignable.filtered(|topic, _| subscription.topics.contains(topic));
+                prop_assert!(targets[id].is_subset(&subscribed));
+                prop_assert!(subscribed.is_empty() || !targets[id].is_empty(), "{} has nothing", id);
+                for (topic, partition) in subscribed.iter() {
                     let read = targets.values().any(|target| target.contains(&topic, partition));
                     prop_assert!(read, "nobody reads {:?}-{}", topic, partition);
                 }
             }
-            for (id, wish) in &mut wishes {
-                wish.former = targets[id].clone();
+            for (id, subscription) in &mut member_subscriptions {
+                subscription.former = targets[id].clone();
             }
-            prop_assert_eq!(assign(&wishes, &assignable), targets);
+            prop_assert_eq!(assign(&member_subscriptions, &assignable), targets);
         }
     }
 }

@@ -107,12 +107,12 @@ fn join_or_stay(
     }
     check_epoch(&group, &id, known, request.member_epoch)?;
     let before = known.map(|member| member.assigned.clone());
-    let wanted = wanted(known, request, caller);
+    let metadata = updated_metadata(known, request, caller);
     let known = known.map(|member| &member.metadata);
     let resubscribed =
-        known.is_none_or(|known| known.subscribed_topic_names != wanted.subscribed_topic_names);
-    if known != Some(&wanted) {
-        write_member(ctx, &group, &id, wanted)?;
+        known.is_none_or(|known| known.subscribed_topic_names != metadata.subscribed_topic_names);
+    if known != Some(&metadata) {
+        write_member(ctx, &group, &id, metadata)?;
     }
     update::raise_epoch_if_changed(ctx, &group, resubscribed);
     update::assign_if_behind(ctx, &group);
@@ -171,7 +171,7 @@ fn check_epoch(
 }
 
 /// What the member is from now on: what it does not say stays.
-fn wanted(
+fn updated_metadata(
     known: Option<&ShareMember>,
     request: &ShareGroupHeartbeatRequest,
     caller: &Caller,
@@ -190,9 +190,9 @@ fn write_member(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
-    wanted: ShareGroupMemberMetadataValue,
+    metadata: ShareGroupMemberMetadataValue,
 ) -> Result<(), ShareHeartbeatError> {
-    let value = Some(wanted);
+    let value = Some(metadata);
     let record: GroupRecord =
         ShareGroupRecord::Member { group: group.clone(), member: id.clone(), value }.into();
     if !record.can_be_stored() {

@@ -9,7 +9,7 @@ use chronik_wire::messages::group_records::{
 };
 use chronik_wire::types::TopicId;
 
-use super::assignor::{self, Wish};
+use super::assignor::{self, MemberSubscription};
 use super::record::ShareGroupRecord;
 use crate::groups::consumer::topics_hash;
 use crate::groups::context::Context;
@@ -38,9 +38,9 @@ pub(super) fn raise_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, ha
 fn has_idle_partitions(ctx: &Context<'_>, share: &ShareGroup) -> bool {
     let image = &ctx.config.topics;
     let subscribed = share.subscribed_topics().into_iter().filter_map(|name| image.topic(name));
-    let wanted: BTreeSet<TopicId> = subscribed.map(|topic| topic.id).collect();
+    let subscribed_ids: BTreeSet<TopicId> = subscribed.map(|topic| topic.id).collect();
     let read: Partitions = share.targets.values().flat_map(Partitions::iter).collect();
-    !share.assignable(image).filtered(|topic, _| wanted.contains(topic)).is_subset(&read)
+    !share.assignable(image).filtered(|topic, _| subscribed_ids.contains(topic)).is_subset(&read)
 }
 
 /// Computes the targets if the group's epoch has risen since.
@@ -50,12 +50,13 @@ pub(super) fn assign_if_behind(ctx: &mut Context<'_>, group: &Arc<str>) {
         return;
     }
     let image = &ctx.config.topics;
-    let wish = |(id, member): (&Arc<str>, &ShareMember)| {
+    let subscription = |(id, member): (&Arc<str>, &ShareMember)| {
         let former = share.targets.get(id).cloned().unwrap_or_default();
-        (id.clone(), Wish { topics: member.subscribed_ids(image), former })
+        (id.clone(), MemberSubscription { topics: member.subscribed_ids(image), former })
     };
-    let wishes: BTreeMap<Arc<str>, Wish> = share.members.iter().map(wish).collect();
-    let targets = assignor::assign(&wishes, &share.assignable(image));
+    let subscriptions: BTreeMap<Arc<str>, MemberSubscription> =
+        share.members.iter().map(subscription).collect();
+    let targets = assignor::assign(&subscriptions, &share.assignable(image));
     let assignment_epoch = share.epoch;
     let changed: Vec<(Arc<str>, Partitions)> =
         targets.into_iter().filter(|(id, target)| share.targets.get(id) != Some(target)).collect();

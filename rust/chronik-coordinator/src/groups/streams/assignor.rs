@@ -150,8 +150,8 @@ impl<'a> Placing<'a> {
         tasks.sort_by(|a, b| (b.1, &b.0).cmp(&(a.1, &a.0)));
         let mut left: Vec<(Task, usize)> = Vec::new();
         for task in tasks {
-            let mut wanted = replicas;
-            while wanted > 0 {
+            let mut remaining = replicas;
+            while remaining > 0 {
                 let was_active = self.was_active.get(&task).filter(|id| self.may_copy(id, &task)).cloned();
                 let copies = self.was_standby.get(&task).into_iter().flatten();
                 let Some(id) =
@@ -160,15 +160,15 @@ impl<'a> Placing<'a> {
                     break;
                 };
                 self.give(&id, &task, As::Standby);
-                wanted -= 1;
+                remaining -= 1;
             }
-            if wanted > 0 {
-                left.push((task, wanted));
+            if remaining > 0 {
+                left.push((task, remaining));
             }
         }
         left.sort_by(|a, b| b.cmp(a));
-        for (task, wanted) in left {
-            for _ in 0..wanted {
+        for (task, remaining) in left {
+            for _ in 0..remaining {
                 let has_not = |(_, process): &&(u64, &str)| {
                     self.processes.get(process).is_some_and(|process| !process.tasks.contains(&task))
                 };
@@ -309,8 +309,8 @@ mod tests {
             }
             for (id, part) in parts(&of).iter().filter(|(_, part)| part.has_state) {
                 for task in 0..part.tasks {
-                    let wanted = replicas.min(processes.len() - 1);
-                    prop_assert_eq!(copies.get(&(id.clone(), task)).copied().unwrap_or(0), wanted);
+                    let expected = replicas.min(processes.len() - 1);
+                    prop_assert_eq!(copies.get(&(id.clone(), task)).copied().unwrap_or(0), expected);
                 }
             }
         }

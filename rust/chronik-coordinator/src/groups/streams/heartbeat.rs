@@ -95,14 +95,14 @@ fn join_or_stay(
     let owned = owned(request);
     check_place(ctx, &group, streams, &id, known, request.member_epoch, owned.as_ref())?;
     let topology = topology_of(streams, request)?;
-    let wanted = wanted(known, request, caller);
+    let metadata = updated_metadata(known, request, caller);
     let mut records = Vec::new();
     if streams.topology.is_none() {
         records.push(StreamsGroupRecord::Topology { group: group.clone(), value: Some(topology.clone()) });
     }
-    if known.is_none_or(|known| known.metadata != wanted) {
+    if known.is_none_or(|known| known.metadata != metadata) {
         let (group, member) = (group.clone(), id.clone());
-        records.push(StreamsGroupRecord::Member { group, member, value: Some(wanted) });
+        records.push(StreamsGroupRecord::Member { group, member, value: Some(metadata) });
     }
     let records: Vec<GroupRecord> = records.into_iter().map(GroupRecord::Streams).collect();
     if !records.iter().all(GroupRecord::can_be_stored) {
@@ -258,7 +258,7 @@ fn check_tasks(
 }
 
 /// What the member is from now on: what it does not say stays.
-fn wanted(
+fn updated_metadata(
     known: Option<&StreamsMember>,
     request: &StreamsGroupHeartbeatRequest,
     caller: &Caller,

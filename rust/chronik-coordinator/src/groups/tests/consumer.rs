@@ -149,7 +149,7 @@ fn a_member_may_find_its_topics_after_it_joined() {
     let mut a = consumer("a", &[]);
     assert_eq!(a.send_heartbeat(&mut broker), ErrorCode::NONE);
     assert_eq!(a.owned, []);
-    a.wants.subscribed_topic_names = Some(vec!["t".to_owned()]);
+    a.base_request.subscribed_topic_names = Some(vec!["t".to_owned()]);
     a.send_heartbeat(&mut broker);
     a.send_heartbeat(&mut broker);
     assert_eq!(a.owned, owned(0..4));
@@ -260,7 +260,7 @@ fn a_static_member_comes_back_to_what_it_had_and_is_fenced_if_it_never_went() {
     let mut broker = TestBroker::new();
     let of = |id: &str| {
         let mut client = consumer(id, &["t"]);
-        client.wants.instance_id = Some("s".to_owned());
+        client.base_request.instance_id = Some("s".to_owned());
         client
     };
     let (mut a, mut b) = (of("a"), consumer("b", &["t"]));
@@ -297,8 +297,8 @@ fn a_static_member_comes_back_to_what_it_had_and_is_fenced_if_it_never_went() {
 fn patterns_match_whole_names_of_topics_as_they_come_and_go() {
     let mut broker = TestBroker::new();
     let mut a = consumer("a", &[]);
-    a.wants.subscribed_topic_names = None;
-    a.wants.subscribed_topic_regex = Some("t.*|v|__.*".to_owned());
+    a.base_request.subscribed_topic_names = None;
+    a.base_request.subscribed_topic_regex = Some("t.*|v|__.*".to_owned());
     a.send_heartbeat(&mut broker);
     assert_eq!(a.owned, owned(0..4));
     let more = topics(&[
@@ -317,8 +317,8 @@ fn patterns_match_whole_names_of_topics_as_they_come_and_go() {
     assert_eq!(a.owned[4..], [(3, 0), (4, 0)]);
     let described = broker.describe_consumers();
     assert_eq!(described.members[0].subscribed_topic_regex.as_deref(), Some("t.*|v|__.*"));
-    a.wants.subscribed_topic_regex = Some(String::new());
-    a.wants.subscribed_topic_names = Some(vec!["u".to_owned()]);
+    a.base_request.subscribed_topic_regex = Some(String::new());
+    a.base_request.subscribed_topic_names = Some(vec!["u".to_owned()]);
     broker.converge(&mut [&mut a]);
     assert_eq!(a.owned, [(2, 0), (2, 1)]);
     let GroupReply::OffsetDelete(response) = broker.call(
@@ -362,7 +362,7 @@ fn the_assignor_that_most_members_prefer_assigns() {
     let mut broker = TestBroker::new();
     let prefer = |id: &str, assignor: &str| {
         let mut client = consumer(id, &["t", "u"]);
-        client.wants.server_assignor = Some(assignor.to_owned());
+        client.base_request.server_assignor = Some(assignor.to_owned());
         client
     };
     let (mut a, mut b) = (prefer("a", "range"), prefer("b", "range"));

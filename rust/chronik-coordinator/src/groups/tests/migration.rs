@@ -233,7 +233,7 @@ fn a_static_member_changes_its_protocol_from_one_process_to_the_next() {
     let request_id = broker.send_sync(&old, &[]);
     broker.synced(request_id);
     let mut new = consumer("new", &["t"]);
-    new.wants.instance_id = Some("s".into());
+    new.base_request.instance_id = Some("s".into());
     assert_eq!(new.send_heartbeat(&mut broker), ErrorCode::NONE);
     assert_eq!(new.owned.len(), 4);
     assert_eq!(broker.describe_consumers().members.len(), 1, "it is the same member");

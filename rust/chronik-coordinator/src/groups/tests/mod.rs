@@ -418,18 +418,18 @@ pub(super) struct Consumer {
     pub(super) id: String,
     pub(super) epoch: i32,
     pub(super) owned: Vec<(u128, i32)>,
-    pub(super) wants: ConsumerGroupHeartbeatRequest,
+    pub(super) base_request: ConsumerGroupHeartbeatRequest,
 }
 
 /// A client that wants these topics and has not joined.
 pub(super) fn consumer(id: &str, topics: &[&str]) -> Consumer {
-    let wants = ConsumerGroupHeartbeatRequest {
+    let base_request = ConsumerGroupHeartbeatRequest {
         group_id: GROUP.to_owned(),
         rebalance_timeout_ms: 30_000,
         subscribed_topic_names: Some(topics.iter().map(|topic| (*topic).to_owned()).collect()),
         ..Default::default()
     };
-    Consumer { id: id.to_owned(), epoch: 0, owned: Vec::new(), wants }
+    Consumer { id: id.to_owned(), epoch: 0, owned: Vec::new(), base_request }
 }
 
 impl Consumer {
@@ -447,7 +447,7 @@ impl Consumer {
             member_id: self.id.clone(),
             member_epoch: self.epoch,
             topic_partitions: Some(lists.into_iter().map(list).collect()),
-            ..self.wants.clone()
+            ..self.base_request.clone()
         }
     }
 

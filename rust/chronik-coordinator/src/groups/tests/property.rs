@@ -380,7 +380,7 @@ impl Consumers {
             }
             Heartbeat::Subscribe(client, topics) => {
                 let topics = SUBSCRIPTIONS[topics].iter().map(|topic| (*topic).to_owned()).collect();
-                self.clients[client].wants.subscribed_topic_names = Some(topics);
+                self.clients[client].base_request.subscribed_topic_names = Some(topics);
             }
             Heartbeat::Topics(cluster) => {
                 self.clusters += 1;
@@ -453,11 +453,11 @@ proptest! {
         prop_assert_eq!(broker.describe_consumers().group_state, "Stable");
         let owned: BTreeSet<_> = clients.iter().flat_map(|client| client.owned.iter().copied()).collect();
         for topic in broker.config.topics.topics() {
-            let wanted = clients.iter().any(|client| {
-                client.wants.subscribed_topic_names.iter().flatten().any(|name| **name == *topic.name)
+            let is_subscribed = clients.iter().any(|client| {
+                client.base_request.subscribed_topic_names.iter().flatten().any(|name| **name == *topic.name)
             });
             for partition in 0..i32::try_from(topic.partitions.len()).expect("few") {
-                prop_assert_eq!(owned.contains(&(topic.id.0, partition)), wanted, "{}-{}", topic.name, partition);
+                prop_assert_eq!(owned.contains(&(topic.id.0, partition)), is_subscribed, "{}-{}", topic.name, partition);
             }
         }
     }

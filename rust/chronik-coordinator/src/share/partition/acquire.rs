@@ -24,7 +24,7 @@ pub enum AcquireMode {
 
 /// What a member wants to have.
 #[derive(Debug, Clone)]
-pub struct Wanted {
+pub struct AcquireRequest {
     /// Who.
     pub member: Arc<str>,
     /// How many records.
@@ -90,7 +90,7 @@ pub(super) fn take_back(window: &mut Window, member: &str, ranges: &[AcquiredRan
 pub(super) struct Acquisition<'a> {
     window: &'a mut Window,
     rules: &'a DeliveryRules,
-    wanted: &'a Wanted,
+    request: &'a AcquireRequest,
     lock: Lock,
     /// How many more records it wants.
     left: i64,
@@ -103,12 +103,12 @@ impl<'a> Acquisition<'a> {
     pub(super) fn new(
         window: &'a mut Window,
         rules: &'a DeliveryRules,
-        wanted: &'a Wanted,
+        request: &'a AcquireRequest,
         now_ms: i64,
     ) -> Acquisition<'a> {
         let until_ms = now_ms.saturating_add(rules.lock_duration_ms);
-        let lock = Lock { member: wanted.member.clone(), until_ms };
-        Acquisition { window, rules, wanted, lock, left: wanted.records_max, ranges: Vec::new() }
+        let lock = Lock { member: request.member.clone(), until_ms };
+        Acquisition { window, rules, request, lock, left: request.records_max, ranges: Vec::new() }
     }
 
     /// Takes what may be had of batches that were read from offset `from` on.
@@ -160,7 +160,7 @@ impl<'a> Acquisition<'a> {
             }
             let length = self.length(portion.unwrap_or(range.end - range.start));
             self.hold(range.start..range.start.saturating_add(length).min(range.end));
-            if portion.is_some() || self.left <= 0 && self.wanted.mode == AcquireMode::RecordLimit {
+            if portion.is_some() || self.left <= 0 && self.request.mode == AcquireMode::RecordLimit {
                 return false;
             }
         }
@@ -170,7 +170,7 @@ impl<'a> Acquisition<'a> {
             if room <= 0 {
                 return false;
             }
-            let length = match self.wanted.mode {
+            let length = match self.request.mode {
                 AcquireMode::BatchOptimized => records.end - first_new,
                 AcquireMode::RecordLimit => self.length(records.end - first_new).min(room),
             };
@@ -182,7 +182,7 @@ impl<'a> Acquisition<'a> {
 
     /// How many of `available` records it takes.
     fn length(&self, available: i64) -> i64 {
-        match self.wanted.mode {
+        match self.request.mode {
             AcquireMode::BatchOptimized => available,
             AcquireMode::RecordLimit => available.min(self.left),
         }
@@ -200,7 +200,7 @@ impl<'a> Acquisition<'a> {
             Some(before)
                 if before.last.0 + 1 == first.0
                     && before.delivery_count == delivery_count
-                    && before.last.0 - before.first.0 + 1 < self.wanted.batch_records =>
+                    && before.last.0 - before.first.0 + 1 < self.request.batch_records =>
             {
                 before.last = last;
             }

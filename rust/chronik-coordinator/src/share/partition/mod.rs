@@ -19,7 +19,7 @@ use chronik_wire::types::Offset;
 
 pub use self::acknowledge::{Accepted, AcknowledgeType, Acknowledgement};
 use self::acquire::Acquisition;
-pub use self::acquire::{AcquireMode, AcquiredRange, ReadRange, Wanted};
+pub use self::acquire::{AcquireMode, AcquireRequest, AcquiredRange, ReadRange};
 use self::window::{Hold, Run, Saved, Window};
 pub use self::write::StateWrite;
 use self::write::Writes;
@@ -98,13 +98,13 @@ impl SharePartition {
     /// compacted away.
     pub fn acquire(
         &mut self,
-        wanted: &Wanted,
+        request: &AcquireRequest,
         from: Offset,
         read: &[ReadRange],
         rules: &DeliveryRules,
         now_ms: i64,
     ) -> Vec<AcquiredRange> {
-        Acquisition::new(&mut self.window, rules, wanted, now_ms).take_all(from, read)
+        Acquisition::new(&mut self.window, rules, request, now_ms).take_all(from, read)
     }
 
     /// The member was never given what it acquired: it may be had by others, and this time does not count.

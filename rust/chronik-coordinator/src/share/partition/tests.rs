@@ -15,8 +15,13 @@ use crate::share::limits;
 const RULES: DeliveryRules =
     DeliveryRules { lock_duration_ms: 30_000, delivery_count_max: 5, records_under_way_max: 100 };
 
-fn wanted(member: &str, records_max: i64) -> Wanted {
-    Wanted { member: Arc::from(member), records_max, batch_records: 500, mode: AcquireMode::BatchOptimized }
+fn request(member: &str, records_max: i64) -> AcquireRequest {
+    AcquireRequest {
+        member: Arc::from(member),
+        records_max,
+        batch_records: 500,
+        mode: AcquireMode::BatchOptimized,
+    }
 }
 
 fn read(first: i64, last: i64) -> ReadRange {
@@ -42,7 +47,7 @@ impl SharePartition {
         let first = from.0 / 10 * 10;
         let log: Vec<ReadRange> =
             (0..5).map(|batch| read(first + batch * 10, first + batch * 10 + 9)).collect();
-        self.acquire(&wanted(member, records_max), from, &log, &RULES, now_ms)
+        self.acquire(&request(member, records_max), from, &log, &RULES, now_ms)
     }
 
     fn ack(
@@ -67,7 +72,7 @@ fn members_get_different_records_and_batches_stay_whole() {
     let mut share = SharePartition::load(Offset(0), &[]);
     assert_eq!(share.fetch("one", 5, 0), [acquired(0, 9, 1)]);
     assert_eq!(share.fetch("two", 15, 0), [acquired(10, 29, 1)]);
-    let strict = Wanted { mode: AcquireMode::RecordLimit, ..wanted("three", 3) };
+    let strict = AcquireRequest { mode: AcquireMode::RecordLimit, ..request("three", 3) };
     let log = [read(30, 39)];
     assert_eq!(share.acquire(&strict, Offset(30), &log, &RULES, 0), [acquired(30, 32, 1)]);
     assert_eq!(share.acquire(&strict, Offset(33), &log, &RULES, 0), [acquired(33, 35, 1)]);
@@ -79,9 +84,9 @@ fn members_get_different_records_and_batches_stay_whole() {
 #[test]
 fn long_answers_are_cut_at_batches() {
     let mut share = SharePartition::load(Offset(0), &[]);
-    let wanted = Wanted { batch_records: 20, ..wanted("one", 50) };
+    let sized_request = AcquireRequest { batch_records: 20, ..request("one", 50) };
     let log: Vec<ReadRange> = (0..5).map(|batch| read(batch * 10, batch * 10 + 9)).collect();
-    let ranges = share.acquire(&wanted, Offset(0), &log, &RULES, 0);
+    let ranges = share.acquire(&sized_request, Offset(0), &log, &RULES, 0);
     assert_eq!(ranges, [acquired(0, 19, 1), acquired(20, 39, 1), acquired(40, 49, 1)]);
 }
 
@@ -127,7 +132,7 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
         // From the third delivery on they come one by one.
         for range in if count <= 3 { vec![(0, 1)] } else { vec![(0, 0), (1, 1)] } {
             let from = share.next_fetch_offset(&RULES).expect("something");
-            let got = share.acquire(&wanted("two", 100), from, &log, &RULES, 0);
+            let got = share.acquire(&request("two", 100), from, &log, &RULES, 0);
             let portion =
                 if count == 3 { vec![acquired(0, 1, 3)] } else { vec![acquired(range.0, range.1, count)] };
             assert_eq!(got, portion);
@@ -195,14 +200,14 @@ fn markers_aborted_records_and_what_was_compacted_away_are_nobodys() {
     let mut share = SharePartition::load(Offset(0), &[]);
     let marker = ReadRange { deliverable: false, ..read(15, 15) };
     let log = [read(5, 9), marker, read(20, 24)];
-    let got = share.acquire(&wanted("one", 100), Offset(0), &log, &RULES, 0);
+    let got = share.acquire(&request("one", 100), Offset(0), &log, &RULES, 0);
     assert_eq!(got, [acquired(5, 9, 1), acquired(20, 24, 1)]);
     assert_eq!(share.start(), Offset(5));
     let write = share.write();
     assert_eq!((write.start, write.complete_count), (Offset(5), 10));
     // Compacted after they were handed out: whoever has them says so, or the next one who reads finds it out.
     share.release("one", &RULES);
-    share.acquire(&wanted("two", 100), Offset(5), &[read(22, 24)], &RULES, 0);
+    share.acquire(&request("two", 100), Offset(5), &[read(22, 24)], &RULES, 0);
     assert_eq!((share.start(), share.end()), (Offset(22), Offset(25)));
 }
 
@@ -249,7 +254,7 @@ fn memory_goes_with_what_differs_and_has_a_bound() {
     let rules = DeliveryRules { records_under_way_max: i64::MAX, ..RULES };
     let mut share = SharePartition::load(Offset(0), &[]);
     let runs = limits::RUNS_BEFORE_NEW_RECORDS_MAX as i64;
-    share.acquire(&wanted("one", i64::MAX), Offset(0), &[read(0, runs * 10)], &rules, 0);
+    share.acquire(&request("one", i64::MAX), Offset(0), &[read(0, runs * 10)], &rules, 0);
     assert_eq!(share.run_count(), 1);
     let kind = |offset| if offset % 2 == 0 { AcknowledgeType::Accept } else { AcknowledgeType::Reject };
     let alternating_acks = |first: i64, count: i64| Acknowledgement {
@@ -408,9 +413,10 @@ impl Play {
         let read: Vec<ReadRange> =
             self.log.iter().filter(|batch| batch.last >= from).take(batches).copied().collect();
         let mode = if strict { AcquireMode::RecordLimit } else { AcquireMode::BatchOptimized };
-        let wanted = Wanted { member: Arc::from(MEMBERS[member]), records_max, batch_records: 4, mode };
+        let request =
+            AcquireRequest { member: Arc::from(MEMBERS[member]), records_max, batch_records: 4, mode };
         let before = self.share.clone();
-        let ranges = self.share.acquire(&wanted, from, &read, &FEW, self.now_ms);
+        let ranges = self.share.acquire(&request, from, &read, &FEW, self.now_ms);
         let total: i64 = ranges.iter().map(|range| range.last.0 - range.first.0 + 1).sum();
         assert!(!strict || total <= records_max);
         assert!(

@@ -76,7 +76,7 @@ impl FileScope {
 
     pub(super) fn covers(&self, path: &str) -> bool {
         let (dir, name) = path.split_once('/').unwrap_or((path, ""));
-        self.dir.as_deref().is_none_or(|wanted| wanted == dir)
+        self.dir.as_deref().is_none_or(|scope_dir| scope_dir == dir)
             && self.ending.as_deref().is_none_or(|ending| name.ends_with(ending))
     }
 }

@@ -106,7 +106,7 @@ impl DiskFile for MemFile {
             file: self.path.to_string(),
             length: content.length(),
             position,
-            wanted: at_least,
+            requested: at_least,
         };
         // A read of this length may begin at any of so many places.
         let places = (content.length() + 1).checked_sub(at_least as u64).ok_or_else(past_end)?;

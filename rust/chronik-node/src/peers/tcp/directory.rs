@@ -55,10 +55,10 @@ impl Peers {
         gone.into_iter().for_each(|node| self.dismiss(node));
         *registered = image.brokers.keys().copied().filter(|node| *node != self.plan.node).collect();
         // Initial members that left before this node was started are still in its configuration.
-        let wanted = state.membership.other_nodes(image);
-        let unwanted = |node: &&NodeId| !wanted.contains(node) && !self.newcomers.borrow().contains(node);
-        let unwanted: Vec<NodeId> = self.known.borrow().keys().filter(unwanted).copied().collect();
-        for node in unwanted {
+        let members = state.membership.other_nodes(image);
+        let obsolete = |node: &&NodeId| !members.contains(node) && !self.newcomers.borrow().contains(node);
+        let obsolete: Vec<NodeId> = self.known.borrow().keys().filter(obsolete).copied().collect();
+        for node in obsolete {
             self.part(node);
         }
     }

@@ -127,15 +127,15 @@ impl RaftMember {
         let may_read = queues.catch_up.may_read(self.key, follower, env.now_ms);
         self.raw.store().set_may_read_for_follower(may_read);
         act(self);
-        let wanted = self.raw.store().wanted_for_follower();
+        let needed_disk_read = self.raw.store().disk_read_requested();
         self.raw.store().set_may_read_for_follower(true);
-        if wanted && may_read {
+        if needed_disk_read && may_read {
             queues.catch_up.on_read(self.key, follower, env.now_ms);
-        } else if wanted {
+        } else if needed_disk_read {
             env.counters.catch_up_waits.increment();
             queues.catch_up.on_read_denied(self.key, follower);
         }
-        wanted
+        needed_disk_read
     }
 
     /// It is the follower's turn: it is sent what it lacks without having to ask.

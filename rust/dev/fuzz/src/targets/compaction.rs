@@ -99,7 +99,7 @@ fn write(input: &mut Input<'_>, log: &mut PartitionLog) -> Written {
             }
             Err(_) => written.unreadable = true,
         }
-        if let Some(boundary) = log.wants_boundary_snapshot(index.prev()) {
+        if let Some(boundary) = log.next_snapshot_boundary(index.prev()) {
             log.save_snapshot(&snapshot(log, boundary)).expect("there is room");
             log.run_snapshot_jobs().expect("the disk works");
         }

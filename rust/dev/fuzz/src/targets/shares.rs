@@ -8,9 +8,9 @@ use chronik_coordinator::coordinator::{
     Coordinator, CoordinatorRecord, CoordinatorState, Inputs, Output, RequestId,
 };
 use chronik_coordinator::share::{
-    AcknowledgeType, Acknowledgement, AcquireMode, DeliveryRules, DeliveryState, ReadRange, ShareCall,
-    ShareConfig, ShareCoordinator, ShareKey, SharePartition, ShareReply, ShareRequest, ShareResponse,
-    ShareStates, StateBatch, Wanted,
+    AcknowledgeType, Acknowledgement, AcquireMode, AcquireRequest, DeliveryRules, DeliveryState, ReadRange,
+    ShareCall, ShareConfig, ShareCoordinator, ShareKey, SharePartition, ShareReply, ShareRequest,
+    ShareResponse, ShareStates, StateBatch,
 };
 use chronik_metadata::MetaImage;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
@@ -138,7 +138,7 @@ fn call(input: &mut Input<'_>) -> ShareCall {
 
 /// Hands out, takes what is said, and writes down.
 fn go_on(mut share: SharePartition) {
-    let wanted = Wanted {
+    let request = AcquireRequest {
         member: Arc::from("m"),
         records_max: 10,
         batch_records: 5,
@@ -148,7 +148,7 @@ fn go_on(mut share: SharePartition) {
         let Some(from) = share.next_fetch_offset(&RULES) else { break };
         let last = Offset(from.0.saturating_add(3));
         let read = [ReadRange { first: from, last, deliverable: round != 1 }];
-        let ranges = share.acquire(&wanted, from, &read, &RULES, round);
+        let ranges = share.acquire(&request, from, &read, &RULES, round);
         for range in ranges {
             let kind = [AcknowledgeType::Accept, AcknowledgeType::Release][round as usize % 2];
             let acknowledgement = Acknowledgement { first: range.first, last: range.last, types: vec![kind] };

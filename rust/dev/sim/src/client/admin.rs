@@ -60,18 +60,18 @@ pub(crate) async fn create_topics(crowd: Rc<Crowd>, plan: ClusterPlan, random: R
     let admin = Admin { client: Client::new(&crowd, "admin", None, random) };
     let mut topics = Vec::new();
     let numbered = plan.topics.iter().enumerate();
-    let mut wanted: Vec<(Rc<str>, i32, Configs)> = numbered
+    let mut requested: Vec<(Rc<str>, i32, Configs)> = numbered
         .map(|(number, partitions)| (Rc::from(format!("topic{number}")), *partitions, configs_of(&plan)))
         .collect();
     if crowd.plan.copiers > 0 {
         // What was copied must stay, to be counted at the end.
         let segments = vec![("internal.segment.bytes", plan.segment_bytes.to_string())];
-        wanted.push((Rc::from(COPIES), COPIES_PARTITIONS, segments));
+        requested.push((Rc::from(COPIES), COPIES_PARTITIONS, segments));
     }
     if crowd.plan.users {
-        wanted.push((Rc::from(GUARDED), 1, vec![("retention.ms", "-1".to_owned())]));
+        requested.push((Rc::from(GUARDED), 1, vec![("retention.ms", "-1".to_owned())]));
     }
-    for (name, partitions, configs) in wanted {
+    for (name, partitions, configs) in requested {
         loop {
             let node = admin.client.some_node();
             match admin.create(node, &name, partitions, &configs).await {

@@ -57,10 +57,10 @@ impl Crowd {
 
     /// Starts every client of the plan.
     pub(crate) fn start(self: &Rc<Self>, topics: &[Topic], random: &mut Random) {
-        let of_copies = |wanted: bool| {
+        let of_copies = |is_for_copies: bool| {
             topics
                 .iter()
-                .filter(move |topic| topic.is_for_copies() == wanted && !topic.is_for_users())
+                .filter(move |topic| topic.is_for_copies() == is_for_copies && !topic.is_for_users())
                 .flat_map(Topic::places)
         };
         let places: Rc<[Place]> = of_copies(false).collect();

@@ -58,7 +58,7 @@ impl Faults {
     }
 
     /// Whether something is to be done with the state of the cluster.
-    pub(super) fn wants_rewind(&self) -> bool {
+    pub(super) fn has_pending_rewind(&self) -> bool {
         self.rewind.is_some()
     }
 

@@ -32,7 +32,7 @@ const NEWCOMERS_MAX: usize = 2;
 
 /// What is wanted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Wish {
+enum ChangeGoal {
     /// The node has its place in the cluster.
     Joined(NodeId),
     /// The node is gone for good.
@@ -51,9 +51,12 @@ enum Wish {
     LevelRaised,
 }
 
-impl Wish {
+impl ChangeGoal {
     fn ends_when_rejected(&self) -> bool {
-        matches!(self, Wish::Joined(_) | Wish::Left(_) | Wish::Readmitted(_) | Wish::Moved(..))
+        matches!(
+            self,
+            ChangeGoal::Joined(_) | ChangeGoal::Left(_) | ChangeGoal::Readmitted(_) | ChangeGoal::Moved(..)
+        )
     }
 }
 
@@ -69,7 +72,7 @@ enum Attempt {
 /// A change under way.
 #[derive(Debug)]
 struct Change {
-    wish: Wish,
+    goal: ChangeGoal,
     /// Of its present step.
     attempt: Rc<Cell<Attempt>>,
     /// A node that leaves is empty, and the cluster is to forget it.
@@ -98,11 +101,11 @@ impl Changes {
     pub(super) fn unsettled(&self, servers: &Servers) -> Option<String> {
         let change = self.under_way.first()?;
         let initial_members: Vec<NodeId> = (1..=servers.plan().nodes).map(NodeId).collect();
-        let wanted = servers.newest_image().map(|image| image.target_quorum(&initial_members));
-        let key = if let Wish::Moved(key, _) = &change.wish { *key } else { PartitionKey::META };
-        let wanted = match servers.newest_image().and_then(|image| image.assignment(key).cloned()) {
+        let target = servers.newest_image().map(|image| image.target_quorum(&initial_members));
+        let key = if let ChangeGoal::Moved(key, _) = &change.goal { *key } else { PartitionKey::META };
+        let target = match servers.newest_image().and_then(|image| image.assignment(key).cloned()) {
             Some(assignment) => format!("{assignment:?}"),
-            None => format!("{wanted:?}"),
+            None => format!("{target:?}"),
         };
         let leaders = servers.running().filter_map(|(_, node)| {
             let host = node.host.borrow();
@@ -111,8 +114,8 @@ impl Changes {
                 .map(|replica| (replica.term(), replica.member(), replica.membership()))
         });
         Some(format!(
-            "{:?}, {:?}; the members shall be {wanted} and are {:?}",
-            change.wish,
+            "{:?}, {:?}; the members shall be {target} and are {:?}",
+            change.goal,
             change.attempt.get(),
             leaders.max_by_key(|(term, ..)| *term)
         ))
@@ -122,11 +125,11 @@ impl Changes {
         self.under_way.is_empty()
     }
 
-    fn wish(&mut self, wish: Wish) -> bool {
+    fn start_change(&mut self, goal: ChangeGoal) -> bool {
         if self.under_way.is_empty() {
             self.board.after(LOOK_US, Event::Membership);
         }
-        self.under_way.push(Change { wish, attempt: Rc::new(Cell::new(Attempt::None)), empty: false });
+        self.under_way.push(Change { goal, attempt: Rc::new(Cell::new(Attempt::None)), empty: false });
         true
     }
 
@@ -140,12 +143,12 @@ impl Changes {
         }
         let id = NodeId(last.0 + 1);
         servers.add(id);
-        self.wish(Wish::Joined(id))
+        self.start_change(ChangeGoal::Joined(id))
     }
 
     /// A node shall leave. Refused if the others could not hold all its replicas.
     pub(super) fn remove_node(&mut self, servers: &Servers, id: NodeId) -> bool {
-        let leaving = |change: &Change| matches!(change.wish, Wish::Left(_));
+        let leaving = |change: &Change| matches!(change.goal, ChangeGoal::Left(_));
         let there = servers.iter().filter(|(_, server)| !server.has_left()).count();
         let enough = there > servers.plan().nodes as usize;
         let is_there = servers.get(id).is_some_and(|server| !server.has_left());
@@ -164,14 +167,14 @@ impl Changes {
         if servers.plan().has_strict_writes() {
             return false;
         }
-        self.wish(Wish::Left(id))
+        self.start_change(ChangeGoal::Left(id))
     }
 
     /// A partition shall be on as many nodes as it is, but not on one of those that could hold it.
     pub(super) fn reassign(&mut self, servers: &Servers, place: usize, without: NodeId) -> bool {
         let Some(key) = servers.partition(place) else { return false };
         let Some(image) = servers.newest_image() else { return false };
-        let leaves = |id: &NodeId| self.under_way.iter().any(|change| change.wish == Wish::Left(*id));
+        let leaves = |id: &NodeId| self.under_way.iter().any(|change| change.goal == ChangeGoal::Left(*id));
         let mut target: Vec<NodeId> =
             image.brokers.keys().copied().filter(|id| !servers.has_left(*id) && !leaves(id)).collect();
         let factor = image.assignment(key).map_or(0, |assignment| assignment.replication_factor());
@@ -183,31 +186,31 @@ impl Changes {
         target.rotate_left(turn);
         target.truncate(factor);
         let moves = target.len() == factor && !servers.is_any_disk_corrupt();
-        moves && self.wish(Wish::Moved(key, target))
+        moves && self.start_change(ChangeGoal::Moved(key, target))
     }
 
     /// The disk that a node has now shall count.
     pub(super) fn readmit(&mut self, id: NodeId) {
         // An older wish was about a disk that is gone by now.
-        self.under_way.retain(|change| change.wish != Wish::Readmitted(id));
-        self.wish(Wish::Readmitted(id));
+        self.under_way.retain(|change| change.goal != ChangeGoal::Readmitted(id));
+        self.start_change(ChangeGoal::Readmitted(id));
     }
 
     /// Removes a node that no other one can replace, and cancels that at `until_us`. False if it cannot be cancelled.
     pub(super) fn remove_by_mistake(&mut self, servers: &Servers, id: NodeId, until_us: u64) -> bool {
         let can_cancel = servers.newest_image().is_some_and(|image| image.level >= Level::V2);
         let is_unchanged = servers.ids().len() == servers.plan().nodes as usize;
-        let wish = Wish::RemovedByMistake(id, self.board.now_us() + MISTAKE_US, until_us);
-        can_cancel && is_unchanged && self.wish(wish)
+        let goal = ChangeGoal::RemovedByMistake(id, self.board.now_us() + MISTAKE_US, until_us);
+        can_cancel && is_unchanged && self.start_change(goal)
     }
 
     /// A node that has lost data must recover, with no more help than the manual prescribes.
     pub(super) fn await_repair(&mut self, id: NodeId) {
-        self.wish(Wish::Repaired(id));
+        self.start_change(ChangeGoal::Repaired(id));
     }
 
     pub(super) fn raise_level(&mut self) -> bool {
-        self.wish(Wish::LevelRaised)
+        self.start_change(ChangeGoal::LevelRaised)
     }
 
     /// Looks how far each change is, and asks for its next step.
@@ -227,7 +230,7 @@ impl Changes {
 
     /// One look at one change; false if it is done.
     fn advance(&self, change: &mut Change, servers: &mut Servers, image: &MetaImage) -> bool {
-        if change.attempt.get() == Attempt::Rejected && change.wish.ends_when_rejected() {
+        if change.attempt.get() == Attempt::Rejected && change.goal.ends_when_rejected() {
             // The metadata has changed since the change was asked for: a topic was deleted, a node left. Only the
             // removal of a node goes on: an attempt whose answer was lost may have done it.
             if !change.empty {
@@ -236,17 +239,17 @@ impl Changes {
             change.attempt.set(Attempt::None);
         }
         let accepted = change.attempt.get() == Attempt::Accepted;
-        match change.wish.clone() {
+        match change.goal.clone() {
             // It was told to leave before this had come about.
-            Wish::Joined(id) | Wish::Readmitted(id) if servers.has_left(id) => return false,
-            Wish::Joined(id) => {
+            ChangeGoal::Joined(id) | ChangeGoal::Readmitted(id) if servers.has_left(id) => return false,
+            ChangeGoal::Joined(id) => {
                 let joined = image.has_vote(id) && servers.is_settled(PartitionKey::META);
                 if joined {
                     self.sights.saw("nodes_joined");
                 }
                 return !joined;
             }
-            Wish::Left(id) if change.empty => {
+            ChangeGoal::Left(id) if change.empty => {
                 if !image.brokers.contains_key(&id) {
                     servers.retire(id);
                     self.sights.saw("nodes_left");
@@ -255,7 +258,7 @@ impl Changes {
                 }
                 self.attempt(&change.attempt, servers, |_| Action::UnregisterBroker { id });
             }
-            Wish::Left(id) => {
+            ChangeGoal::Left(id) => {
                 let is_empty = image.is_draining(id) && image.partitions_of(id).next().is_none();
                 if is_empty && servers.is_settled(PartitionKey::META) {
                     change.empty = true;
@@ -266,7 +269,7 @@ impl Changes {
                     });
                 }
             }
-            Wish::Readmitted(id) => {
+            ChangeGoal::Readmitted(id) => {
                 let is_known = servers.is_registered(image, id);
                 let counts = accepted && is_known && image.has_vote(id);
                 let mut partitions = image.partitions_of(id);
@@ -283,7 +286,7 @@ impl Changes {
                     self.attempt(&change.attempt, servers, |_| Action::ReadmitBroker { id });
                 }
             }
-            Wish::Moved(key, target) => {
+            ChangeGoal::Moved(key, target) => {
                 let Some((topic, assignment)) = image.topic_by_id(key.topic).zip(image.assignment(key))
                 else {
                     return false;
@@ -295,22 +298,22 @@ impl Changes {
                     }
                     return moving;
                 }
-                let wish = AlterReassignment {
+                let reassignment = AlterReassignment {
                     topic: topic.name.to_string(),
                     partition: key.partition,
                     replicas: Some(target),
                 };
                 self.attempt(&change.attempt, servers, |_| {
                     Action::AlterReassignments(AlterReassignments {
-                        partitions: vec![wish],
+                        partitions: vec![reassignment],
                         allow_replication_factor_change: false,
                     })
                 });
             }
-            Wish::RemovedByMistake(id, from_us, until_us) => {
+            ChangeGoal::RemovedByMistake(id, from_us, until_us) => {
                 let now_us = self.board.now_us();
                 if now_us >= until_us {
-                    change.wish = Wish::RemovalCancelled(id);
+                    change.goal = ChangeGoal::RemovalCancelled(id);
                     change.attempt = Rc::new(Cell::new(Attempt::None));
                 } else if now_us >= from_us && change.attempt.get() == Attempt::None && !image.is_draining(id)
                 {
@@ -319,7 +322,7 @@ impl Changes {
                     self.attempt(&change.attempt, servers, |_| Action::DrainBroker(DrainBroker { id, live }));
                 }
             }
-            Wish::RemovalCancelled(id) => {
+            ChangeGoal::RemovalCancelled(id) => {
                 if image.is_draining(id) {
                     self.attempt(&change.attempt, servers, |_| Action::CancelRemoval { id });
                 } else if servers.votes_everywhere(image, id) {
@@ -327,8 +330,8 @@ impl Changes {
                     return false;
                 }
             }
-            Wish::Repaired(id) => return self.advance_repair(id, change, servers, image),
-            Wish::LevelRaised => {
+            ChangeGoal::Repaired(id) => return self.advance_repair(id, change, servers, image),
+            ChangeGoal::LevelRaised => {
                 let is_raised = |node: &Node| node.broker.node().membership.level() == Level::LATEST;
                 if image.level == Level::LATEST && servers.running().all(|(_, node)| is_raised(node)) {
                     self.sights.saw("levels_raised");

@@ -105,9 +105,9 @@ impl Servers {
         });
         let image = self.newest_image();
         let assignments = image.iter().flat_map(|image| image.topics()).flat_map(|topic| &topic.partitions);
-        let mut wanted =
+        let mut target_members =
             assignments.map(|assignment| assignment.target_members().map(|member| member.node).collect());
-        known && wanted.all(is_enough)
+        known && target_members.all(is_enough)
     }
 
     /// Whether a disk has lost or damaged what was synced to it.

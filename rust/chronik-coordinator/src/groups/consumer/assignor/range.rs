@@ -4,18 +4,23 @@
 
 use std::sync::Arc;
 
-use super::{Targets, Wish, Wishes};
+use super::{AssignorInput, MemberSubscription, Targets};
 use crate::groups::partitions::Partitions;
 
 /// Assigns by ranges.
-pub(super) fn assign(wishes: &Wishes) -> Targets {
-    let mut targets: Targets = wishes.members.keys().map(|id| (id.clone(), Partitions::default())).collect();
+pub(super) fn assign(input: &AssignorInput) -> Targets {
+    let mut targets: Targets = input.members.keys().map(|id| (id.clone(), Partitions::default())).collect();
     // Static members come first, in the order of the names they keep over restarts.
-    let mut ordered: Vec<(&Arc<str>, &Wish)> = wishes.members.iter().collect();
-    ordered.sort_by_key(|(id, wish)| (wish.instance_id.is_none(), wish.instance_id.as_deref(), *id));
-    for (&topic, &count) in &wishes.partition_counts {
-        let subscribers: Vec<&Arc<str>> =
-            ordered.iter().filter(|(_, wish)| wish.topics.contains(&topic)).map(|(id, _)| *id).collect();
+    let mut ordered: Vec<(&Arc<str>, &MemberSubscription)> = input.members.iter().collect();
+    ordered.sort_by_key(|(id, subscription)| {
+        (subscription.instance_id.is_none(), subscription.instance_id.as_deref(), *id)
+    });
+    for (&topic, &count) in &input.partition_counts {
+        let subscribers: Vec<&Arc<str>> = ordered
+            .iter()
+            .filter(|(_, subscription)| subscription.topics.contains(&topic))
+            .map(|(id, _)| *id)
+            .collect();
         let Ok(runs) = i32::try_from(subscribers.len()) else { continue };
         let mut next = 0;
         for (run, id) in (0..runs).zip(subscribers) {
@@ -30,16 +35,16 @@ pub(super) fn assign(wishes: &Wishes) -> Targets {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::wishes;
+    use super::super::tests::build_input;
     use super::*;
     use chronik_wire::types::TopicId;
 
     #[test]
     fn runs_differ_by_one_and_static_members_come_first() {
-        let mut wishes =
-            wishes(&[("a", &[1, 2], &[]), ("b", &[1, 2], &[]), ("c", &[1], &[])], &[(1, 5), (2, 3)]);
-        wishes.members.get_mut("c").expect("c").instance_id = Some("first".to_owned());
-        let targets = assign(&wishes);
+        let mut input =
+            build_input(&[("a", &[1, 2], &[]), ("b", &[1, 2], &[]), ("c", &[1], &[])], &[(1, 5), (2, 3)]);
+        input.members.get_mut("c").expect("c").instance_id = Some("first".to_owned());
+        let targets = assign(&input);
         let of = |id: &str| targets[id].iter().map(|(TopicId(topic), at)| (topic, at)).collect::<Vec<_>>();
         assert_eq!(of("c"), [(1, 0), (1, 1)]);
         assert_eq!(of("a"), [(1, 2), (1, 3), (2, 0), (2, 1)]);

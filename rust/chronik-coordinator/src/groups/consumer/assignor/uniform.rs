@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chronik_wire::types::TopicId;
 
-use super::{Targets, Wishes};
+use super::{AssignorInput, Targets};
 use crate::groups::partitions::Partitions;
 
 /// Rounds over all topics in search of something to move. Each move evens two members out, so that a handful will do;
@@ -14,24 +14,24 @@ use crate::groups::partitions::Partitions;
 const ROUNDS_MAX: usize = 64;
 
 /// Assigns evenly.
-pub(super) fn assign(wishes: &Wishes) -> Targets {
-    let mut targets = kept(wishes);
-    if wishes.is_homogeneous() {
-        fill_in_turn(wishes, &mut targets);
+pub(super) fn assign(input: &AssignorInput) -> Targets {
+    let mut targets = kept(input);
+    if input.is_homogeneous() {
+        fill_in_turn(input, &mut targets);
     } else {
-        hand_out(wishes, &mut targets);
-        even_out(wishes, &mut targets);
+        hand_out(input, &mut targets);
+        even_out(input, &mut targets);
     }
     targets
 }
 
 /// What each member may keep of its former target. A partition that two had is the first one's.
-fn kept(wishes: &Wishes) -> Targets {
+fn kept(input: &AssignorInput) -> Targets {
     let mut taken = BTreeSet::new();
     let mut targets = Targets::new();
-    for (id, wish) in &wishes.members {
-        let keep = wish.former.filtered(|&topic, partition| {
-            wishes.may_keep(wish, topic, partition) && taken.insert((topic, partition))
+    for (id, subscription) in &input.members {
+        let keep = subscription.former.filtered(|&topic, partition| {
+            input.may_keep(subscription, topic, partition) && taken.insert((topic, partition))
         });
         targets.insert(id.clone(), keep);
     }
@@ -41,16 +41,16 @@ fn kept(wishes: &Wishes) -> Targets {
 /// Members that all want the same: each in turn gives up what it has above its share, then each in turn is filled up to
 /// it. Where the division leaves partitions over, those who already have one more keep it, and else the last get it. So
 /// does Apache Kafka, whose assignments tests may expect.
-fn fill_in_turn(wishes: &Wishes, targets: &mut Targets) {
-    let Some(topics) = wishes.members.values().next().map(|wish| &wish.topics) else { return };
-    let wanted: Vec<_> = wishes.partitions().filter(|(topic, _)| topics.contains(topic)).collect();
+fn fill_in_turn(input: &AssignorInput, targets: &mut Targets) {
+    let Some(topics) = input.members.values().next().map(|subscription| &subscription.topics) else { return };
+    let subscribed: Vec<_> = input.partitions().filter(|(topic, _)| topics.contains(topic)).collect();
     let taken: BTreeSet<_> = targets.values().flat_map(Partitions::iter).collect();
-    let mut free: Vec<_> = wanted.iter().copied().filter(|at| !taken.contains(at)).collect();
-    let share = wanted.len() / wishes.members.len();
-    let mut extra = wanted.len() % wishes.members.len();
+    let mut free: Vec<_> = subscribed.iter().copied().filter(|at| !taken.contains(at)).collect();
+    let share = subscribed.len() / input.members.len();
+    let mut extra = subscribed.len() % input.members.len();
     let mut rooms = Vec::new();
     for (place, (id, target)) in targets.iter_mut().enumerate() {
-        let members_left = wishes.members.len() - place;
+        let members_left = input.members.len() - place;
         let takes_extra = extra > 0 && (target.len() > share || members_left <= extra);
         extra -= usize::from(takes_extra);
         let quota = share + usize::from(takes_extra);
@@ -70,21 +70,21 @@ fn fill_in_turn(wishes: &Wishes, targets: &mut Targets) {
 }
 
 /// Gives every partition that nobody has to the subscriber with the fewest, rare topics first.
-fn hand_out(wishes: &Wishes, targets: &mut Targets) {
+fn hand_out(input: &AssignorInput, targets: &mut Targets) {
     let mut taken: BTreeSet<(TopicId, i32)> = BTreeSet::new();
     for target in targets.values() {
         taken.extend(target.iter());
     }
-    let mut topics: Vec<(usize, TopicId)> = wishes
+    let mut topics: Vec<(usize, TopicId)> = input
         .partition_counts
         .keys()
-        .map(|topic| (wishes.subscribers(*topic).count(), *topic))
+        .map(|topic| (input.subscribers(*topic).count(), *topic))
         .filter(|(subscribers, _)| *subscribers > 0)
         .collect();
     topics.sort();
     for (_, topic) in topics {
-        let mut by_load = loads(wishes, targets, topic);
-        let count = wishes.partition_counts.get(&topic).copied().unwrap_or(0);
+        let mut by_load = loads(input, targets, topic);
+        let count = input.partition_counts.get(&topic).copied().unwrap_or(0);
         for partition in (0..count).filter(|partition| !taken.contains(&(topic, *partition))) {
             let Some((load, id)) = by_load.pop_first() else { break };
             if let Some(target) = targets.get_mut(&id) {
@@ -96,11 +96,11 @@ fn hand_out(wishes: &Wishes, targets: &mut Targets) {
 }
 
 /// Moves partitions from members with many to subscribers with few, until nothing can be gained.
-fn even_out(wishes: &Wishes, targets: &mut Targets) {
+fn even_out(input: &AssignorInput, targets: &mut Targets) {
     for _ in 0..ROUNDS_MAX {
         let mut moved = false;
-        for topic in wishes.partition_counts.keys() {
-            while move_one(wishes, targets, *topic) {
+        for topic in input.partition_counts.keys() {
+            while move_one(input, targets, *topic) {
                 moved = true;
             }
         }
@@ -110,8 +110,8 @@ fn even_out(wishes: &Wishes, targets: &mut Targets) {
     }
 }
 
-fn move_one(wishes: &Wishes, targets: &mut Targets, topic: TopicId) -> bool {
-    let by_load = loads(wishes, targets, topic);
+fn move_one(input: &AssignorInput, targets: &mut Targets, topic: TopicId) -> bool {
+    let by_load = loads(input, targets, topic);
     let Some((fewest, receiver)) = by_load.first().cloned() else { return false };
     let of_topic = |target: &Partitions| target.iter().filter(|(of, _)| *of == topic).last();
     let giver = by_load
@@ -130,25 +130,25 @@ fn move_one(wishes: &Wishes, targets: &mut Targets, topic: TopicId) -> bool {
 }
 
 /// The subscribers of a topic by how many partitions they have.
-fn loads(wishes: &Wishes, targets: &Targets, topic: TopicId) -> BTreeSet<(usize, Arc<str>)> {
+fn loads(input: &AssignorInput, targets: &Targets, topic: TopicId) -> BTreeSet<(usize, Arc<str>)> {
     let load = |id: &Arc<str>| targets.get(id).map_or(0, Partitions::len);
-    wishes.subscribers(topic).map(|id| (load(id), id.clone())).collect()
+    input.subscribers(topic).map(|id| (load(id), id.clone())).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::wishes;
+    use super::super::tests::build_input;
     use super::*;
 
     #[test]
     fn a_new_member_takes_only_its_share() {
         let former: Vec<(u128, i32)> = (0..6).map(|partition| (1, partition)).collect();
-        let wishes =
-            wishes(&[("a", &[1], &former[..3]), ("b", &[1], &former[3..]), ("c", &[1], &[])], &[(1, 6)]);
-        let targets = assign(&wishes);
+        let input =
+            build_input(&[("a", &[1], &former[..3]), ("b", &[1], &former[3..]), ("c", &[1], &[])], &[(1, 6)]);
+        let targets = assign(&input);
         assert_eq!(targets.values().map(Partitions::len).collect::<Vec<_>>(), [2, 2, 2]);
         for id in ["a", "b"] {
-            assert!(targets[id].is_subset(&wishes.members[id].former), "{id} got nothing new");
+            assert!(targets[id].is_subset(&input.members[id].former), "{id} got nothing new");
         }
     }
 
@@ -156,7 +156,7 @@ mod tests {
     fn members_of_one_mind_get_what_kafka_gives_them() {
         let given = |members: &[&str], partitions: i32| {
             let members: Vec<_> = members.iter().map(|id| (*id, &[1][..], &[][..])).collect();
-            let targets = assign(&wishes(&members, &[(1, partitions)]));
+            let targets = assign(&build_input(&members, &[(1, partitions)]));
             let list = |target: &Partitions| target.iter().map(|at| at.1).collect::<Vec<_>>();
             targets.values().map(list).collect::<Vec<_>>()
         };
@@ -167,8 +167,9 @@ mod tests {
 
     #[test]
     fn members_with_different_wishes_even_out() {
-        let wishes = wishes(&[("a", &[1, 2], &[]), ("b", &[1], &[]), ("c", &[2], &[])], &[(1, 4), (2, 2)]);
-        let targets = assign(&wishes);
+        let input =
+            build_input(&[("a", &[1, 2], &[]), ("b", &[1], &[]), ("c", &[2], &[])], &[(1, 4), (2, 2)]);
+        let targets = assign(&input);
         assert_eq!(targets.values().map(Partitions::len).collect::<Vec<_>>(), [2, 2, 2]);
     }
 }

@@ -145,8 +145,7 @@ fn entry_offset(log: &PartitionLog, index: Index) -> Offset {
 fn drop_old(log: &mut PartitionLog, synced: Index) {
     let middle = Offset((log.log_start().0 + log.log_end().0) / 2);
     log.set_log_start(middle).expect("there is room");
-    if let Some(index) =
-        log.wants_boundary_snapshot(log.first_index().prev()).filter(|index| *index <= synced)
+    if let Some(index) = log.next_snapshot_boundary(log.first_index().prev()).filter(|index| *index <= synced)
     {
         let snapshot = Snapshot {
             index,
