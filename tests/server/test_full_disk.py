@@ -39,8 +39,8 @@ class Volume:
         self._holder = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         if self._holder.stdout.readline() != "mounted\n":
             pytest.skip(f"no mount namespace here: {self._holder.communicate(timeout=10)[1].strip()}")
-        self._seen_from_here = Path(f"/proc/{self._holder.pid}/root{folder}")
-        if self.run("true").wait(10) != 0 or not self._seen_from_here.is_dir():
+        self._outside_path = Path(f"/proc/{self._holder.pid}/root{folder}")
+        if self.run("true").wait(10) != 0 or not self._outside_path.is_dir():
             self.close()
             pytest.skip("the mount namespace cannot be entered here")
 
@@ -49,12 +49,12 @@ class Volume:
         return subprocess.Popen([*inside, *map(str, command)], **options)
 
     def free_bytes(self) -> int:
-        stat = os.statvfs(self._seen_from_here)
+        stat = os.statvfs(self._outside_path)
         return stat.f_bavail * stat.f_frsize
 
     def fill(self, free_bytes: int) -> None:
         """Another program takes all but so many bytes, at once."""
-        with (self._seen_from_here / "others").open("wb") as others:
+        with (self._outside_path / "others").open("wb") as others:
             os.posix_fallocate(others.fileno(), 0, self.free_bytes() - free_bytes)
 
     @contextmanager
@@ -63,7 +63,7 @@ class Volume:
         ended = Event()
 
         def take_all() -> None:
-            with (self._seen_from_here / "others").open("ab", buffering=0) as others:
+            with (self._outside_path / "others").open("ab", buffering=0) as others:
                 while not ended.wait(0.001):
                     with suppress(OSError):
                         others.write(bytes(MIB))

@@ -70,41 +70,41 @@ class Member:
 @contextmanager
 def member(library: str, servers: str, group: str, topic: str, client_id: str = "consumer") -> Iterator[Member]:
     """Runs a consumer that reads the topic from the beginning until the block ends."""
-    seen = Member(servers, group, topic, client_id)
+    state = Member(servers, group, topic, client_id)
     run: dict[str, Callable[[], None]] = {
-        "kafka-python": lambda: _poll_kafka_python(seen),
-        "confluent-kafka": lambda: _poll_confluent(seen, {"heartbeat.interval.ms": HEARTBEAT_MS}),
-        "confluent-kafka-848": lambda: _poll_confluent(seen, {"group.protocol": "consumer"}),
-        "aiokafka": lambda: asyncio.run(_poll_aiokafka(seen)),
+        "kafka-python": lambda: _poll_kafka_python(state),
+        "confluent-kafka": lambda: _poll_confluent(state, {"heartbeat.interval.ms": HEARTBEAT_MS}),
+        "confluent-kafka-848": lambda: _poll_confluent(state, {"group.protocol": "consumer"}),
+        "aiokafka": lambda: asyncio.run(_poll_aiokafka(state)),
     }
     with ThreadPoolExecutor(1) as thread:
         polling = thread.submit(run[library])
         try:
-            yield seen
+            yield state
         finally:
-            seen.is_stopping.set()
+            state.is_stopping.set()
             polling.result()
 
 
-def _listener(base: type, seen: Member) -> Any:
+def _listener(base: type, state: Member) -> Any:
     class Listener(base):
         def on_partitions_assigned(self, assigned: Iterable[object]) -> None:
-            seen.note("assigned", assigned)
+            state.note("assigned", assigned)
 
         def on_partitions_revoked(self, revoked: Iterable[object]) -> None:
-            seen.note("revoked", revoked)
+            state.note("revoked", revoked)
 
         def on_partitions_lost(self, lost: Iterable[object]) -> None:
-            seen.note("lost", lost)
+            state.note("lost", lost)
 
     return Listener()
 
 
-def _settings(seen: Member) -> dict[str, Any]:
+def _settings(state: Member) -> dict[str, Any]:
     return {
-        "bootstrap_servers": seen.servers,
-        "group_id": seen.group,
-        "client_id": seen.client_id,
+        "bootstrap_servers": state.servers,
+        "group_id": state.group,
+        "client_id": state.client_id,
         "auto_offset_reset": "earliest",
         "enable_auto_commit": False,
         "heartbeat_interval_ms": HEARTBEAT_MS,
@@ -112,41 +112,41 @@ def _settings(seen: Member) -> dict[str, Any]:
     }
 
 
-def _poll_kafka_python(seen: Member) -> None:
-    consumer = kafka.KafkaConsumer(**_settings(seen))
+def _poll_kafka_python(state: Member) -> None:
+    consumer = kafka.KafkaConsumer(**_settings(state))
     try:
-        consumer.subscribe([seen.topic], listener=_listener(kafka.ConsumerRebalanceListener, seen))
-        while not seen.is_stopping.is_set():
+        consumer.subscribe([state.topic], listener=_listener(kafka.ConsumerRebalanceListener, state))
+        while not state.is_stopping.is_set():
             # Long polls, because kafka-python 3.0.12 loses a join that ends between two of them.
             for records in consumer.poll(timeout_ms=1000).values():
-                seen.records.extend((record.key, record.value) for record in records)
+                state.records.extend((record.key, record.value) for record in records)
     finally:
         consumer.close()
 
 
-def _poll_confluent(seen: Member, settings: dict[str, Any]) -> None:
-    common = {"bootstrap.servers": seen.servers, "group.id": seen.group, "client.id": seen.client_id}
+def _poll_confluent(state: Member, settings: dict[str, Any]) -> None:
+    common = {"bootstrap.servers": state.servers, "group.id": state.group, "client.id": state.client_id}
     reading = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "fetch.wait.max.ms": 100}
     consumer = confluent_kafka.Consumer(common | reading | settings)
     try:
         consumer.subscribe(
-            [seen.topic],
-            on_assign=lambda _, partitions: seen.note("assigned", partitions),
-            on_revoke=lambda _, partitions: seen.note("revoked", partitions),
-            on_lost=lambda _, partitions: seen.note("lost", partitions),
+            [state.topic],
+            on_assign=lambda _, partitions: state.note("assigned", partitions),
+            on_revoke=lambda _, partitions: state.note("revoked", partitions),
+            on_lost=lambda _, partitions: state.note("lost", partitions),
         )
-        while not seen.is_stopping.is_set():
+        while not state.is_stopping.is_set():
             message = consumer.poll(0.05)
             if message is not None and not message.error():
-                seen.records.append((message.key(), message.value()))
+                state.records.append((message.key(), message.value()))
     finally:
         consumer.close()
 
 
-async def _poll_aiokafka(seen: Member) -> None:
-    consumer = aiokafka.AIOKafkaConsumer(**_settings(seen))
-    consumer.subscribe([seen.topic], listener=_listener(aiokafka.ConsumerRebalanceListener, seen))
+async def _poll_aiokafka(state: Member) -> None:
+    consumer = aiokafka.AIOKafkaConsumer(**_settings(state))
+    consumer.subscribe([state.topic], listener=_listener(aiokafka.ConsumerRebalanceListener, state))
     async with consumer:
-        while not seen.is_stopping.is_set():
+        while not state.is_stopping.is_set():
             for records in (await consumer.getmany(timeout_ms=50)).values():
-                seen.records.extend((record.key, record.value) for record in records)
+                state.records.extend((record.key, record.value) for record in records)

@@ -100,7 +100,7 @@ class Processes:
         return (self._folder / f"node{id}.log").read_text(errors="replace")
 
     def wait_until_whole(self) -> None:
-        wait_for(lambda: all(self._sees_all(address) for address in self.addresses.values()), 30)
+        wait_for(lambda: all(self._lists_all_brokers(address) for address in self.addresses.values()), 30)
 
     def leader(self, topic: str) -> int:
         """The leader as any running node knows it; -1 while there is none."""
@@ -128,7 +128,7 @@ class Processes:
         for process in self._running.values():
             process.wait(10)
 
-    def _sees_all(self, address: str) -> bool:
+    def _lists_all_brokers(self, address: str) -> bool:
         try:
             with Connection(address, timeout=5) as connection:
                 return len(connection.metadata([]).brokers) == len(self.addresses)

@@ -25,12 +25,12 @@ _BAR_WIDTH = 10
 def describe(brokers: Brokers, options: Namespace) -> None:
     """Prints the state. With ``--watch``, prints it again whenever it changes, even across a cluster restart."""
     if not options.watch:
-        report(options.json, *_look(brokers, options))
+        report(options.json, *_take_snapshot(brokers, options))
         return
     shown = None
     while True:
         try:
-            state, lines = _look(brokers, options)
+            state, lines = _take_snapshot(brokers, options)
         except USAGE_ERRORS:
             raise
         except ChronikError as error:
@@ -48,7 +48,7 @@ def describe(brokers: Brokers, options: Namespace) -> None:
         time.sleep(limits.WATCH_SECONDS)
 
 
-def _look(brokers: Brokers, options: Namespace) -> tuple[FieldDict, list[str]]:
+def _take_snapshot(brokers: Brokers, options: Namespace) -> tuple[FieldDict, list[str]]:
     if options.url is not None:
         state = work_by_http(options.url, brokers.settings)
         return state, _work_lines(state["work"], state["total"]) if state["work"] else ["no background tasks"]

@@ -197,13 +197,13 @@ def _parse(text: str) -> Any:
 
 def _with_fields(record: NewRecord, fields: Any, options: InputOptions) -> NewRecord:
     if options.key_field:
-        record = record._replace(key=as_bytes(_look_up(fields, options.key_field)))
+        record = record._replace(key=as_bytes(_get_field(fields, options.key_field)))
     if options.timestamp_field:
-        record = record._replace(timestamp_ms=timestamp(str(_look_up(fields, options.timestamp_field))))
+        record = record._replace(timestamp_ms=timestamp(str(_get_field(fields, options.timestamp_field))))
     return record
 
 
-def _look_up(fields: Any, path: str) -> Any:
+def _get_field(fields: Any, path: str) -> Any:
     for name in [path] if isinstance(fields, dict) and path in fields else path.split("."):
         if not isinstance(fields, dict):
             raise ValueError(f"expected an object with the field {path!r}; use one JSON object per line")

@@ -46,7 +46,7 @@ class Writer(Client):
             self._leaders[partition] = known
         return known
 
-    def look_again(self, partition: int) -> None:
+    def invalidate_leader(self, partition: int) -> None:
         """The leader was not where it was thought to be."""
         target = self._leaders.pop(partition, None)
         if target is not None:
@@ -70,7 +70,7 @@ class Writer(Client):
     def on_rejected(self, partition: int) -> None:
         """A send was refused: the leader may be elsewhere."""
         self.shared.count("writes refused")
-        self.look_again(partition)
+        self.invalidate_leader(partition)
         self.pause()
 
 
@@ -89,7 +89,7 @@ class PlainWriter(Writer):
                 self.shared.topic, values, partition=partition, acks=acks, timeout_ms=REQUEST_TIMEOUT_MS
             )
         except (AddressError, ClusterTimeoutError):
-            self.look_again(partition)
+            self.invalidate_leader(partition)
             raise
         if response.error_code == 0:
             self.acknowledged(partition, response.base_offset + len(values) if acks == ACKS_ALL else 0)
@@ -146,7 +146,7 @@ class IdempotentWriter(Writer):
         try:
             self._send(partition, batches)
         except (AddressError, ClusterTimeoutError):
-            self.look_again(partition)
+            self.invalidate_leader(partition)
             self.pause()
 
     def _identify(self) -> None:

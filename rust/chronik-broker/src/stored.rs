@@ -77,8 +77,8 @@ mod tests {
             log.append(&[Entry::new(Index(at as u64 + 1), Term(1), EntryKind::Batch, data)]).unwrap();
         }
         log.set_hard_state(log.hard_state(), true).unwrap();
-        let looked: Arc<dyn Disk> = Arc::new(disk.clone());
-        let image = metadata_on(&looked).unwrap();
+        let dyn_disk: Arc<dyn Disk> = Arc::new(disk.clone());
+        let image = metadata_on(&dyn_disk).unwrap();
         assert_eq!(
             (image.offset, image.cluster_id.as_deref()),
             (Offset(1), Some(IDS[0])),
@@ -87,6 +87,6 @@ mod tests {
 
         let name = disk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
         assert!(disk.flip_bit(&dir, &name, 48 + 64 + 70, 1), "in the first batch");
-        assert_eq!(metadata_on(&looked).unwrap().cluster_id.as_deref(), Some(IDS[1]));
+        assert_eq!(metadata_on(&dyn_disk).unwrap().cluster_id.as_deref(), Some(IDS[1]));
     }
 }

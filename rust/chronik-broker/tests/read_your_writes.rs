@@ -13,7 +13,7 @@ const PRODUCE_ATTEMPTS_MAX: usize = 1_000;
 
 /// What a run has seen.
 #[derive(Debug, Default)]
-struct Seen {
+struct RunStats {
     served: [u64; 3],
     rejected: u64,
     stale: Vec<String>,
@@ -60,7 +60,7 @@ fn disturb(cluster: &mut TestCluster, random: &mut Random, key: PartitionKey, ca
 }
 
 /// Produces until acknowledged. Where no leader can be reached the disorder is ended.
-fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, seen: &mut Seen) -> i64 {
+fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, stats: &mut RunStats) -> i64 {
     for attempt in 0..PRODUCE_ATTEMPTS_MAX {
         if attempt == 6 {
             cluster.recover();
@@ -85,7 +85,7 @@ fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, 
         if let Some(Ok(Some(response))) = cluster.run_while_thawed(leader, pending) {
             let result = &response.responses[0].partition_responses[0];
             if result.error_code == ErrorCode::NONE {
-                seen.leaders |= 1 << leader.0;
+                stats.leaders |= 1 << leader.0;
                 return result.base_offset;
             }
         }
@@ -96,7 +96,7 @@ fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, 
     )
 }
 
-fn read_everywhere(cluster: &mut TestCluster, offset: i64, value: &str, seen: &mut Seen) {
+fn read_everywhere(cluster: &mut TestCluster, offset: i64, value: &str, stats: &mut RunStats) {
     for (index, node) in NODES.into_iter().enumerate() {
         if cluster.is_frozen(node) {
             continue;
@@ -106,49 +106,49 @@ fn read_everywhere(cluster: &mut TestCluster, offset: i64, value: &str, seen: &m
             ErrorCode::NONE
                 if data.high_watermark > offset && values(&data).first().is_some_and(|v| v == value) =>
             {
-                seen.served[index] += 1;
+                stats.served[index] += 1;
             }
-            ErrorCode::OFFSET_NOT_AVAILABLE | ErrorCode::NOT_LEADER_OR_FOLLOWER => seen.rejected += 1,
-            _ => seen.stale.push(format!("fetch of {offset} at {node:?}: {data:?}")),
+            ErrorCode::OFFSET_NOT_AVAILABLE | ErrorCode::NOT_LEADER_OR_FOLLOWER => stats.rejected += 1,
+            _ => stats.stale.push(format!("fetch of {offset} at {node:?}: {data:?}")),
         }
         match cluster.list_offset(node, "t", LATEST) {
             (ErrorCode::NONE, end) if end > offset => {}
-            (ErrorCode::OFFSET_NOT_AVAILABLE | ErrorCode::NOT_LEADER_OR_FOLLOWER, _) => seen.rejected += 1,
-            listed => seen.stale.push(format!("end after {offset} at {node:?}: {listed:?}")),
+            (ErrorCode::OFFSET_NOT_AVAILABLE | ErrorCode::NOT_LEADER_OR_FOLLOWER, _) => stats.rejected += 1,
+            listed => stats.stale.push(format!("end after {offset} at {node:?}: {listed:?}")),
         }
     }
 }
 
-fn run(seed: u64, rounds: usize, calm: u64, options: &Options) -> Seen {
+fn run(seed: u64, rounds: usize, calm: u64, options: &Options) -> RunStats {
     let mut cluster = TestCluster::start(3, options);
     cluster.create_topic("t", 1, &[]);
     let key = cluster.key("t", 0);
     let mut random = Random(seed);
-    let mut seen = Seen::default();
+    let mut stats = RunStats::default();
     for round in 0..rounds {
         disturb(&mut cluster, &mut random, key, calm);
         let value = format!("v{round}");
-        let offset = send_acknowledged(&mut cluster, key, &value, &mut seen);
-        read_everywhere(&mut cluster, offset, &value, &mut seen);
-        if !seen.stale.is_empty() {
+        let offset = send_acknowledged(&mut cluster, key, &value, &mut stats);
+        read_everywhere(&mut cluster, offset, &value, &mut stats);
+        if !stats.stale.is_empty() {
             break;
         }
     }
-    seen
+    stats
 }
 
 fn assert_served_without_faults(rounds: usize) {
-    let seen = run(1, rounds, u64::MAX, &Options::default());
-    assert_eq!(seen.stale, Vec::<String>::new());
-    assert_eq!((seen.served, seen.rejected), ([rounds as u64; 3], 0));
+    let stats = run(1, rounds, u64::MAX, &Options::default());
+    assert_eq!(stats.stale, Vec::<String>::new());
+    assert_eq!((stats.served, stats.rejected), ([rounds as u64; 3], 0));
 }
 
 fn assert_never_stale_under_faults(seeds: u64) {
     let one_life = |seed| {
-        let seen = run(seed, 1_250, 5, &Options::default());
-        assert_eq!(seen.stale, Vec::<String>::new(), "seed {seed}");
-        assert!(seen.served.iter().all(|served| *served > 100), "every replica has served: {seen:?}");
-        assert!(seen.rejected > 0 && seen.leaders.count_ones() > 1, "the disorder was felt: {seen:?}");
+        let stats = run(seed, 1_250, 5, &Options::default());
+        assert_eq!(stats.stale, Vec::<String>::new(), "seed {seed}");
+        assert!(stats.served.iter().all(|served| *served > 100), "every replica has served: {stats:?}");
+        assert!(stats.rejected > 0 && stats.leaders.count_ones() > 1, "the disorder was felt: {stats:?}");
     };
     std::thread::scope(|threads| {
         for seed in 0..seeds {

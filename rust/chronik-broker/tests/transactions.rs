@@ -98,7 +98,7 @@ fn committed(data: &PartitionData) -> Vec<String> {
 }
 
 /// What each node shows a consumer of committed records from the start.
-fn seen(cluster: &mut TestCluster) -> Vec<Vec<String>> {
+fn committed_values_at_every_node(cluster: &mut TestCluster) -> Vec<Vec<String>> {
     let nodes: Vec<NodeId> = cluster.nodes.keys().copied().collect();
     nodes.into_iter().map(|node| committed(&fetch(cluster, node, 0, 0))).collect()
 }
@@ -129,7 +129,7 @@ fn aborted_records_are_shown_at_no_node_and_committed_ones_at_each_after_the_mar
         assert_eq!(end(&mut cluster, leader, marker(1, false)), ErrorCode::NONE);
         assert_eq!(end(&mut cluster, leader, marker(2, true)), ErrorCode::NONE);
         let expected: Vec<&str> = ["kept", "plain"].repeat(round as usize + 1);
-        assert_eq!(seen(&mut cluster), vec![expected; 3]);
+        assert_eq!(committed_values_at_every_node(&mut cluster), vec![expected; 3]);
     }
     let follower = follower(&cluster);
     let everything = cluster.fetch(follower, "t", 0, 0);
@@ -207,7 +207,7 @@ fn a_leader_dies_between_batch_and_marker() {
         "repeated, it ends nothing more"
     );
     cluster.restart(first);
-    assert_eq!(seen(&mut cluster), [["kept"], ["kept"], ["kept"]]);
+    assert_eq!(committed_values_at_every_node(&mut cluster), [["kept"], ["kept"], ["kept"]]);
     assert_eq!(fetch(&mut cluster, first, 0, 0).high_watermark, 4);
 }
 

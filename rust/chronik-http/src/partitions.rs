@@ -28,14 +28,14 @@ impl Partition<'_> {
 /// The partitions of a topic.
 pub(crate) fn of<'a>(visit: &Visit<'_>, topic: &'a Topic) -> Vec<Partition<'a>> {
     // The shards need the view too, so it is held for one partition at a time.
-    let look = |(key, assignment)| {
+    let status_of = |(key, assignment)| {
         visit.state().view(|view| {
             let (known, leader) = (view.leadership(key), effective_leader(view, key, assignment));
             let in_sync = leader.and(known).map(|known| known.isr.clone()).unwrap_or_default();
             Partition { key, assignment, leader, epoch: known.map(|known| known.epoch.0), in_sync }
         })
     };
-    topic.keyed_partitions().map(look).collect()
+    topic.keyed_partitions().map(status_of).collect()
 }
 
 /// A replica: where it is, and of which partition.

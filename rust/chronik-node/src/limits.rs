@@ -108,10 +108,10 @@ pub const PEER_HELLO_TIMEOUT: Duration = Duration::from_secs(3);
 /// Addresses of one name that are tried, and different ones at which a peer may be called.
 pub const PEER_ADDRESSES_MAX: usize = 8;
 /// Time for looking up a name. The system asks a second name server after 5 seconds.
-pub const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(15);
+pub const DNS_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Names being looked up at a time. One that the name server does not answer occupies a thread until the system gives
 /// up.
-pub const LOOK_UPS_MAX: usize = 64;
+pub const DNS_LOOKUPS_MAX: usize = 64;
 /// A peer that has been silent, or has taken no bytes, for so many of its time-outs is called anew.
 pub const PEER_INACTIVITY_TIMEOUT_FACTOR: u64 = 5;
 /// Looks at a silent peer before it is judged.

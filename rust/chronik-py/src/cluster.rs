@@ -99,12 +99,12 @@ impl Cluster {
     }
 
     /// A call that waits for nothing but the end of others.
-    fn look<T: Send + 'static>(
+    fn call_inline_if_idle<T: Send + 'static>(
         &self,
         py: Python<'_>,
         work: impl FnOnce(&chronik_node::Cluster) -> Result<T, ClusterError> + Send + 'static,
     ) -> PyResult<T> {
-        self.engine(py)?.look(py, work)
+        self.engine(py)?.call_inline_if_idle(py, work)
     }
 
     /// A call that waits for nothing.
@@ -233,12 +233,14 @@ impl Cluster {
 
     /// The ids of all nodes.
     fn node_ids(&self, py: Python<'_>) -> PyResult<Vec<i32>> {
-        self.look(py, |cluster| Ok(cluster.node_ids().into_iter().map(|node| node.0).collect()))
+        self.call_inline_if_idle(py, |cluster| {
+            Ok(cluster.node_ids().into_iter().map(|node| node.0).collect())
+        })
     }
 
     /// Returns the addresses and the current state of a node.
     fn node(&self, py: Python<'_>, id: i32) -> PyResult<NodeInfo> {
-        let node = self.look(py, move |cluster| cluster.node(NodeId(id)))?;
+        let node = self.call_inline_if_idle(py, move |cluster| cluster.node(NodeId(id)))?;
         Ok(NodeInfo {
             id: node.id.0,
             rack: node.rack,
@@ -252,7 +254,7 @@ impl Cluster {
 
     /// Returns the currently known leader of every partition, without waiting.
     fn leaders(&self, py: Python<'_>) -> PyResult<Vec<PartitionLeader>> {
-        let leaders = self.look(py, move |cluster| Ok(cluster.leaders()))?;
+        let leaders = self.call_inline_if_idle(py, move |cluster| Ok(cluster.leaders()))?;
         Ok(leaders.into_iter().map(PartitionLeader::from).collect())
     }
 
@@ -447,7 +449,7 @@ impl Cluster {
 
     /// Closes the connections of one client or of all, and returns their number.
     fn disconnect(&self, py: Python<'_>, client_id: Option<String>) -> PyResult<usize> {
-        self.look(py, move |cluster| cluster.disconnect(client_id))
+        self.call_inline_if_idle(py, move |cluster| cluster.disconnect(client_id))
     }
 
     /// The ids of the clients that have connected.

@@ -101,7 +101,7 @@ impl Engine {
     }
 
     /// A call that waits for nothing but the end of others: without any it needs no thread.
-    pub(crate) fn look<T: Send + 'static>(
+    pub(crate) fn call_inline_if_idle<T: Send + 'static>(
         self: &Arc<Self>,
         py: Python<'_>,
         work: impl FnOnce(&Cluster) -> Result<T, ClusterError> + Send + 'static,

@@ -290,9 +290,9 @@ fn failing_disks_of_a_minority_lose_nothing_and_lie_to_nobody() {
     let (mut played, mut reads) = (0, 0);
     for seed in 1..=SEEDS {
         for sync in [SyncMode::Inline, SyncMode::Deferred] {
-            let (faults, seen) = run(seed, sync);
+            let (faults, seed_reads) = run(seed, sync);
             played += faults;
-            reads += seen;
+            reads += seed_reads;
         }
     }
     assert!(played > 200, "only {played} faults were played");

@@ -111,10 +111,10 @@ fn a_member_far_behind_is_fed_in_portions() {
         world.produce(1, batch(&[&value])).unwrap();
     }
     let fed: Rc<RefCell<Fed>> = Rc::default();
-    let seen = Rc::clone(&fed);
+    let shared_stats = Rc::clone(&fed);
     world.hold = Some(Box::new(move |flight| {
         let ReplicaMessage::Raft(message) = &flight.message else { return false };
-        let mut fed = seen.borrow_mut();
+        let mut fed = shared_stats.borrow_mut();
         if flight.to == NodeId(3) && message.get_msg_type() == MessageType::MsgAppend {
             let bytes: usize = message.get_entries().iter().map(|entry| entry.data.len()).sum();
             fed.largest = fed.largest.max(bytes);

@@ -25,7 +25,7 @@ fn fill(world: &mut World, node: i32, batches: usize) {
 }
 
 /// Every node's view of committed records, fillers left out, after it has passed the gate.
-fn seen(world: &mut World) -> Vec<Vec<String>> {
+fn read_committed_on_all_nodes(world: &mut World) -> Vec<Vec<String>> {
     (1..=3)
         .map(|node| {
             world.pass(node).unwrap();
@@ -51,11 +51,11 @@ fn open_records_are_hidden_and_a_commit_is_visible_at_every_replica() {
     world.produce(1, transactional(7, 0, 0, "a")).unwrap();
     world.produce(1, transactional(7, 0, 1, "b")).unwrap();
     world.produce(1, batch(&["behind"])).unwrap();
-    assert_eq!(seen(&mut world), [["plain"], ["plain"], ["plain"]]);
+    assert_eq!(read_committed_on_all_nodes(&mut world), [["plain"], ["plain"], ["plain"]]);
     assert_eq!(stable(&world), [1, 1, 1]);
     assert_eq!(world.view(2).high_watermark, Offset(4), "readers of everything see it");
     assert_eq!(world.end(1, ending(7, 0, true)), ok(4), "the marker takes an offset");
-    assert_eq!(seen(&mut world), vec![["plain", "a", "b", "behind"]; 3]);
+    assert_eq!(read_committed_on_all_nodes(&mut world), vec![["plain", "a", "b", "behind"]; 3]);
     assert_eq!(stable(&world), [5, 5, 5]);
 }
 
@@ -70,7 +70,7 @@ fn aborted_records_are_seen_at_no_replica() {
     assert_eq!(world.wait(&mut next), ok(2));
     assert_eq!(stable(&world), [2, 2, 2], "the next transaction is open");
     world.end(1, ending(7, 0, true)).unwrap();
-    assert_eq!(seen(&mut world), [["kept"], ["kept"], ["kept"]]);
+    assert_eq!(read_committed_on_all_nodes(&mut world), [["kept"], ["kept"], ["kept"]]);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn the_oldest_open_transaction_holds_the_stable_offset() {
     assert_eq!(stable(&world), [0, 0, 0], "what was decided behind an open transaction waits with it");
     world.end(1, ending(1, 0, false)).unwrap();
     assert_eq!(stable(&world), [4, 4, 4]);
-    assert_eq!(seen(&mut world), [["two"], ["two"], ["two"]]);
+    assert_eq!(read_committed_on_all_nodes(&mut world), [["two"], ["two"], ["two"]]);
     let aborted = |world: &mut World, from, up_to| {
         world.host(3).aborted_transactions(KEY, Offset(from), Offset(up_to)).unwrap()
     };
@@ -108,7 +108,7 @@ fn a_repeated_marker_ends_nothing_a_second_time() {
     world.end(1, bumped(true)).unwrap();
     world.produce(1, transactional(7, 1, 0, "third")).unwrap();
     assert!(world.end(1, bumped(true)).unwrap().duplicate);
-    assert_eq!(seen(&mut world)[1], ["first", "second"], "the third is undecided");
+    assert_eq!(read_committed_on_all_nodes(&mut world)[1], ["first", "second"], "the third is undecided");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_deposed_leader_does_not_call_a_transaction_ended() {
     let error = world.wait(&mut marker).unwrap_err();
     assert!(matches!(error, AppendError::NotLeader { .. }), "{error}");
     world.end(leader, ending(7, 0, true)).unwrap();
-    assert_eq!(seen(&mut world)[0], ["first", "second"]);
+    assert_eq!(read_committed_on_all_nodes(&mut world)[0], ["first", "second"]);
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn transactions_survive_a_change_of_leader() {
     world.end(leader, ending(2, 0, true)).unwrap();
     world.restart(1);
     world.notify_peer_up(1);
-    assert_eq!(seen(&mut world), vec![["open", "going on"]; 3]);
+    assert_eq!(read_committed_on_all_nodes(&mut world), vec![["open", "going on"]; 3]);
 }
 
 #[test]
@@ -208,9 +208,9 @@ fn a_snapshot_carries_open_transactions() {
     assert_eq!(stable(&world), vec![opened + 10; 3], "undecided from the log start on");
     lead(&mut world, 3);
     world.produce(3, transactional(2, 0, 1, "going on")).unwrap();
-    assert!(seen(&mut world).iter().all(Vec::is_empty));
+    assert!(read_committed_on_all_nodes(&mut world).iter().all(Vec::is_empty));
     world.end(3, ending(2, 0, false)).unwrap();
-    assert!(seen(&mut world).iter().all(Vec::is_empty), "aborted, and all of it");
+    assert!(read_committed_on_all_nodes(&mut world).iter().all(Vec::is_empty), "aborted, and all of it");
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn aborted_transactions_survive_snapshots_and_a_power_cut() {
         world.end(1, ending(2, 0, true)).unwrap();
     }
     world.produce(1, transactional(1, 0, 4, "open")).unwrap();
-    let before = (seen(&mut world), stable(&world));
+    let before = (read_committed_on_all_nodes(&mut world), stable(&world));
     assert_eq!(before.0, vec![["kept"; 4]; 3]);
     for node in 1..=3 {
         world.crash(node, UnsyncedPolicy::Drop);
@@ -238,7 +238,7 @@ fn aborted_transactions_survive_snapshots_and_a_power_cut() {
         world.restart(node);
     }
     world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
-    assert_eq!((seen(&mut world), stable(&world)), before);
+    assert_eq!((read_committed_on_all_nodes(&mut world), stable(&world)), before);
     let log = world.host(1).replica(KEY).unwrap().log();
     assert!(log.newest_snapshot().unwrap().is_some_and(|snapshot| snapshot.index > Index(20)));
 }
@@ -258,7 +258,7 @@ fn what_lies_below_the_log_start_is_forgotten() {
     assert_eq!(listed(&mut world), 0);
     assert_eq!(stable(&world), [4, 4, 4], "undecided from the log start on");
     world.end(1, ending(2, 0, true)).unwrap();
-    assert_eq!(seen(&mut world)[2], ["plain", "plainer"], "a batch is read whole");
+    assert_eq!(read_committed_on_all_nodes(&mut world)[2], ["plain", "plainer"], "a batch is read whole");
 }
 
 #[test]

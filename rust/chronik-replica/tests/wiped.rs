@@ -55,8 +55,8 @@ fn a_wiped_node_elects_nobody_and_the_record_is_there_when_its_holder_returns() 
     world.pass(3).unwrap();
     assert_eq!(world.values(3), ["kept", "more"]);
     assert!(world.counters(1).learner_answers.get() > 0, "its answers were not marked");
-    let seen = world.view(1).followers;
-    let wiped = seen.iter().find(|follower| follower.node == NodeId(3)).unwrap();
+    let followers = world.view(1).followers;
+    let wiped = followers.iter().find(|follower| follower.node == NodeId(3)).unwrap();
     assert_eq!((wiped.lag_entries, wiped.active, wiped.in_sync), (0, true, false), "{wiped:?}");
 }
 

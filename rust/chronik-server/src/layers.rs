@@ -157,7 +157,11 @@ mod tests {
     const NODE_ID: Setting =
         Setting { flag: Some("--node-id"), variable: Some(env::NODE_ID), key: Some("node_id") };
 
-    fn look(flag: Option<&str>, variable: Option<&str>, file: &str) -> (Option<Sourced<u64>>, Findings) {
+    fn resolve_node_id(
+        flag: Option<&str>,
+        variable: Option<&str>,
+        file: &str,
+    ) -> (Option<Sourced<u64>>, Findings) {
         let mut findings = Findings::default();
         let flags = flag.map(|text| ("--node-id", text.to_owned())).into_iter().collect();
         let environment =
@@ -170,13 +174,13 @@ mod tests {
 
     #[test]
     fn flag_before_environment_before_file() {
-        let all = look(Some("1"), Some("2"), "node_id = 3").0.unwrap();
+        let all = resolve_node_id(Some("1"), Some("2"), "node_id = 3").0.unwrap();
         assert_eq!((all.value, all.source), (1, Source::Flag("--node-id")));
-        let no_flag = look(None, Some("2"), "node_id = 3").0.unwrap();
+        let no_flag = resolve_node_id(None, Some("2"), "node_id = 3").0.unwrap();
         assert_eq!((no_flag.value, no_flag.source), (2, Source::Environment("CHRONIK_NODE_ID")));
-        let file_only = look(None, Some(" "), "\nnode_id = 3").0.unwrap();
+        let file_only = resolve_node_id(None, Some(" "), "\nnode_id = 3").0.unwrap();
         assert_eq!((file_only.value, file_only.source), (3, Source::File("node.toml:2".into())));
-        assert_eq!(look(None, None, "").0, None);
+        assert_eq!(resolve_node_id(None, None, "").0, None);
     }
 
     #[test]
@@ -186,7 +190,7 @@ mod tests {
             (None, Some("10"), "", "CHRONIK_NODE_ID: \"10\" is not an integer from 0 to 9"),
             (None, None, "node_id = -1", "node.toml:1: node_id: \"-1\" is not an integer from 0 to 9"),
         ] {
-            let (value, findings) = look(flag, variable, file);
+            let (value, findings) = resolve_node_id(flag, variable, file);
             assert_eq!(value, None);
             assert_eq!(findings.mistakes[0].to_string(), line);
         }

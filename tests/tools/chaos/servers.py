@@ -151,12 +151,12 @@ class Servers:
 
     def is_whole(self, topic: str | None = None) -> bool:
         """Every node runs, sees every node and, when a topic is named, has its replica in sync."""
-        return all(self._sees_all(id, topic) for id in NODES)
+        return all(self._is_healthy_at(id, topic) for id in NODES)
 
     def wait_until_whole(self, topic: str | None = None, timeout: float | None = None) -> None:
         wait_for(lambda: self.is_whole(topic), timeout or self.start_seconds, "all nodes see each other")
 
-    def _sees_all(self, id: int, topic: str | None) -> bool:
+    def _is_healthy_at(self, id: int, topic: str | None) -> bool:
         try:
             with Connection(self._real[id].kafka, timeout=1) as connection:
                 metadata = connection.metadata([] if topic is None else [topic])

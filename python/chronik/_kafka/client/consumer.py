@@ -108,8 +108,8 @@ class Consumer:
 
     def _refresh(self) -> None:
         # Once reading has begun, a broker that denies the topic may only be behind with its metadata.
-        look_up = self._brokers.new_partitions if self.cursors else self._brokers.partitions
-        self.partitions = look_up(self._topic)
+        get_partitions = self._brokers.new_partitions if self.cursors else self._brokers.partitions
+        self.partitions = get_partitions(self._topic)
         self._refresh_due = clock.monotonic() + limits.METADATA_SECONDS
 
     def _is_chosen(self, node: int) -> bool:

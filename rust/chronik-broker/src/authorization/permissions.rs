@@ -125,7 +125,7 @@ impl Permissions {
     }
 
     /// Whether the client may know of a topic.
-    pub(crate) fn see_topic(&self, name: &str) -> bool {
+    pub(crate) fn can_describe_topic(&self, name: &str) -> bool {
         self.include(Operation::Describe, ResourceType::Topic, name)
     }
 
@@ -146,16 +146,16 @@ impl Permissions {
     }
 
     /// The same for a topic as an answer names it.
-    pub(crate) fn see_topic_named(&self, topic: &TopicName) -> bool {
+    pub(crate) fn can_describe_topic_name_or_id(&self, topic: &TopicName) -> bool {
         let Some(limited) = &self.0 else { return true };
         match topic {
-            TopicName::Name(name) => self.see_topic(name),
+            TopicName::Name(name) => self.can_describe_topic(name),
             TopicName::Id(_) => find_topic(&limited.access.metadata.image(), topic)
-                .is_some_and(|topic| self.see_topic(&topic.name)),
+                .is_some_and(|topic| self.can_describe_topic(&topic.name)),
         }
     }
 
-    /// Like `see_topic`, where a denial fails the request and is therefore logged.
+    /// Like `can_describe_topic`, where a denial fails the request and is therefore logged.
     pub(crate) fn describe_topic(&self, name: &str) -> Allowed {
         self.demand(Operation::Describe, ResourceType::Topic, name)
     }
@@ -177,7 +177,11 @@ impl Permissions {
     pub(crate) fn delete_topic(&self, name: &str) -> Allowed {
         let is_missing = self.0.as_ref().is_some_and(|limited| limited.image.topic(name).is_none());
         let to_error_code = |code| {
-            if is_missing && self.see_topic(name) { ErrorCode::UNKNOWN_TOPIC_OR_PARTITION } else { code }
+            if is_missing && self.can_describe_topic(name) {
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            } else {
+                code
+            }
         };
         self.topic(name).map_err(to_error_code)
     }

@@ -58,7 +58,7 @@ pub(crate) async fn handle(
     let next_cursor = if is_all_topics {
         let topics = metadata.image.topics_from(first_topic);
         // Before the pages are made: the cursor names a topic, too.
-        let mut topics = topics.filter(|topic| context.permissions.see_topic(&topic.name));
+        let mut topics = topics.filter(|topic| context.permissions.can_describe_topic(&topic.name));
         topics.find_map(|topic| page.add(topic, from_of(&topic.name)))
     } else {
         let names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();

@@ -158,13 +158,13 @@ fn find_offset(
             Ok(found.filter(|found| found.0 < end.0).unwrap_or(NOTHING))
         }
         time if time >= 0 => {
-            let mut look =
+            let mut find_batch =
                 |from| host.batch_for_timestamp(key, time, from, end).map_err(|error| errors::read(&error));
-            let Some(mut batch) = look(view.log_start)? else { return Ok(NOTHING) };
+            let Some(mut batch) = find_batch(view.log_start)? else { return Ok(NOTHING) };
             let mut found = first_at(&batch, view.log_start, time);
             if found.is_none() && batch.base_offset < view.log_start {
                 // The record was deleted and its batch is still there, for those behind it.
-                let Some(next) = look(next_offset(&batch))? else { return Ok(NOTHING) };
+                let Some(next) = find_batch(next_offset(&batch))? else { return Ok(NOTHING) };
                 batch = next;
                 found = first_at(&batch, view.log_start, time);
             }

@@ -146,7 +146,8 @@ fn withhold(
     requested_ids: Option<&[TopicId]>,
 ) {
     let Some(requested_ids) = requested_ids else {
-        return topics.retain(|topic| topic.name.as_deref().is_none_or(|name| permissions.see_topic(name)));
+        return topics
+            .retain(|topic| topic.name.as_deref().is_none_or(|name| permissions.can_describe_topic(name)));
     };
     let is_denied = |topic: &MetadataResponseTopic| {
         topic.name.as_deref().is_some_and(|name| permissions.describe_topic(name).is_err())
@@ -194,7 +195,7 @@ async fn create_missing(
             continue;
         }
         // Nobody creates what it may not know of.
-        if !context.permissions.see_topic(name) {
+        if !context.permissions.can_describe_topic(name) {
             continue;
         }
         if let Err(code) = context.permissions.create_topic(name) {

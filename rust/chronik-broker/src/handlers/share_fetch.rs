@@ -169,7 +169,7 @@ impl Fetching {
             Part { partition, leader, error, acquired: Acquired::default() }
         };
         let mut parts: Vec<Part> = partitions.into_iter().zip(led).map(part).collect();
-        self.look(&mut parts).await;
+        self.acquire_records(&mut parts).await;
         if !has_result(&parts) {
             self.park(&mut parts).await;
         }
@@ -177,7 +177,7 @@ impl Fetching {
     }
 
     /// Asks every leader for what there is, within what is left of the limits.
-    async fn look(&self, parts: &mut [Part]) {
+    async fn acquire_records(&self, parts: &mut [Part]) {
         let (mut records, mut bytes) = (0, 0);
         for part in parts {
             let Some((_, handle)) = part.leader.as_mut().filter(|_| part.error == ErrorCode::NONE) else {
@@ -226,7 +226,7 @@ impl Fetching {
         let parked = Parked::new(broker.hosts.clone(), keys).await;
         loop {
             // Something may have come since the last look; from here on a change wakes.
-            self.look(parts).await;
+            self.acquire_records(parts).await;
             if has_result(parts) {
                 return;
             }

@@ -101,7 +101,7 @@ pub(crate) fn expire_offsets(ctx: &mut Context<'_>, classics: &mut Classics, sco
 pub(crate) fn forget_deleted_groups(ctx: &mut Context<'_>, classics: &mut Classics) {
     let state = &*ctx.state;
     classics.forget_deleted(state);
-    ctx.looked_at.retain(|name, _| state.consumer(name).is_some() || state.share(name).is_some());
+    ctx.checked_image_offsets.retain(|name, _| state.consumer(name).is_some() || state.share(name).is_some());
     ctx.pattern_filters.retain(|name, _| state.consumer(name).is_some());
     ctx.initializing_since_ms.retain(|name, _| state.share(name).is_some());
     ctx.forced_revocations

@@ -24,7 +24,7 @@ pub(crate) struct Context<'a> {
     pub(crate) size: &'a mut StateSize,
     pub(crate) timers: &'a mut Timers,
     /// The version of the cluster's metadata at which each group of the newer protocol last looked at its topics.
-    pub(crate) looked_at: &'a mut BTreeMap<Arc<str>, Offset>,
+    pub(crate) checked_image_offsets: &'a mut BTreeMap<Arc<str>, Offset>,
     pub(crate) pattern_filters: &'a mut PatternFilters,
     /// When states of share-partitions were last ordered for each share group, on the broker clock, while they have not
     /// all been reported.

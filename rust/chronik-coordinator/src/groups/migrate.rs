@@ -233,7 +233,7 @@ pub(crate) fn to_classic(
     let records = consumer.tombstones(group);
     records.into_iter().for_each(|record| ctx.write(record));
     ctx.timers.cancel_group(group);
-    ctx.looked_at.remove(group);
+    ctx.checked_image_offsets.remove(group);
     let wall_ms = ctx.inputs.wall_ms;
     let mut classic = ClassicGroup::from_members(group.clone(), generation, members, wall_ms);
     ctx.write(classic.to_record());
@@ -265,5 +265,5 @@ pub(crate) fn make_room_for_classic(ctx: &mut Context<'_>, group: &Arc<str>) {
     let records = offsets::group_tombstones(group, present);
     records.into_iter().for_each(|record| ctx.write(record));
     ctx.timers.cancel_group(group);
-    ctx.looked_at.remove(group);
+    ctx.checked_image_offsets.remove(group);
 }

@@ -13,7 +13,7 @@ use crate::coordinator::Inputs;
 use crate::pattern::Pattern;
 
 /// Kafka's states that no transaction of ours is ever in: a filter may name them, and finds nothing.
-const STATES_NEVER_SEEN: [&str; 2] = ["Dead", "PrepareEpochFence"];
+const UNUSED_KAFKA_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
 pub(super) fn describe(state: &TransactionsState, transactional_id: String) -> TransactionReply {
     let found = state.get(&transactional_id);
@@ -64,7 +64,7 @@ pub(super) fn list(
 }
 
 fn is_state(name: &str) -> bool {
-    STATES_NEVER_SEEN.contains(&name) || TransactionStatus::ALL.iter().any(|status| status.name() == name)
+    UNUSED_KAFKA_STATES.contains(&name) || TransactionStatus::ALL.iter().any(|status| status.name() == name)
 }
 
 fn passes(request: &ListTransactionsRequest, transaction: &Transaction, inputs: Inputs) -> bool {

@@ -15,14 +15,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use super::error::lacks_descriptors;
 
 /// Files that are looked at to find one that can be closed.
-const LOOKED_AT_MAX: usize = 1024;
+const EVICTION_SCAN_MAX: usize = 1024;
 /// Files that are closed one after the other while the system has no descriptor left.
 const CLOSED_FOR_ONE_MAX: usize = 16;
 
 /// The log files of this process, whoever's they are: descriptors are the process's.
 static OPEN_FILES: OpenFiles = OpenFiles {
     max: AtomicUsize::new(usize::MAX),
-    open: Mutex::new(Open { files: BTreeMap::new(), next: 0, looked_at: 0 }),
+    open: Mutex::new(Open { files: BTreeMap::new(), next: 0, clock_hand: 0 }),
 };
 
 /// Bounds the log files that this process keeps open. Those in use at one instant may exceed it.
@@ -40,7 +40,7 @@ struct Open {
     files: BTreeMap<u64, Weak<Inner>>,
     next: u64,
     /// The last that was looked at.
-    looked_at: u64,
+    clock_hand: u64,
 }
 
 /// Opens a directory to sync it.
@@ -250,15 +250,15 @@ impl OpenFiles {
     fn close_one(&self) -> bool {
         let next = || {
             let mut open = lock(&self.open);
-            let behind = (Bound::Excluded(open.looked_at), Bound::Unbounded);
+            let behind = (Bound::Excluded(open.clock_hand), Bound::Unbounded);
             let (place, file) = open.files.range(behind).next().or_else(|| open.files.first_key_value())?;
             let (place, file) = (*place, file.upgrade());
-            open.looked_at = place;
+            open.clock_hand = place;
             Some(file)
         };
         let mut unsynced = Vec::new();
         // A file is let go of outside the lock: the last to do so takes it out of the list.
-        for file in std::iter::from_fn(next).take(LOOKED_AT_MAX).flatten() {
+        for file in std::iter::from_fn(next).take(EVICTION_SCAN_MAX).flatten() {
             if file.used.swap(false, Ordering::Relaxed) {
                 continue;
             }
@@ -309,7 +309,7 @@ mod tests {
         let (written, read) = (unsyncable(), unsyncable());
         assert!(written.write(|_| ()).is_ok());
         let files = [&written, &read].map(|file| Arc::downgrade(&file.0));
-        let open = Open { files: (1..).zip(files).collect(), next: 2, looked_at: 0 };
+        let open = Open { files: (1..).zip(files).collect(), next: 2, clock_hand: 0 };
         let both = OpenFiles { max: AtomicUsize::new(2), open: Mutex::new(open) };
         assert!(both.close_one());
         assert!(lock(&read.0.file).is_none() && !written.sync_has_failed());

@@ -68,13 +68,13 @@ impl LogFiles {
     pub fn open(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
         // A node that writes, rolls or drops a segment between two reads is no damage: then another look finds none.
         for _ in 1..INSPECTIONS_MAX {
-            if let Ok(files) = look(disk, dir)
+            if let Ok(files) = inspect_dir(disk, dir)
                 && files.corruptions.is_empty()
             {
                 return Ok(files);
             }
         }
-        look(disk, dir)
+        inspect_dir(disk, dir)
     }
 
     /// Looks at a single segment, or file of a compacted prefix; `None` if its name is that of another file.
@@ -254,7 +254,7 @@ impl LogFiles {
     }
 }
 
-fn look(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
+fn inspect_dir(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
     let mut files = LogFiles::empty(disk, dir);
     // The state comes first: whatever it says was synced is in the files that are listed after it.
     match state::read(&**disk, dir) {

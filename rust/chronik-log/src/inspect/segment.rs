@@ -95,7 +95,7 @@ pub(super) fn describe(
             }
         }
     }
-    segment.look_at_ends(&opened, dir, file, is_last)?;
+    segment.read_first_and_last_entries(&opened, dir, file, is_last)?;
     Ok(segment)
 }
 
@@ -138,7 +138,7 @@ impl StoredSegment {
         self.max_timestamp_ms = stamped(summary.max_timestamp);
     }
 
-    fn look_at_ends(
+    fn read_first_and_last_entries(
         &mut self,
         opened: &Arc<dyn DiskFile>,
         dir: &str,

@@ -34,7 +34,7 @@ fn written(disk: &MemDisk, count: u64) -> PartitionLog {
     log
 }
 
-fn look(disk: &MemDisk) -> LogFiles {
+fn inspect(disk: &MemDisk) -> LogFiles {
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     LogFiles::open(&disk, DIR).unwrap()
 }
@@ -65,7 +65,7 @@ fn a_look_says_what_the_log_says_and_changes_nothing() {
     let disk = MemDisk::new();
     let log = written(&disk, 30);
     let (names, bytes) = (disk.list(DIR).unwrap(), disk.used_bytes());
-    let files = look(&disk);
+    let files = inspect(&disk);
     assert!(files.corruptions().is_empty(), "{:?}", files.corruptions());
     assert_eq!((files.log_start(), files.log_end()), (log.log_start(), log.log_end()));
     assert_eq!((files.last_term(), files.hard_state().unwrap().term), (Some(Term(3)), Term(4)));
@@ -90,11 +90,11 @@ fn a_look_says_what_the_log_says_and_changes_nothing() {
 fn without_index_files_the_ends_of_a_segment_tell_the_same() {
     let disk = MemDisk::new();
     let mut log = written(&disk, 30);
-    let newest = look(&disk).newest.unwrap().max_timestamp_ms;
+    let newest = inspect(&disk).newest.unwrap().max_timestamp_ms;
     log.append(&[noop(32, 3)]).unwrap();
-    assert_eq!(look(&disk).newest.unwrap().max_timestamp_ms, newest, "that of the last batch");
+    assert_eq!(inspect(&disk).newest.unwrap().max_timestamp_ms, newest, "that of the last batch");
     let describe = || {
-        let files = look(&disk);
+        let files = inspect(&disk);
         let all = (0..files.segment_count()).map(|at| files.segment(at).unwrap().unwrap());
         all.map(|found| {
             let times = (found.first_timestamp_ms, found.max_timestamp_ms);
@@ -113,7 +113,7 @@ fn without_index_files_the_ends_of_a_segment_tell_the_same() {
 fn damage_is_named_and_what_is_around_it_is_read() {
     let disk = MemDisk::new();
     let log = written(&disk, 30);
-    let files = look(&disk);
+    let files = inspect(&disk);
     let name = files.segment(1).unwrap().unwrap().name;
     let all = read(&files, 0).0;
     let at = files.entries(1, Offset::ZERO).unwrap().unwrap().nth(1).unwrap().unwrap();
@@ -121,15 +121,15 @@ fn damage_is_named_and_what_is_around_it_is_read() {
     // In the magic, in a field and in the payload of its header.
     for byte in [0, 20, 100] {
         assert!(disk.flip_bit(DIR, &name, at.position + byte, 1));
-        let (entries, errors) = read(&look(&disk), 0);
+        let (entries, errors) = read(&inspect(&disk), 0);
         assert_eq!(errors.iter().map(place).collect::<Vec<_>>(), [(&*format!("{DIR}/{name}"), at.position)]);
         let others: Vec<_> = all.iter().filter(|entry| entry.index != at.entry.index).cloned().collect();
         assert_eq!(entries, others, "byte {byte}");
         disk.flip_bit(DIR, &name, at.position + byte, 1);
     }
     assert!(disk.flip_bit(DIR, "state", 20, 1));
-    assert_eq!(look(&disk).corruptions().iter().map(place).collect::<Vec<_>>(), [("p/state", 0)]);
-    assert_eq!(look(&disk).log_end(), Offset(60), "the segments are looked at all the same");
+    assert_eq!(inspect(&disk).corruptions().iter().map(place).collect::<Vec<_>>(), [("p/state", 0)]);
+    assert_eq!(inspect(&disk).log_end(), Offset(60), "the segments are looked at all the same");
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn an_index_file_of_another_segment_is_named() {
     written(&disk, 30);
     let index = disk.list(DIR).unwrap().into_iter().find(|name| name.ends_with(".index")).unwrap();
     assert!(disk.flip_bit(DIR, &index, 50, 1));
-    let segment = look(&disk).segment(0).unwrap().unwrap();
+    let segment = inspect(&disk).segment(0).unwrap().unwrap();
     assert_eq!(segment.index, IndexCheck::Differs);
     assert_eq!(segment.corruptions.iter().map(place).collect::<Vec<_>>(), [(&*format!("{DIR}/{index}"), 0)]);
     assert!(segment.end_offset > segment.base_offset, "its end is read from the segment");
@@ -149,7 +149,7 @@ fn a_torn_tail_is_the_end_unless_it_was_synced() {
     let disk = MemDisk::new();
     let mut log = written(&disk, 30);
     log.append(&[batch_entry(32, 3, 60, 2, &[7; 400])]).unwrap();
-    let files = look(&disk);
+    let files = inspect(&disk);
     assert_eq!(files.log_end(), Offset(62));
     let newest = files.segment(files.segment_count() - 1).unwrap().unwrap();
     assert_eq!(newest.index, IndexCheck::Begins);
@@ -157,7 +157,7 @@ fn a_torn_tail_is_the_end_unless_it_was_synced() {
     for missing in [1, 300, 500] {
         let last = disk.open(DIR, &name).unwrap();
         last.truncate(last.len() - missing).unwrap();
-        let files = look(&disk);
+        let files = inspect(&disk);
         assert!(files.corruptions().is_empty(), "{missing}: {:?}", files.corruptions());
         assert_eq!(files.log_end(), Offset(60), "{missing}");
         let (entries, errors) = read(&files, 0);
@@ -173,7 +173,7 @@ fn a_torn_tail_is_the_end_unless_it_was_synced() {
     drop(log);
     let last = disk.open(DIR, &name).unwrap();
     last.truncate(last.len() - 700).unwrap();
-    let reasons: Vec<_> = look(&disk).corruptions().iter().map(ToString::to_string).collect();
+    let reasons: Vec<_> = inspect(&disk).corruptions().iter().map(ToString::to_string).collect();
     assert!(reasons.iter().any(|reason| reason.contains("synced through")), "{reasons:?}");
 }
 
@@ -181,7 +181,7 @@ fn a_torn_tail_is_the_end_unless_it_was_synced() {
 fn a_copy_of_one_segment_is_read_by_its_name() {
     let disk = MemDisk::new();
     written(&disk, 30);
-    let name = look(&disk).segment(1).unwrap().unwrap().name;
+    let name = inspect(&disk).segment(1).unwrap().unwrap().name;
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let files = LogFiles::open_file(&disk, DIR, &name).unwrap().unwrap();
     let entries = read(&files, 0).0;
@@ -203,6 +203,6 @@ fn a_log_without_entries_begins_and_ends_at_its_snapshot() {
         prefix: Default::default(),
     };
     written(&disk, 2).install_snapshot(&snapshot).unwrap();
-    let files = look(&disk);
+    let files = inspect(&disk);
     assert_eq!((files.segment_count(), files.log_start(), files.log_end()), (0, Offset(6), Offset(6)));
 }

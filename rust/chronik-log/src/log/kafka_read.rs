@@ -105,8 +105,8 @@ pub(super) fn first_since(
 ) -> Result<Option<BatchAt>, LogError> {
     for (at, known) in files.known_from(at).take_while(|(_, known)| known.base_offset < up_to) {
         let Some(position) = place_of_time(known, timestamp_ms, from) else { continue };
-        let look = lookup(timestamp_ms, known.end_offset, from, up_to);
-        if let Some(batch) = files.walk(at, position, LOOKUP_WINDOW_BYTES, dir, look)?.flatten() {
+        let visitor = lookup(timestamp_ms, known.end_offset, from, up_to);
+        if let Some(batch) = files.walk(at, position, LOOKUP_WINDOW_BYTES, dir, visitor)?.flatten() {
             return Ok(Some(batch));
         }
     }

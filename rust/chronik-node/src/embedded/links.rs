@@ -32,9 +32,9 @@ impl NodeLinks {
         change: impl Fn(&mut Links) + Clone + Send + 'static,
     ) -> Result<(), ClusterError> {
         self.shards.on_every(move |shard| change(&mut shard.links().borrow_mut()))?;
-        let look =
+        let check_faults =
             |shard: std::rc::Rc<crate::shard::Shard>| launch::ready(shard.links().borrow().any_fault());
-        self.faulty.store(self.shards.call(0, "the state of the links", look)?, Ordering::Relaxed);
+        self.faulty.store(self.shards.call(0, "the state of the links", check_faults)?, Ordering::Relaxed);
         Ok(())
     }
 }

@@ -71,14 +71,14 @@ impl Shards {
         Ok(())
     }
 
-    /// Waits until `look` finds something on shard 0, where the nodes' views of each other are kept.
+    /// Waits until `check` finds something on shard 0, where the nodes' views of each other are kept.
     pub(super) fn find<R: Send + 'static>(
         &self,
         limit: Duration,
-        look: impl Fn(&Shard) -> Option<R> + Send + 'static,
+        check: impl Fn(&Shard) -> Option<R> + Send + 'static,
     ) -> Result<Option<R>, ClusterError> {
         self.call_with_timeout(limit, "the state of the nodes", move |shard| {
-            Box::pin(async move { shard.find(limit, look).await })
+            Box::pin(async move { shard.find(limit, check).await })
         })
     }
 

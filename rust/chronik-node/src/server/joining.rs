@@ -61,14 +61,14 @@ pub(super) fn find_company(
         });
     }
     let own_address = own_address.map_or_else(String::new, HostPort::to_string);
-    let (initial_members, contacts) = look_for_cluster(options, own_address, security)?;
+    let (initial_members, contacts) = discover_cluster(options, own_address, security)?;
     // The node learns the cluster level from the first heartbeat of a member.
     identity.set_members(initial_members.clone(), identity.levels()).map_err(unusable)?;
     Ok(Company { initial_members: initial_members.into_keys().collect(), contacts })
 }
 
 /// Asks every address in turn until somebody says who belongs to the cluster.
-fn look_for_cluster(
+fn discover_cluster(
     options: &NodeOptions,
     own_address: String,
     security: &PeerSecurity,

@@ -26,7 +26,7 @@ impl Space {
     /// Looks at the volume of `folder` for the first time.
     pub(super) fn open(folder: &Path, disk: Arc<dyn Disk>) -> Space {
         let mut space = Space { folder: folder.to_owned(), disk, short: false, reserve_failed: false };
-        space.look();
+        space.check();
         space
     }
 
@@ -34,11 +34,11 @@ impl Space {
     pub(super) async fn watch(mut self) {
         loop {
             tokio::time::sleep(SPACE_CHECK_INTERVAL).await;
-            self.look();
+            self.check();
         }
     }
 
-    fn look(&mut self) {
+    fn check(&mut self) {
         // A volume that cannot be asked is left to the writes, which name the real error.
         let Ok(Some(free_bytes)) = self.disk.available_bytes() else { return };
         if is_short(free_bytes, self.short) != self.short {

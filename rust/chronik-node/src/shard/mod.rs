@@ -151,20 +151,20 @@ impl Shard {
         Arc::clone(&self.config.ports[next % self.config.ports.len()])
     }
 
-    /// What `look` finds, now or after the first turn after which it finds something; `None` when that takes longer
+    /// What `probe` finds, now or after the first turn after which it finds something; `None` when that takes longer
     /// than `limit`.
     pub(crate) async fn find<R: 'static>(
         &self,
         limit: Duration,
-        look: impl Fn(&Shard) -> Option<R> + 'static,
+        probe: impl Fn(&Shard) -> Option<R> + 'static,
     ) -> Option<R> {
-        if let Some(found) = look(self) {
+        if let Some(found) = probe(self) {
             return Some(found);
         }
         let slot = Rc::new(RefCell::new(None));
         let found = Rc::clone(&slot);
         let holds = move |shard: &Shard| {
-            *found.borrow_mut() = look(shard);
+            *found.borrow_mut() = probe(shard);
             found.borrow().is_some()
         };
         let (done, receiver) = oneshot::channel();

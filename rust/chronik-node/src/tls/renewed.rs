@@ -22,7 +22,7 @@ pub(crate) struct Renewed<T> {
 struct Current<T> {
     value: Arc<T>,
     changed: Vec<Option<SystemTime>>,
-    looked_at: Instant,
+    checked_at: Instant,
     /// Why changed files are not used yet, as it was logged.
     mistake: String,
 }
@@ -40,15 +40,15 @@ impl<T> Renewed<T> {
         // Looked at first: what changes while it is read is read again.
         let changed = changed(&files);
         let value = Arc::new(load()?);
-        let current = Current { value, changed, looked_at: Instant::now(), mistake: String::new() };
+        let current = Current { value, changed, checked_at: Instant::now(), mistake: String::new() };
         Ok(Renewed { listener: listener.to_owned(), files, current: Mutex::new(current) })
     }
 
     /// What is in the files, or was when they could last be used.
     pub(crate) fn get(&self, load: impl FnOnce() -> Result<T, String>) -> Arc<T> {
         let mut current = self.current.lock();
-        if !self.files.is_empty() && current.looked_at.elapsed() >= PAUSE {
-            current.looked_at = Instant::now();
+        if !self.files.is_empty() && current.checked_at.elapsed() >= PAUSE {
+            current.checked_at = Instant::now();
             let changed = changed(&self.files);
             if changed != current.changed {
                 match load() {
@@ -106,7 +106,7 @@ mod tests {
         write("old");
         let renewed = Renewed::read("X", vec![path.clone()], load).unwrap();
         let later = || {
-            renewed.current.lock().looked_at = Instant::now().checked_sub(PAUSE).unwrap();
+            renewed.current.lock().checked_at = Instant::now().checked_sub(PAUSE).unwrap();
             renewed.get(load).to_string()
         };
         write("new");

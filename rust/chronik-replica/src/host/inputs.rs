@@ -26,7 +26,7 @@ impl Host {
             }
             return;
         }
-        shared.queues.see_tick(&shared.env);
+        shared.queues.record_tick(&shared.env);
         self.pending_peer_events.deliver_next_batch(&mut self.replicas);
         self.feed_followers();
         for key in self.replicas.shared.queues.awake.take_due() {
@@ -39,7 +39,7 @@ impl Host {
     /// calls it periodically, because a host whose groups all hibernate gets no ticks.
     pub fn check_disk_space(&mut self, now_ms: u64) {
         let env = &mut self.replicas.shared.env;
-        env.see_time(now_ms);
+        env.advance_clock(now_ms);
         env.disk_space.check(&*env.disk, env.config.disk_reserve_bytes, env.now_ms);
         let (node, space) = (env.config.node, env.disk_space.space());
         if std::mem::replace(&mut self.published_space, space) != space {

@@ -227,7 +227,7 @@ impl Host {
 
     /// Handles everything that came in: one pass over the dirty replicas.
     pub fn turn(&mut self, now_ms: u64) -> TurnOutput {
-        self.replicas.shared.env.see_time(now_ms);
+        self.replicas.shared.env.advance_clock(now_ms);
         self.feed_followers();
         let mut cold_reads = Vec::new();
         for key in self.replicas.shared.queues.begin_turn() {

@@ -143,7 +143,7 @@ impl Replica {
             }
             Err(error) => return Err(error),
         }
-        snapshots::see_to_job(member, env, queues)
+        snapshots::schedule_job(member, env, queues)
     }
 
     /// The state as of the applied index.
@@ -187,7 +187,7 @@ impl Replica {
         }
         match self.member.log_mut().save_snapshot(&snapshot) {
             Err(error) if !is_disk_full(&error) => return Err(error),
-            _ => snapshots::see_to_job(&mut self.member, env, queues)?,
+            _ => snapshots::schedule_job(&mut self.member, env, queues)?,
         }
         self.keep_to_size(env, queues);
         segments::request_segment_job(&self.member, queues);

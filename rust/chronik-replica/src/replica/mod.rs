@@ -79,7 +79,7 @@ pub struct Replica {
     dir: String,
     /// Whether this is the member that campaigns at once in a new group.
     designated: bool,
-    seen: role::Leadership,
+    last_leadership: role::Leadership,
 
     readies: persist::Readies,
     appends: appends::Appends,

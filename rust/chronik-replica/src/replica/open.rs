@@ -85,7 +85,7 @@ impl Replica {
             settings: spec.settings,
             dir: spec.dir,
             designated: spec.designated == node && spec.generation == 0,
-            seen: Leadership::at_start(&member),
+            last_leadership: Leadership::at_start(&member),
             readies: Readies::default(),
             appends: Appends::default(),
             read_index: ReadIndexExchange::new(env.config.round_timeout_ms()),

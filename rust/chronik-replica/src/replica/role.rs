@@ -34,7 +34,7 @@ impl Replica {
     pub(super) fn observe_leadership(&mut self, shared: &mut Shared) {
         let member = &self.member;
         let now = Leadership { leads: member.leads(), leader: member.leader(), term: member.term() };
-        let before = std::mem::replace(&mut self.seen, now);
+        let before = std::mem::replace(&mut self.last_leadership, now);
         if now == before {
             return;
         }

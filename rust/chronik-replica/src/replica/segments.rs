@@ -31,7 +31,7 @@ impl Rest {
 impl Replica {
     /// Index files wait until nobody writes, and in a log that does not sync until the operating system has written the
     /// segments by itself.
-    pub(super) fn look_at_rest(&mut self, env: &Environment, queues: &mut WorkQueues) {
+    pub(super) fn schedule_delayed_indexing(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let rested_ms = env.now_ms.saturating_sub(self.rest.since_ms);
         if rested_ms >= limits::REST_MS {
             let last_index = self.log().last_index();

@@ -13,7 +13,7 @@ use crate::shared::{Environment, Shared, WorkQueues};
 ///
 /// # Errors
 /// The disk has failed: the replica must stop.
-pub(super) fn see_to_job(
+pub(super) fn schedule_job(
     member: &mut RaftMember,
     env: &Environment,
     queues: &mut WorkQueues,
@@ -40,14 +40,14 @@ pub(super) fn resume(
     if let Err(error) = member.log_mut().drop_segments_below_log_start() {
         wait_if_full(error, member, env)?;
     }
-    see_to_job(member, env, queues)
+    schedule_job(member, env, queues)
 }
 
 impl Replica {
-    /// Calls [`see_to_job`], and stops the replica if it must.
+    /// Calls [`schedule_job`], and stops the replica if it must.
     pub(crate) fn request_snapshot_job(&mut self, shared: &mut Shared) {
-        let seen = see_to_job(&mut self.member, &shared.env, &mut shared.queues);
-        self.stop_on_snapshot_error(seen, shared);
+        let result = schedule_job(&mut self.member, &shared.env, &mut shared.queues);
+        self.stop_on_snapshot_error(result, shared);
     }
 
     /// The job, if there is something to do.
@@ -62,7 +62,7 @@ impl Replica {
             return;
         }
         let finished = match member.log_mut().finish_snapshot_job(report) {
-            Ok(()) => see_to_job(member, &shared.env, &mut shared.queues),
+            Ok(()) => schedule_job(member, &shared.env, &mut shared.queues),
             Err(error) => wait_if_full(error, member, &shared.env),
         };
         self.stop_on_snapshot_error(finished, shared);

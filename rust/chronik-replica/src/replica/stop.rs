@@ -32,7 +32,7 @@ impl Replica {
             &shared.env,
             &mut shared.outbox,
         );
-        if std::mem::take(&mut self.seen.leads) {
+        if std::mem::take(&mut self.last_leadership.leads) {
             shared.env.counters.leaderships_lost.increment();
             report_leader_change(leader, Vec::new(), &self.member, &mut shared.outbox, &mut shared.queues);
         }

@@ -99,7 +99,7 @@ impl Replica {
             return self.stop_after("cannot move the log start offset", &error, shared);
         }
         self.request_compaction_job(&mut shared.queues);
-        self.look_at_rest(&shared.env, &mut shared.queues);
+        self.schedule_delayed_indexing(&shared.env, &mut shared.queues);
         self.request_snapshot_job(shared);
         let Some(rules) = self.settings.compaction.filter(|_| self.member.is_confirmed()) else { return };
         if self.is_compacting() {

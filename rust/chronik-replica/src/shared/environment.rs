@@ -83,7 +83,7 @@ impl Environment {
     }
 
     /// Time never runs backwards here, whatever the I/O layer says.
-    pub(crate) fn see_time(&mut self, now_ms: u64) {
+    pub(crate) fn advance_clock(&mut self, now_ms: u64) {
         self.now_ms = self.now_ms.max(now_ms);
     }
 

@@ -56,7 +56,7 @@ impl WorkQueues {
     }
 
     /// A tick came.
-    pub(crate) fn see_tick(&mut self, env: &Environment) {
+    pub(crate) fn record_tick(&mut self, env: &Environment) {
         if self.ticked_ms.len() >= env.config.election_ticks {
             self.ticked_ms.pop_front();
         }

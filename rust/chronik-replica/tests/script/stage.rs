@@ -206,8 +206,8 @@ impl Stage {
     fn until(&mut self, words: &[&str]) -> Option<Vec<String>> {
         let node = NodeId(words.first()?.parse().ok()?);
         let index = words.get(2).and_then(|index| index.parse().ok()).map(Index);
-        let replica = |world: &World, look: &dyn Fn(&Replica) -> bool| {
-            world.nodes[&node].host.as_ref().and_then(|host| host.replica(KEY)).is_some_and(look)
+        let replica = |world: &World, predicate: &dyn Fn(&Replica) -> bool| {
+            world.nodes[&node].host.as_ref().and_then(|host| host.replica(KEY)).is_some_and(predicate)
         };
         let done: Box<dyn Fn(&World) -> bool> = match *words.get(1)? {
             "leads" => Box::new(|world| world.confirmed_leader(KEY) == Some(node)),
@@ -302,7 +302,7 @@ impl Stage {
             group.gates.retain_mut(|gate| {
                 let Ok(response) = gate.try_recv() else { return true };
                 lines.push(match response {
-                    Ok(_) => format!("{name} passes at {node} and sees {}", self.seen_at(node)),
+                    Ok(_) => format!("{name} passes at {node} and sees {}", self.format_values_at(node)),
                     Err(error) => format!("{name} is refused at {node}: {:?}", error.kind),
                 });
                 false
@@ -313,7 +313,7 @@ impl Stage {
     }
 
     /// What a reader that was let in reads: few values by name, many by their number.
-    fn seen_at(&mut self, node: i32) -> String {
+    fn format_values_at(&mut self, node: i32) -> String {
         let values = self.world.values(node);
         if values.iter().all(|value| value.len() < 20) {
             format!("[{}]", values.join(" "))

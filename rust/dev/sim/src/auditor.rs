@@ -113,7 +113,7 @@ impl Auditor {
     }
 
     /// Checks every replica of a node. Returns what changed about leadership, for the story.
-    pub(crate) fn look(
+    pub(crate) fn check_node(
         &mut self,
         node: NodeId,
         incarnation: u64,
@@ -128,7 +128,7 @@ impl Auditor {
         let mut elected = Vec::new();
         for key in host.keys() {
             if let Some(replica) = host.replica(key)
-                && let Some(term) = self.look_at(node, incarnation, key, replica)
+                && let Some(term) = self.check_replica(node, incarnation, key, replica)
             {
                 elected.push((key, term));
             }
@@ -136,7 +136,7 @@ impl Auditor {
         elected
     }
 
-    fn look_at(
+    fn check_replica(
         &mut self,
         node: NodeId,
         incarnation: u64,

@@ -80,15 +80,15 @@ paths! {
     member_changes: "the members of a group change",
 }
 
-macro_rules! sights {
+macro_rules! observed_paths {
     ($($counter:ident: $meaning:literal,)*) => {
         /// Rare paths that clients notice, or the simulation itself.
-        pub const RARE_SIGHTS: &[RarePath] =
+        pub const OBSERVED_RARE_PATHS: &[RarePath] =
             &[$(RarePath { counter: stringify!($counter), meaning: $meaning },)*];
     };
 }
 
-sights! {
+observed_paths! {
     coordinators_moved: "a coordinator is elsewhere",
     rebalances_heard: "a member hears that its group begins another generation",
     commits_fenced: "a commit of a member or generation of the past",
@@ -121,11 +121,11 @@ sights! {
 
 /// How often rare paths came about that no node counts, by the name of their counter. All clones count together.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Sights(Rc<RefCell<BTreeMap<&'static str, u64>>>);
+pub(crate) struct CoverageCounters(Rc<RefCell<BTreeMap<&'static str, u64>>>);
 
-impl Sights {
+impl CoverageCounters {
     /// One came about.
-    pub(crate) fn saw(&self, path: &'static str) {
+    pub(crate) fn record_path(&self, path: &'static str) {
         *self.0.borrow_mut().entry(path).or_default() += 1;
     }
 
@@ -139,7 +139,7 @@ impl Sights {
 pub fn missing(counters: &BTreeMap<String, u64>, least: u64) -> Vec<(RarePath, u64)> {
     RARE_PATHS
         .iter()
-        .chain(RARE_SIGHTS)
+        .chain(OBSERVED_RARE_PATHS)
         .map(|path| (*path, counters.get(path.counter).copied().unwrap_or(0)))
         .filter(|(_, count)| *count < least)
         .collect()
@@ -158,6 +158,6 @@ mod tests {
         for path in RARE_PATHS {
             assert!(counters.contains_key(path.counter), "{}", path.counter);
         }
-        assert_eq!(missing(&counters, 1).len(), RARE_PATHS.len() + RARE_SIGHTS.len());
+        assert_eq!(missing(&counters, 1).len(), RARE_PATHS.len() + OBSERVED_RARE_PATHS.len());
     }
 }

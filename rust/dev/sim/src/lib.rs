@@ -23,7 +23,7 @@ mod switchboard;
 mod timeline;
 
 pub use campaign::{Campaign, Totals};
-pub use coverage::{RARE_PATHS, RARE_SIGHTS, RarePath, missing};
+pub use coverage::{OBSERVED_RARE_PATHS, RARE_PATHS, RarePath, missing};
 pub use minimise::minimise;
 pub use plan::{
     ClusterPlan, CutShape, DiskOperation, Fault, FaultKind, NetworkPlan, Noise, Plan, SyncPlan, Target,

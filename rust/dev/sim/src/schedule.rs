@@ -169,7 +169,7 @@ impl Schedule {
     fn rewind(&mut self, topics: &Rc<[Topic]>) {
         match self.simulation.take_rewind() {
             Some(Rewind::Take) => {
-                self.taken = Some((self.simulation.take_snapshot(), self.crowd.seen.remember()));
+                self.taken = Some((self.simulation.take_snapshot(), self.crowd.observations.remember()));
             }
             Some(Rewind::PutBack) => {
                 let Some((snapshot, remembered)) = self.taken.take() else { return };
@@ -264,7 +264,7 @@ impl Schedule {
     }
 
     fn read_everything(&mut self, topics: &Rc<[Topic]>) {
-        self.crowd.seen.mark(Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() })));
+        self.crowd.observations.mark(Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() })));
         let places = topics.iter().filter(|topic| !topic.is_for_users()).flat_map(Topic::places);
         let replicas: Vec<_> = places
             .map(|place| {
@@ -301,7 +301,7 @@ impl Schedule {
         for text in self.simulation.servers.auditor.violations().iter().chain(&false_alarms) {
             self.findings.push(Finding::new("invariant", text));
         }
-        for text in self.crowd.seen.take_complaints() {
+        for text in self.crowd.observations.take_complaints() {
             self.findings.push(Finding::new("complaint", text));
         }
         self.accuse(history);
@@ -311,7 +311,7 @@ impl Schedule {
         if self.simulation.is_storm() {
             self.findings.push(Finding::new("liveness", "the nodes never come to rest"));
         }
-        let history = self.crowd.seen.take_history();
+        let history = self.crowd.observations.take_history();
         if !self.simulation.are_guarantees_void() {
             self.check_guarantees(&history);
         }
@@ -319,7 +319,7 @@ impl Schedule {
             self.simulation.board.print_event(|| format!("FOUND {}: {}", finding.rule, finding.text));
         }
         let mut counters = self.simulation.counters();
-        counters.extend(self.crowd.seen.sights());
+        counters.extend(self.crowd.observations.coverage_counts());
         let Simulation { board, plan, .. } = &self.simulation;
         let failure = self.findings.first().map(|finding| (&*finding.rule, &*finding.text));
         let trace = board.trace.borrow();
@@ -334,7 +334,7 @@ impl Schedule {
             trace_events: trace.events(),
             simulated_us: self.simulation.board.now_us(),
             operations: history.events.len() as u64,
-            acknowledged: self.crowd.seen.acknowledged(),
+            acknowledged: self.crowd.observations.acknowledged(),
             counters,
             faults: self.simulation.faults_played(),
             stops: self.simulation.servers.auditor.stops.clone(),

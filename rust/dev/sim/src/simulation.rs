@@ -27,7 +27,7 @@ use chronik_broker::PeerMessage;
 use chronik_replica::{ColdRead, LogTaskKind, SyncJob};
 use chronik_wire::types::NodeId;
 
-use crate::coverage::Sights;
+use crate::coverage::CoverageCounters;
 use crate::engine::{Owner, Tasks, Trace};
 use crate::network::{Link, Network};
 use crate::node::Timers;
@@ -57,7 +57,7 @@ pub(crate) struct Simulation {
     pub(crate) board: Rc<Switchboard>,
     random: SharedRandom,
     /// What came about around the nodes that is rare.
-    sights: Sights,
+    coverage: CoverageCounters,
     pub(crate) servers: Servers,
     links: Links,
     changes: Changes,
@@ -70,17 +70,17 @@ impl Simulation {
         let mut random = Random::new(plan.seed ^ 0x7369_6d75_6c61_7465);
         let board = Switchboard::new(random.fork(1), story);
         let network = Network::new(plan.network.clone(), random.fork(2));
-        let (random, sights) = (SharedRandom::new(random), Sights::default());
+        let (random, coverage) = (SharedRandom::new(random), CoverageCounters::default());
         let mut servers = Servers::new(&plan.cluster, &board, &random);
         servers.ids().into_iter().for_each(|id| servers.start(id));
         Simulation {
-            links: Links::new(network, &board, &sights),
-            changes: Changes::new(&board, &random, &sights),
+            links: Links::new(network, &board, &coverage),
+            changes: Changes::new(&board, &random, &coverage),
             faults: Faults::default(),
             plan,
             board,
             random,
-            sights,
+            coverage,
             servers,
         }
     }
@@ -121,7 +121,7 @@ impl Simulation {
         self.board.print_event(|| "the state of the cluster is put back".to_owned());
         snapshot.put_back(&mut self.servers);
         self.links.rewind();
-        self.sights.saw("states_put_back");
+        self.coverage.record_path("states_put_back");
         true
     }
 
@@ -134,7 +134,7 @@ impl Simulation {
         let rejected_opens =
             self.servers.iter().map(|(_, server)| server.disk.files().rejected_opens()).sum();
         sum.insert("opens_refused".to_owned(), rejected_opens);
-        sum.extend(self.sights.counts());
+        sum.extend(self.coverage.counts());
         sum
     }
 
@@ -214,7 +214,7 @@ impl Simulation {
             Event::FaultEnds(number) => self.end_fault(number),
             Event::Check(number) => self.check_fault(number),
             Event::Start(id) => self.servers.start(id),
-            Event::Membership => self.changes.look(&mut self.servers),
+            Event::Membership => self.changes.poll(&mut self.servers),
             Event::Restart(id) => {
                 self.servers.change(&[id], Server::forget_restart);
                 self.servers.start(id);

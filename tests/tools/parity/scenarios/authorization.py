@@ -81,7 +81,7 @@ def listings(broker: Broker) -> Any:
         found = (getattr(part, field) for part in parts)
         return sorted(name.removeprefix(f"{stem}-") for name in found if name.startswith(stem))
 
-    def seen(*rights: dict[str, Any]) -> Any:
+    def visible_with(*rights: dict[str, Any]) -> Any:
         with user(broker, *rights) as client:
             states = client.ask(DescribeTransactionsRequest, transactional_ids=names[:1]).transaction_states
             return {
@@ -99,9 +99,11 @@ def listings(broker: Broker) -> Any:
             }
 
     return {
-        "no_rights": seen(),
-        "one_of_each": seen(*(acl(DESCRIBE, one, names[0]) for one in (TOPIC, GROUP, Resource.TRANSACTIONAL_ID))),
-        "cluster": seen(acl(DESCRIBE, CLUSTER)),
+        "no_rights": visible_with(),
+        "one_of_each": visible_with(
+            *(acl(DESCRIBE, one, names[0]) for one in (TOPIC, GROUP, Resource.TRANSACTIONAL_ID))
+        ),
+        "cluster": visible_with(acl(DESCRIBE, CLUSTER)),
     }
 
 

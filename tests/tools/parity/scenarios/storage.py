@@ -61,11 +61,11 @@ def retention_by_size(broker: Broker) -> Any:
 def _until(broker: Broker, topic: str, is_clean: Any) -> None:
     """Writes on, because only a new record ends a segment."""
 
-    def look() -> bool:
+    def produce_and_check() -> bool:
         produce(broker, topic, batch([(b"filler", b"", now())]))
         return bool(is_clean())
 
-    wait_for(look, CLEANED_SECONDS, f"the compaction of {topic}")
+    wait_for(produce_and_check, CLEANED_SECONDS, f"the compaction of {topic}")
 
 
 def _records(broker: Broker, topic: str) -> list[list[Any]]:

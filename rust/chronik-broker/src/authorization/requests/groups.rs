@@ -62,8 +62,8 @@ fn of_coordinator(permissions: &Permissions, kind: i8, key: &str) -> Allowed {
 impl Authorized for ListGroupsRequest {
     fn hide(response: &mut ListGroupsResponse, permissions: &Permissions) {
         if !permissions.include_cluster(Operation::Describe) {
-            let seen = |name: &str| permissions.include(Operation::Describe, ResourceType::Group, name);
-            response.groups.retain(|group| seen(&group.group_id));
+            let is_visible = |name: &str| permissions.include(Operation::Describe, ResourceType::Group, name);
+            response.groups.retain(|group| is_visible(&group.group_id));
         }
     }
 }

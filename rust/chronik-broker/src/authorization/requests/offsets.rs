@@ -90,11 +90,11 @@ impl Authorized for OffsetFetchRequest {
     }
 
     fn hide(response: &mut OffsetFetchResponse, permissions: &Permissions) {
-        response.topics.retain(|topic| permissions.see_topic(&topic.name));
+        response.topics.retain(|topic| permissions.can_describe_topic(&topic.name));
         for group in &mut response.groups {
             group.topics.retain(|topic| {
                 let name = TopicName::of(topic.name.is_empty(), &topic.name, topic.topic_id);
-                permissions.see_topic_named(&name)
+                permissions.can_describe_topic_name_or_id(&name)
             });
         }
     }

@@ -76,7 +76,7 @@ impl Authorized for DescribeShareGroupOffsetsRequest {
 
     fn hide(response: &mut DescribeShareGroupOffsetsResponse, permissions: &Permissions) {
         for group in &mut response.groups {
-            group.topics.retain(|topic| permissions.see_topic(&topic.topic_name));
+            group.topics.retain(|topic| permissions.can_describe_topic(&topic.topic_name));
         }
     }
 }

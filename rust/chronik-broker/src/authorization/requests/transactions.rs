@@ -70,14 +70,15 @@ impl Authorized for DescribeTransactionsRequest {
 
     fn hide(response: &mut DescribeTransactionsResponse, permissions: &Permissions) {
         for state in &mut response.transaction_states {
-            state.topics.retain(|topic| permissions.see_topic(&topic.topic));
+            state.topics.retain(|topic| permissions.can_describe_topic(&topic.topic));
         }
     }
 }
 
 impl Authorized for ListTransactionsRequest {
     fn hide(response: &mut ListTransactionsResponse, permissions: &Permissions) {
-        let seen = |id: &str| permissions.include(Operation::Describe, ResourceType::TransactionalId, id);
-        response.transaction_states.retain(|state| seen(&state.transactional_id));
+        let is_visible =
+            |id: &str| permissions.include(Operation::Describe, ResourceType::TransactionalId, id);
+        response.transaction_states.retain(|state| is_visible(&state.transactional_id));
     }
 }

@@ -37,7 +37,7 @@ pub(crate) fn topics_hash<'a>(image: &MetaImage, names: impl IntoIterator<Item =
 pub(super) fn filter_pattern(ctx: &mut Context<'_>, group: &Arc<str>, pattern: &str, filter: &TopicFilter) {
     let filters = ctx.pattern_filters.entry(group.clone()).or_default();
     if filters.insert(pattern.to_owned(), filter.clone()).is_none() {
-        ctx.looked_at.remove(group);
+        ctx.checked_image_offsets.remove(group);
     }
 }
 

@@ -73,10 +73,10 @@ fn write_member(
 /// Raises the group's epoch if a member subscribes differently, or the topics subscribed to are others than before.
 pub(super) fn raise_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, resubscribed: bool) {
     let version = ctx.config.topics.offset;
-    if !resubscribed && ctx.looked_at.get(group) == Some(&version) {
+    if !resubscribed && ctx.checked_image_offsets.get(group) == Some(&version) {
         return;
     }
-    ctx.looked_at.insert(group.clone(), version);
+    ctx.checked_image_offsets.insert(group.clone(), version);
     let matches_differ = subscribe::resolve_patterns(ctx, group);
     let Some(consumer) = ctx.state.consumer(group) else { return };
     let hash = subscribe::topics_hash(&ctx.config.topics, consumer.subscribed_topics());

@@ -22,10 +22,10 @@ pub(super) fn raise_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, ha
     let Some(share) = ctx.state.share(group) else { return };
     let pending = share.epoch == share.target_epoch && has_idle_partitions(ctx, share);
     let version = ctx.config.topics.offset;
-    if !has_reason && !pending && ctx.looked_at.get(group) == Some(&version) {
+    if !has_reason && !pending && ctx.checked_image_offsets.get(group) == Some(&version) {
         return;
     }
-    ctx.looked_at.insert(group.clone(), version);
+    ctx.checked_image_offsets.insert(group.clone(), version);
     let metadata_hash = topics_hash(&ctx.config.topics, share.subscribed_topics());
     if has_reason || pending || metadata_hash != share.metadata_hash {
         let epoch = share.epoch.checked_add(1).unwrap_or(1);

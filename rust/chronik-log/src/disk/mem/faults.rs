@@ -166,7 +166,7 @@ impl Faults {
     }
 
     /// An operation that only looks at the disk. Refused once the power is gone.
-    pub(super) fn admit_look(&self, path: &str) -> Result<(), DiskError> {
+    pub(super) fn admit_read(&self, path: &str) -> Result<(), DiskError> {
         if self.power_is_cut() {
             return Err(DiskError::Stale { file: path.to_owned() });
         }

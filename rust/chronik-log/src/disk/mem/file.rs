@@ -96,7 +96,7 @@ impl DiskFile for MemFile {
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError> {
         let content = self.content()?;
         let device = &self.shared.device;
-        device.faults.admit_look(&self.path)?;
+        device.faults.admit_read(&self.path)?;
         if at_hand::is_impatient() && device.faults.plays(DiskFault::ColdRead, &self.path) {
             let file = Arc::new(self.clone());
             return Err(at_hand::miss(&self.path, ColdBytes { file, position, length: at_most }));

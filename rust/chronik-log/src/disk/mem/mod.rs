@@ -246,13 +246,13 @@ impl MemDisk {
 
 impl Disk for MemDisk {
     fn list_dirs(&self) -> Result<Vec<String>, DiskError> {
-        self.faults().admit_look("")?;
+        self.faults().admit_read("")?;
         self.descriptors().check("list", "")?;
         Ok(self.shared.tree.lock().dir_names())
     }
 
     fn list(&self, dir: &str) -> Result<Vec<String>, DiskError> {
-        self.faults().admit_look(dir)?;
+        self.faults().admit_read(dir)?;
         self.descriptors().check("list", dir)?;
         Ok(self.shared.tree.lock().file_names(dir))
     }
@@ -281,7 +281,7 @@ impl Disk for MemDisk {
 
     fn open(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         let path = format!("{dir}/{name}");
-        self.faults().admit_look(&path)?;
+        self.faults().admit_read(&path)?;
         self.faults().check(DiskFault::Open, "open", &path)?;
         self.descriptors().check("open", &path)?;
         match self.shared.tree.lock().find(dir, name) {

@@ -39,7 +39,7 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
         let attempt = tokio::select! {
             attempt = connect(outbound, peers) => attempt,
             // The next one runs to its end: a name may take longer to look up than the peer waits between its calls.
-            () = peer_was_seen(outbound), if !cut_short => {
+            () = wait_until_attempt_is_stale(outbound), if !cut_short => {
                 cut_short = true;
                 continue;
             }
@@ -82,7 +82,7 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
 }
 
 /// Ends a while after the peer has called: an attempt to reach it that goes on still is on a way that leads nowhere.
-async fn peer_was_seen(outbound: &Outbound) {
+async fn wait_until_attempt_is_stale(outbound: &Outbound) {
     outbound.peer_seen.notified().await;
     tokio::time::sleep(limits::PEER_HELLO_TIMEOUT).await;
 }

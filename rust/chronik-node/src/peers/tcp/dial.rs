@@ -22,7 +22,7 @@ pub(super) async fn call(
     own: &Hello,
     security: &PeerSecurity,
 ) -> Result<(PeerStream, Hello), HelloError> {
-    call_one_of(address, look_up(address).await?, own, security).await
+    call_one_of(address, resolve(address).await?, own, security).await
 }
 
 async fn call_one_of(
@@ -116,42 +116,42 @@ pub(super) fn limit_unsent(stream: &TcpStream) {
     let _ = stream;
 }
 
-static LOOK_UPS: AtomicUsize = AtomicUsize::new(0);
+static LOOKUPS_IN_FLIGHT: AtomicUsize = AtomicUsize::new(0);
 
 /// Counts a look-up for as long as its thread runs.
-struct LookUp;
+struct LookupPermit;
 
-impl LookUp {
-    fn begin() -> io::Result<LookUp> {
-        if LOOK_UPS.fetch_add(1, Ordering::Relaxed) >= limits::LOOK_UPS_MAX {
-            LOOK_UPS.fetch_sub(1, Ordering::Relaxed);
+impl LookupPermit {
+    fn begin() -> io::Result<LookupPermit> {
+        if LOOKUPS_IN_FLIGHT.fetch_add(1, Ordering::Relaxed) >= limits::DNS_LOOKUPS_MAX {
+            LOOKUPS_IN_FLIGHT.fetch_sub(1, Ordering::Relaxed);
             return Err(io::Error::other("too many DNS lookups are in flight; check the DNS server"));
         }
-        Ok(LookUp)
+        Ok(LookupPermit)
     }
 }
 
-impl Drop for LookUp {
+impl Drop for LookupPermit {
     fn drop(&mut self) {
-        LOOK_UPS.fetch_sub(1, Ordering::Relaxed);
+        LOOKUPS_IN_FLIGHT.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 /// The addresses of a `host:port`. A name server may take half a minute, which must hold up neither the thread that
 /// asks nor the end of its runtime: names are looked up on a thread that nobody waits for.
-async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
+async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     if let Ok(place) = address.parse() {
         return Ok(vec![place]);
     }
-    let (look_up, name) = (LookUp::begin()?, address.to_owned());
+    let (permit, name) = (LookupPermit::begin()?, address.to_owned());
     let (sender, found) = oneshot::channel();
     std::thread::Builder::new().name("chronik-names".to_owned()).spawn(move || {
         let places = name.to_socket_addrs().map(Iterator::collect);
-        drop(look_up);
+        drop(permit);
         // Nobody may wait for it any more.
         let _ = sender.send(places);
     })?;
-    let found = timeout(limits::LOOK_UP_TIMEOUT, found).await;
+    let found = timeout(limits::DNS_LOOKUP_TIMEOUT, found).await;
     let found = found.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "DNS lookup timed out"))?;
     found.unwrap_or_else(|_| Err(io::Error::other("DNS lookup ended without a result")))
 }
@@ -222,7 +222,7 @@ mod tests {
                 let Ok(there) = TcpListener::bind(bound).await else { continue };
                 let address = there.local_addr().unwrap();
                 let name = format!("localhost:{}", address.port());
-                if !look_up(&name).await.unwrap().contains(&address) {
+                if !resolve(&name).await.unwrap().contains(&address) {
                     continue;
                 }
                 let own = own();
@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn a_name_without_an_address_is_an_error() {
         run(async {
-            let found = timeout(PATIENCE, look_up("no port")).await.unwrap();
+            let found = timeout(PATIENCE, resolve("no port")).await.unwrap();
             assert_eq!(found.unwrap_err().kind(), io::ErrorKind::InvalidInput);
         });
     }

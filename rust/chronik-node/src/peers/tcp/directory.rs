@@ -20,7 +20,7 @@ use crate::shard::task_scope::TaskScope;
 
 /// Keeps the connections as the metadata says.
 pub(crate) async fn follow(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScope>) {
-    scope.spawn(look_around(Rc::clone(&peers), Arc::clone(&state), Rc::clone(&scope)));
+    scope.spawn(discover_peers(Rc::clone(&peers), Arc::clone(&state), Rc::clone(&scope)));
     let mut images = state.subscribe_image();
     let mut registered = BTreeSet::new();
     loop {
@@ -69,7 +69,7 @@ impl Peers {
 ///
 /// Its peers are asked as well once they have had the time to take it in: a node that was away may know none of the
 /// places to which others have moved meanwhile, the leader among them.
-async fn look_around(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScope>) {
+async fn discover_peers(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScope>) {
     let mut addresses = peers.plan.joins.clone();
     while !state.membership.is_registered() {
         for address in &addresses {

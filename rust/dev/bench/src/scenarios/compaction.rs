@@ -29,7 +29,7 @@ const DEPTH: usize = 4;
 const SEGMENT_BYTES: &str = "8388608";
 /// The producer beside it: requests per second, and how many between two looks at the compaction.
 const RATE: f64 = 1_000.0;
-const LOOK_AFTER: u64 = 50;
+const REQUESTS_PER_CHECK: u64 = 50;
 /// Requests of the producer without compaction.
 const QUIET: u64 = 3_000;
 const COUNTER: &str = "compactions";
@@ -108,7 +108,7 @@ fn round(
                 "{topic} was not compacted within {COMPACTION_TIMEOUT:?}"
             )));
         }
-        let part = paced::open_loop(producer, RATE, LOOK_AFTER, |client, _| produce(client, frame))?;
+        let part = paced::open_loop(producer, RATE, REQUESTS_PER_CHECK, |client, _| produce(client, frame))?;
         beside.add(&part.latencies);
     }
     let mb_per_s = bytes as f64 / 1e6 / begin.elapsed().as_secs_f64();

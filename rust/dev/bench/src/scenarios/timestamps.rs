@@ -45,13 +45,13 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let mut rounds = Vec::new();
     for _ in 0..settings.rounds {
         let direct = paced::closed_loop(&mut client, LOOKUPS_PER_ROUND, |client| {
-            look_up(client, EARLIEST_TIMESTAMP, 0)
+            check_offset_lookup(client, EARLIEST_TIMESTAMP, 0)
         })?;
         let mut number = 0;
         let searched = paced::closed_loop(&mut client, LOOKUPS_PER_ROUND, |client| {
             // A prime step walks through the whole log, in no order that a cache would like.
             number = (number + 104_729) % (BATCHES * RECORDS_PER_BATCH);
-            look_up(client, BEGAN_MS + number, number)
+            check_offset_lookup(client, BEGAN_MS + number, number)
         })?;
         rounds.push((searched.p50_us(), direct.p50_us()));
     }
@@ -70,7 +70,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
 }
 
 /// Asks for the first record at or after a time, and checks that it is the one.
-fn look_up(client: &mut Client, timestamp: i64, expected: i64) -> Result<(), BenchError> {
+fn check_offset_lookup(client: &mut Client, timestamp: i64, expected: i64) -> Result<(), BenchError> {
     let partition = ListOffsetsPartition { timestamp, ..ListOffsetsPartition::default() };
     let topic = ListOffsetsTopic { name: TOPIC.into(), partitions: vec![partition] };
     let request = ListOffsetsRequest { topics: vec![topic], ..ListOffsetsRequest::default() };

@@ -136,7 +136,7 @@ pub(super) async fn churn(client: Client) {
         let place = Place::new(&name, id, 0);
         for _ in 0..client.random.below(8) {
             producer::write_one(&writer, &place, &mut written).await;
-            let end = client.crowd.seen.proved_end(&place);
+            let end = client.crowd.observations.proved_end(&place);
             // Whatever the answer is, the checker judges it.
             let _ = client.fetch(&place, client.some_node(), (end - 1).max(0), 0, "").await;
         }
@@ -174,7 +174,7 @@ pub(super) async fn delete_records(client: Client, places: Rc<[Place]>) {
     while !client.is_closing() {
         let Some(place) = client.random.pick(&places).cloned() else { return };
         let node = leader.of(client, &place).await;
-        let end = client.crowd.seen.proved_end(&place);
+        let end = client.crowd.observations.proved_end(&place);
         let before = client.random.below(end.unsigned_abs() + 1).cast_signed();
         if admin.delete_before(&place, node, before).await.is_none() {
             leader.forget();
@@ -287,7 +287,7 @@ impl Admin {
             }
         });
         if start.is_some() {
-            self.client.crowd.seen.saw("records_deleted");
+            self.client.crowd.observations.record_path("records_deleted");
         }
         start
     }

@@ -73,7 +73,7 @@ impl Batch {
         let patience_us =
             if client.random.chance(200) { 1_000 + client.random.below(200_000) } else { PATIENCE_US };
         let response = client.connection.send_request(patience_us, node, pinned, version, &request).await;
-        let bound_ms = client.crowd.seen.bound_ms(&pending, timeout_ms + 1_500);
+        let bound_ms = client.crowd.observations.bound_ms(&pending, timeout_ms + 1_500);
         let result = match response {
             Ok(response) => response.and_then(|response| {
                 response.responses.into_iter().next()?.partition_responses.into_iter().next()
@@ -97,8 +97,8 @@ impl Batch {
         if error_code.is_error() {
             return Err(error_code);
         }
-        client.crowd.seen.acknowledge();
-        client.crowd.seen.prove_end(place, base_offset + self.values.len() as i64);
+        client.crowd.observations.acknowledge();
+        client.crowd.observations.prove_end(place, base_offset + self.values.len() as i64);
         Ok(())
     }
 }

@@ -121,7 +121,7 @@ async fn copy_some(
         return false;
     }
     if commits {
-        member.client.crowd.seen.saw("records_copied");
+        member.client.crowd.observations.record_path("records_copied");
         positions.insert(place.key.clone(), next);
     }
     true
@@ -165,7 +165,7 @@ async fn commit_position(
             return Step::Done;
         }
         if is_fenced(code) {
-            member.client.crowd.seen.saw("positions_fenced");
+            member.client.crowd.observations.record_path("positions_fenced");
         }
         if is_fenced(code) || code == ErrorCode::REBALANCE_IN_PROGRESS || is_final(code) {
             return Step::Failed;

@@ -23,7 +23,7 @@ pub(crate) struct Crowd {
     pub(super) board: Rc<Switchboard>,
     pub(super) plan: WorkloadPlan,
     /// What they saw.
-    pub(crate) seen: Observations,
+    pub(crate) observations: Observations,
     /// The nodes that clients begin with.
     nodes: Vec<NodeId>,
     /// These, and whom they have heard of since.
@@ -46,7 +46,7 @@ impl Crowd {
         Rc::new(Crowd {
             board: Rc::clone(board),
             plan,
-            seen: Observations::new(board, slowest_per_mille),
+            observations: Observations::new(board, slowest_per_mille),
             known: RefCell::new(nodes.clone()),
             nodes,
             closing: Cell::new(false),
@@ -188,6 +188,6 @@ impl Crowd {
         self.board.dismiss_clients();
         self.active.set(0);
         self.era.set(self.era.get() + 1);
-        self.seen.rewind(to)
+        self.observations.rewind(to)
     }
 }

@@ -134,12 +134,12 @@ impl Member {
             | ErrorCode::COORDINATOR_NOT_AVAILABLE
             | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
                 if code == ErrorCode::NOT_COORDINATOR {
-                    self.client.crowd.seen.saw("coordinators_moved");
+                    self.client.crowd.observations.record_path("coordinators_moved");
                 }
                 self.coordinator = None;
             }
             ErrorCode::REBALANCE_IN_PROGRESS if !self.newer => {
-                self.client.crowd.seen.saw("rebalances_heard");
+                self.client.crowd.observations.record_path("rebalances_heard");
                 self.is_in = false;
                 self.owned.clear();
             }
@@ -279,7 +279,7 @@ impl Member {
             .map_or(ErrorCode::NETWORK_EXCEPTION, |partition| partition.error_code);
         self.client.returned(&pending, recorded(code), fate(code), |_| ());
         if is_fenced(code) {
-            self.client.crowd.seen.saw("commits_fenced");
+            self.client.crowd.observations.record_path("commits_fenced");
         }
         self.heed(code);
         if code.is_none() { Ok(()) } else { Err(code) }
@@ -296,7 +296,7 @@ impl Member {
             Ok(offset) => Some(offset),
             Err(code) => {
                 if code == ErrorCode::UNSTABLE_OFFSET_COMMIT {
-                    self.client.crowd.seen.saw("offsets_unstable");
+                    self.client.crowd.observations.record_path("offsets_unstable");
                 }
                 self.heed(code);
                 None

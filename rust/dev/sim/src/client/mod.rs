@@ -103,7 +103,7 @@ impl Client {
     }
 
     fn complain(&self, text: &str) {
-        self.crowd.seen.complain(&self.name, text);
+        self.crowd.observations.complain(&self.name, text);
     }
 
     async fn sleep(&self, for_us: u64) {
@@ -139,11 +139,11 @@ impl Client {
 
     /// Writes down that an operation begins. Complete it with [`Client::returned`].
     fn invoked(&self, node: NodeId, key: &Text, operation: Operation) -> Pending {
-        self.crowd.seen.invoked(&self.name, node, key, operation)
+        self.crowd.observations.invoked(&self.name, node, key, operation)
     }
 
     /// Writes down how an operation ended.
     fn returned(&self, pending: &Pending, error: i16, status: Status, change: impl FnOnce(&mut Operation)) {
-        self.crowd.seen.returned(pending, error, status, change);
+        self.crowd.observations.returned(pending, error, status, change);
     }
 }

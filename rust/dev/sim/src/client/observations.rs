@@ -9,7 +9,7 @@ use chronik_history::{Event, History, Operation, Status, Text};
 use chronik_wire::types::NodeId;
 
 use super::{Place, admin};
-use crate::coverage::Sights;
+use crate::coverage::CoverageCounters;
 use crate::switchboard::Switchboard;
 
 /// What clients saw until now.
@@ -23,7 +23,7 @@ pub(crate) struct Observations {
     acknowledged: Cell<u64>,
     complaints: RefCell<Vec<String>>,
     /// What clients met that is rare.
-    sights: Sights,
+    coverage: CoverageCounters,
 }
 
 /// An operation under way.
@@ -49,7 +49,7 @@ impl Observations {
             ends: RefCell::default(),
             acknowledged: Cell::new(0),
             complaints: RefCell::default(),
-            sights: Sights::default(),
+            coverage: CoverageCounters::default(),
         }
     }
 
@@ -126,13 +126,13 @@ impl Observations {
     }
 
     /// A client met something rare.
-    pub(super) fn saw(&self, path: &'static str) {
-        self.sights.saw(path);
+    pub(super) fn record_path(&self, path: &'static str) {
+        self.coverage.record_path(path);
     }
 
     /// What clients met that is rare.
-    pub(crate) fn sights(&self) -> BTreeMap<String, u64> {
-        self.sights.counts()
+    pub(crate) fn coverage_counts(&self) -> BTreeMap<String, u64> {
+        self.coverage.counts()
     }
 
     /// The whole history, once.

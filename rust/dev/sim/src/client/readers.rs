@@ -12,7 +12,7 @@ pub(super) async fn watch_the_end(client: Client, places: Rc<[Place]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
         let Some(place) = client.random.pick(&places) else { return };
-        let proved = client.crowd.seen.proved_end(place);
+        let proved = client.crowd.observations.proved_end(place);
         let good = match client.random.below(10) {
             0..=2 => client.fetch(place, home, (proved - 1).max(0), 0, "").await.is_ok(),
             3..=5 => client.fetch(place, home, proved, 0, "").await.is_ok(),
@@ -53,7 +53,7 @@ pub(super) async fn scan(client: Client, places: Rc<[Place]>) {
         };
         let mut position = start;
         if client.random.chance(900) {
-            position = start.max(client.crowd.seen.proved_end(place) - SCANNED);
+            position = start.max(client.crowd.observations.proved_end(place) - SCANNED);
         }
         client.assign(place, position);
         while !client.is_closing() {

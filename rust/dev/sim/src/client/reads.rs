@@ -62,7 +62,7 @@ impl Client {
         // This topic is recreated under its name, and only versions with ids say which of them is meant.
         let version = if &*place.topic == CHURNED { 16 } else { version };
         let response = self.send_request(node, false, version, &request).await;
-        let bound_ms = self.crowd.seen.bound_ms(&pending, wait_ms.max(GATED_MS) + 500);
+        let bound_ms = self.crowd.observations.bound_ms(&pending, wait_ms.max(GATED_MS) + 500);
         let data = response.ok().flatten().and_then(|response| {
             if response.error_code.is_error() {
                 return None;
@@ -85,7 +85,7 @@ impl Client {
         if error.is_error() {
             return Err(error);
         }
-        self.crowd.seen.prove_end(place, data.high_watermark);
+        self.crowd.observations.prove_end(place, data.high_watermark);
         Ok(Fetched {
             next: next.unwrap_or(offset).max(offset),
             records,
@@ -110,7 +110,7 @@ impl Client {
             call.result = result;
         })?;
         if timestamp == LATEST {
-            self.crowd.seen.prove_end(place, result.offset);
+            self.crowd.observations.prove_end(place, result.offset);
         }
         Some(result.offset)
     }
@@ -143,7 +143,7 @@ impl Client {
         response: Option<(ErrorCode, T)>,
         write: impl FnOnce(&mut Operation, Option<u64>, Option<T>),
     ) -> Option<T> {
-        let bound_ms = self.crowd.seen.bound_ms(pending, GATED_MS);
+        let bound_ms = self.crowd.observations.bound_ms(pending, GATED_MS);
         let Some((error, result)) = response else {
             self.returned(pending, 0, Status::Info, |_| ());
             return None;

@@ -50,7 +50,7 @@ impl Known {
         self.watermarks = None;
         if data.error_code.is_none() {
             self.watermarks = Some((data.high_watermark, data.last_stable_offset, data.log_start_offset));
-            client.crowd.seen.prove_end(&self.place, data.high_watermark);
+            client.crowd.observations.prove_end(&self.place, data.high_watermark);
             self.position = next.unwrap_or(self.position).max(self.position);
         }
     }
@@ -83,7 +83,7 @@ pub(super) async fn watch_all(client: Client, places: Rc<[Place]>) {
         for one in &mut known {
             // The session moves on as a consumer does, and jumps to the proved end now and then.
             if client.random.chance(500) {
-                one.position = client.crowd.seen.proved_end(&one.place);
+                one.position = client.crowd.observations.proved_end(&one.place);
             }
         }
         let wait_ms = if client.random.chance(300) { client.random.below(400) } else { 0 };

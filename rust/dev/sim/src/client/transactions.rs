@@ -298,7 +298,7 @@ impl Worker {
             }
             if is_final(error_code) {
                 // Another producer came, or the coordinator aborted what took too long.
-                self.client.crowd.seen.saw("ends_fenced");
+                self.client.crowd.observations.record_path("ends_fenced");
                 return false;
             }
             self.heed(error_code);

@@ -98,7 +98,7 @@ impl Simulation {
 
     /// False if the fault does nothing.
     fn apply_fault(&mut self, number: usize, fault: &Fault, victims: &[NodeId]) -> bool {
-        let Simulation { servers, links, changes, faults, board, random, sights, .. } = self;
+        let Simulation { servers, links, changes, faults, board, random, coverage, .. } = self;
         let is_healthy =
             |servers: &_| faults.victims.is_empty() && changes.is_idle() && Expectation::can_hold(servers);
         match &fault.kind {
@@ -147,7 +147,7 @@ impl Simulation {
                 servers.change(victims, |server| server.disk.break_operations(fault, *times))
             }
             FaultKind::BadIndexFiles { flipped, .. } => {
-                disks::spoil_index_files(servers, victims, *flipped, random, sights)
+                disks::spoil_index_files(servers, victims, *flipped, random, coverage)
             }
             FaultKind::BitFlip { .. } => disks::flip_bit(servers, victims, random),
             FaultKind::Wipe { .. } => disks::wipe(servers, victims),
@@ -208,13 +208,13 @@ impl Simulation {
         let Some(victims) = self.faults.victims.remove(&number) else { return };
         self.board.print_event(|| format!("fault {number} ends: {}", fault.kind.name()));
         self.board.note(8, number as u64, 0);
-        let Simulation { servers, links, changes, faults, board, random, sights, .. } = self;
+        let Simulation { servers, links, changes, faults, board, random, coverage, .. } = self;
         if let Some(recording) = &board.recording {
             recording.end_fault(number, board.now_us());
         }
         let (sync_us, turn_us) = (servers.plan().sync_us, servers.plan().turn_us);
         if let Some((_, expectation)) = faults.expectation.take_if(|(of, _)| *of == number) {
-            sights.saw("operator_actions_checked");
+            coverage.record_path("operator_actions_checked");
             expectation.conclude().into_iter().for_each(|violation| servers.auditor.violate(violation));
         }
         match fault.kind {
@@ -231,7 +231,7 @@ impl Simulation {
                     faults.victims.is_empty() && changes.is_idle() && Expectation::can_hold(servers);
                 if down_ms == 0 {
                     faults.guarantees_void = true;
-                    sights.saw("histories_split");
+                    coverage.record_path("histories_split");
                 } else if !is_healthy || faults.calm {
                     return;
                 }
@@ -240,7 +240,7 @@ impl Simulation {
                 changes.await_repair(id);
             }
             FaultKind::Upgrade { node } | FaultKind::RollBack { node } => {
-                releases::start(servers, NodeId(node), sights);
+                releases::start(servers, NodeId(node), coverage);
             }
             FaultKind::Crash { .. }
             | FaultKind::RemoveWrongNode { .. }
@@ -265,7 +265,7 @@ impl Simulation {
             FaultKind::Cut { .. } | FaultKind::Noise(_) => links.heal(number),
             FaultKind::Silence { .. } => {
                 for id in victims {
-                    blackholes::check_failure_detection(servers, links, number, id, sights, board.now_us());
+                    blackholes::check_failure_detection(servers, links, number, id, coverage, board.now_us());
                 }
                 links.heal(number);
             }
@@ -278,7 +278,7 @@ impl Simulation {
             FaultKind::FullDisk { .. } | FaultKind::FillDisk { .. } => {
                 servers.change(&victims, |server| server.disk.files().set_quota(None));
             }
-            FaultKind::NoDescriptors { .. } => disks::end_shortage(servers, &victims, sights),
+            FaultKind::NoDescriptors { .. } => disks::end_shortage(servers, &victims, coverage),
             FaultKind::SyncError { .. } | FaultKind::BadDisk { .. } => {
                 servers.change(&victims, |server| server.disk.repair());
                 restart_if_stopped(servers, &victims);

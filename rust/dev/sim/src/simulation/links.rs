@@ -6,7 +6,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_broker::PeerMessage;
 
-use crate::coverage::Sights;
+use crate::coverage::CoverageCounters;
 use crate::network::{Link, Network};
 use crate::plan::Noise;
 use crate::switchboard::{Event, Incarnation, Switchboard};
@@ -18,7 +18,7 @@ const HELD_MAX: usize = 5_000;
 pub(super) struct Links {
     network: Network,
     board: Rc<Switchboard>,
-    sights: Sights,
+    coverage: CoverageCounters,
     /// What is held back by nodes that fell silent, by fault.
     held: BTreeMap<usize, Vec<Event>>,
     /// When the state of the cluster was last put back: whatever is older arrives nowhere.
@@ -26,11 +26,11 @@ pub(super) struct Links {
 }
 
 impl Links {
-    pub(super) fn new(network: Network, board: &Rc<Switchboard>, sights: &Sights) -> Links {
+    pub(super) fn new(network: Network, board: &Rc<Switchboard>, coverage: &CoverageCounters) -> Links {
         Links {
             network,
             board: Rc::clone(board),
-            sights: sights.clone(),
+            coverage: coverage.clone(),
             held: BTreeMap::new(),
             rewound_us: 0,
         }
@@ -103,7 +103,7 @@ impl Links {
         self.network.heal(fault);
         let now_us = self.board.now_us();
         for message in self.held.remove(&fault).unwrap_or_default() {
-            self.sights.saw("messages_after_silence");
+            self.coverage.record_path("messages_after_silence");
             let at_us = self.network.release_us(now_us);
             self.board.agenda.borrow_mut().enter(at_us, message);
         }

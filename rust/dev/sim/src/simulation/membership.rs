@@ -13,7 +13,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use super::node_disk::Integrity;
 use super::server::Server;
 use super::servers::Servers;
-use crate::coverage::Sights;
+use crate::coverage::CoverageCounters;
 use crate::engine::Owner;
 use crate::network::LATE_US_MAX;
 use crate::node::Node;
@@ -21,7 +21,7 @@ use crate::random::SharedRandom;
 use crate::switchboard::{Event, Switchboard};
 
 /// Time between two looks at the changes under way, in microseconds.
-const LOOK_US: u64 = 100_000;
+const POLL_INTERVAL_US: u64 = 100_000;
 /// Time that a node has for one attempt, in milliseconds of its clock.
 const ATTEMPT_MS: u64 = 2_000;
 /// Time after a node's crash at which an operator removes another one, in microseconds. The crashed node's last
@@ -84,16 +84,20 @@ pub(super) struct Changes {
     under_way: Vec<Change>,
     board: Rc<Switchboard>,
     random: SharedRandom,
-    sights: Sights,
+    coverage: CoverageCounters,
 }
 
 impl Changes {
-    pub(super) fn new(board: &Rc<Switchboard>, random: &SharedRandom, sights: &Sights) -> Changes {
+    pub(super) fn new(
+        board: &Rc<Switchboard>,
+        random: &SharedRandom,
+        coverage: &CoverageCounters,
+    ) -> Changes {
         Changes {
             under_way: Vec::new(),
             board: Rc::clone(board),
             random: random.clone(),
-            sights: sights.clone(),
+            coverage: coverage.clone(),
         }
     }
 
@@ -127,7 +131,7 @@ impl Changes {
 
     fn start_change(&mut self, goal: ChangeGoal) -> bool {
         if self.under_way.is_empty() {
-            self.board.after(LOOK_US, Event::Membership);
+            self.board.after(POLL_INTERVAL_US, Event::Membership);
         }
         self.under_way.push(Change { goal, attempt: Rc::new(Cell::new(Attempt::None)), empty: false });
         true
@@ -214,9 +218,9 @@ impl Changes {
     }
 
     /// Looks how far each change is, and asks for its next step.
-    pub(super) fn look(&mut self, servers: &mut Servers) {
+    pub(super) fn poll(&mut self, servers: &mut Servers) {
         let Some(image) = servers.newest_image() else {
-            self.board.after(LOOK_US, Event::Membership);
+            self.board.after(POLL_INTERVAL_US, Event::Membership);
             return;
         };
         let mut changes = std::mem::take(&mut self.under_way);
@@ -224,7 +228,7 @@ impl Changes {
         self.under_way = changes;
         self.board.note(9, self.under_way.len() as u64, 0);
         if !self.under_way.is_empty() {
-            self.board.after(LOOK_US, Event::Membership);
+            self.board.after(POLL_INTERVAL_US, Event::Membership);
         }
     }
 
@@ -245,14 +249,14 @@ impl Changes {
             ChangeGoal::Joined(id) => {
                 let joined = image.has_vote(id) && servers.is_settled(PartitionKey::META);
                 if joined {
-                    self.sights.saw("nodes_joined");
+                    self.coverage.record_path("nodes_joined");
                 }
                 return !joined;
             }
             ChangeGoal::Left(id) if change.empty => {
                 if !image.brokers.contains_key(&id) {
                     servers.retire(id);
-                    self.sights.saw("nodes_left");
+                    self.coverage.record_path("nodes_left");
                     self.board.print_event(|| format!("node {id} has left the cluster"));
                     return false;
                 }
@@ -278,7 +282,7 @@ impl Changes {
                     && partitions.all(|(key, ..)| servers.is_settled(key))
                 {
                     servers.change(&[id], |server| server.disk.set_corrupt(false));
-                    self.sights.saw("disks_readmitted");
+                    self.coverage.record_path("disks_readmitted");
                     self.board.print_event(|| format!("node {id} is admitted again"));
                     return false;
                 }
@@ -294,7 +298,7 @@ impl Changes {
                 if accepted {
                     let moving = assignment.is_moving();
                     if !moving {
-                        self.sights.saw("partitions_moved");
+                        self.coverage.record_path("partitions_moved");
                     }
                     return moving;
                 }
@@ -326,7 +330,7 @@ impl Changes {
                 if image.is_draining(id) {
                     self.attempt(&change.attempt, servers, |_| Action::CancelRemoval { id });
                 } else if servers.votes_everywhere(image, id) {
-                    self.sights.saw("removals_cancelled");
+                    self.coverage.record_path("removals_cancelled");
                     return false;
                 }
             }
@@ -334,7 +338,7 @@ impl Changes {
             ChangeGoal::LevelRaised => {
                 let is_raised = |node: &Node| node.broker.node().membership.level() == Level::LATEST;
                 if image.level == Level::LATEST && servers.running().all(|(_, node)| is_raised(node)) {
-                    self.sights.saw("levels_raised");
+                    self.coverage.record_path("levels_raised");
                     return false;
                 }
                 self.call(&change.attempt, servers, |broker, deadline_ms| async move {
@@ -365,7 +369,7 @@ impl Changes {
             self.attempt(&change.attempt, servers, |_| Action::ReadmitBroker { id });
         } else if servers.votes_everywhere(image, id) {
             servers.change(&[id], |server| server.disk.set_corrupt(false));
-            self.sights.saw("disks_repaired");
+            self.coverage.record_path("disks_repaired");
             self.board.print_event(|| format!("node {id} is repaired"));
             return false;
         }

@@ -137,7 +137,8 @@ impl Servers {
         }
         let server = self.by_id.get(&id)?;
         let node = server.node()?;
-        let elected = self.auditor.look(id, incarnation, &node.host.borrow(), &node.broker.node().image());
+        let elected =
+            self.auditor.check_node(id, incarnation, &node.host.borrow(), &node.broker.node().image());
         self.auditor.check_stops(server.disk.has_failed());
         for (to, key, message) in &output.messages {
             self.auditor.on_message_sent((id, *to), *key, &node.host.borrow(), message);

@@ -60,7 +60,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     for _ in 0..input.below(CORRUPTIONS_MAX + 1) {
         corruption::apply(&mut input, &disk, DIR, &mut corrupted);
     }
-    look(&disk);
+    check_inspection(&disk);
     match PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)) {
         Ok(log) => opened(log, &disk, &config, &written, &corrupted),
         Err(error) => {
@@ -73,7 +73,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
 }
 
 /// Whoever only looks at the files gets an answer about every segment, and changes nothing.
-fn look(disk: &MemDisk) {
+fn check_inspection(disk: &MemDisk) {
     let before = disk.used_bytes();
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let files = LogFiles::open(&shared, DIR).expect("the disk works");

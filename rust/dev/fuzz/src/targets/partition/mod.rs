@@ -124,7 +124,7 @@ fn collect(cluster: &mut Cluster, model: &mut Model) {
         model.transactions.learn(end, outcome);
     }
     for read in cluster.take_reads() {
-        model.see(&read);
+        model.observe_read(&read);
     }
 }
 
@@ -146,7 +146,7 @@ fn finish(cluster: &mut Cluster, model: &mut Model) {
     for node in 0..NODES {
         let read = cluster.view(node, model.knowledge());
         assert_eq!(read.stable, read.end, "a transaction stays open at node {node}");
-        model.see(&read);
+        model.observe_read(&read);
         model.check_committed(&read);
     }
 }

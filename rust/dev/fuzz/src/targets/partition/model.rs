@@ -145,7 +145,7 @@ impl Model {
     }
 
     /// A read through the gate was answered.
-    pub(super) fn see(&mut self, read: &Read) {
+    pub(super) fn observe_read(&mut self, read: &Read) {
         assert!(read.end >= read.began.end, "stale read: {read:?}");
         assert!(read.log_start >= read.began.log_start, "the log start went back: {read:?}");
         assert!(read.stable >= read.began.stable, "the last stable offset went back: {read:?}");

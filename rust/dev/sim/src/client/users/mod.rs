@@ -85,7 +85,7 @@ pub(super) async fn watch_writes(client: Client, writes: Rc<Writes>) {
             let (records, next) = requests::records_of(&data, position);
             position = next.unwrap_or(position);
             for record in records {
-                client.crowd.seen.saw("writes_of_users_read");
+                client.crowd.observations.record_path("writes_of_users_read");
                 writes.stored.borrow_mut().insert(record.value.clone());
                 writes.check_value(&client, &record.value);
             }
@@ -108,7 +108,7 @@ impl Session<'_> {
         let auth_bytes = format!("\0{user:?}\0{PASSWORD}").into();
         let code = self.send_request(2, &SaslAuthenticateRequest { auth_bytes }).await?.error_code;
         if !code.is_none() {
-            client.crowd.seen.saw("logins_refused");
+            client.crowd.observations.record_path("logins_refused");
             if *user != User::Changing {
                 client.complain(&format!("node {node} refuses a password that has never changed: {code}"));
             }
@@ -144,7 +144,7 @@ impl Session<'_> {
                 client.complain(&format!("node {node} answers {user:?} with {code} for {}", topic.name));
             }
             if is_rejected && topic.name == GUARDED {
-                client.crowd.seen.saw("writes_refused");
+                client.crowd.observations.record_path("writes_refused");
                 writes.rejected.borrow_mut().insert(value.clone());
                 writes.check_value(client, &value);
             }

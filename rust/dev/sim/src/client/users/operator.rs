@@ -55,7 +55,7 @@ pub(crate) async fn change_users(client: Client) {
             _ => withdraw(&client, User::Changing).await,
         };
         if is_done {
-            client.crowd.seen.saw("users_changed");
+            client.crowd.observations.record_path("users_changed");
         }
         client.rest().await;
     }

@@ -2,7 +2,7 @@
 
 use chronik_wire::types::NodeId;
 
-use crate::coverage::Sights;
+use crate::coverage::CoverageCounters;
 use crate::simulation::links::Links;
 use crate::simulation::servers::Servers;
 
@@ -12,7 +12,7 @@ pub(super) fn check_failure_detection(
     links: &Links,
     fault: usize,
     blackholed: NodeId,
-    sights: &Sights,
+    coverage: &CoverageCounters,
     now_us: u64,
 ) {
     let (mut is_given_up, mut violation) = (false, None);
@@ -26,7 +26,7 @@ pub(super) fn check_failure_detection(
         }
     }
     if is_given_up {
-        sights.saw("silent_nodes_given_up");
+        coverage.record_path("silent_nodes_given_up");
     }
     if let Some(text) = violation {
         servers.auditor.violate(text);

@@ -4,7 +4,7 @@ use chronik_log::{DiskFault, FileScope, MemDisk, UnsyncedPolicy};
 use chronik_replica::ReplicaError;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use crate::coverage::Sights;
+use crate::coverage::CoverageCounters;
 use crate::plan::DiskOperation;
 use crate::random::SharedRandom;
 use crate::simulation::server::Server;
@@ -60,7 +60,7 @@ pub(super) fn spoil_index_files(
     victims: &[NodeId],
     flipped: bool,
     random: &SharedRandom,
-    sights: &Sights,
+    coverage: &CoverageCounters,
 ) -> bool {
     let Some(id) = victims.first().copied().filter(|id| servers.stop(*id, UnsyncedPolicy::Keep)) else {
         return false;
@@ -74,16 +74,16 @@ pub(super) fn spoil_index_files(
         disk.remove_files(&index_files)
     };
     if spoilt > 0 {
-        sights.saw("index_files_spoilt");
+        coverage.record_path("index_files_spoilt");
     }
     true
 }
 
 /// Nodes have descriptors again. Nobody restarts them: they have to go on by themselves.
-pub(super) fn end_shortage(servers: &mut Servers, victims: &[NodeId], sights: &Sights) {
+pub(super) fn end_shortage(servers: &mut Servers, victims: &[NodeId], coverage: &CoverageCounters) {
     servers.change(victims, |server| server.disk.files().limit_open_files(None));
     if victims.iter().any(|id| servers.get(*id).is_some_and(Server::goes_on)) {
-        sights.saw("shortages_outlived");
+        coverage.record_path("shortages_outlived");
     }
 }
 

@@ -6,7 +6,7 @@ use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::crashes;
-use crate::coverage::Sights;
+use crate::coverage::CoverageCounters;
 use crate::simulation::servers::Servers;
 
 /// Stops a node and installs the release that supports up to `max_level`. False if that release is installed.
@@ -19,10 +19,10 @@ pub(super) fn install(servers: &mut Servers, id: NodeId, max_level: Level) -> bo
 }
 
 /// Starts the installed release. If it rejects the disk, the operator returns to the current release.
-pub(super) fn start(servers: &mut Servers, id: NodeId, sights: &Sights) {
+pub(super) fn start(servers: &mut Servers, id: NodeId, coverage: &CoverageCounters) {
     crashes::restart(servers, id);
     if servers.get(id).is_some_and(|server| !server.supports_its_disk()) {
-        sights.saw("rollbacks_rejected");
+        coverage.record_path("rollbacks_rejected");
         if servers.node(id).is_some() {
             servers
                 .auditor
