@@ -419,8 +419,8 @@ def _completed(
     if options.get("snapshot") is None:
         return {"nodes": 3, **options}
     # pytest 6 has no `path`.
-    place = getattr(node, "path", None) or node.fspath
-    folder = place if node is node.session else os.path.dirname(place)
+    node_path = getattr(node, "path", None) or node.fspath
+    folder = node_path if node is node.session else os.path.dirname(node_path)
     return {**options, "snapshot": os.path.join(folder, options["snapshot"])}
 
 

@@ -39,9 +39,9 @@ def test_requests_tell_which_records_were_where_and_what_they_waited_for(cluster
         connection.produce("orders", [b"misdirected"])
     [written], [mark] = events(cluster, "request", client="shop"), events(cluster, "mark", text="order paid")
     read, rejected = events(cluster, "request", client="audit")
-    place = {"topic": "orders", "partition": 0, "offset": 0, "records": 2}
-    assert (written["node"], written["partitions"]) == (leader.id, [place])
-    assert (read["node"], read["partitions"]) == (follower.id, [place | {"high_watermark": 2}])
+    partition = {"topic": "orders", "partition": 0, "offset": 0, "records": 2}
+    assert (written["node"], written["partitions"]) == (leader.id, [partition])
+    assert (read["node"], read["partitions"]) == (follower.id, [partition | {"high_watermark": 2}])
     assert read["steps"][0]["text"] == "waits at the read gate"
     assert rejected["error"] == rejected["partitions"][0]["error"] == "NOT_LEADER_OR_FOLLOWER"
     assert written["at_us"] < written["end_us"] < read["at_us"]

@@ -104,11 +104,11 @@ def test_members_share_the_partitions_and_a_rebalance_loses_nothing(cluster: chr
 def test_commits_outlive_the_coordinator_and_are_the_same_at_every_node(cluster: chronik.Cluster) -> None:
     cluster.create_topic("t", partitions=1, replication_factor=3)
     send(cluster, "t", [b"v"] * 30, 1)
-    place = TopicPartition("t", 0)
+    partition = TopicPartition("t", 0)
     with member(cluster) as consumer:
-        consumer.assign([place])
+        consumer.assign([partition])
         for offset in range(1, 11):
-            consumer.commit({place: OffsetAndMetadata(offset, "", -1)})
+            consumer.commit({partition: OffsetAndMetadata(offset, "", -1)})
             for node in cluster.nodes:
                 assert committed(cluster, "t", node) == offset
     opened = {node.id: node.stats()["coordinators_opened"] for node in cluster.nodes}

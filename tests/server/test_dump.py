@@ -112,8 +112,8 @@ def test_data_of_earlier_releases_is_shown(archive, tmp_path):
     nodes = [identity.parent.parent for identity in tmp_path.rglob("node/identity")]
     assert len(nodes) == 3
     listed = [rows(dump(data)) for data in nodes]
-    for place, end in contents["ends"].items():
-        topic, _, number = place.partition("/")
+    for partition_key, end in contents["ends"].items():
+        topic, _, number = partition_key.partition("/")
         assert max(node[topic, int(number)][1] for node in listed) >= end
     for data in nodes:
         text = dump(data, "--topic", "payments", "--records")

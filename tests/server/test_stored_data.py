@@ -23,7 +23,7 @@ from tests.tools.stored_data import (
     SETS,
     TRANSACTIONAL_ID,
     WAYS,
-    Place,
+    PartitionId,
     access,
     cluster_level,
     compressions,
@@ -37,7 +37,7 @@ from tests.tools.stored_data import (
 HISTORIES = sorted(KEPT.glob("*/history.jsonl.xz"))
 
 
-def offsets_of(producer: Producer, places: list[Place]) -> dict[str, int]:
+def offsets_of(producer: Producer, places: list[PartitionId]) -> dict[str, int]:
     """Writes one more record to each partition; where they went."""
     found = {}
 
@@ -126,7 +126,7 @@ def raise_level(address: str) -> None:
 
 def read_and_write_on(opened, expected):
     old = expected["contents"]
-    places = [(topic, int(number)) for topic, number in (place.split("/") for place in old["ends"])]
+    places = [(topic, int(number)) for topic, number in (partition_key.split("/") for partition_key in old["ends"])]
     # A transaction was open. Its producer comes back, which ends it with a mark in the log.
     returned = Producer({"bootstrap.servers": opened.address, "transactional.id": OPEN_TRANSACTIONAL_ID})
     returned.init_transactions(SECONDS)

@@ -25,12 +25,12 @@ CLIENT_SECONDS = 20.0
 def values_at(servers: str, topic: str) -> list[bytes]:
     """All records of the topic's partition 0, as kafka-python reads them up to the end it is told."""
     consumer = KafkaConsumer(bootstrap_servers=servers, group_id=None)
-    place = TopicPartition(topic, 0)
-    consumer.assign([place])
-    consumer.seek_to_beginning(place)
-    end = consumer.end_offsets([place])[place]
+    partition = TopicPartition(topic, 0)
+    consumer.assign([partition])
+    consumer.seek_to_beginning(partition)
+    end = consumer.end_offsets([partition])[partition]
     seen: list[bytes] = []
-    while consumer.position(place) < end:
+    while consumer.position(partition) < end:
         seen.extend(record.value for records in consumer.poll(timeout_ms=50).values() for record in records)
     consumer.close()
     return seen

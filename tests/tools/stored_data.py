@@ -30,7 +30,7 @@ from chronik.testing import Connection, FetchResult, ListOffsetsResult, ProduceR
 from tests.support.paths import ROOT
 from tests.tools.chaos.servers import NODES, Servers
 
-Place = tuple[str, int]
+PartitionId = tuple[str, int]
 """A topic and the number of a partition."""
 ResponseT = TypeVar("Answer", FetchResult, ListOffsetsResult, ProduceResult)
 
@@ -135,7 +135,7 @@ def unpack(archive: Path, folder: Path) -> dict[str, Any]:
     return expected
 
 
-def contents(address: str, places: Sequence[Place]) -> dict[str, Any]:
+def contents(address: str, places: Sequence[PartitionId]) -> dict[str, Any]:
     """Everything clients are told of these partitions by the nodes at an address, in a form that JSON keeps."""
     return {
         "configuration": _configuration(address, sorted({topic for topic, _ in places})),
@@ -177,7 +177,7 @@ def _configuration(address: str, topics: Sequence[str]) -> dict[str, dict[str, s
     }
 
 
-def _records(address: str, places: Sequence[Place], isolation: str) -> dict[str, list[Any]]:
+def _records(address: str, places: Sequence[PartitionId], isolation: str) -> dict[str, list[Any]]:
     """Offset, timestamp, key, value and headers of every record."""
     consumer = _consumer(address, {"isolation.level": isolation, "enable.partition.eof": True, "fetch.wait.max.ms": 10})
     found: dict[str, list[Any]] = {f"{topic}/{number}": [] for topic, number in places}
@@ -186,14 +186,14 @@ def _records(address: str, places: Sequence[Place], isolation: str) -> dict[str,
     while to_read:
         message = consumer.poll(SECONDS)
         assert message is not None, f"no end of {to_read} at {address}"
-        place = f"{message.topic()}/{message.partition()}"
+        key = f"{message.topic()}/{message.partition()}"
         if message.error() is None:
             headers = [[name, _text(value)] for name, value in message.headers() or []]
             record = [message.offset(), message.timestamp()[1], _text(message.key()), _text(message.value()), headers]
-            found[place].append(record)
+            found[key].append(record)
         else:
             assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
-            to_read.discard(place)
+            to_read.discard(key)
     consumer.close()
     return found
 
@@ -207,12 +207,12 @@ def _end(address: str, topic: str, partition: int) -> int:
         return retry_until_ok(lambda: connection.list_offsets(topic, partition=partition)).offset
 
 
-def _group(address: str, places: Sequence[Place]) -> dict[str, Any]:
+def _group(address: str, places: Sequence[PartitionId]) -> dict[str, Any]:
     """The offsets a group has committed, with their metadata."""
     consumer = _consumer(address)
     committed = consumer.committed([TopicPartition(topic, number) for topic, number in places], timeout=SECONDS)
     consumer.close()
-    return {f"{place.topic}/{place.partition}": [place.offset, place.metadata] for place in committed}
+    return {f"{key.topic}/{key.partition}": [key.offset, key.metadata] for key in committed}
 
 
 def _consumer(address: str, settings: dict[str, Any] | None = None) -> Consumer:

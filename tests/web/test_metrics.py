@@ -88,8 +88,8 @@ def test_series_are_bounded_and_a_scrape_wakes_no_partition():
 def test_replicas_that_move_and_catch_up_tell_how_far_they_are(capfd):
     with chronik.Cluster(3, http=True) as cluster, Connection(cluster.node(1).bootstrap_servers) as connection:
         web = Web(cluster.http_url)
-        placed = {"behind": [1, 2, 3], "moved": [1, 2]}
-        for name, nodes in placed.items():
+        replicas_by_topic = {"behind": [1, 2, 3], "moved": [1, 2]}
+        for name, nodes in replicas_by_topic.items():
             assignments = [{"partition_index": 0, "broker_ids": nodes}]
             topic = {"name": name, "num_partitions": -1, "replication_factor": -1, "assignments": assignments}
             connection.ask("CreateTopics", 5, topics=[topic])

@@ -115,9 +115,9 @@ impl History {
     /// Appends an event under the next number and returns its place in [`History::events`], so that a recorder can
     /// complete it when the answer comes.
     pub fn push(&mut self, mut event: Event) -> usize {
-        let place = self.events.len();
-        event.number = place as u64;
+        let index = self.events.len();
+        event.number = index as u64;
         self.events.push(event);
-        place
+        index
     }
 }

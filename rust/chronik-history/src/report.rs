@@ -264,8 +264,8 @@ impl fmt::Display for CheckReport {
             }
             writeln!(out)?;
             let kept = self.anomalies.iter().filter(|anomaly| anomaly.rule == *rule);
-            for (place, anomaly) in kept.enumerate() {
-                writeln!(out, "  {}. {}", place + 1, anomaly.explanation.replace('\n', "\n     "))?;
+            for (index, anomaly) in kept.enumerate() {
+                writeln!(out, "  {}. {}", index + 1, anomaly.explanation.replace('\n', "\n     "))?;
             }
         }
         Ok(())

@@ -52,7 +52,7 @@ fn test_equal_texts_share_one_allocation() {
     let text =
         format!("{SEND}\n{}", SEND.replace("\"t_inv_ns\":1,\"t_ret_ns\":2", "\"t_inv_ns\":3,\"t_ret_ns\":4"));
     let history = History::read(text.as_bytes()).unwrap();
-    let value = |place: usize| match &history.events[place].operation {
+    let value = |index: usize| match &history.events[index].operation {
         Operation::Send(call) => call.args.values[0].clone(),
         other => panic!("{other:?}"),
     };

@@ -15,13 +15,13 @@ fn options() -> impl Strategy<Value = Options> {
 }
 
 /// Places of the events that can be spoilt in some way.
-fn places(history: &History, predicate: impl Fn(&Event) -> bool) -> Vec<usize> {
-    (0..history.events.len()).filter(|place| predicate(&history.events[*place])).collect()
+fn matching_indexes(history: &History, predicate: impl Fn(&Event) -> bool) -> Vec<usize> {
+    (0..history.events.len()).filter(|index| predicate(&history.events[*index])).collect()
 }
 
 /// One of them, by the seed.
-fn pick(places: &[usize], seed: u64) -> Option<usize> {
-    (!places.is_empty()).then(|| places[(seed % places.len() as u64) as usize])
+fn pick(candidates: &[usize], seed: u64) -> Option<usize> {
+    (!candidates.is_empty()).then(|| candidates[(seed % candidates.len() as u64) as usize])
 }
 
 fn fetch_result(event: &Event) -> Option<&FetchResult> {
@@ -60,11 +60,12 @@ fn acknowledged_before(history: &History, event: &Event) -> i64 {
 type Spoil = fn(&mut History, u64) -> Option<&'static [Rule]>;
 
 fn stale_watermark(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places =
-        places(history, |event| fetch_result(event).is_some() && acknowledged_before(history, event) > 0);
-    let place = pick(&places, seed)?;
-    let end = acknowledged_before(history, &history.events[place]) - 1;
-    let result = fetch_result_mut(&mut history.events[place]);
+    let candidates = matching_indexes(history, |event| {
+        fetch_result(event).is_some() && acknowledged_before(history, event) > 0
+    });
+    let index = pick(&candidates, seed)?;
+    let end = acknowledged_before(history, &history.events[index]) - 1;
+    let result = fetch_result_mut(&mut history.events[index]);
     (result.hw, result.lso) = (Some(end), Some(end.min(result.lso?)));
     result.records.clear();
     result.next = None;
@@ -72,7 +73,7 @@ fn stale_watermark(history: &mut History, seed: u64) -> Option<&'static [Rule]> 
 }
 
 fn false_empty(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places = places(history, |event| match &event.operation {
+    let candidates = matching_indexes(history, |event| match &event.operation {
         Operation::Fetch(call) => {
             call.args.isolation == Isolation::ReadUncommitted
                 && fetch_result(event).is_some()
@@ -80,45 +81,48 @@ fn false_empty(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
         }
         _ => false,
     });
-    let place = pick(&places, seed)?;
-    let result = fetch_result_mut(&mut history.events[place]);
+    let index = pick(&candidates, seed)?;
+    let result = fetch_result_mut(&mut history.events[index]);
     result.records.clear();
     result.next = None;
     Some(&[Rule::FalseEmpty])
 }
 
 fn inject_gap_in_response(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places = places(history, |event| {
+    let candidates = matching_indexes(history, |event| {
         matches!(&event.operation, Operation::Fetch(call) if call.args.isolation == Isolation::ReadUncommitted)
             && fetch_result(event).is_some_and(|result| result.records.len() > 2)
     });
-    let place = pick(&places, seed)?;
-    fetch_result_mut(&mut history.events[place]).records.remove(1);
+    let index = pick(&candidates, seed)?;
+    fetch_result_mut(&mut history.events[index]).records.remove(1);
     Some(&[Rule::PollSkip, Rule::LostWrite])
 }
 
 fn unknown_value(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places =
-        places(history, |event| fetch_result(event).is_some_and(|result| !result.records.is_empty()));
-    let place = pick(&places, seed)?;
-    fetch_result_mut(&mut history.events[place]).records[0].value = "from nowhere".into();
+    let candidates = matching_indexes(history, |event| {
+        fetch_result(event).is_some_and(|result| !result.records.is_empty())
+    });
+    let index = pick(&candidates, seed)?;
+    fetch_result_mut(&mut history.events[index]).records[0].value = "from nowhere".into();
     Some(&[Rule::Garbage])
 }
 
 fn exchanged_values(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places = places(history, |event| fetch_result(event).is_some_and(|result| result.records.len() > 1));
-    let place = pick(&places, seed)?;
-    let records = &mut fetch_result_mut(&mut history.events[place]).records;
+    let candidates =
+        matching_indexes(history, |event| fetch_result(event).is_some_and(|result| result.records.len() > 1));
+    let index = pick(&candidates, seed)?;
+    let records = &mut fetch_result_mut(&mut history.events[index]).records;
     let first = records[0].value.clone();
     records[0].value = std::mem::replace(&mut records[1].value, first);
     Some(&[Rule::InconsistentOffset, Rule::NonmonotonicSend, Rule::Duplicate])
 }
 
 fn repeated_record(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places =
-        places(history, |event| fetch_result(event).is_some_and(|result| !result.records.is_empty()));
-    let place = pick(&places, seed)?;
-    let result = fetch_result_mut(&mut history.events[place]);
+    let candidates = matching_indexes(history, |event| {
+        fetch_result(event).is_some_and(|result| !result.records.is_empty())
+    });
+    let index = pick(&candidates, seed)?;
+    let result = fetch_result_mut(&mut history.events[index]);
     let last = result.records.last()?.clone();
     result.records.push(Record { offset: last.offset + 1, ..last });
     Some(&[Rule::Duplicate, Rule::InconsistentOffset])
@@ -130,14 +134,14 @@ fn lost_everywhere(history: &mut History, seed: u64) -> Option<&'static [Rule]> 
         let results = history.events.iter().filter(|event| &*event.key == key).filter_map(fetch_result);
         results.filter_map(|result| result.log_start).max().unwrap_or(0)
     };
-    let places = places(history, |event| match &event.operation {
+    let candidates = matching_indexes(history, |event| match &event.operation {
         Operation::Send(Call { args, result: Some(SendResult { offset: Some(offset) }) }) => {
             event.is_ok() && args.transaction.is_none() && *offset >= log_start(&event.key)
         }
         _ => false,
     });
-    let place = pick(&places, seed)?;
-    let Operation::Send(call) = &history.events[place].operation else { return None };
+    let index = pick(&candidates, seed)?;
+    let Operation::Send(call) = &history.events[index].operation else { return None };
     let value = call.args.values[0].clone();
     for event in &mut history.events {
         match &mut event.operation {
@@ -171,24 +175,24 @@ fn aborted_and_shown(history: &mut History, seed: u64) -> Option<&'static [Rule]
             })
         })
     };
-    let places = places(history, |event| match &event.operation {
+    let candidates = matching_indexes(history, |event| match &event.operation {
         Operation::End(call) => call.args.commit && event.is_ok() && shown(&call.args.transaction),
         _ => false,
     });
-    let place = pick(&places, seed)?;
-    if let Operation::End(call) = &mut history.events[place].operation {
+    let index = pick(&candidates, seed)?;
+    if let Operation::End(call) = &mut history.events[index].operation {
         call.args.commit = false;
     }
     Some(&[Rule::G1a])
 }
 
 fn diverging_dump(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places = places(
+    let candidates = matching_indexes(
         history,
         |event| matches!(&event.operation, Operation::Dump(Call { result: Some(result), .. }) if !result.records.is_empty()),
     );
-    let place = pick(&places, seed)?;
-    if let Operation::Dump(Call { result: Some(result), .. }) = &mut history.events[place].operation {
+    let index = pick(&candidates, seed)?;
+    if let Operation::Dump(Call { result: Some(result), .. }) = &mut history.events[index].operation {
         result.records.pop();
     }
     Some(&[Rule::ReplicaDivergence])
@@ -201,18 +205,18 @@ fn inject_rejected_but_stored_send(history: &mut History, seed: u64) -> Option<&
         .filter_map(fetch_result)
         .flat_map(|result| result.records.iter().map(|record| record.value.to_string()))
         .collect();
-    let places = places(history, |event| match &event.operation {
+    let candidates = matching_indexes(history, |event| match &event.operation {
         Operation::Send(call) => event.is_ok() && read.contains(call.args.values[0].as_str()),
         _ => false,
     });
-    let place = pick(&places, seed)?;
-    let event = &mut history.events[place];
+    let index = pick(&candidates, seed)?;
+    let event = &mut history.events[index];
     (event.status, event.error) = (Status::Fail, [6, 19, 56][(seed % 3) as usize]);
     Some(&[Rule::WrongCode])
 }
 
 fn lost_commit(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let places = places(history, |event| {
+    let candidates = matching_indexes(history, |event| {
         let returned_before = |commit: &Event| {
             matches!(commit.operation, Operation::Commit(_))
                 && commit.is_ok()
@@ -221,23 +225,24 @@ fn lost_commit(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
         };
         matches!(event.operation, Operation::OffsetFetch(_)) && history.events.iter().any(returned_before)
     });
-    let place = pick(&places, seed)?;
-    if let Operation::OffsetFetch(Call { result: Some(result), .. }) = &mut history.events[place].operation {
+    let index = pick(&candidates, seed)?;
+    if let Operation::OffsetFetch(Call { result: Some(result), .. }) = &mut history.events[index].operation {
         result.offset = -1;
     }
     Some(&[Rule::OffsetRegress])
 }
 
 fn inject_late_response(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let place = pick(&places(history, |event| fetch_result(event).is_some()), seed)?;
-    let event = &mut history.events[place];
+    let index = pick(&matching_indexes(history, |event| fetch_result(event).is_some()), seed)?;
+    let event = &mut history.events[index];
     event.returned_ns = event.returned_ns.map(|returned_ns| returned_ns + 1_500_000_000);
     Some(&[Rule::LateAnswer])
 }
 
 fn forgotten_topic(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let place = pick(&places(history, |event| matches!(event.operation, Operation::Meta(_))), seed)?;
-    if let Operation::Meta(Call { result: Some(result), .. }) = &mut history.events[place].operation {
+    let index =
+        pick(&matching_indexes(history, |event| matches!(event.operation, Operation::Meta(_))), seed)?;
+    if let Operation::Meta(Call { result: Some(result), .. }) = &mut history.events[index].operation {
         result.topics.clear();
     }
     Some(&[Rule::MetaRegress])
@@ -252,9 +257,9 @@ fn counted_too_early(history: &mut History, seed: u64) -> Option<&'static [Rule]
                 && Some(send.invoked_ns) > event.returned_ns
         })
     };
-    let places = places(history, |event| fetch_result(event).is_some() && last_send(event));
-    let place = pick(&places, seed)?;
-    let result = fetch_result_mut(&mut history.events[place]);
+    let candidates = matching_indexes(history, |event| fetch_result(event).is_some() && last_send(event));
+    let index = pick(&candidates, seed)?;
+    let result = fetch_result_mut(&mut history.events[index]);
     result.hw = Some(1_000_000);
     Some(&[Rule::Phantom])
 }
@@ -264,8 +269,8 @@ fn replaced_and_accepted(history: &mut History, seed: u64) -> Option<&'static [R
         Operation::Send(Call { args, .. }) => event.is_ok() && args.transaction.is_some(),
         _ => false,
     };
-    let place = pick(&places(history, in_transaction), seed)?;
-    let (client, invoked_ns) = (history.events[place].client.clone(), history.events[place].invoked_ns);
+    let index = pick(&matching_indexes(history, in_transaction), seed)?;
+    let (client, invoked_ns) = (history.events[index].client.clone(), history.events[index].invoked_ns);
     let args = InitArgs { transactional_id: Some(client), bound_ms: None };
     let result = Some(InitResult { id: 1_000_000, epoch: 0 });
     let init = Operation::Init(Call { args, result });

@@ -93,26 +93,26 @@ impl Entry {
 
 /// Where a header lies: in which segment of which generation, and at which byte of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct EntryLocation {
     pub(crate) generation: u64,
     pub(crate) first_index: Index,
     pub(crate) position: u64,
 }
 
-impl Place {
+impl EntryLocation {
     /// CRC32C of this place and `fields`.
     fn crc(self, fields: &[u8]) -> u32 {
-        let mut covered = [0; PLACE_BYTES + ENTRY_HEADER_BYTES - FIELDS_START];
-        let (place, rest) = covered.split_at_mut(PLACE_BYTES);
-        place[..8].copy_from_slice(&self.generation.to_be_bytes());
-        place[8..16].copy_from_slice(&self.first_index.0.to_be_bytes());
-        place[16..].copy_from_slice(&self.position.to_be_bytes());
+        let mut covered = [0; LOCATION_BYTES + ENTRY_HEADER_BYTES - FIELDS_START];
+        let (location, rest) = covered.split_at_mut(LOCATION_BYTES);
+        location[..8].copy_from_slice(&self.generation.to_be_bytes());
+        location[8..16].copy_from_slice(&self.first_index.0.to_be_bytes());
+        location[16..].copy_from_slice(&self.position.to_be_bytes());
         rest.copy_from_slice(fields);
         crc32c::crc32c(&covered)
     }
 }
 
-const PLACE_BYTES: usize = 24;
+const LOCATION_BYTES: usize = 24;
 
 /// Where the part of a header begins that its crc covers.
 const FIELDS_START: usize = 8;
@@ -210,8 +210,8 @@ impl EntryHeader {
         ENTRY_HEADER_BYTES as u64 + u64::from(self.data_length)
     }
 
-    /// Appends the form stored at `place` to `out`.
-    pub(crate) fn encode(&self, place: Place, out: &mut BytesMut) {
+    /// Appends the form stored at `location` to `out`.
+    pub(crate) fn encode(&self, location: EntryLocation, out: &mut BytesMut) {
         let start = out.len();
         out.put_slice(&ENTRY_MAGIC);
         out.put_u32(0);
@@ -227,19 +227,19 @@ impl EntryHeader {
         out.put_u8(u8::from(self.by_sync));
         out.put_slice(&[0; 2]);
         debug_assert_eq!(out.len() - start, ENTRY_HEADER_BYTES);
-        let crc = place.crc(&out[start + FIELDS_START..]);
+        let crc = location.crc(&out[start + FIELDS_START..]);
         out[start + 4..start + 8].copy_from_slice(&crc.to_be_bytes());
     }
 
-    /// Reads the header stored at `place`; the reason, if the bytes are none or another place's.
-    pub(crate) fn decode(place: Place, bytes: &[u8]) -> Result<EntryHeader, &'static str> {
+    /// Reads the header stored at `location`; the reason, if the bytes are none or another place's.
+    pub(crate) fn decode(location: EntryLocation, bytes: &[u8]) -> Result<EntryHeader, &'static str> {
         let Some(raw) = bytes.first_chunk::<ENTRY_HEADER_BYTES>() else {
             return Err("entry header is truncated");
         };
         if raw[..4] != ENTRY_MAGIC {
             return Err("entry magic is missing");
         }
-        if u32::from_be_bytes(array(raw, 4)) != place.crc(&raw[FIELDS_START..]) {
+        if u32::from_be_bytes(array(raw, 4)) != location.crc(&raw[FIELDS_START..]) {
             return Err("entry header has a CRC mismatch");
         }
         let header = EntryHeader {
@@ -304,12 +304,12 @@ mod tests {
     use super::*;
     use crate::testing::{batch_entry, noop};
 
-    const PLACE: Place = Place { generation: 2, first_index: Index(3), position: 48 };
+    const LOCATION: EntryLocation = EntryLocation { generation: 2, first_index: Index(3), position: 48 };
 
     fn stored(entry: &Entry, at: i64) -> (EntryHeader, BytesMut) {
         let header = EntryHeader::describe(entry, Offset(at), Index(3)).unwrap();
         let mut out = BytesMut::new();
-        header.encode(PLACE, &mut out);
+        header.encode(LOCATION, &mut out);
         (header, out)
     }
 
@@ -317,7 +317,7 @@ mod tests {
     fn a_header_survives_the_round_trip() {
         for (entry, at) in [(batch_entry(4, 2, 10, 5, b"abc"), 10), (noop(4, 2), 10)] {
             let (header, bytes) = stored(&entry, at);
-            assert_eq!(EntryHeader::decode(PLACE, &bytes).unwrap(), header);
+            assert_eq!(EntryHeader::decode(LOCATION, &bytes).unwrap(), header);
             header.verify(&entry.data).unwrap();
         }
     }
@@ -329,7 +329,7 @@ mod tests {
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes.to_vec();
             bad[bit / 8] ^= 1 << (bit % 8);
-            assert!(EntryHeader::decode(PLACE, &bad).is_err(), "header bit {bit}");
+            assert!(EntryHeader::decode(LOCATION, &bad).is_err(), "header bit {bit}");
         }
         for bit in 0..entry.data.len() * 8 {
             let mut bad = entry.data.to_vec();
@@ -341,12 +341,12 @@ mod tests {
     #[test]
     fn a_header_of_another_place_is_none() {
         let (_, bytes) = stored(&batch_entry(4, 2, 10, 5, b"abc"), 10);
-        for place in [
-            Place { generation: 1, ..PLACE },
-            Place { first_index: Index(2), ..PLACE },
-            Place { position: 49, ..PLACE },
+        for location in [
+            EntryLocation { generation: 1, ..LOCATION },
+            EntryLocation { first_index: Index(2), ..LOCATION },
+            EntryLocation { position: 49, ..LOCATION },
         ] {
-            assert!(EntryHeader::decode(place, &bytes).is_err(), "{place:?}");
+            assert!(EntryHeader::decode(location, &bytes).is_err(), "{location:?}");
         }
     }
 

@@ -79,12 +79,13 @@ impl SegmentSummary {
             return Ok(false);
         }
         let last = file.read_at(self.last_entry_at, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES)?;
-        let place = self.id().place(self.last_entry_at);
+        let location = self.id().location(self.last_entry_at);
         let ends = |header: EntryHeader| {
             (header.index.next(), header.next_offset()) == (self.next_index, self.end_offset)
                 && self.last_entry_at + header.stored_bytes() == self.size_bytes
         };
-        Ok(last[..ENTRY_HEADER_BYTES] == self.last_entry && EntryHeader::decode(place, &last).is_ok_and(ends))
+        Ok(last[..ENTRY_HEADER_BYTES] == self.last_entry
+            && EntryHeader::decode(location, &last).is_ok_and(ends))
     }
 }
 

@@ -56,7 +56,7 @@ impl SegmentReader {
             return Ok(None);
         }
         let bytes = self.take(position, ENTRY_HEADER_BYTES)?;
-        EntryHeader::decode(self.id.place(position), &bytes).map(Some).map_err(ReadFault::Corrupt)
+        EntryHeader::decode(self.id.location(position), &bytes).map(Some).map_err(ReadFault::Corrupt)
     }
 
     /// The verified payload of the entry at `position`.

@@ -21,7 +21,7 @@ pub(crate) fn visit_headers<B>(
         let window = file.read_at(position, rest.min(SCAN_WINDOW_BYTES), rest.min(SCAN_WINDOW_BYTES))?;
         for start in magic_positions(&window) {
             let at = position + start as u64;
-            let Ok(header) = EntryHeader::decode(id.place(at), &window[start..]) else { continue };
+            let Ok(header) = EntryHeader::decode(id.location(at), &window[start..]) else { continue };
             if let ControlFlow::Break(value) = visit(at, header) {
                 return Ok(Some(value));
             }
@@ -52,7 +52,7 @@ pub(crate) fn last_entry(
         let window = file.read_at(from, length, length)?;
         for start in magic_positions(&window).rev() {
             let at = from + start as u64;
-            if let Ok(header) = EntryHeader::decode(id.place(at), &window[start..])
+            if let Ok(header) = EntryHeader::decode(id.location(at), &window[start..])
                 && at + header.stored_bytes() <= end
             {
                 return Ok(Some((at, header)));

@@ -8,7 +8,7 @@
 use bytes::{BufMut, Bytes};
 use chronik_wire::types::Offset;
 
-use crate::entry::Place;
+use crate::entry::EntryLocation;
 use crate::{Index, Term, sealed};
 
 /// Bytes before the first entry of a segment.
@@ -72,8 +72,8 @@ pub(crate) struct SegmentId {
 
 impl SegmentId {
     /// Byte `position` of this segment.
-    pub(crate) fn place(self, position: u64) -> Place {
-        Place { generation: self.generation, first_index: self.first_index, position }
+    pub(crate) fn location(self, position: u64) -> EntryLocation {
+        EntryLocation { generation: self.generation, first_index: self.first_index, position }
     }
 }
 

@@ -70,22 +70,22 @@ fn replace(disk: &MemDisk, name: &str, bytes: Vec<u8>) {
 fn apply(disk: &MemDisk, names: &[String], victim: usize, corruption: &Corruption) {
     let name = &names[victim];
     let mut bytes = content(disk, name);
-    let place = |at: u16| usize::from(at) % bytes.len();
+    let position = |at: u16| usize::from(at) % bytes.len();
     match corruption {
         Corruption::FlipBits { at } => {
             for (at, bit) in at {
-                let place = usize::from(*at) % bytes.len();
-                bytes[place] ^= 1 << bit;
+                let position = usize::from(*at) % bytes.len();
+                bytes[position] ^= 1 << bit;
             }
         }
-        Corruption::Cut { at } => bytes.truncate(place(*at)),
+        Corruption::Cut { at } => bytes.truncate(position(*at)),
         Corruption::Zero { at, length } => {
-            let start = place(*at);
+            let start = position(*at);
             let end = (start + usize::from(*length)).min(bytes.len());
             bytes[start..end].fill(0);
         }
         Corruption::Insert { at, garbage } => {
-            let start = place(*at);
+            let start = position(*at);
             bytes.splice(start..start, garbage.iter().copied());
         }
         Corruption::Remove => return disk.remove("topic-0", name).unwrap(),

@@ -41,7 +41,7 @@ impl<'a> Placement<'a> {
 
     /// The replicas of the partition at `cursor`; `replica_count` is between 1 and the number of brokers.
     /// The first one is to lead.
-    pub(crate) fn place(&self, cursor: u64, replica_count: usize) -> Vec<NodeId> {
+    pub(crate) fn choose_replicas(&self, cursor: u64, replica_count: usize) -> Vec<NodeId> {
         assert!(
             (1..=self.broker_count()).contains(&replica_count),
             "the caller has checked the replication factor"
@@ -111,7 +111,7 @@ mod tests {
     ) -> (BTreeMap<NodeId, u64>, BTreeMap<NodeId, u64>) {
         let (mut leaders, mut all) = (BTreeMap::new(), BTreeMap::new());
         for cursor in 0..partitions {
-            let placed = placement.place(cursor, replicas);
+            let placed = placement.choose_replicas(cursor, replicas);
             assert_eq!(placed.iter().collect::<BTreeSet<_>>().len(), replicas, "no broker twice");
             *leaders.entry(placed[0]).or_default() += 1;
             for node in placed {
@@ -142,7 +142,7 @@ mod tests {
     fn the_followers_of_one_leader_vary() {
         let placement = Placement::new(plain(6).into_iter(), &[]);
         let followers: BTreeSet<NodeId> =
-            (0..5).map(|lap| placement.place(lap * 6, 2)).map(|placed| placed[1]).collect();
+            (0..5).map(|lap| placement.choose_replicas(lap * 6, 2)).map(|placed| placed[1]).collect();
         assert_eq!(followers.len(), 5);
     }
 
@@ -152,10 +152,10 @@ mod tests {
         let racks: BTreeMap<NodeId, &str> = brokers.iter().map(|&(id, rack)| (NodeId(id), rack)).collect();
         let placement = Placement::new(brokers.iter().map(|&(id, rack)| (NodeId(id), Some(rack))), &[]);
         for cursor in 0..60 {
-            let placed = placement.place(cursor, 3);
+            let placed = placement.choose_replicas(cursor, 3);
             let used: BTreeSet<_> = placed.iter().map(|node| racks[node]).collect();
             assert_eq!(used.len(), 3, "{placed:?}");
-            assert_eq!(placement.place(cursor, 6).len(), 6);
+            assert_eq!(placement.choose_replicas(cursor, 6).len(), 6);
         }
     }
 
@@ -163,7 +163,7 @@ mod tests {
     fn dead_brokers_lead_nothing_and_follow_last() {
         let placement = Placement::new(plain(4).into_iter(), &[NodeId(2), NodeId(3), NodeId(9)]);
         for cursor in 0..12 {
-            let placed = placement.place(cursor, 3);
+            let placed = placement.choose_replicas(cursor, 3);
             assert!([NodeId(2), NodeId(3)].contains(&placed[0]));
             assert!([NodeId(2), NodeId(3)].contains(&placed[1]));
             assert!([NodeId(1), NodeId(4)].contains(&placed[2]));

@@ -278,7 +278,7 @@ pub(crate) fn ready<T: 'static>(value: T) -> LocalFuture<T> {
 fn new_cluster_id() -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let random = (u128::from(os_random_u64()) << 64) | u128::from(os_random_u64());
-    (0..22).map(|place| char::from(DIGITS[(random >> (6 * place)) as usize & 63])).collect()
+    (0..22).map(|position| char::from(DIGITS[(random >> (6 * position)) as usize & 63])).collect()
 }
 
 #[cfg(test)]

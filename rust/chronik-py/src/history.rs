@@ -43,7 +43,8 @@ pub(crate) fn timeline_page(
     crossing::leave(py, move || {
         let read =
             histories.iter().map(|(lines, _)| History::read(&**lines)).collect::<Result<Vec<_>, _>>()?;
-        let placed: Vec<_> = read.iter().zip(histories.iter().map(|(_, began_ns)| *began_ns)).collect();
-        Ok::<_, Failure>(timeline::page(&events, &placed))
+        let with_start_times: Vec<_> =
+            read.iter().zip(histories.iter().map(|(_, began_ns)| *began_ns)).collect();
+        Ok::<_, Failure>(timeline::page(&events, &with_start_times))
     })
 }

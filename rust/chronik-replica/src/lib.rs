@@ -41,7 +41,7 @@ mod tally;
 mod waiter;
 
 pub use checksum::Checkpoint;
-pub use chronik_log::compaction::{CompactionRules, PrefixPlace};
+pub use chronik_log::compaction::{CompactionRules, PrefixPosition};
 pub use chronik_log::{BatchAt, Index, Term};
 pub use config::{
     Faults, GateMode, HostConfig, Machine, MachineError, ReplicaSpec, SyncMode, TopicSettings, VoterStatus,

@@ -176,11 +176,11 @@ impl Members {
 
     /// Whether the group consists of exactly the target members, and all that should vote do.
     pub(crate) fn matches(&self, target: &[TargetMember]) -> bool {
-        let is_in_place = |member: &TargetMember| {
+        let is_satisfied = |member: &TargetMember| {
             let id = raft_id(member.id);
             if member.votes { self.is_voter(id) } else { self.contains(id) }
         };
-        target.iter().all(is_in_place) && self.ids().count() == target.len()
+        target.iter().all(is_satisfied) && self.ids().count() == target.len()
     }
 
     /// The leader `own`'s next step towards `target`. A change for which `is_ready` is false has to wait, and does not

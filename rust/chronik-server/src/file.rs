@@ -48,14 +48,14 @@ pub(crate) struct Written {
     /// The value without quotes.
     pub(crate) text: String,
     /// File and line.
-    pub(crate) place: String,
+    pub(crate) location: String,
 }
 
 /// One `[[peers]]` table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct PeerTable {
     /// File and line of its head.
-    pub(crate) place: String,
+    pub(crate) location: String,
     /// Its known keys.
     pub(crate) values: BTreeMap<&'static str, Written>,
 }
@@ -81,7 +81,7 @@ impl ConfigFile {
         for error in &errors {
             let at = error.span().map_or(0, |span| span.start);
             let cause = reader.pasted_character(at).unwrap_or_else(|| first_line(error.message()));
-            findings.mistake(reader.place(at), format!("not valid TOML: {cause}"));
+            findings.mistake(reader.location(at), format!("not valid TOML: {cause}"));
         }
         let mut file = ConfigFile::default();
         if errors.is_empty() {
@@ -91,8 +91,8 @@ impl ConfigFile {
         for (key, other) in &file.respelt {
             if let Some(own) = file.values.get(key) {
                 findings.warn(
-                    &other.place,
-                    format!("ignored because {key} is set at {}; keep only one", own.place),
+                    &other.location,
+                    format!("ignored because {key} is set at {}; keep only one", own.location),
                 );
             }
         }
@@ -106,7 +106,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn place(&self, at: usize) -> String {
+    fn location(&self, at: usize) -> String {
         let before = self.text.get(..at).unwrap_or(self.text);
         format!("{}:{}", self.name, before.matches('\n').count() + 1)
     }
@@ -130,7 +130,7 @@ impl Reader<'_> {
         for (key, value) in table {
             let full = format!("{prefix}{}", key.get_ref());
             // The file is one level deep apart from `[config]`; deeper tables end as unknown keys.
-            let place = self.place(key.span().start);
+            let location = self.location(key.span().start);
             match value.get_ref() {
                 _ if full == compat::IGNORED_TABLE => {}
                 DeValue::Table(inner) if full == "cluster" => self.table("", inner, file, findings),
@@ -140,16 +140,16 @@ impl Reader<'_> {
                 }
                 DeValue::Array(peers) if full == "peers" => {
                     if !file.peers.is_empty() {
-                        findings.mistake(&place, "peers are listed twice; keep one of the lists");
+                        findings.mistake(&location, "peers are listed twice; keep one of the lists");
                     }
                     for peer in peers.iter() {
                         self.peer(peer, file, findings);
                     }
                 }
                 _ if full == "peers" => {
-                    findings.mistake(place, "peers must be [[peers]] tables, one per node");
+                    findings.mistake(location, "peers must be [[peers]] tables, one per node");
                 }
-                written => self.value(full, place, written, file, findings),
+                written => self.value(full, location, written, file, findings),
             }
         }
     }
@@ -160,10 +160,10 @@ impl Reader<'_> {
             let (path, value) = (format!("{prefix}{}", key.get_ref()), value.get_ref());
             if let Some(text) = scalar(value).or_else(|| list(value)) {
                 if let Some(name) = misplaced::guard_in(&path, &text) {
-                    let place = self.place(key.span().start);
-                    findings.warnings.retain(|warning| warning.place != place);
+                    let location = self.location(key.span().start);
+                    findings.warnings.retain(|warning| warning.location != location);
                     findings.mistake(
-                        place,
+                        location,
                         format!("{name} is a security setting; move it to the [config] table"),
                     );
                 }
@@ -178,13 +178,13 @@ impl Reader<'_> {
     }
 
     /// Kafka's names that a key is or has below it, and where they stand: TOML reads their dots as tables.
-    fn kafka_names(&self, name: String, place: String, value: &DeValue<'_>) -> Vec<(String, String)> {
+    fn kafka_names(&self, name: String, location: String, value: &DeValue<'_>) -> Vec<(String, String)> {
         let DeValue::Table(inner) = value else {
-            return config_catalogue::broker_key(&name).map(|_| (name, place)).into_iter().collect();
+            return config_catalogue::broker_key(&name).map(|_| (name, location)).into_iter().collect();
         };
         let below = |(key, value): (&Spanned<_>, &Spanned<DeValue<'_>>)| {
-            let place = self.place(key.span().start);
-            self.kafka_names(format!("{name}.{}", key.get_ref()), place, value.get_ref())
+            let location = self.location(key.span().start);
+            self.kafka_names(format!("{name}.{}", key.get_ref()), location, value.get_ref())
         };
         inner.iter().flat_map(below).collect()
     }
@@ -192,19 +192,23 @@ impl Reader<'_> {
     fn value(
         &self,
         key: String,
-        place: String,
+        location: String,
         value: &DeValue<'_>,
         file: &mut ConfigFile,
         findings: &mut Findings,
     ) {
         let known = KEYS.iter().find(|known| **known == key);
         if known.is_none() || value.is_table() {
-            let misplaced = self.kafka_names(key.clone(), place.clone(), value);
+            let misplaced = self.kafka_names(key.clone(), location.clone(), value);
             if !misplaced.is_empty() {
-                for (name, place) in misplaced {
+                for (name, location) in misplaced {
                     let text = format!("{name} is a Kafka setting; move it to the [config] table");
                     // `log` is a key of ours with another meaning. A file with the others has always started a node.
-                    if known.is_some() { findings.mistake(place, text) } else { findings.warn(place, text) }
+                    if known.is_some() {
+                        findings.mistake(location, text)
+                    } else {
+                        findings.warn(location, text)
+                    }
                 }
                 return;
             }
@@ -214,44 +218,48 @@ impl Reader<'_> {
         let Some(known) = known else {
             if let Some((known, text)) = respelt(&key, KEYS).and_then(|known| Some((known, text_of(known)?)))
             {
-                file.respelt.insert(known, Written { text, place });
+                file.respelt.insert(known, Written { text, location });
             } else if !compat::IGNORED_KEYS.contains(&key.as_str()) {
                 let all = KEYS.iter().copied().chain(["peers", "cluster", "config", "bind", "advertise"]);
-                findings.warn(place, unknown(&key, all));
+                findings.warn(location, unknown(&key, all));
             }
             return;
         };
         match text_of(known) {
             Some(text) => {
-                let earlier = file.values.insert(known, Written { text, place: place.clone() });
+                let earlier = file.values.insert(known, Written { text, location: location.clone() });
                 if let Some(earlier) = earlier {
-                    findings
-                        .mistake(place, format!("{key} is already set at {}; keep only one", earlier.place));
+                    findings.mistake(
+                        location,
+                        format!("{key} is already set at {}; keep only one", earlier.location),
+                    );
                 }
             }
-            None => findings
-                .mistake(place, format!("{key} must be a single value, but is a TOML {}", value.type_str())),
+            None => findings.mistake(
+                location,
+                format!("{key} must be a single value, but is a TOML {}", value.type_str()),
+            ),
         }
     }
 
     fn peer(&self, peer: &Spanned<DeValue<'_>>, file: &mut ConfigFile, findings: &mut Findings) {
-        let place = self.place(peer.span().start);
+        let location = self.location(peer.span().start);
         let Some(table) = peer.get_ref().as_table() else {
-            findings.mistake(place, "a peer must be a table with id, addr and raft_port");
+            findings.mistake(location, "a peer must be a table with id, addr and raft_port");
             return;
         };
-        let mut read = PeerTable { place, values: BTreeMap::new() };
+        let mut read = PeerTable { location, values: BTreeMap::new() };
         for (key, value) in table {
-            let place = self.place(key.span().start);
+            let location = self.location(key.span().start);
             let key = key.get_ref().as_ref();
             match (respelt(key, PEER_KEYS), scalar(value.get_ref())) {
                 (Some(known), Some(text)) if known == key || !read.values.contains_key(known) => {
-                    read.values.insert(known, Written { text, place });
+                    read.values.insert(known, Written { text, location });
                 }
                 (Some(known), None) if known == key => {
-                    findings.mistake(place, format!("{known} of a peer must be a single value"));
+                    findings.mistake(location, format!("{known} of a peer must be a single value"));
                 }
-                _ => findings.warn(place, unknown_of_a_peer(key)),
+                _ => findings.warn(location, unknown_of_a_peer(key)),
             }
         }
         file.peers.push(read);
@@ -267,7 +275,7 @@ impl Reader<'_> {
     ) {
         for (key, value) in table {
             let name = format!("{prefix}{}", key.get_ref());
-            let place = self.place(key.span().start);
+            let location = self.location(key.span().start);
             if let DeValue::Table(inner) = value.get_ref() {
                 self.kafka_config(&format!("{name}."), inner, file, findings);
                 continue;
@@ -275,15 +283,15 @@ impl Reader<'_> {
             match scalar(value.get_ref()).or_else(|| list(value.get_ref())) {
                 Some(text) => {
                     let earlier =
-                        file.kafka_config.insert(name.clone(), Written { text, place: place.clone() });
+                        file.kafka_config.insert(name.clone(), Written { text, location: location.clone() });
                     if let Some(earlier) = earlier {
                         findings.mistake(
-                            place,
-                            format!("{name} is already set at {}; keep only one", earlier.place),
+                            location,
+                            format!("{name} is already set at {}; keep only one", earlier.location),
                         );
                     }
                 }
-                None => findings.mistake(place, format!("{name} must be a value or a list of values")),
+                None => findings.mistake(location, format!("{name} must be a value or a list of values")),
             }
         }
     }
@@ -351,7 +359,7 @@ mod tests {
 
     fn value<'a>(file: &'a ConfigFile, key: &str) -> (&'a str, &'a str) {
         let written = &file.values[key];
-        (&written.text, &written.place)
+        (&written.text, &written.location)
     }
 
     #[test]
@@ -415,13 +423,14 @@ mod tests {
     #[test]
     fn broken_toml_and_values_of_the_wrong_shape_are_mistakes_with_their_lines() {
         let (_, findings) = read("node_id = 1\ndata_dir = \n");
-        assert_eq!(findings.mistakes[0].place, "node.toml:2");
+        assert_eq!(findings.mistakes[0].location, "node.toml:2");
         assert!(findings.mistakes[0].text.starts_with("not valid TOML: "), "{findings:?}");
         let (_, findings) = read("node_id = [1]\npeers = 3\n[cluster]\nrack = \"a\"\nenabled = { x = 1 }\n");
-        let places: Vec<&str> = findings.mistakes.iter().map(|mistake| mistake.place.as_str()).collect();
-        assert_eq!(places.len(), 3);
-        for place in ["node.toml:1", "node.toml:2", "node.toml:5"] {
-            assert!(places.contains(&place), "{place} in {places:?}");
+        let locations: Vec<&str> =
+            findings.mistakes.iter().map(|mistake| mistake.location.as_str()).collect();
+        assert_eq!(locations.len(), 3);
+        for location in ["node.toml:1", "node.toml:2", "node.toml:5"] {
+            assert!(locations.contains(&location), "{location} in {locations:?}");
         }
     }
 

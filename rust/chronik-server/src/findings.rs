@@ -8,17 +8,17 @@ use std::fmt;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The flag, the variable, or the file with its line; empty if no single place is at fault.
-    pub place: String,
+    pub location: String,
     /// One line: the value, what is allowed, the next step.
     pub text: String,
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.place.is_empty() {
+        if self.location.is_empty() {
             f.write_str(&self.text)
         } else {
-            write!(f, "{}: {}", self.place, self.text)
+            write!(f, "{}: {}", self.location, self.text)
         }
     }
 }
@@ -36,17 +36,17 @@ pub struct Findings {
 
 impl Findings {
     /// Records a mistake.
-    pub(crate) fn mistake(&mut self, place: impl Into<String>, text: impl Into<String>) {
-        self.mistakes.push(Finding { place: place.into(), text: text.into() });
+    pub(crate) fn mistake(&mut self, location: impl Into<String>, text: impl Into<String>) {
+        self.mistakes.push(Finding { location: location.into(), text: text.into() });
     }
 
     /// Records a warning.
-    pub(crate) fn warn(&mut self, place: impl Into<String>, text: impl Into<String>) {
-        self.warnings.push(Finding { place: place.into(), text: text.into() });
+    pub(crate) fn warn(&mut self, location: impl Into<String>, text: impl Into<String>) {
+        self.warnings.push(Finding { location: location.into(), text: text.into() });
     }
 
     /// Records a note.
-    pub(crate) fn note(&mut self, place: impl Into<String>, text: impl Into<String>) {
-        self.notes.push(Finding { place: place.into(), text: text.into() });
+    pub(crate) fn note(&mut self, location: impl Into<String>, text: impl Into<String>) {
+        self.notes.push(Finding { location: location.into(), text: text.into() });
     }
 }

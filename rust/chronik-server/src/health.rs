@@ -113,7 +113,7 @@ fn open_listener(settings: &Settings) -> Result<HostPort, HealthError> {
     let listeners = chronik_node::kafka_listeners(&config).unwrap_or_default();
     match listeners.iter().position(|listener| listener.protocol == SecurityProtocol::Plaintext) {
         Some(0) => Ok(settings.kafka.value.clone()),
-        Some(place) => Ok(listeners[place].bind.clone()),
+        Some(index) => Ok(listeners[index].bind.clone()),
         None if listeners.is_empty() => Ok(settings.kafka.value.clone()),
         None => Err(HealthError::Secured),
     }

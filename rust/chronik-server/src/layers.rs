@@ -95,7 +95,7 @@ impl Layers<'_> {
         }
         let key = setting.key?;
         let written = self.file.values.get(key).or_else(|| self.file.respelt.get(key))?;
-        Some(Sourced { value: written.text.clone(), source: Source::File(written.place.clone()) })
+        Some(Sourced { value: written.text.clone(), source: Source::File(written.location.clone()) })
     }
 
     /// A path, with the home directory for `~/`: in a file or behind `=` no shell puts it there.
@@ -117,11 +117,11 @@ impl Layers<'_> {
         match parse(text.value.trim()) {
             Ok(value) => Some(Sourced { value, source: text.source }),
             Err(error) => {
-                let place = match (&text.source, setting.key) {
-                    (Source::File(place), Some(key)) => format!("{place}: {key}"),
+                let location = match (&text.source, setting.key) {
+                    (Source::File(location), Some(key)) => format!("{location}: {key}"),
                     (source, _) => source.to_string(),
                 };
-                findings.mistake(place, error.to_string());
+                findings.mistake(location, error.to_string());
                 None
             }
         }

@@ -162,9 +162,9 @@ fn show_data(request: &dump::Request, flags: &BTreeMap<&'static str, String>) ->
     let mut out = BufWriter::new(std::io::stdout().lock());
     match dump::dump(request, &path, &mut out) {
         Ok(Outcome::Whole) => EXIT_OK,
-        Ok(Outcome::Corrupt(places)) => {
+        Ok(Outcome::Corrupt(count)) => {
             output::complain(format_args!(
-                "chronik-server: found corrupt data; see the output for each location ({places} in total)"
+                "chronik-server: found corrupt data; see the output for each location ({count} in total)"
             ));
             EXIT_FAILED
         }

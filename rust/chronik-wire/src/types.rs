@@ -64,7 +64,7 @@ impl TopicId {
     /// The id as Kafka writes it in text: 22 characters of URL-safe base64.
     pub fn to_base64(self) -> String {
         // 22 times 6 bits are four more than the id has; they are zeros at its end.
-        let digits = (0..BASE64_ID_CHARS).map(|place| match 128 - 6 * (place as i32 + 1) {
+        let digits = (0..BASE64_ID_CHARS).map(|position| match 128 - 6 * (position as i32 + 1) {
             shift @ 0.. => (self.0 >> shift) & 63,
             shift => (self.0 << -shift) & 63,
         });

@@ -78,12 +78,12 @@ class Stock:
         def fetch_end_offsets() -> bool:
             # Leaders moved a moment ago, and a client that does not know it yet is told so: the next one asks again.
             admin = AdminClient(settings_for(bootstrap_servers))
-            left = {TopicPartition(*place): OffsetSpec.latest() for place in self._acknowledged if place not in ends}
-            for place, future in admin.list_offsets(left, request_timeout=READ_SECONDS).items():
+            left = {TopicPartition(*key): OffsetSpec.latest() for key in self._acknowledged if key not in ends}
+            for key, future in admin.list_offsets(left, request_timeout=READ_SECONDS).items():
                 with suppress(KafkaException):
                     # A request that got no answer leaves its partitions without an offset and without an error.
                     if (end := future.result().offset) >= 0:
-                        ends[place.topic, place.partition] = end
+                        ends[key.topic, key.partition] = end
             return len(ends) == len(self._acknowledged)
 
         wait_for(fetch_end_offsets, END_OFFSETS_SECONDS, "the ends of all partitions")
@@ -95,7 +95,7 @@ class Stock:
         if problems:
             return problems
         sample = random.Random(seed).sample(list(self._acknowledged), min(SAMPLE, len(self._acknowledged)))
-        return [problem for place in sample for problem in self._unreadable(bootstrap_servers, *place)]
+        return [problem for key in sample for problem in self._unreadable(bootstrap_servers, *key)]
 
     def _unreadable(self, bootstrap_servers: str, topic: str, partition: int) -> list[str]:
         settings = {**settings_for(bootstrap_servers), "group.id": "stock", "check.crcs": True}

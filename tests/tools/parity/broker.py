@@ -119,10 +119,12 @@ class Broker:
         name = name or self.name()
         made = self.create(name, configs, num_partitions=partitions)
         assert made.error_code == 0, f"{code(made)}: {made.error_message}"
-        places = [{"partition_index": number, "timestamp": -1} for number in range(partitions)]
+        partition_entries = [{"partition_index": number, "timestamp": -1} for number in range(partitions)]
 
         def is_led() -> bool:
-            response = self.ask(ListOffsetsRequest, 7, replica_id=-1, topics=[{"name": name, "partitions": places}])
+            response = self.ask(
+                ListOffsetsRequest, 7, replica_id=-1, topics=[{"name": name, "partitions": partition_entries}]
+            )
             return all(partition.error_code == 0 for partition in response.topics[0].partitions)
 
         wait_for(is_led, READY_SECONDS, f"leaders of {name}")

@@ -67,7 +67,7 @@ class Requests:
         return {"transactional_id": f"{self._stem}-unknown", "producer_id": 999_999, "producer_epoch": 0}
 
     def _records(self) -> list[Request]:
-        places = {"topics": self._each(partitions=[PARTITION], partition_indexes=[0]), "replica_id": -1}
+        partition_fields = {"topics": self._each(partitions=[PARTITION], partition_indexes=[0]), "replica_id": -1}
         written = {"acks": -1, "transactional_id": None}
         written["topic_data"] = self._each(partition_data=[{"index": 0, "records": plain()}])
         records = batch(
@@ -81,17 +81,17 @@ class Requests:
             Request(producer.ProduceRequest, written),
             Request(producer.ProduceRequest, written, "by name", 12),
             Request(producer.ProduceRequest, written | in_transaction, "in a transaction", 12),
-            Request(consumer.FetchRequest, places),
-            Request(consumer.FetchRequest, places, "by name", 12),
-            Request(consumer.ListOffsetsRequest, places),
-            Request(consumer.OffsetForLeaderEpochRequest, places),
-            Request(admin.DescribeProducersRequest, places),
-            Request(admin.DeleteRecordsRequest, places),
+            Request(consumer.FetchRequest, partition_fields),
+            Request(consumer.FetchRequest, partition_fields, "by name", 12),
+            Request(consumer.ListOffsetsRequest, partition_fields),
+            Request(consumer.OffsetForLeaderEpochRequest, partition_fields),
+            Request(admin.DescribeProducersRequest, partition_fields),
+            Request(admin.DeleteRecordsRequest, partition_fields),
             Request(
                 producer.AddPartitionsToTxnRequest, {f"v3_and_below_{key}": added[key] for key in added}, version=3
             ),
             Request(producer.AddPartitionsToTxnRequest, {"transactions": [added]}, "of a broker", 5),
-            Request(producer.WriteTxnMarkersRequest, {"markers": [self._producer() | places]}),
+            Request(producer.WriteTxnMarkersRequest, {"markers": [self._producer() | partition_fields]}),
         ]
 
     def _offsets(self) -> list[Request]:
@@ -125,14 +125,14 @@ class Requests:
         ]
 
     def _replicas(self) -> list[Request]:
-        places = self._each(partitions=[0], partition_indexes=[0])
+        topics = self._each(partitions=[0], partition_indexes=[0])
         moves = self._each(partitions=[PARTITION | {"replicas": None}])
         return [
-            Request(admin.DescribeLogDirsRequest, {"topics": places}),
-            Request(admin.AlterReplicaLogDirsRequest, {"dirs": [{"path": "/nowhere", "topics": places}]}),
-            Request(admin.ElectLeadersRequest, {"topic_partitions": places}),
+            Request(admin.DescribeLogDirsRequest, {"topics": topics}),
+            Request(admin.AlterReplicaLogDirsRequest, {"dirs": [{"path": "/nowhere", "topics": topics}]}),
+            Request(admin.ElectLeadersRequest, {"topic_partitions": topics}),
             Request(admin.AlterPartitionReassignmentsRequest, {"topics": moves}),
-            Request(admin.ListPartitionReassignmentsRequest, {"topics": places}),
+            Request(admin.ListPartitionReassignmentsRequest, {"topics": topics}),
         ]
 
     def _topics(self) -> list[Request]:

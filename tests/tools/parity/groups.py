@@ -69,14 +69,14 @@ def commit(
     broker: Broker, group: str, topic: str, offset: int = 5, *, partition: int = 0, metadata: str | None = "", **of: Any
 ) -> str:
     """The error of a commit by name; without a member it is one of a client that assigns by itself."""
-    place = {"partition_index": partition, "committed_offset": offset, "committed_metadata": metadata}
+    partition_entry = {"partition_index": partition, "committed_offset": offset, "committed_metadata": metadata}
     fields = {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": ""} | of
-    response = broker.ask(OffsetCommitRequest, 9, topics=[{"name": topic, "partitions": [place]}], **fields)
+    response = broker.ask(OffsetCommitRequest, 9, topics=[{"name": topic, "partitions": [partition_entry]}], **fields)
     return code(response.topics[0].partitions[0])
 
 
 def committed(broker: Broker, group: str, *topics: str, version: int = 9, **fields: Any) -> Any:
     """The answer about one group; without topics it is about all that the group has."""
-    places = [{"name": topic, "partition_indexes": [0]} for topic in topics] or None
-    group_entry = {"group_id": group, "topics": places} | fields
+    topic_entries = [{"name": topic, "partition_indexes": [0]} for topic in topics] or None
+    group_entry = {"group_id": group, "topics": topic_entries} | fields
     return broker.ask(OffsetFetchRequest, version, groups=[group_entry], require_stable=False).groups[0]

@@ -70,15 +70,17 @@ def stored(broker: Broker, topic: str) -> list[dict[str, Any]]:
 def list_offsets(
     broker: Broker, topic: str, timestamp: int, *, version: int = 11, isolation_level: int = 0, **fields: Any
 ) -> Any:
-    place = {"partition_index": 0, "current_leader_epoch": -1, "timestamp": timestamp} | fields
-    topics = [{"name": topic, "partitions": [place]}]
+    partition_entry = {"partition_index": 0, "current_leader_epoch": -1, "timestamp": timestamp} | fields
+    topics = [{"name": topic, "partitions": [partition_entry]}]
     request = {"replica_id": -1, "isolation_level": isolation_level, "topics": topics, "timeout_ms": 5000}
     return broker.ask(ListOffsetsRequest, version, **request).topics[0].partitions[0]
 
 
 def end_of_epoch(broker: Broker, topic: str, epoch: int, *, partition: int = 0, current: int = -1) -> Any:
-    place = {"partition": partition, "current_leader_epoch": current, "leader_epoch": epoch}
-    response = broker.ask(OffsetForLeaderEpochRequest, replica_id=-1, topics=[{"topic": topic, "partitions": [place]}])
+    partition_entry = {"partition": partition, "current_leader_epoch": current, "leader_epoch": epoch}
+    response = broker.ask(
+        OffsetForLeaderEpochRequest, replica_id=-1, topics=[{"topic": topic, "partitions": [partition_entry]}]
+    )
     return response.topics[0].partitions[0]
 
 

@@ -39,7 +39,7 @@ class ShareReader:
 
     def _ask(self, kind: Any, epoch: int, of: Sequence[Acknowledged], fields: dict[str, Any]) -> Any:
         batches = [{"first_offset": first, "last_offset": last, "acknowledge_types": [*how]} for first, last, how in of]
-        place = {"partition_index": 0, "acknowledgement_batches": batches}
-        topics = [{"topic_id": self._topic_id, "partitions": [place]}]
+        partition_entry = {"partition_index": 0, "acknowledgement_batches": batches}
+        topics = [{"topic_id": self._topic_id, "partitions": [partition_entry]}]
         session = {"group_id": self.group, "member_id": self._member.id, "share_session_epoch": epoch}
         return reply(self._broker, kind, 2, **{"topics": topics} | session | fields)

@@ -75,8 +75,8 @@ class Transaction:
         return code(self.broker.ask(AddOffsetsToTxnRequest, group_id=group, **self._identity(of)))
 
     def commit_offset(self, group: str, topic: str, *, partition: int = 0, version: int = 4, **of: Any) -> str:
-        place = {"partition_index": partition, "committed_offset": 5, "committed_metadata": ""}
-        fields = self._identity(of) | {"group_id": group, "topics": [{"name": topic, "partitions": [place]}]}
+        partition_entry = {"partition_index": partition, "committed_offset": 5, "committed_metadata": ""}
+        fields = self._identity(of) | {"group_id": group, "topics": [{"name": topic, "partitions": [partition_entry]}]}
         return code(self.broker.ask(TxnOffsetCommitRequest, version, **fields).topics[0].partitions[0])
 
     def _identity(self, other: dict[str, Any]) -> dict[str, Any]:

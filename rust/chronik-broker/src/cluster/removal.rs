@@ -259,7 +259,7 @@ impl Removal {
     /// Whether this node leads the metadata group, which consists of the members wanted by the metadata at `applied`.
     pub(crate) fn is_quorum_settled(&self, applied: Offset) -> bool {
         let host = self.hosts.own().borrow();
-        self.replicas.has_placed(applied)
+        self.replicas.has_reconciled(applied)
             && host.replica(PartitionKey::META).is_some_and(|replica| replica.has_reached_target())
     }
 }

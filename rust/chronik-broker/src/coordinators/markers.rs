@@ -23,7 +23,7 @@ use crate::limits;
 /// The version in which markers travel between nodes: it carries the transaction version.
 const VERSION: i16 = 2;
 
-type Place = (String, PartitionIndex);
+type TopicPartition = (String, PartitionIndex);
 
 impl Coordinators {
     /// Carries an order out beside everything else.
@@ -46,13 +46,13 @@ async fn write_markers<K: Kind>(
     order: MarkerOrder,
     handle: mpsc::WeakSender<QueuedRequest<K>>,
 ) {
-    let mut missing: Vec<Place> =
+    let mut missing: Vec<TopicPartition> =
         order.partitions.iter().map(|(topic, partition)| (topic.to_string(), *partition)).collect();
     let mut view_changes = shard.view.subscribe();
     loop {
         view_changes.borrow_and_update();
         let written = write_once(&shard, epoch, &order, &missing).await;
-        missing.retain(|place| !written.contains(place));
+        missing.retain(|topic_partition| !written.contains(topic_partition));
         let Some(handle) = handle.upgrade() else { return };
         if !written.is_empty()
             && let Some(request) = K::markers_written(&order, written)
@@ -78,21 +78,24 @@ async fn write_once(
     shard: &Coordinators,
     epoch: LeaderEpoch,
     order: &MarkerOrder,
-    missing: &[Place],
-) -> Vec<Place> {
+    missing: &[TopicPartition],
+) -> Vec<TopicPartition> {
     let mut done = Vec::new();
-    let mut by_leader: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
+    let mut by_leader: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
     let mut unknown = Vec::new();
     let image = shard.metadata.image();
-    for place in missing {
-        match image.topic(&place.0).filter(|topic| (place.1.0 as usize) < topic.partitions.len()) {
+    for topic_partition in missing {
+        match image
+            .topic(&topic_partition.0)
+            .filter(|topic| (topic_partition.1.0 as usize) < topic.partitions.len())
+        {
             Some(topic) => {
-                let key = PartitionKey::new(topic.id, place.1);
+                let key = PartitionKey::new(topic.id, topic_partition.1);
                 if let Some((leader, _)) = shard.view.with(|view| view.leader(key)) {
-                    by_leader.entry(leader).or_default().push(place.clone());
+                    by_leader.entry(leader).or_default().push(topic_partition.clone());
                 }
             }
-            None => unknown.push(place.clone()),
+            None => unknown.push(topic_partition.clone()),
         }
     }
     if !unknown.is_empty()
@@ -102,8 +105,8 @@ async fn write_once(
         let image = shard.metadata.image();
         done.extend(unknown.into_iter().filter(|(topic, _)| image.topic(topic).is_none()));
     }
-    for (leader, places) in by_leader {
-        let request = markers_request(epoch, order, &places);
+    for (leader, partitions) in by_leader {
+        let request = markers_request(epoch, order, &partitions);
         let until_ms = shard.runtime.now_ms() + limits::MARKER_CALL_MS;
         let Some(response) = shard.peers.served_by(leader, VERSION, &request, until_ms).await else {
             continue;
@@ -127,9 +130,13 @@ async fn write_once(
     done
 }
 
-fn markers_request(epoch: LeaderEpoch, order: &MarkerOrder, places: &[Place]) -> WriteTxnMarkersRequest {
+fn markers_request(
+    epoch: LeaderEpoch,
+    order: &MarkerOrder,
+    partitions: &[TopicPartition],
+) -> WriteTxnMarkersRequest {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for (topic, partition) in places {
+    for (topic, partition) in partitions {
         topics.entry(topic).or_default().push(partition.0);
     }
     WriteTxnMarkersRequest {

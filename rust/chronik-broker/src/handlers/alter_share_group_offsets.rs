@@ -78,8 +78,8 @@ async fn sort_out(
                 // Before anything moves: what is refused later has forgotten where the group was.
                 Some(Ok(_)) if partition.start_offset < 0 => ErrorCode::INVALID_REQUEST,
                 Some(Ok(found)) => {
-                    let place = (topic.topic_name.clone(), partition.start_offset);
-                    start_offsets.insert((found.id, partition_index), place);
+                    let name_and_offset = (topic.topic_name.clone(), partition.start_offset);
+                    start_offsets.insert((found.id, partition_index), name_and_offset);
                     ErrorCode::NONE
                 }
                 Some(Err(code)) => code,

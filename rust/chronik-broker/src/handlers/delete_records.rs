@@ -62,8 +62,8 @@ pub(crate) async fn handle(
         .flat_map(|topic| topic.partitions.iter().map(|requested| requested.offset))
         .collect();
     // Every partition is under way before any is waited for.
-    let begun = context.broker.lookup.find(context.gate_deadline_ms(), &requested, |place, image, target| {
-        let offset = offsets.get(place).copied().unwrap_or(HIGH_WATERMARK);
+    let begun = context.broker.lookup.find(context.gate_deadline_ms(), &requested, |index, image, target| {
+        let offset = offsets.get(index).copied().unwrap_or(HIGH_WATERMARK);
         begin(&context, image, &target, offset, deadline_ms)
     });
     let mut moving = Vec::with_capacity(count);

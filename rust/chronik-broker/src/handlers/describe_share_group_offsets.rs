@@ -87,10 +87,10 @@ async fn describe(
     let replies = call_share_coordinators(context, &group_id, &existing, |_, _| ShareCall::Summarize).await;
     let summaries: BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>> = replies
         .into_iter()
-        .map(|(place, reply)| match reply {
-            Ok(ShareResponse::Summary(summary)) => (place, Ok(summary)),
-            Ok(_) => (place, Err(ErrorCode::UNKNOWN_SERVER_ERROR)),
-            Err(code) => (place, Err(code)),
+        .map(|(partition_id, reply)| match reply {
+            Ok(ShareResponse::Summary(summary)) => (partition_id, Ok(summary)),
+            Ok(_) => (partition_id, Err(ErrorCode::UNKNOWN_SERVER_ERROR)),
+            Err(code) => (partition_id, Err(code)),
         })
         .collect();
     let lags =
@@ -127,13 +127,13 @@ async fn lags(
 ) -> Lags {
     let lookups = topics.iter().flat_map(|topic| {
         topic.partitions.iter().filter_map(move |partition| {
-            let place = (topic.topic_id, *partition);
-            let summary = summaries.get(&place)?.as_ref().ok()?;
+            let partition_id = (topic.topic_id, *partition);
+            let summary = summaries.get(&partition_id)?.as_ref().ok()?;
             let decided = summary.start.0 != UNDECIDED && summary.complete_count >= 0;
             let (start, done) = (summary.start.0, i64::from(summary.complete_count));
             let lag = async move {
-                let end = end_of(context, &topic.topic_name, place).await;
-                (place, end.map(|end| (end - start - done).max(0)))
+                let end = end_of(context, &topic.topic_name, partition_id).await;
+                (partition_id, end.map(|end| (end - start - done).max(0)))
             };
             decided.then_some(lag)
         })
@@ -142,12 +142,12 @@ async fn lags(
 }
 
 /// The end of a partition, as its leader says.
-async fn end_of(context: &Context, topic: &str, place: (TopicId, i32)) -> Result<i64, ErrorCode> {
-    let key = PartitionKey::new(place.0, PartitionIndex(place.1));
+async fn end_of(context: &Context, topic: &str, partition_id: (TopicId, i32)) -> Result<i64, ErrorCode> {
+    let key = PartitionKey::new(partition_id.0, PartitionIndex(partition_id.1));
     let leader = context.broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader);
     let leader = leader.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
     let partition = ListOffsetsPartition {
-        partition_index: place.1,
+        partition_index: partition_id.1,
         timestamp: LATEST_TIMESTAMP,
         ..ListOffsetsPartition::default()
     };
@@ -174,13 +174,13 @@ fn described(
             start_offset: UNDECIDED,
             ..Default::default()
         };
-        let place = (topic.topic_id, partition_index);
+        let partition_id = (topic.topic_id, partition_index);
         let error = |code: ErrorCode| DescribeShareGroupOffsetsResponsePartition {
             error_code: code,
             error_message: Some(code.to_string()),
             ..nothing.clone()
         };
-        match (summaries.get(&place), lags.get(&place)) {
+        match (summaries.get(&partition_id), lags.get(&partition_id)) {
             (None, _) => nothing,
             (Some(Err(code)), _) | (_, Some(Err(code))) => error(*code),
             (Some(Ok(summary)), lag) => DescribeShareGroupOffsetsResponsePartition {

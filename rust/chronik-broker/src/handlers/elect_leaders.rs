@@ -198,11 +198,11 @@ async fn hold(context: &Context, elections: &mut [Election], deadline_ms: u64) {
             election.outcome = Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
     }
-    let place = |(place, election): (usize, &Election)| ((election.topic.clone(), election.partition), place);
-    let places: BTreeMap<(String, i32), usize> = elections.iter().enumerate().map(place).collect();
+    let index = |(index, election): (usize, &Election)| ((election.topic.clone(), election.partition), index);
+    let indexes: BTreeMap<(String, i32), usize> = elections.iter().enumerate().map(index).collect();
     for forwarded in forwarded {
         let response = broker.peers.response(forwarded, deadline_ms).await;
-        take_over(elections, &places, response);
+        take_over(elections, &indexes, response);
     }
     for election in elections.iter_mut().filter(|election| election.outcome.is_none()) {
         let Some(transfer) = election.transfer else { continue };
@@ -241,15 +241,15 @@ fn forward_to_leaders(
 /// The refusals of another node are the outcome; its successes are waited for here, too.
 fn take_over(
     elections: &mut [Election],
-    places: &BTreeMap<(String, i32), usize>,
+    indexes: &BTreeMap<(String, i32), usize>,
     response: Option<ElectLeadersResponse>,
 ) {
     for topic in response.into_iter().flat_map(|response| response.replica_election_results) {
         for result in topic.partition_result {
             // What that node found done already, this node will soon know.
             let failed = result.error_code.is_error() && result.error_code != ErrorCode::ELECTION_NOT_NEEDED;
-            let place = places.get(&(topic.topic.clone(), result.partition_id));
-            if let Some(election) = place.and_then(|place| elections.get_mut(*place)).filter(|_| failed) {
+            let index = indexes.get(&(topic.topic.clone(), result.partition_id));
+            if let Some(election) = index.and_then(|index| elections.get_mut(*index)).filter(|_| failed) {
                 election.outcome = Some(result.error_code);
             }
         }

@@ -141,8 +141,8 @@ async fn start_all(
 ) -> Vec<Pending> {
     let in_order =
         if planted(Mutant::ProducesOvertake) { None } else { Some(context.connection.produce_turn().await) };
-    let started = context.broker.lookup.find(common.deadline_ms, partitions, |place, image, target| {
-        let records = records.get_mut(place).and_then(Option::take);
+    let started = context.broker.lookup.find(common.deadline_ms, partitions, |index, image, target| {
+        let records = records.get_mut(index).and_then(Option::take);
         start(context, image, target, records, common)
     });
     let absent = |absent| match absent {

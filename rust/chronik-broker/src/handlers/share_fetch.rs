@@ -284,8 +284,8 @@ fn respond(
         results.push((part.partition, of_part(part)));
     }
     for (partition, code) in acknowledgements {
-        let place = results.iter().position(|(known, _)| *known == partition);
-        let data = match place.and_then(|place| results.get_mut(place)) {
+        let index = results.iter().position(|(known, _)| *known == partition);
+        let data = match index.and_then(|index| results.get_mut(index)) {
             Some((_, data)) => data,
             None => {
                 results.push((partition, of_index(partition)));

@@ -32,8 +32,8 @@ pub(crate) async fn handle(
     let broker = &context.broker;
     let deadline_ms = context.arrived_ms + limits::MARKER_WAIT_MS_MAX;
     // All are under way before any is waited for.
-    let started = broker.lookup.find(deadline_ms, &partitions, |place, _, target| {
-        let marker = *markers.get(place)?;
+    let started = broker.lookup.find(deadline_ms, &partitions, |index, _, target| {
+        let marker = *markers.get(index)?;
         Some(write_marker(&broker.hosts, &broker.node.counters, target.key, marker, deadline_ms))
     });
     let mut codes = Vec::with_capacity(partitions.len());

@@ -112,7 +112,7 @@ impl ControllerClient {
 
     fn knows_topics(&self, applied: Offset, topics: &[TopicId]) -> bool {
         let image = self.metadata.image();
-        if image.offset < applied || !self.replicas.has_placed(applied) {
+        if image.offset < applied || !self.replicas.has_reconciled(applied) {
             return false;
         }
         self.view.with(|view| {

@@ -62,11 +62,11 @@ impl TopicLookup {
         let image = self.metadata.image();
         let mut missing = Vec::new();
         let mut results = Vec::with_capacity(requested.len());
-        for (place, (topic, partition)) in requested.iter().enumerate() {
+        for (position, (topic, partition)) in requested.iter().enumerate() {
             results.push(match find_partition(&image, topic, *partition) {
-                Some(target) => Ok(found(place, &image, target)),
+                Some(target) => Ok(found(position, &image, target)),
                 None => {
-                    missing.push(place);
+                    missing.push(position);
                     Err(Absent::Unconfirmed)
                 }
             });
@@ -76,13 +76,14 @@ impl TopicLookup {
             return results;
         }
         let image = self.metadata.image();
-        for place in missing {
-            let (Some((topic, partition)), Some(result)) = (requested.get(place), results.get_mut(place))
+        for position in missing {
+            let (Some((topic, partition)), Some(result)) =
+                (requested.get(position), results.get_mut(position))
             else {
                 continue;
             };
             *result = match find_partition(&image, topic, *partition) {
-                Some(target) => Ok(found(place, &image, target)),
+                Some(target) => Ok(found(position, &image, target)),
                 None => Err(Absent::Unknown(topic.unknown())),
             };
         }

@@ -12,7 +12,7 @@ use crate::cluster::shared_view::SharedView;
 pub(crate) struct LocalReplicas {
     registry: OnceLock<Arc<ReplicaRegistry>>,
     /// Per shard: the metadata offset that its replicas have been reconciled with.
-    placed: Mutex<Vec<Offset>>,
+    reconciled_offsets: Mutex<Vec<Offset>>,
     view: Arc<SharedView>,
     wake: Arc<dyn Fn() + Send + Sync>,
 }
@@ -23,8 +23,8 @@ impl LocalReplicas {
         view: Arc<SharedView>,
         wake: Arc<dyn Fn() + Send + Sync>,
     ) -> LocalReplicas {
-        let placed = Mutex::new(vec![Offset::UNKNOWN; shards.max(1)]);
-        LocalReplicas { registry: OnceLock::new(), placed, view, wake }
+        let reconciled_offsets = Mutex::new(vec![Offset::UNKNOWN; shards.max(1)]);
+        LocalReplicas { registry: OnceLock::new(), reconciled_offsets, view, wake }
     }
 
     /// Sets the replica registry. Shard 0 does so once, before it opens the metadata replica.
@@ -38,16 +38,16 @@ impl LocalReplicas {
     }
 
     /// Records that the replicas of `shard` match the metadata at `offset`, and notifies the subscribers of the view.
-    pub(super) fn set_placed(&self, shard: usize, offset: Offset) {
-        if let Some(placed) = self.placed.lock().get_mut(shard) {
-            *placed = offset;
+    pub(super) fn set_reconciled(&self, shard: usize, offset: Offset) {
+        if let Some(reconciled) = self.reconciled_offsets.lock().get_mut(shard) {
+            *reconciled = offset;
         }
         self.view.notify();
     }
 
     /// Whether all shards have been reconciled with the metadata at `offset` or later.
-    pub(crate) fn has_placed(&self, offset: Offset) -> bool {
-        self.placed.lock().iter().all(|placed| *placed >= offset)
+    pub(crate) fn has_reconciled(&self, offset: Offset) -> bool {
+        self.reconciled_offsets.lock().iter().all(|reconciled| *reconciled >= offset)
     }
 
     /// Wakes the I/O layer, where a task may be waiting for the replicas of another shard.

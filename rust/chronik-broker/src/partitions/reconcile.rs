@@ -71,7 +71,7 @@ impl Partitions {
             self.start_replicas(missing, &mut done).await;
             self.remove_queued_directories().await;
             if done.held_back.is_empty() {
-                self.replicas.set_placed(self.shard, image.offset);
+                self.replicas.set_reconciled(self.shard, image.offset);
             }
             self.report_progress(&done);
             let again_at_ms = self.runtime.now_ms() + limits::REOPEN_MS;
@@ -178,7 +178,7 @@ impl Partitions {
             if let Some(known) = done.topics.get(&topic.id).filter(|_| done.is_current) {
                 self.leave_partitions(known, topic);
             }
-            missing.extend(self.place_topic(image, topic, done));
+            missing.extend(self.reconcile_topic(image, topic, done));
             done.topics.insert(topic.id, Arc::clone(topic));
         }
         missing
@@ -240,7 +240,12 @@ impl Partitions {
 
     /// Tells the topic's replicas of this shard their settings and members, and returns those that are missing. By an
     /// image of the past none is missing whose directory was not found, and none is removed.
-    fn place_topic(&self, image: &MetaImage, topic: &Arc<Topic>, done: &mut Reconciled) -> Vec<NewReplica> {
+    fn reconcile_topic(
+        &self,
+        image: &MetaImage,
+        topic: &Arc<Topic>,
+        done: &mut Reconciled,
+    ) -> Vec<NewReplica> {
         let mut missing = Vec::new();
         let own = &self.config;
         let config = image.effective_topic_config(topic, own.node, &own.broker_config);

@@ -82,9 +82,9 @@ fn reject_records(violations: &[(i32, Unsuitable)], rules: &RecordRules) -> Batc
     };
     let of_time = violations.iter().any(|(_, unsuitable)| *unsuitable != Unsuitable::NoKey);
     let records =
-        violations.iter().enumerate().map(|(place, (index, unsuitable))| BatchIndexAndErrorMessage {
+        violations.iter().enumerate().map(|(position, (index, unsuitable))| BatchIndexAndErrorMessage {
             batch_index: *index,
-            batch_index_error_message: (place < RECORD_ERROR_MESSAGES_MAX).then(|| why(unsuitable)),
+            batch_index_error_message: (position < RECORD_ERROR_MESSAGES_MAX).then(|| why(unsuitable)),
         });
     let first = violations.first().map(|(index, unsuitable)| format!(" Record {index}: {}", why(unsuitable)));
     let cause = if of_time {

@@ -20,7 +20,7 @@ use crate::request::Context;
 
 /// A batch that waits for the coordinator's word.
 struct Waiting {
-    place: usize,
+    index: usize,
     key: PartitionKey,
     topic: Arc<str>,
     batch: BytesMut,
@@ -44,7 +44,7 @@ pub(crate) async fn verify(
     let (to_verify, strangers): (Vec<_>, Vec<_>) = waiting.into_iter().partition(of_one);
     for stranger in strangers {
         // A transaction has one producer.
-        reject_batch(pending, stranger.place, ErrorCode::INVALID_PRODUCER_ID_MAPPING, None);
+        reject_batch(pending, stranger.index, ErrorCode::INVALID_PRODUCER_ID_MAPPING, None);
     }
     let check = TransactionCheck {
         transactional_id: transaction.id.clone(),
@@ -55,7 +55,7 @@ pub(crate) async fn verify(
     };
     count(&context.broker.node.counters.transactions_verified);
     let mut codes = context.broker.transactions.verify(&check, deadline_ms).await.into_iter();
-    for Waiting { place, key, batch, unverified, .. } in to_verify {
+    for Waiting { index, key, batch, unverified, .. } in to_verify {
         match codes.next().unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
             ErrorCode::NONE => {
                 // Only transactions of version 2 add their partitions by writing to them.
@@ -63,11 +63,11 @@ pub(crate) async fn verify(
                 let begun = context.broker.hosts.with(key, move |host| {
                     Begun::Appending(host.append_verified(key, batch, acks, deadline_ms, guard, from_zero))
                 });
-                if let Some(Pending::Appending { reply, .. }) = pending.get_mut(place) {
+                if let Some(Pending::Appending { reply, .. }) = pending.get_mut(index) {
                     *reply = begun;
                 }
             }
-            code => reject_batch(pending, place, errors::verification(code, context.version), Some(code)),
+            code => reject_batch(pending, index, errors::verification(code, context.version), Some(code)),
         }
     }
 }
@@ -75,13 +75,13 @@ pub(crate) async fn verify(
 /// The batches that came back from their replicas; the answers of the others stay where they are.
 async fn take_unverified(pending: &mut [Pending]) -> Vec<Waiting> {
     let mut waiting = Vec::new();
-    for (place, step) in pending.iter_mut().enumerate() {
+    for (index, step) in pending.iter_mut().enumerate() {
         let Pending::Appending { target, reply, .. } = step else { continue };
         let begun = std::mem::replace(reply, HostReply::Here(None)).await;
         match begun {
             Ok(Begun::Unverified(batch, unverified)) => {
                 let (key, topic) = (target.key, Arc::clone(&target.topic.name));
-                waiting.push(Waiting { place, key, topic, batch, unverified });
+                waiting.push(Waiting { index, key, topic, batch, unverified });
             }
             begun => *reply = HostReply::Here(begun.ok()),
         }
@@ -89,7 +89,7 @@ async fn take_unverified(pending: &mut [Pending]) -> Vec<Waiting> {
     waiting
 }
 
-fn reject_batch(pending: &mut [Pending], place: usize, code: ErrorCode, cause: Option<ErrorCode>) {
+fn reject_batch(pending: &mut [Pending], index: usize, code: ErrorCode, cause: Option<ErrorCode>) {
     let message = cause.map(|cause| match code {
         ErrorCode::INVALID_TXN_STATE | ErrorCode::TRANSACTION_ABORTABLE => {
             "Partition was not added to the transaction".to_owned()
@@ -98,7 +98,7 @@ fn reject_batch(pending: &mut [Pending], place: usize, code: ErrorCode, cause: O
             "Unable to verify the partition has been added to the transaction. Underlying error: {cause}"
         ),
     });
-    if let Some(step) = pending.get_mut(place) {
+    if let Some(step) = pending.get_mut(index) {
         *step = Pending::Rejected(BatchRejection { message, ..code.into() });
     }
 }

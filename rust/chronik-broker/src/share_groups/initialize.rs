@@ -30,8 +30,9 @@ pub(crate) async fn call_share_coordinators(
 ) -> ShareReplies {
     let deadline_ms = context.broker.runtime.now_ms() + limits::SHARE_STATE_MS;
     let group: Arc<str> = Arc::from(group);
-    let places = topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (topic.topic_id, *one)));
-    let calls = places.map(|(topic, partition)| {
+    let partitions =
+        topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (topic.topic_id, *one)));
+    let calls = partitions.map(|(topic, partition)| {
         let key = ShareKey { group: Arc::clone(&group), topic, partition: PartitionIndex(partition) };
         let call = call(topic, partition);
         async move {

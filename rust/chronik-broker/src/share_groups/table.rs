@@ -27,13 +27,13 @@ pub(crate) struct ShareHandle {
 }
 
 /// A group and a partition.
-type Place = (Arc<str>, PartitionKey);
+type SharePartitionKey = (Arc<str>, PartitionKey);
 
 /// What one node has of share groups.
 #[derive(Default)]
 pub(crate) struct ShareTable {
     sessions: Mutex<ShareSessions>,
-    handles: Mutex<BTreeMap<Place, ShareHandle>>,
+    handles: Mutex<BTreeMap<SharePartitionKey, ShareHandle>>,
     last_number: AtomicU64,
 }
 
@@ -92,12 +92,12 @@ impl ShareTable {
         epoch: LeaderEpoch,
     ) -> (ShareHandle, bool) {
         let mut handles = self.handles.lock();
-        let place = (group.clone(), key);
-        match handles.get(&place) {
+        let share_key = (group.clone(), key);
+        match handles.get(&share_key) {
             Some(handle) if handle.epoch >= epoch && !handle.inbox.is_closed() => (handle.clone(), false),
             _ => {
                 let handle = new();
-                handles.insert(place, handle.clone());
+                handles.insert(share_key, handle.clone());
                 (handle, true)
             }
         }
@@ -106,9 +106,9 @@ impl ShareTable {
     /// The leader has gone, unless another has come in its place.
     pub(super) fn close(&self, group: &Arc<str>, key: PartitionKey, number: u64) {
         let mut handles = self.handles.lock();
-        let place = (group.clone(), key);
-        if handles.get(&place).is_some_and(|handle| handle.number == number) {
-            handles.remove(&place);
+        let share_key = (group.clone(), key);
+        if handles.get(&share_key).is_some_and(|handle| handle.number == number) {
+            handles.remove(&share_key);
         }
     }
 
@@ -116,19 +116,19 @@ impl ShareTable {
     fn release(&self, group: &Arc<str>, member: &Arc<str>, was_last: bool) {
         let mut handles = self.handles.lock();
         let first = (group.clone(), PartitionKey::new(TopicId::ZERO, FIRST_PARTITION));
-        let of_group: Vec<Place> = handles
+        let of_group: Vec<SharePartitionKey> = handles
             .range(first..)
-            .map(|(place, _)| place)
+            .map(|(share_key, _)| share_key)
             .take_while(|(of, _)| of == group)
             .cloned()
             .collect();
-        for place in of_group {
-            if let Some(handle) = handles.get(&place) {
+        for share_key in of_group {
+            if let Some(handle) = handles.get(&share_key) {
                 // One that is overrun takes the records back when their time is over.
                 let _ = handle.inbox.try_send(ShareLeaderRequest::Release { member: member.clone() });
             }
             if was_last {
-                handles.remove(&place);
+                handles.remove(&share_key);
             }
         }
     }

@@ -84,14 +84,14 @@ pub(super) struct Partition {
 }
 
 impl About {
-    fn place_of(&self, topic: &str, index: i32) -> Option<usize> {
+    fn position_of(&self, topic: &str, index: i32) -> Option<usize> {
         self.partitions.iter().position(|known| known.index == index && *known.topic.0 == *topic.as_bytes())
     }
 
     /// A partition has failed: if it was left out, one that has not is left out instead.
     pub(super) fn make_room_for(&mut self, topic: &str, index: i32) {
         if self.partitions_left_out > 0
-            && self.place_of(topic, index).is_none()
+            && self.position_of(topic, index).is_none()
             && let Some(good) = self.partitions.iter().rposition(|known| !known.error.is_error())
         {
             self.partitions.remove(good);
@@ -100,7 +100,7 @@ impl About {
 
     /// The entry of a partition; `None` if it has none and there is no room for more.
     pub(super) fn partition(&mut self, topic: &str, index: i32) -> Option<&mut Partition> {
-        if let Some(at) = self.place_of(topic, index) {
+        if let Some(at) = self.position_of(topic, index) {
             return self.partitions.get_mut(at);
         }
         if self.partitions.len() >= limits::TIMELINE_PARTITIONS_MAX {

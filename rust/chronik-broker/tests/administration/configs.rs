@@ -157,10 +157,10 @@ fn bad_changes_get_kafkas_codes_and_spare_their_neighbours() {
         (step(TOPIC, "absent", &set("retention.ms", "7")), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
         (step(TOPIC, "bad name", &set("retention.ms", "7")), ErrorCode::INVALID_TOPIC_EXCEPTION),
     ];
-    for (place, (case, expected)) in cases.into_iter().enumerate() {
+    for (index, (case, expected)) in cases.into_iter().enumerate() {
         let good = step(TOPIC, "u", &set("retention.ms", "77"));
         let codes = alter(&mut cluster, 1, vec![case.clone(), good], false);
-        assert_eq!(codes, [expected, ErrorCode::NONE], "case {place}: {case:?}");
+        assert_eq!(codes, [expected, ErrorCode::NONE], "case {index}: {case:?}");
     }
     let twice = || step(TOPIC, "u", &set("retention.ms", "1"));
     assert_eq!(alter(&mut cluster, 1, vec![twice(), twice()], false), [ErrorCode::INVALID_REQUEST; 2]);

@@ -109,13 +109,13 @@ struct Graph {
 impl Graph {
     fn new(subjects: &Subjects<'_>, transactions: &Transactions, edges: Vec<(Subject, Subject)>) -> Self {
         let spans = spans(subjects, transactions);
-        let places: BTreeMap<Subject, usize> =
-            spans.iter().enumerate().map(|(place, span)| (span.subject, place)).collect();
+        let vertex_of: BTreeMap<Subject, usize> =
+            spans.iter().enumerate().map(|(vertex, span)| (span.subject, vertex)).collect();
         let mut ends: Vec<(u64, usize)> = spans
             .iter()
             .enumerate()
             .filter(|(_, span)| span.over_ns < u64::MAX)
-            .map(|(place, span)| (span.over_ns, place))
+            .map(|(vertex, span)| (span.over_ns, vertex))
             .collect();
         ends.sort_unstable();
         let mut next = vec![Vec::new(); spans.len() + ends.len()];
@@ -125,20 +125,20 @@ impl Graph {
             }
         };
         for (writer, reader) in edges {
-            if let (Some(writer), Some(reader)) = (places.get(&writer), places.get(&reader)) {
+            if let (Some(writer), Some(reader)) = (vertex_of.get(&writer), vertex_of.get(&reader)) {
                 link(*writer, *reader);
             }
         }
-        for (instant, (_, place)) in ends.iter().enumerate() {
-            link(*place, spans.len() + instant);
+        for (instant, (_, vertex)) in ends.iter().enumerate() {
+            link(*vertex, spans.len() + instant);
             if instant + 1 < ends.len() {
                 link(spans.len() + instant, spans.len() + instant + 1);
             }
         }
-        for (place, span) in spans.iter().enumerate() {
+        for (vertex, span) in spans.iter().enumerate() {
             let over_before = ends.partition_point(|(over_ns, _)| *over_ns < span.began_ns);
             if let Some(instant) = over_before.checked_sub(1) {
-                link(spans.len() + instant, place);
+                link(spans.len() + instant, vertex);
             }
         }
         Self { spans, next }

@@ -180,7 +180,7 @@ fn check_offset_fetches(
         let replaced_by = effective.before(invoked_ns);
         let same = by_offset.get(&offset).map_or(&[][..], Vec::as_slice);
         let count = same.partition_point(|(commit, _)| commit.invoked_ns <= returned_ns);
-        let latest = count.checked_sub(1).and_then(|place| same.get(place));
+        let latest = count.checked_sub(1).and_then(|index| same.get(index));
         let what = match (latest, replaced_by) {
             (None, None) if offset < 0 => continue,
             (None, None) => {

@@ -67,7 +67,7 @@ fn check_batch_contiguity(
     for &id in &key.sends {
         let Operation::Send(Call { args, .. }) = &subjects.event(id).operation else { continue };
         let base = |text: &str| {
-            settled(values, text).map(|value| (value, value.offset - i64::from(value.place_in_batch)))
+            settled(values, text).map(|value| (value, value.offset - i64::from(value.index_in_batch)))
         };
         let mut known = args.values.iter().filter_map(|text| base(text));
         let Some((first, first_base)) = known.next() else { continue };
@@ -108,8 +108,8 @@ fn check_producer_order(
         let Some(producer) = args.producer else { continue };
         for text in &args.values {
             let Some(value) = settled(values, text).filter(|value| value.send == id) else { continue };
-            let place = value.place_in_batch as i32;
-            let sequence = producer.sequence.map(|sequence| sequence.wrapping_add(place));
+            let index = value.index_in_batch as i32;
+            let sequence = producer.sequence.map(|sequence| sequence.wrapping_add(index));
             let sent = Sent { sequence, sent: (event.invoked_ns, event.number), value };
             producers.entry((producer.id, producer.epoch)).or_default().push(sent);
         }
@@ -131,7 +131,7 @@ fn sort_by_sending(sent: &mut [Sent<'_, '_>]) {
     if span.is_some_and(|span| (0..SEQUENCE_SPAN_MAX).contains(&span)) {
         sent.sort_by_key(|sent| sent.sequence);
     } else {
-        sent.sort_by_key(|sent| (sent.sent, sent.value.place_in_batch));
+        sent.sort_by_key(|sent| (sent.sent, sent.value.index_in_batch));
     }
 }
 

@@ -95,11 +95,11 @@ impl<'a> Subjects<'a> {
         if event.key.is_empty() {
             return;
         }
-        let place = *known.entry(event.key.as_str()).or_insert_with(|| {
+        let index = *known.entry(event.key.as_str()).or_insert_with(|| {
             self.keys.push(KeyEvents { key: event.key.clone(), ..KeyEvents::default() });
             self.keys.len() - 1
         });
-        let Some(key) = self.keys.get_mut(place) else { return };
+        let Some(key) = self.keys.get_mut(index) else { return };
         match &event.operation {
             Operation::Send(_) => key.sends.push(id),
             Operation::Fetch(_) => key.fetches.push(id),

@@ -56,7 +56,7 @@ pub(super) struct Value<'a> {
     /// When that attempt was invoked: nobody can have seen the value before.
     pub(super) born_ns: u64,
     /// Its place in its batch.
-    pub(super) place_in_batch: u32,
+    pub(super) index_in_batch: u32,
     /// The first attempt that was acknowledged with `acks=all`.
     pub(super) acknowledged: Option<EventId>,
     /// Every attempt failed for sure.
@@ -165,7 +165,7 @@ impl<'a> Values<'a> {
         let Operation::Send(Call { args, .. }) = &event.operation else { return };
         let fate = fate(event, args);
         let transaction = args.transaction.as_ref().and_then(|name| transactions.find(name));
-        for (place, text) in args.values.iter().enumerate() {
+        for (index, text) in args.values.iter().enumerate() {
             let new = ValueId(self.all.len() as u32);
             let known = *self.by_text.entry(text).or_insert(new);
             if known == new {
@@ -173,7 +173,7 @@ impl<'a> Values<'a> {
                     text,
                     send: id,
                     born_ns: event.invoked_ns,
-                    place_in_batch: place as u32,
+                    index_in_batch: index as u32,
                     acknowledged: None,
                     failed: fate == Fate::Failed,
                     repeatable: args.may_repeat,
@@ -214,15 +214,15 @@ impl<'a> Values<'a> {
         if fate(event, args) != Fate::Acknowledged {
             return;
         }
-        for (place, text) in args.values.iter().enumerate() {
+        for (index, text) in args.values.iter().enumerate() {
             if let Some(value) = self.find(text) {
-                self.take_place(findings, key, value, base.saturating_add(place as i64), id);
+                self.record_offset(findings, key, value, base.saturating_add(index as i64), id);
             }
         }
     }
 
     /// Somebody says that the value sits at the offset.
-    fn take_place(
+    fn record_offset(
         &mut self,
         findings: &mut Findings<'_, 'a>,
         key: &KeyEvents,
@@ -270,7 +270,7 @@ impl<'a> Values<'a> {
             accuse_garbage(findings, key, fetch.id, record);
             return;
         };
-        self.take_place(findings, key, id, record.offset, fetch.id);
+        self.record_offset(findings, key, id, record.offset, fetch.id);
         let value = self.get_mut(id);
         let is_first_reading = value.read.is_none();
         value.read.get_or_insert(fetch.id);

@@ -22,7 +22,7 @@ enum Kind {
     /// Sends in transactions; the open one, if any. Takes a producer id first, and another one now and then.
     Transactional { id: Option<i64>, sequences: Vec<i32>, open: Option<usize> },
     /// Reads one partition on and on.
-    Follows { place: usize, isolation: Isolation, position: Option<i64> },
+    Follows { partition_index: usize, isolation: Isolation, position: Option<i64> },
     /// Asks for anything anywhere.
     RandomReader,
     /// Commits offsets of a group and asks for them; the last commit that took effect, by partition.
@@ -63,10 +63,10 @@ impl Client {
             let kind = Kind::Transactional { id: None, sequences: vec![0; partitions], open: None };
             clients.push(Self::new(format!("transactional-{number}"), kind));
         }
-        for place in 0..partitions {
+        for partition_index in 0..partitions {
             for isolation in [Isolation::ReadUncommitted, Isolation::ReadCommitted] {
-                let kind = Kind::Follows { place, isolation, position: None };
-                clients.push(Self::new(format!("reader-{place}-{isolation:?}"), kind));
+                let kind = Kind::Follows { partition_index, isolation, position: None };
+                clients.push(Self::new(format!("reader-{partition_index}-{isolation:?}"), kind));
             }
         }
         clients
@@ -90,7 +90,9 @@ impl Client {
                 self.send(world, Some((*id, sequences)), None);
             }
             Kind::Transactional { id, sequences, open } => self.transact(world, id, sequences, open),
-            Kind::Follows { place, isolation, position } => self.follow(world, *place, *isolation, position),
+            Kind::Follows { partition_index, isolation, position } => {
+                self.follow(world, *partition_index, *isolation, position)
+            }
             Kind::RandomReader => self.send_random_read(world),
             Kind::Commits { committed } => self.commit(world, committed),
             Kind::Operates => self.operate(world),
@@ -114,10 +116,10 @@ impl Client {
         producer: Option<(i64, &mut Vec<i32>)>,
         transaction: Option<usize>,
     ) {
-        let place = world.any_partition();
+        let partition_index = world.any_partition();
         let values = world.new_values();
         let (id, mut sequence) = match producer {
-            Some((id, sequences)) => (Some(id), sequences.get_mut(place)),
+            Some((id, sequences)) => (Some(id), sequences.get_mut(partition_index)),
             None => (None, None),
         };
         let numbers = id.map(|id| Producer { id, epoch: 0, sequence: sequence.as_deref().copied() });
@@ -130,7 +132,7 @@ impl Client {
         let is_stored = status == Status::Ok || status == Status::Info && world.random.chance(50);
         let mut offset = None;
         if is_stored {
-            offset = Some(world.partition(place).append(&values, transaction));
+            offset = Some(world.partition(partition_index).append(&values, transaction));
             if let Some(sequence) = &mut sequence {
                 **sequence += values.len() as i32;
             }
@@ -139,7 +141,7 @@ impl Client {
         let args =
             SendArgs { values, acks: ACKS_ALL, producer: numbers, transaction: name, ..SendArgs::default() };
         let result = (status == Status::Ok).then_some(SendResult { offset });
-        let key = world.partition(place).key.clone();
+        let key = world.partition(partition_index).key.clone();
         world.record(self, &key, Operation::Send(Call { args, result }), status, error);
     }
 
@@ -191,24 +193,36 @@ impl Client {
         world.record(self, &Text::default(), Operation::End(Call::new(args)), status, 0);
     }
 
-    fn follow(&mut self, world: &mut World, place: usize, isolation: Isolation, position: &mut Option<i64>) {
-        let key = world.partition(place).key.clone();
+    fn follow(
+        &mut self,
+        world: &mut World,
+        partition_index: usize,
+        isolation: Isolation,
+        position: &mut Option<i64>,
+    ) {
+        let key = world.partition(partition_index).key.clone();
         let Some(from) = *position else {
-            let start = world.partition(place).log_start();
+            let start = world.partition(partition_index).log_start();
             let assign = Operation::Assign(Call::new(AssignArgs { position: Some(start) }));
             world.record(self, &key, assign, Status::Ok, 0);
             *position = Some(start);
             return;
         };
-        match self.fetch(world, place, from, isolation) {
+        match self.fetch(world, partition_index, from, isolation) {
             Fetched::Next(next) => *position = Some(next),
             Fetched::Retry => {}
             Fetched::OutOfRange => *position = None,
         }
     }
 
-    fn fetch(&mut self, world: &mut World, place: usize, offset: i64, isolation: Isolation) -> Fetched {
-        let key = world.partition(place).key.clone();
+    fn fetch(
+        &mut self,
+        world: &mut World,
+        partition_index: usize,
+        offset: i64,
+        isolation: Isolation,
+    ) -> Fetched {
+        let key = world.partition(partition_index).key.clone();
         let args = FetchArgs { offset, isolation, bound_ms: Some(500), ..FetchArgs::default() };
         let minus_one =
             FetchResult { hw: Some(-1), lso: Some(-1), log_start: Some(-1), ..FetchResult::default() };
@@ -217,7 +231,7 @@ impl Client {
             1 => (Status::Fail, 6, Some(minus_one), Fetched::Retry),
             2 => (Status::Info, 0, None, Fetched::Retry),
             3 => (Status::Ok, 0, Some(FetchResult { preferred: Some(2), ..minus_one }), Fetched::Retry),
-            _ => match world.partition(place).read(offset, isolation, RECORDS_MAX) {
+            _ => match world.partition(partition_index).read(offset, isolation, RECORDS_MAX) {
                 None => (Status::Fail, 1, Some(minus_one), Fetched::OutOfRange),
                 Some(shown) => {
                     let result = FetchResult {
@@ -237,13 +251,13 @@ impl Client {
     }
 
     fn send_random_read(&mut self, world: &mut World) {
-        let place = world.any_partition();
+        let partition_index = world.any_partition();
         let isolation =
             if world.random.chance(50) { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         if world.random.chance(60) {
-            let hw = world.partition(place).hw();
+            let hw = world.partition(partition_index).hw();
             let back = world.random.below(20) as i64;
-            self.fetch(world, place, (hw + 1 - back).max(0), isolation);
+            self.fetch(world, partition_index, (hw + 1 - back).max(0), isolation);
             return;
         }
         if world.random.chance(5) {
@@ -253,7 +267,7 @@ impl Client {
             return;
         }
         let timestamp = if world.random.chance(80) { LATEST } else { EARLIEST };
-        let partition = world.partition(place);
+        let partition = world.partition(partition_index);
         let offset = match (timestamp, isolation) {
             (EARLIEST, _) => partition.log_start(),
             (_, Isolation::ReadUncommitted) => partition.hw(),
@@ -266,9 +280,9 @@ impl Client {
     }
 
     fn commit(&mut self, world: &mut World, committed: &mut [i64]) {
-        let place = world.any_partition();
-        let Some(last) = committed.get_mut(place) else { return };
-        let key = world.partition(place).key.clone();
+        let partition_index = world.any_partition();
+        let Some(last) = committed.get_mut(partition_index) else { return };
+        let key = world.partition(partition_index).key.clone();
         if world.random.chance(50) {
             let args = OffsetFetchArgs { group: "group".into(), bound_ms: None };
             let fetch =
@@ -291,22 +305,22 @@ impl Client {
             world.fault(self);
             return;
         }
-        let place = world.any_partition();
-        let partition = world.partition(place);
+        let partition_index = world.any_partition();
+        let partition = world.partition(partition_index);
         let kept = 100;
         partition.retain_from(partition.hw() - kept);
     }
 
     /// Reads a partition from its start to its end.
-    pub(super) fn read_whole(&mut self, world: &mut World, place: usize, isolation: Isolation) {
-        let mut position = world.partition(place).log_start();
+    pub(super) fn read_whole(&mut self, world: &mut World, partition_index: usize, isolation: Isolation) {
+        let mut position = world.partition(partition_index).log_start();
         let end = match isolation {
-            Isolation::ReadUncommitted => world.partition(place).hw(),
-            Isolation::ReadCommitted => world.partition(place).lso(),
+            Isolation::ReadUncommitted => world.partition(partition_index).hw(),
+            Isolation::ReadCommitted => world.partition(partition_index).lso(),
         };
         while position < end {
             world.now_ns = world.now_ns.max(self.free_ns) + 1_000;
-            match self.fetch(world, place, position, isolation) {
+            match self.fetch(world, partition_index, position, isolation) {
                 Fetched::Next(next) => position = next,
                 Fetched::Retry => {}
                 Fetched::OutOfRange => return,

@@ -47,8 +47,8 @@ pub fn generate(options: &Options) -> History {
     let mut clients = Client::all(options);
     while world.history.events.len() < options.events {
         world.now_ns += world.random.below(50_000) + 1;
-        let place = world.random.below(clients.len() as u64) as usize;
-        if let Some(client) = clients.get_mut(place) {
+        let index = world.random.below(clients.len() as u64) as usize;
+        if let Some(client) = clients.get_mut(index) {
             client.act(&mut world);
         }
     }
@@ -118,9 +118,9 @@ impl World {
         self.random.below(self.partitions.len() as u64) as usize
     }
 
-    fn partition(&mut self, place: usize) -> &mut Partition {
+    fn partition(&mut self, index: usize) -> &mut Partition {
         // Places come from `any_partition`.
-        &mut self.partitions[place]
+        &mut self.partitions[index]
     }
 
     /// Values that nobody has sent yet.
@@ -161,19 +161,19 @@ impl World {
         let mut client = Client::last_reader(self.now_ns - 2 * REACH_NS);
         let phase = Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() }));
         self.record(&mut client, &Text::default(), phase, Status::Ok, 0);
-        for place in 0..self.partitions.len() {
+        for index in 0..self.partitions.len() {
             for isolation in [Isolation::ReadUncommitted, Isolation::ReadCommitted] {
-                client.read_whole(self, place, isolation);
+                client.read_whole(self, index, isolation);
             }
             for _ in 0..NODES {
                 self.now_ns += 2 * REACH_NS;
-                self.dump(&mut client, place);
+                self.dump(&mut client, index);
             }
         }
     }
 
-    fn dump(&mut self, client: &mut Client, place: usize) {
-        let partition = self.partition(place);
+    fn dump(&mut self, client: &mut Client, index: usize) {
+        let partition = self.partition(index);
         let (key, log_start) = (partition.key.clone(), partition.log_start());
         let Some(whole) = partition.read(log_start, Isolation::ReadUncommitted, usize::MAX) else { return };
         let result = DumpResult { log_start: whole.log_start, hw: whole.hw, records: whole.records };

@@ -146,7 +146,7 @@ fn sample<'a>(events: &[&'a Event], cited: &BTreeMap<u64, &Event>, room: usize) 
     let mut kept = Vec::new();
     for (done, part) in parts.iter().enumerate() {
         let count = part.len().min((room - kept.len()) / (parts.len() - done));
-        kept.extend((0..count).map(|place| part[place * part.len() / count]));
+        kept.extend((0..count).map(|index| part[index * part.len() / count]));
     }
     kept
 }

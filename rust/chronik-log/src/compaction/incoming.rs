@@ -18,7 +18,7 @@ use crate::snapshot::TEMPORARY_SUFFIX;
 
 /// A byte of a compacted prefix: which prefix, which of its files, where in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PrefixPlace {
+pub struct PrefixPosition {
     /// Where the prefix ends.
     pub up_to: Offset,
     /// Below this offset it holds no tombstone.
@@ -52,10 +52,10 @@ impl Incoming {
     }
 
     /// What is needed next; `None` if everything is there.
-    pub(crate) fn next_position(&self) -> Option<PrefixPlace> {
+    pub(crate) fn next_position(&self) -> Option<PrefixPosition> {
         let file = self.manifest.files.get(self.at)?;
         let (up_to, tombstones_below) = self.manifest.id();
-        Some(PrefixPlace { up_to, tombstones_below, file: file.number, position: self.position })
+        Some(PrefixPosition { up_to, tombstones_below, file: file.number, position: self.position })
     }
 
     /// Name under which the file at `at` is received.

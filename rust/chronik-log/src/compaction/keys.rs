@@ -30,13 +30,13 @@ impl Hasher for AsItIs {
 
 #[derive(PartialEq, Eq)]
 struct Fingerprint {
-    place: u64,
+    primary: u64,
     check: u64,
 }
 
 impl Hash for Fingerprint {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.place);
+        state.write_u64(self.primary);
     }
 }
 
@@ -44,10 +44,10 @@ impl Fingerprint {
     fn of(key: &[u8]) -> Fingerprint {
         let mut hasher = DefaultHasher::new();
         hasher.write(key);
-        let place = hasher.finish();
+        let primary = hasher.finish();
         // The state of the first hash goes on: a second one that differs in what it has read.
         hasher.write_u8(0xC4);
-        Fingerprint { place, check: hasher.finish() }
+        Fingerprint { primary, check: hasher.finish() }
     }
 }
 

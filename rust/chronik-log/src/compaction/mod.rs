@@ -46,7 +46,7 @@ mod tests;
 use chronik_wire::types::Offset;
 
 pub use decision::CompactionRules;
-pub use incoming::PrefixPlace;
+pub use incoming::PrefixPosition;
 pub use job::{CompactionDone, CompactionJob, CompactionProgress};
 
 pub(crate) use decision::{candidate, is_aged};

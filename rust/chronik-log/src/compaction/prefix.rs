@@ -167,10 +167,10 @@ fn described(
     mark: &FileMark,
     file: &dyn DiskFile,
 ) -> Result<Option<Segment>, LogError> {
-    let place = segment_id(id, mark.number);
+    let file_id = segment_id(id, mark.number);
     let name = index_name(&file_name(id, mark.number));
-    let Some((summary, points, index)) = index_file::load(disk, dir, name, place)? else { return Ok(None) };
-    let fits = summary.header == file_header(place, mark.base_offset)
+    let Some((summary, points, index)) = index_file::load(disk, dir, name, file_id)? else { return Ok(None) };
+    let fits = summary.header == file_header(file_id, mark.base_offset)
         && (planted(Mutant::IndexFileBelieved) || summary.is_of(file)?);
     Ok(fits.then(|| {
         let mut segment = Segment::unread(&summary, SparseIndex::stored(points, index));

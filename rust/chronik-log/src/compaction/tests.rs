@@ -586,14 +586,14 @@ fn transfer(from: &PartitionLog, to: &mut PartitionLog, spoil: Option<usize>) ->
     assert!(!snapshot.prefix.is_empty());
     let mut next_position = to.receive_prefix(&snapshot.prefix)?;
     let mut pieces = 0;
-    while let Some(place) = next_position {
-        let mut piece = from.prefix_piece(place)?.unwrap();
+    while let Some(position) = next_position {
+        let mut piece = from.prefix_piece(position)?.unwrap();
         if spoil == Some(pieces) {
             let mut bad = piece.to_vec();
             bad[60] ^= 1;
             piece = Bytes::from(bad);
         }
-        next_position = to.take_prefix_piece(place, piece)?;
+        next_position = to.take_prefix_piece(position, piece)?;
         pieces += 1;
     }
     to.install_snapshot(&Snapshot::decode(&snapshot.encode()).unwrap())

@@ -97,7 +97,7 @@ impl PrefixWriter {
         }
         let open = self.open.as_mut().expect("a file was just created");
         let mut encoded = BytesMut::with_capacity(ENTRY_HEADER_BYTES);
-        header.encode(id.place(open.segment.size_bytes), &mut encoded);
+        header.encode(id.location(open.segment.size_bytes), &mut encoded);
         open.push(encoded.freeze());
         open.push(batch);
         open.segment.note_compacted(&header, self.interval);

@@ -184,8 +184,8 @@ impl Inner {
             return Ok(Arc::clone(file));
         }
         let opened = Arc::new(OPEN_FILES.open(options, &self.path)?);
-        let place = OPEN_FILES.add(Arc::downgrade(self));
-        *file = Some((place, Arc::clone(&opened)));
+        let slot = OPEN_FILES.add(Arc::downgrade(self));
+        *file = Some((slot, Arc::clone(&opened)));
         Ok(opened)
     }
 
@@ -204,14 +204,14 @@ impl Inner {
     /// Closes the file unless it is in use, and syncs it before if need be. False if it stays open.
     fn close(&self) -> bool {
         let Ok(mut file) = self.file.try_lock() else { return false };
-        let Some((place, open)) = &*file else { return false };
+        let Some((slot, open)) = &*file else { return false };
         if Arc::strong_count(open) > 1 || self.sync_failed.load(Ordering::Acquire) {
             return false;
         }
         if self.unsynced.load(Ordering::Acquire) && self.sync(open).is_err() {
             return false;
         }
-        OPEN_FILES.remove(*place);
+        OPEN_FILES.remove(*slot);
         *file = None;
         true
     }
@@ -219,8 +219,8 @@ impl Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        if let Some((place, _)) = lock(&self.file).take() {
-            OPEN_FILES.remove(place);
+        if let Some((slot, _)) = lock(&self.file).take() {
+            OPEN_FILES.remove(slot);
         }
     }
 }
@@ -236,13 +236,13 @@ impl OpenFiles {
     fn add(&self, file: Weak<Inner>) -> u64 {
         let mut open = lock(&self.open);
         open.next += 1;
-        let place = open.next;
-        open.files.insert(place, file);
-        place
+        let slot = open.next;
+        open.files.insert(slot, file);
+        slot
     }
 
-    fn remove(&self, place: u64) {
-        lock(&self.open).files.remove(&place);
+    fn remove(&self, slot: u64) {
+        lock(&self.open).files.remove(&slot);
     }
 
     /// Closes a file that was not used since it was last looked at, if possible one that needs no sync. False if there
@@ -251,9 +251,9 @@ impl OpenFiles {
         let next = || {
             let mut open = lock(&self.open);
             let behind = (Bound::Excluded(open.clock_hand), Bound::Unbounded);
-            let (place, file) = open.files.range(behind).next().or_else(|| open.files.first_key_value())?;
-            let (place, file) = (*place, file.upgrade());
-            open.clock_hand = place;
+            let (slot, file) = open.files.range(behind).next().or_else(|| open.files.first_key_value())?;
+            let (slot, file) = (*slot, file.upgrade());
+            open.clock_hand = slot;
             Some(file)
         };
         let mut unsynced = Vec::new();

@@ -129,8 +129,8 @@ fn header_of(reader: &mut SegmentReader) -> Result<Result<SegmentHeader, &'stati
 
 impl StoredSegment {
     fn take_summary(&mut self, summary: &SegmentSummary) {
-        let place = summary.id().place(summary.last_entry_at);
-        let last = EntryHeader::decode(place, &summary.last_entry).ok();
+        let location = summary.id().location(summary.last_entry_at);
+        let last = EntryHeader::decode(location, &summary.last_entry).ok();
         self.index = IndexCheck::Agrees;
         self.last_entry = last.map(|last| (last.index, last.term));
         (self.base_offset, self.end_offset) = (summary.header.base_offset, summary.end_offset);
@@ -218,7 +218,7 @@ fn last_timestamp(file: &dyn DiskFile, id: SegmentId, end: u64) -> Result<Option
 pub(super) fn is_torn(file: &dyn DiskFile, id: SegmentId, position: u64) -> Result<bool, DiskError> {
     let header = match file.read_at(position, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES) {
         Err(DiskError::PastEnd { .. }) => return Ok(true),
-        read => EntryHeader::decode(id.place(position), &read?),
+        read => EntryHeader::decode(id.location(position), &read?),
     };
     tear::explains(file, position, header.map_or(ENTRY_HEADER_BYTES as u64, |header| header.stored_bytes()))
 }

@@ -53,7 +53,7 @@ fn read(files: &LogFiles, from: i64) -> (Vec<Entry>, Vec<LogError>) {
     (entries, errors)
 }
 
-fn place(error: &LogError) -> (&str, u64) {
+fn error_location(error: &LogError) -> (&str, u64) {
     match error {
         LogError::Corrupt { file, position, .. } => (file, *position),
         other => panic!("{other}"),
@@ -122,13 +122,16 @@ fn damage_is_named_and_what_is_around_it_is_read() {
     for byte in [0, 20, 100] {
         assert!(disk.flip_bit(DIR, &name, at.position + byte, 1));
         let (entries, errors) = read(&inspect(&disk), 0);
-        assert_eq!(errors.iter().map(place).collect::<Vec<_>>(), [(&*format!("{DIR}/{name}"), at.position)]);
+        assert_eq!(
+            errors.iter().map(error_location).collect::<Vec<_>>(),
+            [(&*format!("{DIR}/{name}"), at.position)]
+        );
         let others: Vec<_> = all.iter().filter(|entry| entry.index != at.entry.index).cloned().collect();
         assert_eq!(entries, others, "byte {byte}");
         disk.flip_bit(DIR, &name, at.position + byte, 1);
     }
     assert!(disk.flip_bit(DIR, "state", 20, 1));
-    assert_eq!(inspect(&disk).corruptions().iter().map(place).collect::<Vec<_>>(), [("p/state", 0)]);
+    assert_eq!(inspect(&disk).corruptions().iter().map(error_location).collect::<Vec<_>>(), [("p/state", 0)]);
     assert_eq!(inspect(&disk).log_end(), Offset(60), "the segments are looked at all the same");
 }
 
@@ -140,7 +143,10 @@ fn an_index_file_of_another_segment_is_named() {
     assert!(disk.flip_bit(DIR, &index, 50, 1));
     let segment = inspect(&disk).segment(0).unwrap().unwrap();
     assert_eq!(segment.index, IndexCheck::Differs);
-    assert_eq!(segment.corruptions.iter().map(place).collect::<Vec<_>>(), [(&*format!("{DIR}/{index}"), 0)]);
+    assert_eq!(
+        segment.corruptions.iter().map(error_location).collect::<Vec<_>>(),
+        [(&*format!("{DIR}/{index}"), 0)]
+    );
     assert!(segment.end_offset > segment.base_offset, "its end is read from the segment");
 }
 

@@ -80,7 +80,7 @@ fn write_again(
         }
         let data = met.data()?;
         encoded.clear();
-        met.header.encode(id.place(met.position), &mut encoded);
+        met.header.encode(id.location(met.position), &mut encoded);
         file.write_at(met.position, &encoded)?;
         file.write_at(met.position + ENTRY_HEADER_BYTES as u64, &data)?;
         Ok(ControlFlow::Continue(()))

@@ -10,7 +10,7 @@ use chronik_wire::types::Offset;
 use super::dir::LogDir;
 use super::walk::EntryFiles;
 use crate::compaction::{
-    Incoming, MANIFEST_FILE, Manifest, Prefix, PrefixId, PrefixPlace, index_name, manifest_of_job,
+    Incoming, MANIFEST_FILE, Manifest, Prefix, PrefixId, PrefixPosition, index_name, manifest_of_job,
     write_manifest,
 };
 use crate::error::LogError;
@@ -142,22 +142,22 @@ impl Compacted {
         remove_files(&gone, dir)
     }
 
-    /// Bytes of the prefix from `place` on, at most as many as one piece has; `None` if that prefix is not
+    /// Bytes of the prefix from `position` on, at most as many as one piece has; `None` if that prefix is not
     /// the present one any more.
-    pub(super) fn piece(&self, place: PrefixPlace, dir: &LogDir) -> Result<Option<Bytes>, LogError> {
+    pub(super) fn piece(&self, position: PrefixPosition, dir: &LogDir) -> Result<Option<Bytes>, LogError> {
         let Some(prefix) = &self.prefix else { return Ok(None) };
-        if prefix.manifest.id() != (place.up_to, place.tombstones_below) {
+        if prefix.manifest.id() != (position.up_to, position.tombstones_below) {
             return Ok(None);
         }
-        let Some(at) = prefix.files.iter().position(|file| file.mark.number == place.file) else {
+        let Some(at) = prefix.files.iter().position(|file| file.mark.number == position.file) else {
             return Ok(None);
         };
-        let rest = prefix.files[at].mark.size_bytes.saturating_sub(place.position);
+        let rest = prefix.files[at].mark.size_bytes.saturating_sub(position.position);
         let bytes = usize::try_from(rest).unwrap_or(usize::MAX).min(PREFIX_PIECE_BYTES_MAX);
         if bytes == 0 {
             return Ok(None);
         }
-        Ok(Some(dir.open(&prefix.name_of(at))?.read_at(place.position, bytes, bytes)?))
+        Ok(Some(dir.open(&prefix.name_of(at))?.read_at(position.position, bytes, bytes)?))
     }
 
     /// Whether the prefix that this manifest names is being received, or has come whole.
@@ -171,20 +171,20 @@ impl Compacted {
     }
 
     /// What is needed next of the prefix that is being received.
-    pub(super) fn next_chunk_position(&self) -> Option<PrefixPlace> {
+    pub(super) fn next_chunk_position(&self) -> Option<PrefixPosition> {
         self.incoming.as_ref().and_then(|incoming| incoming.next_position())
     }
 
     /// Takes bytes of the prefix that is being received; those of any other place are ignored.
     pub(super) fn take_piece(
         &mut self,
-        place: PrefixPlace,
+        position: PrefixPosition,
         bytes: Bytes,
         interval: u32,
         dir: &mut LogDir,
     ) -> Result<(), LogError> {
         let Some(incoming) =
-            self.incoming.as_mut().filter(|incoming| incoming.next_position() == Some(place))
+            self.incoming.as_mut().filter(|incoming| incoming.next_position() == Some(position))
         else {
             return Ok(());
         };

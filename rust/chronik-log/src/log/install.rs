@@ -7,7 +7,7 @@ use super::compacted::{self, Compacted};
 use super::dir::LogDir;
 use super::{PartitionLog, snapshots};
 use crate::Index;
-use crate::compaction::{Prefix, PrefixPlace};
+use crate::compaction::{Prefix, PrefixPosition};
 use crate::error::LogError;
 use crate::snapshot::{Snapshot, SnapshotMark};
 use crate::state::LogState;
@@ -17,7 +17,7 @@ impl PartitionLog {
     /// log has everything: then a snapshot with this manifest may be installed.
     ///
     /// [`LogError::Corrupt`] if the bytes are no manifest.
-    pub fn receive_prefix(&mut self, manifest: &Bytes) -> Result<Option<PrefixPlace>, LogError> {
+    pub fn receive_prefix(&mut self, manifest: &Bytes) -> Result<Option<PrefixPosition>, LogError> {
         self.dir.check_writable()?;
         let manifest = compacted::decode_manifest(manifest, &self.dir)?;
         if self.compacted.covers(manifest.up_to, manifest.tombstones_below) {
@@ -35,11 +35,11 @@ impl PartitionLog {
     /// of any other place are ignored. On [`LogError::DiskFull`] the piece may be asked for again.
     pub fn take_prefix_piece(
         &mut self,
-        place: PrefixPlace,
+        position: PrefixPosition,
         bytes: Bytes,
-    ) -> Result<Option<PrefixPlace>, LogError> {
+    ) -> Result<Option<PrefixPosition>, LogError> {
         self.dir.check_writable()?;
-        self.compacted.take_piece(place, bytes, self.config.index_interval_bytes, &mut self.dir)?;
+        self.compacted.take_piece(position, bytes, self.config.index_interval_bytes, &mut self.dir)?;
         Ok(self.compacted.next_chunk_position())
     }
 

@@ -104,7 +104,7 @@ pub(super) fn first_since(
     dir: &LogDir,
 ) -> Result<Option<BatchAt>, LogError> {
     for (at, known) in files.known_from(at).take_while(|(_, known)| known.base_offset < up_to) {
-        let Some(position) = place_of_time(known, timestamp_ms, from) else { continue };
+        let Some(position) = timestamp_search_start(known, timestamp_ms, from) else { continue };
         let visitor = lookup(timestamp_ms, known.end_offset, from, up_to);
         if let Some(batch) = files.walk(at, position, LOOKUP_WINDOW_BYTES, dir, visitor)?.flatten() {
             return Ok(Some(batch));
@@ -147,7 +147,7 @@ fn counts(header: &EntryHeader, log_start: Offset) -> bool {
 }
 
 /// A position in a segment at or before the first batch of that time; `None` if its largest timestamp rules it out.
-fn place_of_time(segment: &Segment, timestamp_ms: i64, from: Offset) -> Option<u64> {
+fn timestamp_search_start(segment: &Segment, timestamp_ms: i64, from: Offset) -> Option<u64> {
     let holds = segment.end_offset > from
         && segment.max_timestamp != NO_TIMESTAMP
         && segment.max_timestamp >= timestamp_ms;

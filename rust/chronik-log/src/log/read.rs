@@ -11,7 +11,7 @@ use super::kafka_read::{self, BatchAt, Collector, ReadResult};
 use super::raft_read::{self, Budget};
 use super::walk::EntryFiles;
 use super::{PartitionLog, snapshots};
-use crate::compaction::{CompactedInfo, Prefix, PrefixPlace};
+use crate::compaction::{CompactedInfo, Prefix, PrefixPosition};
 use crate::entry::{Entry, EntryHeader, EntryKind, NO_TIMESTAMP};
 use crate::error::LogError;
 use crate::limits::LOOKUP_WINDOW_BYTES;
@@ -199,10 +199,10 @@ impl PartitionLog {
         self.compacted.prefix().map_or_else(Bytes::new, |prefix| prefix.manifest.encode())
     }
 
-    /// Bytes of the compacted prefix from `place` on, at most as many as one piece has; `None` if that prefix is not
+    /// Bytes of the compacted prefix from `position` on, at most as many as one piece has; `None` if that prefix is not
     /// the present one any more.
-    pub fn prefix_piece(&self, place: PrefixPlace) -> Result<Option<Bytes>, LogError> {
-        self.compacted.piece(place, &self.dir)
+    pub fn prefix_piece(&self, position: PrefixPosition) -> Result<Option<Bytes>, LogError> {
+        self.compacted.piece(position, &self.dir)
     }
 
     /// Index of the first entry that is in memory, or else will be.

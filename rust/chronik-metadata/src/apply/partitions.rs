@@ -50,7 +50,7 @@ fn create_one(state: &mut State, request: &MorePartitions, live: &[NodeId]) -> R
     let replicas = factor - vacancies.len();
     let mut partitions = match &request.assignments {
         Some(by_hand) => check_manual(state, added, replicas, by_hand)?,
-        None => place(state, live, added, replicas)?,
+        None => assign_replicas(state, live, added, replicas)?,
     };
     check_partition_limit(state, added)?;
     for assignment in &mut partitions {
@@ -81,7 +81,7 @@ fn check_manual(
     by_hand.iter().map(|nodes| check_replicas(state, nodes, replicas)).collect()
 }
 
-fn place(
+fn assign_replicas(
     state: &State,
     live: &[NodeId],
     added: usize,
@@ -91,6 +91,7 @@ fn place(
     let requested_factor = i16::try_from(replicas).unwrap_or(i16::MAX);
     let replicas = replication_factor(requested_factor, requested_factor, placement.broker_count())?;
     let cursors = (0..added).map(|partition| state.cursor.wrapping_add(partition as u64));
-    let place = |cursor| Assignment::initial(placement.place(cursor, replicas), &state.image.brokers);
-    Ok(cursors.map(place).collect())
+    let assign =
+        |cursor| Assignment::initial(placement.choose_replicas(cursor, replicas), &state.image.brokers);
+    Ok(cursors.map(assign).collect())
 }

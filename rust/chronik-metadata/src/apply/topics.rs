@@ -43,7 +43,7 @@ fn create_one(
     check_is_new(state, topic)?;
     let configs = check_configs(topic)?;
     let partitions = if topic.assignments.is_empty() {
-        place(state, topic, live, defaults)?
+        assign_replicas(state, topic, live, defaults)?
     } else {
         check_manual_assignment(state, topic)?
     };
@@ -143,7 +143,7 @@ fn check_configs(topic: &NewTopic) -> Result<BTreeMap<String, String>, ItemError
     Ok(configs)
 }
 
-fn place(
+fn assign_replicas(
     state: &State,
     topic: &NewTopic,
     live: &[NodeId],
@@ -155,7 +155,7 @@ fn place(
     let partitions = partition_count(topic.partitions, defaults.partitions)?;
     let cursors = (0..partitions).map(|partition| state.cursor.wrapping_add(partition as u64));
     Ok(cursors
-        .map(|cursor| Assignment::initial(placement.place(cursor, replicas), &state.image.brokers))
+        .map(|cursor| Assignment::initial(placement.choose_replicas(cursor, replicas), &state.image.brokers))
         .collect())
 }
 

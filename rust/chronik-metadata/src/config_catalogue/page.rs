@@ -47,8 +47,8 @@ fn page() -> String {
             keys.iter().filter(|key| key.effect == Effect::None && !key.is_internal()).collect();
         let _ = write!(page, "\n{whose}:\n");
         let mut line = String::new();
-        for (place, key) in names.iter().enumerate() {
-            let end = if place + 1 == names.len() { "." } else { "," };
+        for (index, key) in names.iter().enumerate() {
+            let end = if index + 1 == names.len() { "." } else { "," };
             let word = format!("`{}`{end}", key.name);
             if line.len() + word.len() > 119 {
                 let _ = writeln!(page, "{line}");

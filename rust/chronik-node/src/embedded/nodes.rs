@@ -86,8 +86,8 @@ impl Nodes {
         let image = self.image().ok_or(ClusterError::NoLiveNode)?;
         let found: &Arc<Topic> =
             image.topic(topic).ok_or_else(|| ClusterError::UnknownTopic { topic: topic.to_owned() })?;
-        let place = usize::try_from(partition).ok().and_then(|place| found.partitions.get(place));
-        let assignment = place.ok_or_else(|| ClusterError::UnknownPartition {
+        let entry = usize::try_from(partition).ok().and_then(|entry| found.partitions.get(entry));
+        let assignment = entry.ok_or_else(|| ClusterError::UnknownPartition {
             topic: topic.to_owned(),
             partition,
             count: found.partitions.len(),

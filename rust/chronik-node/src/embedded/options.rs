@@ -198,8 +198,8 @@ impl ClusterOptions {
         let invalid = |text: String| Err(ClusterError::InvalidOption(text));
         let listeners = kafka_listeners(&self.config).map_err(ClusterError::InvalidOption)?;
         let fixed: Vec<_> = listeners.iter().filter(|listener| listener.bind.port != 0).collect();
-        for (place, one) in fixed.iter().enumerate() {
-            for other in fixed.iter().skip(place + 1) {
+        for (index, one) in fixed.iter().enumerate() {
+            for other in fixed.iter().skip(index + 1) {
                 let room = usize::from(one.bind.port.abs_diff(other.bind.port));
                 if room < self.nodes && one.bind.host == other.bind.host {
                     return invalid(format!(

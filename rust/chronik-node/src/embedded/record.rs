@@ -157,9 +157,9 @@ pub(crate) fn prepare(
     let nodes = saved.unwrap_or_else(|| options.initial_members());
     let mut records = Vec::with_capacity(nodes.len());
     let mut bound = Vec::with_capacity(nodes.len());
-    for (place, node) in nodes.iter().enumerate() {
-        let port = options.ports.as_ref().and_then(|ports| ports.get(place)).copied();
-        let rack = options.racks.as_ref().and_then(|racks| racks.get(place)).cloned();
+    for (index, node) in nodes.iter().enumerate() {
+        let port = options.ports.as_ref().and_then(|ports| ports.get(index)).copied();
+        let rack = options.racks.as_ref().and_then(|racks| racks.get(index)).cloned();
         let newcomer = NewNode { rack, port };
         let (record, held) = prepare_node(*node, &newcomer, options, common)?;
         records.push(record);
@@ -176,15 +176,15 @@ pub(crate) fn prepare_node(
     common: &Common,
 ) -> Result<(NodeRecord, HeldPorts), ClusterError> {
     let Common { name: cluster, seed, config, security, .. } = common;
-    let place = node.0 - options.first_node_id;
+    let index = node.0 - options.first_node_id;
     // Without `listeners`, `advertised.listeners` describes the default listener, as in Kafka.
     let advertised = advertised_alone(config).map_err(ClusterError::InvalidOption)?;
     let advertised_port = advertised.as_ref().map_or(0, |address| address.port);
     let port = match options.ports {
         Some(_) => newcomer.port.unwrap_or(0),
-        None => newcomer.port.unwrap_or_else(|| port_of_node(advertised_port, place)),
+        None => newcomer.port.unwrap_or_else(|| port_of_node(advertised_port, index)),
     };
-    let (named, listeners) = further_listeners(config, &options.host, place)?;
+    let (named, listeners) = further_listeners(config, &options.host, index)?;
     let held = HeldPorts {
         listeners: BoundListeners {
             ordinary: bind(&options.host, port)?,
@@ -215,7 +215,7 @@ pub(crate) fn prepare_node(
         (Durability::Fsync, NodeDisk::Memory(_)) => SyncMode::Inline,
         (Durability::Fsync, NodeDisk::Files { .. }) => SyncMode::Deferred,
     };
-    let rack = newcomer.rack.clone().unwrap_or_else(|| format!("rack-{}", place + 1));
+    let rack = newcomer.rack.clone().unwrap_or_else(|| format!("rack-{}", index + 1));
     let endpoint = |address: SocketAddr| Endpoint { host: options.host.clone(), port: address.port() };
     let mut default_endpoint = endpoint(addresses.ordinary);
     if let Some(address) = advertised {
@@ -223,7 +223,7 @@ pub(crate) fn prepare_node(
         // A port other than the one in `ports` belongs to a proxy or a port mapping in front of the nodes.
         let first_port = options.ports.as_ref().and_then(|ports| ports.first());
         if address.port != 0 && first_port.is_some_and(|&first| first != address.port) {
-            default_endpoint.port = port_of_node(address.port, place);
+            default_endpoint.port = port_of_node(address.port, index);
         }
     }
     let initial_members = options.initial_members();
@@ -249,7 +249,7 @@ pub(crate) fn prepare_node(
         producer_id_base: Arc::clone(&common.producer_id_base),
         ages_from_ms: common.ages_from_ms,
         timeline: common.timeline.clone(),
-        seed: seed.wrapping_add(place as u64),
+        seed: seed.wrapping_add(index as u64),
         disk: disk.handle(),
         counters: NodeCounters::default(),
         log: NodeLog::new(cluster, Some(node)),
@@ -286,9 +286,9 @@ type NamedPorts = (Vec<(Arc<str>, BoundPort)>, BTreeMap<String, Endpoint>);
 fn further_listeners(
     config: &BTreeMap<String, String>,
     host: &str,
-    place: i32,
+    index: i32,
 ) -> Result<NamedPorts, ClusterError> {
-    let of_node = |port: u16| port_of_node(port, place);
+    let of_node = |port: u16| port_of_node(port, index);
     let (mut ports, mut endpoints) = (Vec::new(), BTreeMap::new());
     for listener in kafka_listeners(config).map_err(ClusterError::InvalidOption)? {
         let port = bind(&listener.bind.host, of_node(listener.bind.port))?;

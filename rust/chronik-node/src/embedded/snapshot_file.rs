@@ -135,7 +135,7 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, FormatError> {
     snapshot.config.iter().flat_map(|(name, value)| [name, value]).for_each(|text| put_text(&mut out, text));
     out.put_unsigned_varint(snapshot.nodes.len() as u32);
     let (mut disks, mut blocks) = (Vec::new(), BTreeSet::new());
-    for (place, (node, image)) in snapshot.nodes.iter().enumerate() {
+    for (node_index, (node, image)) in snapshot.nodes.iter().enumerate() {
         out.put_i32(node.0);
         put_text(&mut out, &image.rack);
         out.put_i8(image.ran.into());
@@ -145,15 +145,15 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, FormatError> {
             for name in disk.list(&dir)? {
                 // An empty file has one empty block.
                 let positions = (0..disk.open(&dir, &name)?.len().max(1)).step_by(BLOCK_BYTES);
-                blocks.extend(positions.map(|position| (dir.clone(), name.clone(), position, place)));
+                blocks.extend(positions.map(|position| (dir.clone(), name.clone(), position, node_index)));
             }
         }
         disks.push(disk);
     }
-    for (dir, name, mut position, place) in blocks {
-        let file = disks[place].open(&dir, &name)?;
+    for (dir, name, mut position, node_index) in blocks {
+        let file = disks[node_index].open(&dir, &name)?;
         let end = file.len().min(position + BLOCK_BYTES as u64);
-        out.put_unsigned_varint(place as u32);
+        out.put_unsigned_varint(node_index as u32);
         put_text(&mut out, &dir);
         put_text(&mut out, &name);
         out.put_i64((end - position).cast_signed());

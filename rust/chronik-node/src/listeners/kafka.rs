@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 
 use crate::client_security::{ListenerSecurity, TlsError};
 use crate::limits;
-use crate::network::admission::{Admission, Place};
+use crate::network::admission::{Admission, ConnectionPermit};
 use crate::network::connection::{self, Ended, Execution, Patience, Service};
 use crate::network::kafka_listeners::ListenerKind;
 use crate::network::open_connections::Registration;
@@ -33,7 +33,7 @@ struct AcceptedClient {
     stream: std::net::TcpStream,
     connection: Connection,
     security: Arc<ListenerSecurity>,
-    place: Place,
+    permit: ConnectionPermit,
 }
 
 /// Accepts clients for as long as the node runs.
@@ -48,9 +48,9 @@ pub(crate) async fn accept(
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
-                let place = admission.admit(node, address.ip(), || settings(&shard, node)).await;
-                let place = place.map_err(|error| error.to_string());
-                let admitted = place.and_then(|place| admit(&shard, node, stream, address, &kind, place));
+                let permit = admission.admit(node, address.ip(), || settings(&shard, node)).await;
+                let permit = permit.map_err(|error| error.to_string());
+                let admitted = permit.and_then(|permit| admit(&shard, node, stream, address, &kind, permit));
                 if let Err(reason) = admitted {
                     if let Some(hosted) = shard.hosted(node) {
                         hosted.counters.io.connections_refused.add(1);
@@ -77,7 +77,7 @@ fn admit(
     stream: TcpStream,
     address: SocketAddr,
     kind: &ListenerKind,
-    place: Place,
+    permit: ConnectionPermit,
 ) -> Result<(), String> {
     let patience = Patience::from(&settings(shard, node));
     stream.set_nodelay(true).map_err(|error| error.to_string())?;
@@ -93,16 +93,16 @@ fn admit(
     connection.pinned |= security.is_pinned;
     let port = shard.deal();
     if Arc::ptr_eq(&port, shard.port()) {
-        host(&hosted, stream, connection, security, place, patience);
+        host(&hosted, stream, connection, security, permit, patience);
         return Ok(());
     }
     let stream = stream.into_std().map_err(|error| error.to_string())?;
-    let client = AcceptedClient { stream, connection, security, place };
+    let client = AcceptedClient { stream, connection, security, permit };
     port.send(Event::Run(Box::new(move |shard| {
         let Some(hosted) = shard.hosted(node) else { return };
         match TcpStream::from_std(client.stream) {
             Ok(stream) => {
-                host(&hosted, stream, client.connection, client.security, client.place, patience);
+                host(&hosted, stream, client.connection, client.security, client.permit, patience);
             }
             Err(error) => tracing::warn!(%error, "cannot hand a connection over to its shard"),
         }
@@ -121,7 +121,7 @@ fn host(
     stream: TcpStream,
     connection: Connection,
     security: Arc<ListenerSecurity>,
-    place: Place,
+    permit: ConnectionPermit,
     patience: Patience,
 ) {
     let counters = Arc::clone(&hosted.counters.io);
@@ -131,7 +131,7 @@ fn host(
     let (broker, client) = (Rc::clone(&hosted.broker), connection.peer);
     let id = connection.id;
     let serve = move |registration: Registration| async move {
-        let _held = (open, place);
+        let _held = (open, permit);
         let service = |certified: Option<&str>| BrokerService {
             broker,
             connection: Rc::new(security.connection(connection, certified)),

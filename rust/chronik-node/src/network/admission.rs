@@ -59,7 +59,7 @@ pub(crate) enum ConnectionLimitError {
 
 /// A connection's place. Given back on drop.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct ConnectionPermit {
     admission: Arc<Admission>,
     node: NodeId,
     address: IpAddr,
@@ -94,23 +94,23 @@ impl Admission {
         node: NodeId,
         address: IpAddr,
         settings: impl Fn() -> ConnectionSettings,
-    ) -> Result<Place, ConnectionLimitError> {
+    ) -> Result<ConnectionPermit, ConnectionLimitError> {
         loop {
             let freed = self.freed.notified();
-            if let Some(place) = self.place(node, address, &settings()) {
-                return place;
+            if let Some(permit) = self.try_admit(node, address, &settings()) {
+                return permit;
             }
             let _ = tokio::time::timeout(limits::ADMISSION_RECHECK, freed).await;
         }
     }
 
     /// A place, or why there is none for this client; `None` while the node is full.
-    fn place(
+    fn try_admit(
         self: &Arc<Self>,
         node: NodeId,
         address: IpAddr,
         settings: &ConnectionSettings,
-    ) -> Option<Result<Place, ConnectionLimitError>> {
+    ) -> Option<Result<ConnectionPermit, ConnectionLimitError>> {
         let mut clients = self.clients.lock();
         let clients = clients.entry(node).or_default();
         if clients.open >= settings.most {
@@ -127,11 +127,11 @@ impl Admission {
         }
         clients.open += 1;
         clients.per_address.insert(address, from_there + 1);
-        Some(Ok(Place { admission: Arc::clone(self), node, address }))
+        Some(Ok(ConnectionPermit { admission: Arc::clone(self), node, address }))
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         PROCESS_CONNECTIONS.fetch_sub(1, Ordering::Relaxed);
         if let Some(clients) = self.admission.clients.lock().get_mut(&self.node) {
@@ -167,39 +167,39 @@ mod tests {
     fn an_address_has_its_limit_at_each_node_and_gives_back() {
         let admission = Admission::with_process_max(usize::MAX);
         let settings = settings(usize::MAX, 3);
-        let places: Vec<Place> =
-            (0..3).map(|_| admission.place(ONE, HERE, &settings).unwrap().unwrap()).collect();
+        let permits: Vec<ConnectionPermit> =
+            (0..3).map(|_| admission.try_admit(ONE, HERE, &settings).unwrap().unwrap()).collect();
         assert_eq!(
-            admission.place(ONE, HERE, &settings).unwrap().unwrap_err(),
+            admission.try_admit(ONE, HERE, &settings).unwrap().unwrap_err(),
             ConnectionLimitError::Address { max: 3 }
         );
-        assert!(admission.place(TWO, HERE, &settings).unwrap().is_ok());
-        let other = admission.place(ONE, THERE, &settings).unwrap().unwrap();
+        assert!(admission.try_admit(TWO, HERE, &settings).unwrap().is_ok());
+        let other = admission.try_admit(ONE, THERE, &settings).unwrap().unwrap();
         assert_eq!(
-            admission.place(ONE, THERE, &settings).unwrap().unwrap_err(),
+            admission.try_admit(ONE, THERE, &settings).unwrap().unwrap_err(),
             ConnectionLimitError::Address { max: 1 }
         );
-        drop((places, other));
-        assert!(admission.place(ONE, HERE, &settings).unwrap().is_ok());
+        drop((permits, other));
+        assert!(admission.try_admit(ONE, HERE, &settings).unwrap().is_ok());
         assert!(admission.clients.lock()[&ONE].per_address.is_empty());
     }
 
     #[test]
     fn a_process_without_room_refuses_everybody() {
         let admission = Admission::with_process_max(0);
-        let error = admission.place(ONE, HERE, &settings(9, 9)).unwrap().unwrap_err();
+        let error = admission.try_admit(ONE, HERE, &settings(9, 9)).unwrap().unwrap_err();
         assert_eq!(error, ConnectionLimitError::Process { max: 0 });
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_full_node_lets_the_next_one_in_when_one_leaves_or_the_setting_grows() {
         let admission = Admission::with_process_max(usize::MAX);
-        let place = admission.place(ONE, HERE, &settings(1, 9)).unwrap().unwrap();
+        let permit = admission.try_admit(ONE, HERE, &settings(1, 9)).unwrap().unwrap();
         let full = admission.admit(ONE, HERE, || settings(1, 9));
         let waited = tokio::time::timeout(10 * limits::ADMISSION_RECHECK, full).await;
         assert!(waited.is_err());
         drop(admission.admit(ONE, HERE, || settings(2, 9)).await.unwrap());
-        let freed = async { drop(place) };
+        let freed = async { drop(permit) };
         let wait = || {
             tokio::time::timeout(
                 10 * limits::ADMISSION_RECHECK,

@@ -50,8 +50,8 @@ pub fn kafka_listeners(config: &BTreeMap<String, String>) -> Result<Vec<KafkaLis
     let mut pinned = names(config, "chronik.pinned.listeners");
     for Entry { name, host, port } in entries(config, "listeners")? {
         let protocol = protocol_of(config, &name)?;
-        let place = advertised.iter().position(|(other, _)| *other == name);
-        let advertised = place.map(|place| advertised.remove(place).1);
+        let index = advertised.iter().position(|(other, _)| *other == name);
+        let advertised = index.map(|index| advertised.remove(index).1);
         let Some(port) = port else {
             return Err(format!("listeners: {name} has no port; expected {name}://host:port"));
         };

@@ -234,9 +234,9 @@ impl HostedNode {
         let mut threads = self.log_threads.borrow_mut();
         let thread = match threads.entry(kind) {
             Entry::Occupied(started) => started.into_mut(),
-            Entry::Vacant(place) => {
+            Entry::Vacant(slot) => {
                 let (port, long_work) = (Arc::clone(&self.port), Arc::clone(&self.state.long_work));
-                place.insert(LogThread::start(self.node, self.incarnation, port, long_work)?)
+                slot.insert(LogThread::start(self.node, self.incarnation, port, long_work)?)
             }
         };
         if let Some(task) = self.host.borrow_mut().take_log_task(kind) {

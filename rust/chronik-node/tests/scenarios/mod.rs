@@ -385,11 +385,11 @@ pub fn a_pipeline_keeps_its_order(carried: Carried) {
         sent.push(client.send(&fetch_request("t", 3 * round, 0), FETCH));
     }
     for round in 0..50_i64 {
-        for place in 0..2 {
+        for position in 0..2 {
             let (correlation_id, response) =
                 client.receive::<chronik_wire::messages::produce::ProduceRequest>(PRODUCE).unwrap();
-            assert_eq!(correlation_id, sent[(3 * round + place) as usize]);
-            assert_eq!(response.responses[0].partition_responses[0].base_offset, 3 * round + place);
+            assert_eq!(correlation_id, sent[(3 * round + position) as usize]);
+            assert_eq!(response.responses[0].partition_responses[0].base_offset, 3 * round + position);
         }
         let (correlation_id, response) =
             client.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH).unwrap();

@@ -5,7 +5,7 @@
 //! Entries of an append are contiguous, so only the first index travels.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use chronik_log::compaction::PrefixPlace;
+use chronik_log::compaction::PrefixPosition;
 use chronik_log::limits::{PREFIX_PIECE_BYTES_MAX, SENT_SNAPSHOT_BYTES_MAX};
 use chronik_log::{Index, Term};
 use chronik_wire::codec::{DecodeError, DecodeErrorKind, Reader, put_unsigned_varlong, put_varlong};
@@ -120,13 +120,13 @@ fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
             encode_chunk_head(id, *position, bytes.len(), &mut head);
             pieces.push(bytes.clone());
         }
-        ReplicaMessage::PrefixRequest { place } => {
+        ReplicaMessage::PrefixRequest { position: prefix_position } => {
             head.put_u8(PREFIX_REQUEST);
-            encode_place(place, &mut head);
+            encode_prefix_position(prefix_position, &mut head);
         }
-        ReplicaMessage::PrefixPiece { place, bytes } => {
+        ReplicaMessage::PrefixPiece { position: prefix_position, bytes } => {
             head.put_u8(PREFIX_PIECE);
-            encode_place(place, &mut head);
+            encode_prefix_position(prefix_position, &mut head);
             put_unsigned_varlong(&mut head, bytes.len() as u64);
             if !bytes.is_empty() {
                 pieces.push(bytes.clone());
@@ -202,16 +202,16 @@ fn decode_offer(reader: &mut Reader) -> Result<ReplicaMessage, DecodeError> {
     Ok(ReplicaMessage::SnapshotOffer { message, id })
 }
 
-fn encode_place(place: &PrefixPlace, head: &mut BytesMut) {
-    put_varlong(head, place.up_to.0);
-    put_varlong(head, place.tombstones_below.0);
-    put_unsigned_varlong(head, u64::from(place.file));
-    put_unsigned_varlong(head, place.position);
+fn encode_prefix_position(prefix_position: &PrefixPosition, head: &mut BytesMut) {
+    put_varlong(head, prefix_position.up_to.0);
+    put_varlong(head, prefix_position.tombstones_below.0);
+    put_unsigned_varlong(head, u64::from(prefix_position.file));
+    put_unsigned_varlong(head, prefix_position.position);
 }
 
-fn decode_place(reader: &mut Reader) -> Result<PrefixPlace, DecodeError> {
+fn decode_prefix_position(reader: &mut Reader) -> Result<PrefixPosition, DecodeError> {
     reader.at("place in a prefix");
-    Ok(PrefixPlace {
+    Ok(PrefixPosition {
         up_to: Offset(reader.read_varlong()?),
         tombstones_below: Offset(reader.read_varlong()?),
         file: reader.read_unsigned_varint()?,
@@ -330,11 +330,11 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
             let (id, position, length) = decode_chunk_head(&mut reader)?;
             ReplicaMessage::SnapshotChunk { id, position, bytes: reader.take(length)? }
         }
-        PREFIX_REQUEST => ReplicaMessage::PrefixRequest { place: decode_place(&mut reader)? },
+        PREFIX_REQUEST => ReplicaMessage::PrefixRequest { position: decode_prefix_position(&mut reader)? },
         PREFIX_PIECE => {
-            let place = decode_place(&mut reader)?;
+            let prefix_position = decode_prefix_position(&mut reader)?;
             let length = reader.read_bounded(PREFIX_PIECE_BYTES_MAX)?;
-            ReplicaMessage::PrefixPiece { place, bytes: reader.take(length)? }
+            ReplicaMessage::PrefixPiece { position: prefix_position, bytes: reader.take(length)? }
         }
         CHECKSUM => ReplicaMessage::Checksum {
             term: Term(reader.read_unsigned_varlong()?),
@@ -532,11 +532,14 @@ mod tests {
         {
             round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
         }
-        let place =
-            PrefixPlace { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 1 << 33 };
-        round_trip(ReplicaMessage::PrefixRequest { place });
-        round_trip(ReplicaMessage::PrefixPiece { place, bytes: Bytes::from_static(b"bytes of a file") });
-        round_trip(ReplicaMessage::PrefixPiece { place, bytes: Bytes::new() });
+        let prefix_position =
+            PrefixPosition { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 1 << 33 };
+        round_trip(ReplicaMessage::PrefixRequest { position: prefix_position });
+        round_trip(ReplicaMessage::PrefixPiece {
+            position: prefix_position,
+            bytes: Bytes::from_static(b"bytes of a file"),
+        });
+        round_trip(ReplicaMessage::PrefixPiece { position: prefix_position, bytes: Bytes::new() });
         round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: None });
     }
 
@@ -550,7 +553,8 @@ mod tests {
         install.mut_snapshot().mut_metadata().index = 77;
         install.mut_snapshot().mut_metadata().mut_conf_state().set_voters(vec![1, 2, 1 << 32 | 3]);
         let hint = ReadIndexOutcome::NotLeader { hint: Some(NodeId(4)) };
-        let place = PrefixPlace { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 300 };
+        let prefix_position =
+            PrefixPosition { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 300 };
         assert_eq!(
             encoded(ReplicaMessage::Raft(append())),
             b"\x01\x01\x00\x01\x02\xac\x02\xab\x02\xc0\x84=\xbf\x84=\x00\x00\x00\x00\x00\x04\x00\xac\
@@ -566,7 +570,10 @@ mod tests {
             b"\x03\xac\x02\x01\x08"
         );
         assert_eq!(
-            encoded(ReplicaMessage::PrefixPiece { place, bytes: Bytes::from_static(b"piece") }),
+            encoded(ReplicaMessage::PrefixPiece {
+                position: prefix_position,
+                bytes: Bytes::from_static(b"piece")
+            }),
             b"\x07\xb4\x01\x0e\x03\xac\x02\x05piece"
         );
     }

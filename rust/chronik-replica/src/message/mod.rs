@@ -11,7 +11,7 @@ pub(crate) use codec::is_sendable;
 pub(crate) use portion::{in_portions, is_oversized};
 
 use bytes::Bytes;
-use chronik_log::compaction::PrefixPlace;
+use chronik_log::compaction::PrefixPosition;
 use chronik_log::{Index, Term};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
@@ -78,12 +78,12 @@ pub enum ReplicaMessage {
     /// "Send me what your log begins with, from this place on."
     PrefixRequest {
         /// Which compacted prefix, and where in it.
-        place: PrefixPlace,
+        position: PrefixPosition,
     },
     /// A piece of a compacted prefix.
     PrefixPiece {
         /// Where it belongs.
-        place: PrefixPlace,
+        position: PrefixPosition,
         /// The bytes; none if the prefix is another by now.
         bytes: Bytes,
     },

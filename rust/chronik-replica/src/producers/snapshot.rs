@@ -156,9 +156,9 @@ mod tests {
         let mut producers = Producers::default();
         for id in 0..20 {
             for first in 0..(id % 7) {
-                let place = i64::from(id * 10 + first + 1);
+                let offset = i64::from(id * 10 + first + 1);
                 let batch = batch(i64::from(id), 1, first);
-                producers.apply_batch(&batch, Offset(place), 5, Index(place as u64));
+                producers.apply_batch(&batch, Offset(offset), 5, Index(offset as u64));
             }
         }
         producers.apply_clock(100, 0);

@@ -107,14 +107,14 @@ impl Replica {
                     self.on_raft_message(leader, snapshot, shared);
                 }
             }
-            ReplicaMessage::PrefixRequest { place } => {
+            ReplicaMessage::PrefixRequest { position } => {
                 member.extend_snapshot_offer(from, &shared.env);
-                if let Err(error) = serve_piece(from, place, member, &shared.env, &mut shared.outbox) {
+                if let Err(error) = serve_piece(from, position, member, &shared.env, &mut shared.outbox) {
                     self.stop_after("cannot read compacted files", &error, shared);
                 }
             }
-            ReplicaMessage::PrefixPiece { place, bytes } => {
-                match prefix.on_piece(from, (place, bytes), member, &shared.env, &mut shared.outbox) {
+            ReplicaMessage::PrefixPiece { position, bytes } => {
+                match prefix.on_piece(from, (position, bytes), member, &shared.env, &mut shared.outbox) {
                     Ok(Some(snapshot)) => self.on_raft_message(from, snapshot, shared),
                     Ok(None) => {}
                     Err(reason) => self.stop(reason, shared),
@@ -147,7 +147,7 @@ impl Replica {
             Admission::Left => return shared.env.counters.votes_refused_left.increment(),
             Admission::Lost(acknowledged) => Some(acknowledged),
         };
-        find_own_place(member, &mut message);
+        add_self_to_snapshot_members(member, &mut message);
         if member.leads() {
             followers.learners.forget(from);
             notice_lost_entries(from, &message, member, &shared.env);
@@ -237,7 +237,7 @@ fn accepts(member: &mut RaftMember, message: &Message, env: &Environment) -> boo
 }
 
 /// A snapshot may be older than this member. Raft installs none that does not name it.
-fn find_own_place(member: &RaftMember, message: &mut Message) {
+fn add_self_to_snapshot_members(member: &RaftMember, message: &mut Message) {
     if message.get_msg_type() == MessageType::MsgSnapshot
         && let Ok(stored) = Snapshot::decode(&message.get_snapshot().data)
         && let Ok(members) = Members::decode(stored.conf_state)

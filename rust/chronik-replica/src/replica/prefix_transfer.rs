@@ -4,7 +4,7 @@
 //! snapshot when they are there.
 
 use bytes::Bytes;
-use chronik_log::compaction::PrefixPlace;
+use chronik_log::compaction::PrefixPosition;
 use chronik_log::{LogError, Snapshot};
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
@@ -21,16 +21,16 @@ use crate::shared::{Environment, Outbox};
 /// Why it cannot be read: the replica must stop.
 pub(super) fn serve_piece(
     from: NodeId,
-    place: PrefixPlace,
+    position: PrefixPosition,
     member: &RaftMember,
     env: &Environment,
     outbox: &mut Outbox,
 ) -> Result<(), LogError> {
-    match member.log().prefix_piece(place) {
+    match member.log().prefix_piece(position) {
         Ok(piece) => {
             let bytes = piece.unwrap_or_default();
             env.counters.prefix_pieces_sent.increment();
-            outbox.send(from, member.key(), ReplicaMessage::PrefixPiece { place, bytes }, env.level);
+            outbox.send(from, member.key(), ReplicaMessage::PrefixPiece { position, bytes }, env.level);
             Ok(())
         }
         Err(error) if error.is_passing() => Ok(()),
@@ -43,7 +43,7 @@ pub(super) fn serve_piece(
 struct Transfer {
     from: NodeId,
     message: Message,
-    requested: PrefixPlace,
+    requested: PrefixPosition,
     requested_ms: u64,
     /// Times the present piece was asked for again.
     repeats: u32,
@@ -103,12 +103,12 @@ impl PrefixTransfer {
         &mut self,
         from: NodeId,
         message: Message,
-        (requested, repeats): (PrefixPlace, u32),
+        (requested, repeats): (PrefixPosition, u32),
         member: &RaftMember,
         env: &Environment,
         outbox: &mut Outbox,
     ) {
-        outbox.send(from, member.key(), ReplicaMessage::PrefixRequest { place: requested }, env.level);
+        outbox.send(from, member.key(), ReplicaMessage::PrefixRequest { position: requested }, env.level);
         self.0 = Some(Box::new(Transfer { from, message, requested, requested_ms: env.now_ms, repeats }));
     }
 
@@ -119,12 +119,12 @@ impl PrefixTransfer {
     pub(super) fn on_piece(
         &mut self,
         from: NodeId,
-        (place, bytes): (PrefixPlace, Bytes),
+        (position, bytes): (PrefixPosition, Bytes),
         member: &mut RaftMember,
         env: &Environment,
         outbox: &mut Outbox,
     ) -> Result<Option<Message>, String> {
-        let expected = |transfer: &mut Box<Transfer>| transfer.from == from && transfer.requested == place;
+        let expected = |transfer: &mut Box<Transfer>| transfer.from == from && transfer.requested == position;
         let Some(transfer) = self.0.take_if(expected) else { return Ok(None) };
         if bytes.is_empty() {
             // The prefix was replaced: the leader sends another snapshot when it hears that this one went nowhere.
@@ -134,7 +134,7 @@ impl PrefixTransfer {
             member.room.note_full(env);
             return Ok(None);
         }
-        let received = member.log_mut().take_prefix_piece(place, bytes);
+        let received = member.log_mut().take_prefix_piece(position, bytes);
         let whole = matches!(received, Ok(None));
         if let Some(requested) = settle(received, member, env)? {
             self.request_chunk(from, transfer.message, (requested, 0), member, env, outbox);
@@ -157,10 +157,10 @@ impl PrefixTransfer {
 
 /// What is wanted next, if something is and the disk is not in the way.
 fn settle(
-    received: Result<Option<PrefixPlace>, LogError>,
+    received: Result<Option<PrefixPosition>, LogError>,
     member: &mut RaftMember,
     env: &Environment,
-) -> Result<Option<PrefixPlace>, String> {
+) -> Result<Option<PrefixPosition>, String> {
     match received {
         Ok(requested) => {
             member.room.forget_full();

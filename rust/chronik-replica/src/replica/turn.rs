@@ -8,7 +8,7 @@ use chronik_log::{LogError, SyncBatch, SyncDone};
 use chronik_mutants::{Mutant, planted};
 use raft::Ready;
 
-use super::appends::Placing;
+use super::appends::ProposalContext;
 use super::persist::{self, write_commit};
 use super::room::is_disk_full;
 use super::{Replica, members};
@@ -146,16 +146,16 @@ impl Replica {
             appends.fail_queued(&AppendError::Storage, &state.producers, &shared.env);
         }
         let in_sync = 1 + followers.in_sync.iter(settings.replica_lag_max_ms, shared.env.now_ms).count();
-        let placing = Placing { member, state, in_sync, required, env: &shared.env };
-        let mut placed = appends.place_queued(&placing);
-        let mut entries = std::mem::take(&mut placed.entries);
+        let context = ProposalContext { member, state, in_sync, required, env: &shared.env };
+        let mut prepared = appends.prepare_proposals(&context);
+        let mut entries = std::mem::take(&mut prepared.entries);
         // Even on a full disk: the reserve is for entries like this one, and a move of the log start frees space.
         controls.take_into(&mut entries, member.last_index());
         entries.extend(change.map(members::entry_of));
         if !entries.is_empty() {
             member.propose(entries);
         }
-        if appends.on_proposed(placed, &shared.env) {
+        if appends.on_proposed(prepared, &shared.env) {
             member.mark_dirty(&mut shared.queues);
         }
     }

@@ -274,11 +274,11 @@ impl Stage {
         let mut appends = std::mem::take(&mut self.appends);
         appends.retain_mut(|append| match append.response.try_recv() {
             Ok(Ok(appended)) => {
-                let place = match appended.base_offset {
+                let outcome = match appended.base_offset {
                     Offset::UNKNOWN => "it had ended before".to_owned(),
                     offset => format!("offset {offset}"),
                 };
-                lines.push(format!("{}: acknowledged, {place}", append.name));
+                lines.push(format!("{}: acknowledged, {outcome}", append.name));
                 false
             }
             Ok(Err(error)) => {

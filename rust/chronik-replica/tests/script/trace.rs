@@ -18,11 +18,11 @@ pub(super) struct Names {
 
 impl Names {
     fn request_label(&mut self, requester: NodeId, id: u64) -> String {
-        format!("barrier {}", place(&mut self.read_index_requests, &(requester, id)) + 1)
+        format!("barrier {}", index_or_insert(&mut self.read_index_requests, &(requester, id)) + 1)
     }
 
     fn context(&mut self, context: &Bytes) -> String {
-        format!("context {}", place(&mut self.contexts, context) + 1)
+        format!("context {}", index_or_insert(&mut self.contexts, context) + 1)
     }
 
     /// A message in words; `None` for the heartbeat of an idle leader and its answer.
@@ -45,11 +45,11 @@ impl Names {
             ReplicaMessage::SnapshotOffer { id, .. } => format!("offers the snapshot at {}", id.index),
             ReplicaMessage::SnapshotRequest { position, .. } => format!("requests the chunk at {position}"),
             ReplicaMessage::SnapshotChunk { position, .. } => format!("the chunk at {position}"),
-            ReplicaMessage::PrefixRequest { place } => {
-                format!("wants file {} of the log compacted up to {}", place.file, place.up_to)
+            ReplicaMessage::PrefixRequest { position } => {
+                format!("wants file {} of the log compacted up to {}", position.file, position.up_to)
             }
-            ReplicaMessage::PrefixPiece { place, bytes } => {
-                format!("{} bytes of the log compacted up to {}", bytes.len(), place.up_to)
+            ReplicaMessage::PrefixPiece { position, bytes } => {
+                format!("{} bytes of the log compacted up to {}", bytes.len(), position.up_to)
             }
             // Periodic, like the heartbeats of an idle leader.
             ReplicaMessage::Checksum { .. } => return None,
@@ -102,7 +102,7 @@ impl Names {
     }
 }
 
-fn place<T: PartialEq + Clone>(known: &mut Vec<T>, item: &T) -> usize {
+fn index_or_insert<T: PartialEq + Clone>(known: &mut Vec<T>, item: &T) -> usize {
     known.iter().position(|other| other == item).unwrap_or_else(|| {
         known.push(item.clone());
         known.len() - 1

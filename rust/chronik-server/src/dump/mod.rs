@@ -1,13 +1,13 @@
 //! `chronik-server dump`: shows what a data directory holds, without changing a byte of it.
 //!
-//! `place` finds out what the path names, `overview` writes a line for each partition, `partition` the segments of one,
+//! `input` finds out what the path names, `overview` writes a line for each partition, `partition` the segments of one,
 //! `batch` its batches and records, `text` the form of every value. The files are read by `chronik_log::inspect`, and
 //! what the records of internal topics mean is said by those who write them.
 
 mod batch;
+mod input;
 mod overview;
 mod partition;
-mod place;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -25,7 +25,7 @@ use chronik_wire::types::{PartitionKey, TopicId};
 use clap::Args;
 use thiserror::Error;
 
-use place::Place;
+use input::DumpInput;
 
 /// What the metadata partition is called; no topic may have this name.
 const METADATA_NAME: &str = "__meta";
@@ -134,20 +134,20 @@ struct Replica {
 
 impl Dump<'_> {
     fn show(&mut self, path: &Path) -> Result<(), DumpError> {
-        match place::find(path)? {
-            Place::DataDirectory(disk) if self.request.is_detailed() => {
+        match input::find(path)? {
+            DumpInput::DataDirectory(disk) if self.request.is_detailed() => {
                 let image = metadata_on(&disk)?;
                 for replica in self.select_replicas(&replicas(&disk, &image)?)? {
                     self.partition(replica, &LogFiles::open(&disk, &replica.dir)?)?;
                 }
                 Ok(())
             }
-            Place::DataDirectory(disk) => self.overview(&disk),
-            Place::Partition { disk, dir } => {
+            DumpInput::DataDirectory(disk) => self.overview(&disk),
+            DumpInput::Partition { disk, dir } => {
                 let files = LogFiles::open(&disk, &dir)?;
                 self.partition(&copied(&disk, dir)?, &files)
             }
-            Place::Segment { disk, dir, name } => {
+            DumpInput::Segment { disk, dir, name } => {
                 let files = LogFiles::open_file(&disk, &dir, &name)?.ok_or_else(|| {
                     DumpError::NothingThere(format!(
                         "{name} is not a log segment; specify a data directory or a .log file"

@@ -30,7 +30,7 @@ impl KafkaConfig {
     pub(super) fn read(layers: &Layers<'_>, check: &CheckKafkaKey, findings: &mut Findings) -> KafkaConfig {
         let mut config = BTreeMap::new();
         for (name, written) in &layers.file.kafka_config {
-            let source = Source::File(written.place.clone());
+            let source = Source::File(written.location.clone());
             config.insert(name.clone(), Sourced { value: written.text.clone(), source });
         }
         // Unlike other variables, an empty one counts as set: it is an error, not a cluster without a secret.
@@ -49,10 +49,10 @@ impl KafkaConfig {
             }
         }
         for (name, value) in &config {
-            let place = value.source.to_string();
+            let location = value.source.to_string();
             match check(name, &value.value) {
-                Ok(warnings) => warnings.into_iter().for_each(|text| findings.warn(&place, text)),
-                Err(mistakes) => mistakes.into_iter().for_each(|text| findings.mistake(&place, text)),
+                Ok(warnings) => warnings.into_iter().for_each(|text| findings.warn(&location, text)),
+                Err(mistakes) => mistakes.into_iter().for_each(|text| findings.mistake(&location, text)),
             }
         }
         KafkaConfig(config)

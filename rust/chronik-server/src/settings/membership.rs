@@ -112,7 +112,7 @@ fn node_id(text: &str) -> Result<i32, String> {
 
 /// `host:kafka:raft` or `host:kafka:wal:raft`, separated by commas; ids by order from 1.
 fn peers_from_list(list: &Sourced<String>, findings: &mut Findings) -> Vec<Peer> {
-    let place = list.source.to_string();
+    let location = list.source.to_string();
     let mut peers = Vec::new();
     let elements = list.value.trim().trim_end_matches(',');
     for (element, id) in elements.split(',').map(str::trim).zip(1..) {
@@ -120,7 +120,7 @@ fn peers_from_list(list: &Sourced<String>, findings: &mut Findings) -> Vec<Peer>
         let (host, kafka, raft) = match parts.as_slice() {
             [host, kafka, raft] | [host, kafka, _, raft] if !host.is_empty() => (*host, *kafka, *raft),
             _ => {
-                findings.mistake(&place, format!("peer {id} is \"{element}\"; expected host:kafka:raft"));
+                findings.mistake(&location, format!("peer {id} is \"{element}\"; expected host:kafka:raft"));
                 continue;
             }
         };
@@ -133,7 +133,7 @@ fn peers_from_list(list: &Sourced<String>, findings: &mut Findings) -> Vec<Peer>
             }),
             (kafka, raft) => {
                 for error in [kafka.err(), raft.err()].into_iter().flatten() {
-                    findings.mistake(&place, format!("peer {id}: {error}"));
+                    findings.mistake(&location, format!("peer {id}: {error}"));
                 }
             }
         }
@@ -146,11 +146,11 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
     let id = match table.values.get("id").map(|id| (id, node_id(&id.text))) {
         Some((_, Ok(id))) => Some(id),
         Some((id, Err(error))) => {
-            findings.mistake(format!("{}: id", id.place), error);
+            findings.mistake(format!("{}: id", id.location), error);
             None
         }
         None => {
-            findings.mistake(&table.place, "a peer has no id; give each peer a unique id, starting at 1");
+            findings.mistake(&table.location, "a peer has no id; give each peer a unique id, starting at 1");
             None
         }
     };
@@ -159,7 +159,7 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
         match HostPort::parse(&written.text) {
             Ok(address) => Some(address),
             Err(error) => {
-                findings.mistake(format!("{}: {key}", written.place), error.to_string());
+                findings.mistake(format!("{}: {key}", written.location), error.to_string());
                 None
             }
         }
@@ -171,7 +171,7 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
             (Ok(port), Some(kafka)) => Some(HostPort { host: kafka.host.clone(), port }),
             (Ok(_), None) => None,
             (Err(error), _) => {
-                findings.mistake(format!("{}: raft_port", written.place), error);
+                findings.mistake(format!("{}: raft_port", written.location), error);
                 None
             }
         },
@@ -180,12 +180,12 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
     // What is missing is said once, and not on top of what is malformed.
     if findings.mistakes.len() == mistakes_before {
         if kafka.is_none() {
-            findings.mistake(&table.place, "a peer has no Kafka address; add addr = \"host:port\"");
+            findings.mistake(&table.location, "a peer has no Kafka address; add addr = \"host:port\"");
         } else if raft.is_none() {
-            findings.mistake(&table.place, "a peer has no Raft address; add raft_port = PORT");
+            findings.mistake(&table.location, "a peer has no Raft address; add raft_port = PORT");
         }
     }
-    Some(Peer { id: id?, kafka: Some(kafka?), raft: raft?, source: Source::File(table.place.clone()) })
+    Some(Peer { id: id?, kafka: Some(kafka?), raft: raft?, source: Source::File(table.location.clone()) })
 }
 
 /// `2@host:port`, separated by commas.
@@ -254,27 +254,27 @@ fn check_peers(peers: &[Peer], findings: &mut Findings) {
     let mut ids: BTreeMap<i32, &Peer> = BTreeMap::new();
     let mut addresses: BTreeMap<(String, u16), (i32, &str)> = BTreeMap::new();
     for peer in peers {
-        let place = peer.source.to_string();
+        let location = peer.source.to_string();
         if peer.id == 0 {
-            findings.mistake(&place, "peer id 0 is not allowed in a cluster; number the peers from 1");
+            findings.mistake(&location, "peer id 0 is not allowed in a cluster; number the peers from 1");
         }
         if ids.insert(peer.id, peer).is_some() {
             findings
-                .mistake(&place, format!("peer id {} is used twice; give each peer a unique id", peer.id));
+                .mistake(&location, format!("peer id {} is used twice; give each peer a unique id", peer.id));
         }
         let listeners = [("Kafka", peer.kafka.as_ref()), ("Raft", Some(&peer.raft))];
         for (role, address) in listeners.into_iter().filter_map(|(role, address)| Some((role, address?))) {
             if address.port == 0 {
                 findings
-                    .mistake(&place, format!("{role} address {address} of peer {} needs a port", peer.id));
+                    .mistake(&location, format!("{role} address {address} of peer {} needs a port", peer.id));
             } else if role == "Raft" && address.is_unspecified() && peers.len() > 1 && peer.kafka.is_some() {
                 findings.mistake(
-                    &place,
+                    &location,
                     format!("Raft address {address} of peer {} is not a routable address", peer.id),
                 );
             } else if let Some((id, earlier)) = addresses.insert(address.comparable(), (peer.id, role)) {
                 findings.mistake(
-                    &place,
+                    &location,
                     format!(
                         "{address} is both the {earlier} address of peer {id} and the {role} address of \
                          peer {}; give each listener a unique address",

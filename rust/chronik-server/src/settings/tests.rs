@@ -424,7 +424,7 @@ fn old_variables_give_notes_and_unknown_ones_warnings() {
     ];
     let (settings, findings) = resolve(&[], &env, "");
     assert!(settings.is_some());
-    let notes: Vec<&str> = findings.notes.iter().map(|note| note.place.as_str()).collect();
+    let notes: Vec<&str> = findings.notes.iter().map(|note| note.location.as_str()).collect();
     assert_eq!(notes, ["CHRONIK_ADMIN_PORT", "CHRONIK_SNAPSHOT_ENABLED"]);
     let warnings: Vec<String> = findings.warnings.iter().map(ToString::to_string).collect();
     assert_eq!(
@@ -451,7 +451,7 @@ fn what_containers_and_env_files_make_of_values_is_understood() {
     assert_eq!(settings.kafka.value.port, 9092, "the default");
     assert_eq!(settings.advertised.value, Advertised { host: "broker".into(), port: Some(9095) });
     assert_eq!(settings.data_dir.value, PathBuf::from("/home/me/chronik"));
-    assert_eq!(findings.notes[0].place, "CHRONIK_KAFKA_PORT");
+    assert_eq!(findings.notes[0].location, "CHRONIK_KAFKA_PORT");
     let list = [("CHRONIK_CLUSTER_PEERS", "a:9092:5001,b:9092:5001,"), ("CHRONIK_NODE_ID", "2")];
     assert_eq!(valid(&[], &list, "").peers.len(), 2);
 }

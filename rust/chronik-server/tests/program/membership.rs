@@ -188,26 +188,26 @@ fn a_member_of_a_cluster_that_is_started_alone_names_the_others() {
 fn a_single_process_with_a_raft_listener_grows_into_a_cluster() {
     let directory = tempfile::tempdir().expect("a directory");
     let ports: Vec<(FreePort, FreePort)> = (0..3).map(|_| (FreePort::new(), FreePort::new())).collect();
-    let raft = |place: usize| format!("127.0.0.1:{}", ports[place].1.number());
-    let kafka = |place: usize| std::net::SocketAddr::from(([127, 0, 0, 1], ports[place].0.number()));
+    let raft = |index: usize| format!("127.0.0.1:{}", ports[index].1.number());
+    let kafka = |index: usize| std::net::SocketAddr::from(([127, 0, 0, 1], ports[index].0.number()));
     let mut nodes: Vec<Process> = (0..3)
-        .map(|place| {
-            let mut arguments = vec!["--node-id".to_owned(), (place + 1).to_string()];
+        .map(|index| {
+            let mut arguments = vec!["--node-id".to_owned(), (index + 1).to_string()];
             arguments.extend([
                 "--raft-addr".to_owned(),
-                raft(place),
+                raft(index),
                 "--bind".to_owned(),
-                kafka(place).to_string(),
+                kafka(index).to_string(),
             ]);
-            if place > 0 {
-                arguments.extend(["--join".to_owned(), raft(place - 1)]);
+            if index > 0 {
+                arguments.extend(["--join".to_owned(), raft(index - 1)]);
             }
-            Process::start(directory.path(), &format!("node{}", place + 1), &arguments)
+            Process::start(directory.path(), &format!("node{}", index + 1), &arguments)
         })
         .collect();
-    let whole = |place: usize| {
+    let whole = |index: usize| {
         wait_for("three nodes", || {
-            let replicas = Client::try_connect(kafka(place))?.brokers()?;
+            let replicas = Client::try_connect(kafka(index))?.brokers()?;
             (replicas == [1, 2, 3]).then_some(())
         });
     };
@@ -216,8 +216,8 @@ fn a_single_process_with_a_raft_listener_grows_into_a_cluster() {
     let leader = wait_for("a leader", || Client::try_connect(kafka(0))?.leader(TOPIC));
     let leader = leader as usize - 1;
     wait_for("a produce", || Client::try_connect(kafka(leader))?.produce(TOPIC, "one").ok());
-    for place in 0..3 {
-        let read = wait_for("a read", || Client::try_connect(kafka(place))?.read_all(TOPIC).ok());
+    for index in 0..3 {
+        let read = wait_for("a read", || Client::try_connect(kafka(index))?.read_all(TOPIC).ok());
         assert_eq!(read, ["one"]);
     }
     for node in &mut nodes {

@@ -3,7 +3,7 @@
 
 /// Where a record that was read has its parts, counted from its first byte.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Places {
+pub(super) struct RecordLayout {
     /// Its offset.
     pub(super) offset: usize,
     /// What follows the length of its key. All numbers up to here are within the first 16 bytes.
@@ -19,23 +19,23 @@ pub(super) struct Places {
 /// How many records behind the well-formed one at `at`, which has no headers, are that one again, each with the next
 /// offset; at most `most`. It may stop sooner, as where an offset takes more bytes.
 #[inline(always)]
-pub(super) fn count_alike(plain: &[u8], at: usize, places: Places, most: usize) -> usize {
-    let head_mask = u128::MAX >> (u128::BITS as usize - 8 * places.key);
-    let value_mask = if places.value - places.value_length == 1 { 0xff } else { 0xffff };
+pub(super) fn count_alike(plain: &[u8], at: usize, layout: RecordLayout, most: usize) -> usize {
+    let head_mask = u128::MAX >> (u128::BITS as usize - 8 * layout.key);
+    let value_mask = if layout.value - layout.value_length == 1 { 0xff } else { 0xffff };
     // Beside its numbers the last byte, the count of headers.
     let read = |at: usize| {
-        let record = plain.get(at..at + places.end)?;
+        let record = plain.get(at..at + layout.end)?;
         let head = u128::from_le_bytes(*record.first_chunk()?) & head_mask;
-        let value = u16::from_le_bytes(*record.get(places.value_length..)?.first_chunk()?) & value_mask;
+        let value = u16::from_le_bytes(*record.get(layout.value_length..)?.first_chunk()?) & value_mask;
         Some((head, value, *record.last()?))
     };
     let Some((mut head, value, headers)) = read(at) else { return 0 };
     // Offsets are even numbers, and have their lowest seven bits in their first byte.
-    let until_carry = (0x7f - (head >> (8 * places.offset)) as usize % 0x80) / 2;
-    let next_offset = 2 << (8 * places.offset);
+    let until_carry = (0x7f - (head >> (8 * layout.offset)) as usize % 0x80) / 2;
+    let next_offset = 2 << (8 * layout.offset);
     let is_alike = |count: &usize| {
         head += next_offset;
-        read(at + count * places.end) == Some((head, value, headers))
+        read(at + count * layout.end) == Some((head, value, headers))
     };
     (1..=most.min(until_carry)).take_while(is_alike).count()
 }

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::alike::{Places, count_alike};
+use super::alike::{RecordLayout, count_alike};
 use super::plain::PlainStream;
 use super::records::walk_record;
 use super::skim::{Skimmed, skim};
@@ -110,7 +110,7 @@ impl Records for PlainStream<'_> {
 struct Uncompressed<'a> {
     plain: &'a [u8],
     /// Where the last record began, if it was an ordinary one.
-    last: Option<(usize, Places)>,
+    last: Option<(usize, RecordLayout)>,
     next: usize,
 }
 
@@ -118,7 +118,7 @@ impl Records for Uncompressed<'_> {
     #[inline(always)]
     fn next(&mut self, index: i32) -> Result<Skimmed, BatchError> {
         let (record, last) = match skim(self.plain, self.next) {
-            Some((record, places)) => (record, Some((self.next, places))),
+            Some((record, layout)) => (record, Some((self.next, layout))),
             None => (long_way(self.plain, self.next, index)?, None),
         };
         self.last = last;
@@ -128,9 +128,9 @@ impl Records for Uncompressed<'_> {
 
     #[inline(always)]
     fn skip_alike(&mut self, most: i32) -> i32 {
-        let Some((at, places)) = self.last else { return 0 };
-        let count = count_alike(self.plain, at, places, most as usize);
-        self.next += count * places.end;
+        let Some((at, layout)) = self.last else { return 0 };
+        let count = count_alike(self.plain, at, layout, most as usize);
+        self.next += count * layout.end;
         count as i32
     }
 }

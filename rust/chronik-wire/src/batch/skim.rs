@@ -1,7 +1,7 @@
 //! A short way past the records that nearly all producers write, for uncompressed batches: there the look at each
 //! record is much of what a produce costs.
 
-use super::alike::Places;
+use super::alike::RecordLayout;
 
 /// What the check asks of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,17 +19,17 @@ const NULL: u32 = 1;
 /// Reads the record at `at` if it has no headers and only small numbers. `None` for any other, broken ones included:
 /// the long way reads it, or says what is wrong with it.
 #[inline(always)]
-pub(super) fn skim(plain: &[u8], at: usize) -> Option<(Skimmed, Places)> {
-    let mut head = Head { bytes: plain.get(at..)?.first_chunk()?, place: 0 };
+pub(super) fn skim(plain: &[u8], at: usize) -> Option<(Skimmed, RecordLayout)> {
+    let mut head = Head { bytes: plain.get(at..)?.first_chunk()?, position: 0 };
     let length = head.number()?;
-    let end = at + head.place + (length >> 1) as usize;
+    let end = at + head.position + (length >> 1) as usize;
     // Its attributes, which say nothing.
-    head.place += 1;
+    head.position += 1;
     let timestamp = head.number()?;
-    let offset_place = head.place;
+    let offset_position = head.position;
     let (offset, key) = (head.number()?, head.number()?);
     let key_bytes = if key == NULL { 0 } else { key >> 1 };
-    let value_at = at + head.place + key_bytes as usize;
+    let value_at = at + head.position + key_bytes as usize;
     let (value, value_from) = match *plain.get(value_at..)?.first_chunk()? {
         [first @ ..0x80, _] => (u32::from(first), value_at + 1),
         [first, second @ ..0x80] => (u32::from(first & 0x7f) | u32::from(second) << 7, value_at + 2),
@@ -41,21 +41,21 @@ pub(super) fn skim(plain: &[u8], at: usize) -> Option<(Skimmed, Places)> {
     if is_odd || headers_at + 1 != end || *plain.get(headers_at)? != 0 {
         return None;
     }
-    let places = Places {
-        offset: offset_place,
-        key: head.place,
+    let layout = RecordLayout {
+        offset: offset_position,
+        key: head.position,
         value_length: value_at - at,
         value: value_from - at,
         end: end - at,
     };
     let (timestamp_delta, offset_delta) = (signed(timestamp).into(), signed(offset));
-    Some((Skimmed { timestamp_delta, offset_delta, has_key: key != NULL, end }, places))
+    Some((Skimmed { timestamp_delta, offset_delta, has_key: key != NULL, end }, layout))
 }
 
 /// The first bytes of a record, as many as its small numbers can take.
 struct Head<'a> {
     bytes: &'a [u8; 16],
-    place: usize,
+    position: usize,
 }
 
 impl Head<'_> {
@@ -64,23 +64,23 @@ impl Head<'_> {
     fn number(&mut self) -> Option<u32> {
         let first = self.byte(0);
         if first < 0x80 {
-            self.place += 1;
+            self.position += 1;
             return Some(first);
         }
         let second = self.byte(1);
         if second < 0x80 {
-            self.place += 2;
+            self.position += 2;
             return Some(first & 0x7f | second << 7);
         }
         let third = self.byte(2);
-        self.place += 3;
+        self.position += 3;
         (third < 0x80).then_some(first & 0x7f | (second & 0x7f) << 7 | third << 14)
     }
 
     /// Four numbers of three bytes and one more byte never pass the end; the mask says so to the compiler.
     #[inline(always)]
     fn byte(&self, ahead: usize) -> u32 {
-        self.bytes[(self.place + ahead) & 15].into()
+        self.bytes[(self.position + ahead) & 15].into()
     }
 }
 
@@ -115,10 +115,10 @@ mod tests {
         let records = vec![(5, Some(b"key".to_vec()), Some(value)); 20_000];
         let plain = plain(&records);
         let (mut at, mut count, mut read) = (0, 0, 0);
-        while let Some((record, places)) = skim(&plain, at) {
+        while let Some((record, layout)) = skim(&plain, at) {
             assert_eq!((record.offset_delta, record.has_key), (count, true));
-            let alike = count_alike(&plain, at, places, usize::MAX);
-            at = record.end + alike * places.end;
+            let alike = count_alike(&plain, at, layout, usize::MAX);
+            at = record.end + alike * layout.end;
             count += 1 + alike as i32;
             read += 1;
         }
@@ -132,7 +132,7 @@ mod tests {
             timestamps in prop::collection::vec(-3_000_000..3_000_000_i64, 1..6),
             key in prop::option::of(prop::collection::vec(any::<u8>(), 0..200)),
             value in prop::option::of(prop::collection::vec(any::<u8>(), 0..9_000)),
-            (place, byte) in (any::<prop::sample::Index>(), any::<u8>()),
+            (position, byte) in (any::<prop::sample::Index>(), any::<u8>()),
         ) {
             let records: Vec<_> =
                 timestamps.into_iter().map(|timestamp| (timestamp, key.clone(), value.clone())).collect();
@@ -140,16 +140,16 @@ mod tests {
             // What is damaged must not be read as something else.
             for corrupt in [false, true] {
                 if corrupt {
-                    let place = place.index(plain.len().min(40));
-                    plain[place] = byte;
+                    let position = position.index(plain.len().min(40));
+                    plain[position] = byte;
                 }
                 for at in 0..plain.len().min(40) {
-                    if let Some((skimmed, places)) = skim(&plain, at) {
+                    if let Some((skimmed, layout)) = skim(&plain, at) {
                         let walk = |at| walk_record(&mut Cursor::new(&plain, at)).map(|record| record.skimmed());
                         prop_assert_eq!(walk(at), Ok(skimmed));
                         let mut expected = skimmed;
-                        for _ in 0..count_alike(&plain, at, places, usize::MAX) {
-                            let (at, size) = (expected.end, places.end);
+                        for _ in 0..count_alike(&plain, at, layout, usize::MAX) {
+                            let (at, size) = (expected.end, layout.end);
                             expected = Skimmed { offset_delta: expected.offset_delta + 1, end: at + size, ..expected };
                             prop_assert_eq!(walk(at), Ok(expected));
                         }

@@ -49,7 +49,7 @@ fn stamp_times(batch: &mut BytesMut, max_ms: i64, change: impl Fn(i16) -> i16) {
 
 /// Overwrites bytes of the header, whose presence the caller has checked.
 pub(super) fn put<const N: usize>(batch: &mut [u8], at: usize, field: [u8; N]) {
-    if let Some(place) = batch.get_mut(at..at + N) {
-        place.copy_from_slice(&field);
+    if let Some(destination) = batch.get_mut(at..at + N) {
+        destination.copy_from_slice(&field);
     }
 }

@@ -143,7 +143,7 @@ fn process_time(pid: &str) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     // The command's name may contain anything, so count the fields behind its closing bracket.
     let fields: Vec<&str> = stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace().collect();
-    let ticks = |place: usize| fields.get(place).and_then(|ticks| ticks.parse::<u64>().ok()).unwrap_or(0);
+    let ticks = |index: usize| fields.get(index).and_then(|ticks| ticks.parse::<u64>().ok()).unwrap_or(0);
     from_ticks(ticks(11) + ticks(12))
 }
 
@@ -154,7 +154,7 @@ fn machine_time() -> Duration {
     let fields: Vec<u64> = line.split_whitespace().skip(1).filter_map(|ticks| ticks.parse().ok()).collect();
     // user nice system idle iowait irq softirq steal: all but idle and iowait, and not guest time, which user holds.
     let busy =
-        fields.iter().enumerate().filter(|(place, _)| matches!(place, 0..=2 | 5..=7)).map(|(_, ticks)| ticks);
+        fields.iter().enumerate().filter(|(index, _)| matches!(index, 0..=2 | 5..=7)).map(|(_, ticks)| ticks);
     from_ticks(busy.sum())
 }
 

@@ -129,7 +129,7 @@ fn run(line: CommandLine) -> Result<ExitCode, BenchError> {
             return serve::run(args).map(|()| ExitCode::SUCCESS);
         }
         Choice::Produce(args) => {
-            line.settings.place_generator()?;
+            line.settings.set_generator_affinity()?;
             println!("{}", drive::produce(&args)?);
             return Ok(ExitCode::SUCCESS);
         }
@@ -185,7 +185,7 @@ fn run(line: CommandLine) -> Result<ExitCode, BenchError> {
         eprintln!("measuring {name} ...");
         let placement = Some(line.settings.placement.unwrap_or(*placement));
         let settings = Settings { placement, ..line.settings.clone() };
-        settings.place_generator()?;
+        settings.set_generator_affinity()?;
         match measure(&settings) {
             Ok(rows) => report.rows.extend(rows),
             // One failed measurement must not hide the others, and must not look like a success either.

@@ -38,11 +38,11 @@ impl Placement {
         self.replica(partition, 1)
     }
 
-    fn replica(&self, partition: usize, place: usize) -> Result<&str, BenchError> {
-        let replica = self.replicas.get(partition).and_then(|replicas| replicas.get(place));
+    fn replica(&self, partition: usize, index: usize) -> Result<&str, BenchError> {
+        let replica = self.replicas.get(partition).and_then(|replicas| replicas.get(index));
         replica
             .map(String::as_str)
-            .ok_or_else(|| BenchError::Unexpected(format!("partition {partition} has no replica {place}")))
+            .ok_or_else(|| BenchError::Unexpected(format!("partition {partition} has no replica {index}")))
     }
 }
 

@@ -56,36 +56,36 @@ fn any_mutation() -> impl Strategy<Value = Mutation> {
 }
 
 fn spoil(input: &mut Vec<u8>, mutation: &Mutation) {
-    let place = |at: u16, length: usize| usize::from(at) % (length + 1);
+    let position = |at: u16, length: usize| usize::from(at) % (length + 1);
     match mutation {
         Mutation::Set { at, byte } => {
-            let at = place(*at, input.len());
+            let at = position(*at, input.len());
             if let Some(target) = input.get_mut(at) {
                 *target = *byte;
             }
         }
         Mutation::Number { at, number } => {
-            let at = place(*at, input.len());
+            let at = position(*at, input.len());
             for (target, byte) in input[at..].iter_mut().zip(number.to_be_bytes()) {
                 *target = byte;
             }
         }
         Mutation::Insert { at, bytes } => {
-            let at = place(*at, input.len());
+            let at = position(*at, input.len());
             input.splice(at..at, bytes.iter().copied());
         }
         Mutation::Remove { at, count } => {
-            let at = place(*at, input.len());
+            let at = position(*at, input.len());
             let end = input.len().min(at + usize::from(*count));
             input.drain(at..end);
         }
         Mutation::Repeat { at, count } => {
-            let at = place(*at, input.len());
+            let at = position(*at, input.len());
             let end = input.len().min(at + usize::from(*count));
             let repeated = input[at..end].to_vec();
             input.splice(at..at, repeated);
         }
-        Mutation::Cut { at } => input.truncate(place(*at, input.len())),
+        Mutation::Cut { at } => input.truncate(position(*at, input.len())),
     }
 }
 

@@ -61,8 +61,8 @@ impl Minimiser {
             let mut start = 0;
             while start < self.best.faults.len() {
                 let mut plan = self.best.clone();
-                let kept = |(place, fault): (usize, &Fault)| {
-                    (!(start..start + size).contains(&place)).then(|| fault.clone())
+                let kept = |(index, fault): (usize, &Fault)| {
+                    (!(start..start + size).contains(&index)).then(|| fault.clone())
                 };
                 plan.faults = self.best.faults.iter().enumerate().filter_map(kept).collect();
                 if !self.attempt(plan) {

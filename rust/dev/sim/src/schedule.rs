@@ -265,11 +265,12 @@ impl Schedule {
 
     fn read_everything(&mut self, topics: &Rc<[Topic]>) {
         self.crowd.observations.mark(Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() })));
-        let places = topics.iter().filter(|topic| !topic.is_for_users()).flat_map(Topic::places);
-        let replicas: Vec<_> = places
-            .map(|place| {
-                let holders = self.simulation.servers.holders(place.partition_key());
-                (place, holders)
+        let partitions =
+            topics.iter().filter(|topic| !topic.is_for_users()).flat_map(Topic::topic_partitions);
+        let replicas: Vec<_> = partitions
+            .map(|partition| {
+                let holders = self.simulation.servers.holders(partition.partition_key());
+                (partition, holders)
             })
             .collect();
         let done: Rc<std::cell::Cell<bool>> = Rc::default();

@@ -128,8 +128,8 @@ def authorized_operations(broker: Broker) -> Any:
     topics, include_operations = [{"name": topic}], {"include_authorized_operations": True}
 
     def of(*operations: Operation) -> Any:
-        places = ((TOPIC, topic), (GROUP, f"{group}*"), (CLUSTER,))
-        with user(broker, *(acl(one, *place) for one in operations for place in places)) as client:
+        resources = ((TOPIC, topic), (GROUP, f"{group}*"), (CLUSTER,))
+        with user(broker, *(acl(one, *resource) for one in operations for resource in resources)) as client:
             of_cluster = {"include_cluster_authorized_operations": True}
             metadata = client.ask(
                 MetadataRequest, 10, topics=topics, include_topic_authorized_operations=True, **of_cluster
@@ -209,8 +209,8 @@ def groups_with_a_hidden_topic(broker: Broker) -> Any:
         accepted = [{"first_offset": 0, "last_offset": 0, "acknowledge_types": [1]}]
 
         def shares(kind: Any, epoch: int, batches: list[Any], **fields: Any) -> Any:
-            place = {"partition_index": 0, "acknowledgement_batches": batches}
-            topics = [{"topic_id": broker.topic_id(names[0]), "partitions": [place]}]
+            partition_entry = {"partition_index": 0, "acknowledgement_batches": batches}
+            topics = [{"topic_id": broker.topic_id(names[0]), "partitions": [partition_entry]}]
             return reply(client, kind, share_session_epoch=epoch, topics=topics, **session, **fields)
 
         return {end: [code(group), len(group.members)] for end, group in groups.items()} | {

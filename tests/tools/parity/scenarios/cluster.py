@@ -116,8 +116,8 @@ def elections(broker: Broker) -> Any:
     topic = broker.topic()
 
     def elect(kind: int, name: str, partition: int = 0) -> Any:
-        places = [{"topic": name, "partitions": [partition]}]
-        return reply(broker, ElectLeadersRequest, election_type=kind, topic_partitions=places, timeout_ms=5000)
+        topics = [{"topic": name, "partitions": [partition]}]
+        return reply(broker, ElectLeadersRequest, election_type=kind, topic_partitions=topics, timeout_ms=5000)
 
     return {
         "preferred": elect(PREFERRED, topic),

@@ -84,8 +84,8 @@ def by_id(broker: Broker) -> Any:
     topic, group = broker.topic(), broker.name()
 
     def commit_and_fetch(topic_id: uuid.UUID) -> Any:
-        place = {"partition_index": 0, "committed_offset": 5, "committed_metadata": ""}
-        topics = [{"topic_id": topic_id, "partitions": [place]}]
+        partition_entry = {"partition_index": 0, "committed_offset": 5, "committed_metadata": ""}
+        topics = [{"topic_id": topic_id, "partitions": [partition_entry]}]
         fields = {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": ""}
         groups = [{"group_id": group, "topics": [{"topic_id": topic_id, "partition_indexes": [0]}]}]
         return {

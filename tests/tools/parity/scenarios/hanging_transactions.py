@@ -36,12 +36,12 @@ def offsets(broker: Broker) -> Any:
     one.add_offsets(group)
     one.commit_offset(group, topic)
     groups = [{"group_id": group, "topics": [{"name": topic, "partition_indexes": [0]}]}]
-    place = [{"name": topic, "partitions": [{"partition_index": 0}]}]
+    topics = [{"name": topic, "partitions": [{"partition_index": 0}]}]
     return {
         "read": normalize(committed(broker, group, topic)),
         "read_only_if_stable": reply(broker, OffsetFetchRequest, 9, groups=groups, require_stable=True),
         "committed_besides": commit(broker, group, topic, 3),
-        "deleted": reply(broker, OffsetDeleteRequest, group_id=group, topics=place),
+        "deleted": reply(broker, OffsetDeleteRequest, group_id=group, topics=topics),
         "group_deleted": reply(broker, DeleteGroupsRequest, groups_names=[group]),
     }
 

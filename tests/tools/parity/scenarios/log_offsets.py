@@ -160,6 +160,6 @@ def _delete(broker: Broker, topic: str, offset: int, *, partition: int = 0, time
 
 
 def _twice(broker: Broker, topic: str) -> Any:
-    place = {"partition_index": 0, "timestamp": -1}
-    topics = [{"name": topic, "partitions": [place, place]}]
+    partition_entry = {"partition_index": 0, "timestamp": -1}
+    topics = [{"name": topic, "partitions": [partition_entry, partition_entry]}]
     return reply(broker, ListOffsetsRequest, isolation_level=0, topics=topics, timeout_ms=1000)

@@ -25,7 +25,7 @@ from ..configs import (
 from ..normalize import normalize
 
 # What each broker is told at its start, because of where it runs.
-OF_THE_PLACE = {
+DEPLOYMENT_KEYS = {
     *("offsets.topic.num.partitions", "transaction.state.log.num.partitions"),
     *("advertised.listeners", "broker.id", "controller.listener.names", "controller.quorum.voters", "listeners"),
     *("listener.security.protocol.map", "log.dir", "log.dirs", "node.id", "process.roles"),
@@ -38,13 +38,13 @@ CHANGED, DEFAULT = "log.cleaner.backoff.ms", "log.index.interval.bytes"
 
 def broker_keys(broker: Broker) -> Any:
     configs = normalize(describe(broker, BROKER, _node(broker)))["configs"]
-    return {key: configs[key] for key in sorted(configs) if key not in {CHANGED, DEFAULT, *OF_THE_PLACE}}
+    return {key: configs[key] for key in sorted(configs) if key not in {CHANGED, DEFAULT, *DEPLOYMENT_KEYS}}
 
 
 def broker_values(broker: Broker) -> Any:
     """Of the keys that can be changed while the broker runs."""
     configs = describe(broker, BROKER, _node(broker)).configs
-    keys = sorted(one.name for one in configs if not one.read_only and one.name not in OF_THE_PLACE)
+    keys = sorted(one.name for one in configs if not one.read_only and one.name not in DEPLOYMENT_KEYS)
     return tried(broker, BROKER, "", dict.fromkeys(keys, ("", "-1", "0", "1", "x")))
 
 
@@ -63,8 +63,8 @@ def broker_changes(broker: Broker) -> Any:
         "of_all_back": ("", DELETE, None),
     }
     answers = {}
-    for name, (place, operation, value) in steps.items():
-        answers[name] = alter(broker, BROKER, place, (key, operation, value))
+    for name, (target, operation, value) in steps.items():
+        answers[name] = alter(broker, BROKER, target, (key, operation, value))
         answers[name + "_shows"] = [shown(broker, BROKER, where, key) for where in (node, "")]
     return answers
 

@@ -79,11 +79,11 @@ def ids_of_the_first(broker: Broker) -> Any:
     produce(broker, topic, plain())
     gone = broker.topic_id(topic)
     _again(broker, topic)
-    places = [{"topic_id": gone, "partitions": fetch_entry(topic)["partitions"]}]
+    topics = [{"topic_id": gone, "partitions": fetch_entry(topic)["partitions"]}]
     commits = [{"topic_id": gone, "partitions": [{"partition_index": 0, "committed_offset": 1}]}]
     member = {"group_id": broker.name(), "generation_id_or_member_epoch": -1, "member_id": ""}
     return {
-        "fetched": reply(broker, FetchRequest, 17, max_wait_ms=0, min_bytes=1, topics=places),
+        "fetched": reply(broker, FetchRequest, 17, max_wait_ms=0, min_bytes=1, topics=topics),
         "committed": reply(broker, OffsetCommitRequest, 10, topics=commits, **member),
         "end": list_offsets(broker, topic, -1).offset,
     }

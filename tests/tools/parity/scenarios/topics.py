@@ -72,13 +72,13 @@ def creation_with_assignments(broker: Broker) -> Any:
         "negative": {-1: [node]},
     }
 
-    def create(places: dict[int, list[int]], **fields: Any) -> Any:
-        assignments = [{"partition_index": number, "broker_ids": brokers} for number, brokers in places.items()]
+    def create(replicas: dict[int, list[int]], **fields: Any) -> Any:
+        assignments = [{"partition_index": number, "broker_ids": brokers} for number, brokers in replicas.items()]
         fields = {"num_partitions": -1, "replication_factor": -1} | fields
         return _made(broker.create(broker.name(), assignments=assignments, **fields))
 
     one = {0: [node]}
-    return {name: create(places) for name, places in cases.items()} | {
+    return {name: create(replicas) for name, replicas in cases.items()} | {
         "with_a_count": create(one, num_partitions=1),
         "with_a_factor": create(one, replication_factor=1),
     }
@@ -118,8 +118,8 @@ def creation_of_several(broker: Broker) -> Any:
 def more_partitions(broker: Broker) -> Any:
     topic, node = broker.topic(partitions=2), broker.ask(MetadataRequest, topics=[]).brokers[0].node_id
 
-    def grow(count: int, *places: list[int], name: str = topic, only_validated: bool = False) -> Any:
-        assignments = [{"broker_ids": brokers} for brokers in places] or None
+    def grow(count: int, *replicas: list[int], name: str = topic, only_validated: bool = False) -> Any:
+        assignments = [{"broker_ids": brokers} for brokers in replicas] or None
         topics = [{"name": name, "count": count, "assignments": assignments}]
         response = broker.ask(CreatePartitionsRequest, topics=topics, timeout_ms=5000, validate_only=only_validated)
         return normalize(response.results[0])
@@ -213,8 +213,12 @@ def pages_of_partitions(broker: Broker) -> Any:
     first, second = broker.topic(name=broker.name("a"), partitions=3), broker.topic(name=broker.name("b"))
 
     def describe(*names: str, limit: int = 2000, cursor: tuple[str, int] | None = None) -> Any:
-        place = {"topic_name": cursor[0], "partition_index": cursor[1]} if cursor else None
-        fields = {"topics": [{"name": name} for name in names], "response_partition_limit": limit, "cursor": place}
+        cursor_entry = {"topic_name": cursor[0], "partition_index": cursor[1]} if cursor else None
+        fields = {
+            "topics": [{"name": name} for name in names],
+            "response_partition_limit": limit,
+            "cursor": cursor_entry,
+        }
         return reply(broker, DescribeTopicPartitionsRequest, **fields)
 
     return {

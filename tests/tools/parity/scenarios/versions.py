@@ -55,18 +55,20 @@ def records(broker: Broker) -> Any:
     topic = _topic(broker)
     produce(broker, topic["name"], plain(3))
     epoch = leader_epoch(broker, topic["name"])
-    place = {"partition": 0, "partition_index": 0, "fetch_offset": 0, "partition_max_bytes": 1 << 20}
-    places = {"topics": [topic | {"partitions": [place | {"timestamp": -1, "leader_epoch": epoch, "offset": 0}]}]}
+    partition_entry = {"partition": 0, "partition_index": 0, "fetch_offset": 0, "partition_max_bytes": 1 << 20}
+    topic_fields = {
+        "topics": [topic | {"partitions": [partition_entry | {"timestamp": -1, "leader_epoch": epoch, "offset": 0}]}]
+    }
 
     def write() -> dict[str, Any]:
         topic = _topic(broker) | {"partition_data": [{"index": 0, "records": plain()}]}
         return {"acks": -1, "timeout_ms": 9000, "topic_data": [topic]}
 
     requests: dict[type[ApiMessage], Fields] = {
-        FetchRequest: {"max_wait_ms": 0, "min_bytes": 1, **places},
-        ListOffsetsRequest: {"isolation_level": 0, **places},
-        OffsetForLeaderEpochRequest: places,
-        DeleteRecordsRequest: {"timeout_ms": 9000, **places},
+        FetchRequest: {"max_wait_ms": 0, "min_bytes": 1, **topic_fields},
+        ListOffsetsRequest: {"isolation_level": 0, **topic_fields},
+        OffsetForLeaderEpochRequest: topic_fields,
+        DeleteRecordsRequest: {"timeout_ms": 9000, **topic_fields},
         ProduceRequest: write,
     }
     return _in_every_version(broker, requests)
@@ -100,7 +102,7 @@ def topics(broker: Broker) -> Any:
 def groups(broker: Broker) -> Any:
     topic, group = _topic(broker), broker.name()
     member = joined(broker, group).member_id
-    place = {"partition_index": 0, "committed_offset": 2, "committed_metadata": "mine"}
+    partition_entry = {"partition_index": 0, "committed_offset": 2, "committed_metadata": "mine"}
     of = {"group_id": group, "generation_id": 1, "generation_id_or_member_epoch": 1, "member_id": member}
     read = {"group_id": group, "topics": [topic | {"partition_indexes": [0]}]}
 
@@ -118,7 +120,7 @@ def groups(broker: Broker) -> Any:
         FindCoordinatorRequest: {"key": group, "key_type": 0, "coordinator_keys": [group]},
         HeartbeatRequest: of,
         SyncGroupRequest: of | {"protocol_type": "consumer", "protocol_name": "range", "assignments": []},
-        OffsetCommitRequest: of | {"topics": [topic | {"partitions": [place]}]},
+        OffsetCommitRequest: of | {"topics": [topic | {"partitions": [partition_entry]}]},
         OffsetFetchRequest: read | {"groups": [read]},
         DescribeGroupsRequest: {"groups": [group]},
         LeaveGroupRequest: leave,
@@ -129,8 +131,8 @@ def groups(broker: Broker) -> Any:
 
 def transactions(broker: Broker) -> Any:
     topic = broker.topic()
-    place = {"partition_index": 0, "committed_offset": 2, "committed_metadata": ""}
-    offsets = {"topics": [{"name": topic, "partitions": [place]}], "group_id": "group"}
+    partition_entry = {"partition_index": 0, "committed_offset": 2, "committed_metadata": ""}
+    offsets = {"topics": [{"name": topic, "partitions": [partition_entry]}], "group_id": "group"}
 
     def begin() -> dict[str, Any]:
         one = Transaction(broker)

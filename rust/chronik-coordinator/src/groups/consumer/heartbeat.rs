@@ -149,8 +149,8 @@ fn join_or_stay(
     }
     let joins = request.member_epoch == JOIN;
     migrate::to_consumer(ctx, classics, &group, joins)?;
-    let place = find_place(ctx, &group, &id, request, owned.as_ref())?;
-    if let Place::Of(former) = &place {
+    let slot = find_member_slot(ctx, &group, &id, request, owned.as_ref())?;
+    if let MemberSlot::Of(former) = &slot {
         move_in(ctx, &group, former, &id);
     }
     let before = ctx.state.consumer(&group).and_then(|consumer| consumer.members.get(&id));
@@ -177,7 +177,7 @@ fn join_or_stay(
 }
 
 /// Where a member stands in its group when it speaks.
-enum Place {
+enum MemberSlot {
     /// It is there.
     Own,
     /// There is room for it.
@@ -186,13 +186,13 @@ enum Place {
     Of(Arc<str>),
 }
 
-fn find_place(
+fn find_member_slot(
     ctx: &Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
     request: &ConsumerGroupHeartbeatRequest,
     owned: Option<&Partitions>,
-) -> Result<Place, ConsumerHeartbeatError> {
+) -> Result<MemberSlot, ConsumerHeartbeatError> {
     let joins = request.member_epoch == JOIN;
     let consumer = ctx.state.consumer(group);
     let unknown = || heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group));
@@ -201,7 +201,7 @@ fn find_place(
         .instance_id
         .as_deref()
         .and_then(|instance_id| consumer.and_then(|consumer| consumer.static_member(instance_id)));
-    let place = match (&request.instance_id, holder, known) {
+    let slot = match (&request.instance_id, holder, known) {
         (Some(instance_id), Some((present, holder)), _) if joins => {
             if holder.epoch != LEAVE_STATIC && !holder.is_classic() {
                 let message = format!(
@@ -210,7 +210,7 @@ fn find_place(
                 );
                 return Err(heartbeat_error(ErrorCode::UNRELEASED_INSTANCE_ID, message));
             }
-            if present == id { Place::Own } else { Place::Of(present.clone()) }
+            if present == id { MemberSlot::Own } else { MemberSlot::Of(present.clone()) }
         }
         (Some(instance_id), Some((present, _)), _) if present != id => {
             let message =
@@ -218,19 +218,19 @@ fn find_place(
             return Err(heartbeat_error(ErrorCode::FENCED_INSTANCE_ID, message));
         }
         (Some(_), None, _) if !joins => return Err(unknown()),
-        (_, _, Some(_)) => Place::Own,
-        (_, _, None) if joins => Place::New,
+        (_, _, Some(_)) => MemberSlot::Own,
+        (_, _, None) if joins => MemberSlot::New,
         (_, _, None) => return Err(unknown()),
     };
     if let (false, Some(member)) = (joins, known) {
         check_epoch(member, request.member_epoch, owned)?;
     }
     let members = consumer.map_or(0, |consumer| consumer.members.len());
-    if matches!(place, Place::New) && members >= ctx.config.consumer.members_max {
+    if matches!(slot, MemberSlot::New) && members >= ctx.config.consumer.members_max {
         let message = messages::group_full("consumer", ctx.config.consumer.members_max);
         return Err(heartbeat_error(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
-    Ok(place)
+    Ok(slot)
 }
 
 /// Who may speak with which epoch. The one before is accepted from who has no more than it was given: an answer was

@@ -180,7 +180,7 @@ fn take_step(
         }
         None => return Ok(()),
     };
-    if same_place(&next, member) {
+    if is_unchanged(&next, member) {
         return Ok(());
     }
     let timeout_ms = revokes_by_timer(&next).then_some(i64::from(next.metadata.rebalance_timeout_ms));
@@ -194,7 +194,7 @@ fn take_step(
 }
 
 /// Whether a member has not moved. The epoch before is no matter: while it waits, it must stay what it was.
-fn same_place(next: &Member, member: &Member) -> bool {
+fn is_unchanged(next: &Member, member: &Member) -> bool {
     next.epoch == member.epoch
         && next.state == member.state
         && next.assigned == member.assigned

@@ -66,19 +66,20 @@ fn divide(members: &[(&Arc<str>, &Partitions)], partitions: &Partitions) -> BTre
         return BTreeMap::new();
     }
     let sharing = member_count.div_ceil(partition_count);
-    let places = sharing * partition_count;
-    let quota = |at: usize| (places * (at + 1)).div_ceil(member_count) - (places * at).div_ceil(member_count);
+    let slot_count = sharing * partition_count;
+    let quota =
+        |at: usize| (slot_count * (at + 1)).div_ceil(member_count) - (slot_count * at).div_ceil(member_count);
     // How many have each partition, the least shared first.
     let mut readers: BTreeMap<(TopicId, i32), usize> = partitions.iter().map(|at| (at, 0)).collect();
     let mut kept: Vec<Partitions> = Vec::with_capacity(member_count);
     for (at, (_, former)) in members.iter().enumerate() {
         let mut keeps = Partitions::default();
-        for place in former.iter() {
-            if let Some(count) = readers.get_mut(&place).filter(|count| **count < sharing)
+        for topic_partition in former.iter() {
+            if let Some(count) = readers.get_mut(&topic_partition).filter(|count| **count < sharing)
                 && keeps.len() < quota(at)
             {
                 *count += 1;
-                keeps.insert(place.0, place.1);
+                keeps.insert(topic_partition.0, topic_partition.1);
             }
         }
         kept.push(keeps);

@@ -35,12 +35,12 @@ pub(super) fn assign(
     };
     let (active, standby) = (tasks(false), tasks(true));
     let standbys = if standby_replicas == 0 { 0 } else { standby.len() * standby_replicas };
-    let mut placing = Placing::new(members, active.len(), active.len() + standbys);
-    placing.place_active(active);
+    let mut builder = AssignmentBuilder::new(members, active.len(), active.len() + standbys);
+    builder.assign_active_tasks(active);
     if standby_replicas > 0 {
-        placing.place_standbys(standby, standby_replicas);
+        builder.assign_standby_tasks(standby, standby_replicas);
     }
-    placing.assigned
+    builder.assigned
 }
 
 /// How many tasks each member may have, so that all get equally many: what does not divide makes one more for the
@@ -81,7 +81,7 @@ impl Process<'_> {
     }
 }
 
-struct Placing<'a> {
+struct AssignmentBuilder<'a> {
     members: &'a BTreeMap<Arc<str>, Candidate<'a>>,
     processes: BTreeMap<&'a str, Process<'a>>,
     by_load: ByLoad<'a>,
@@ -100,8 +100,12 @@ enum As {
     Standby,
 }
 
-impl<'a> Placing<'a> {
-    fn new(members: &'a BTreeMap<Arc<str>, Candidate<'a>>, active: usize, all: usize) -> Placing<'a> {
+impl<'a> AssignmentBuilder<'a> {
+    fn new(
+        members: &'a BTreeMap<Arc<str>, Candidate<'a>>,
+        active: usize,
+        all: usize,
+    ) -> AssignmentBuilder<'a> {
         let mut processes: BTreeMap<&str, Process<'_>> = BTreeMap::new();
         let (mut was_active, mut was_standby) = (BTreeMap::new(), BTreeMap::<Task, Vec<Arc<str>>>::new());
         for (id, member) in members {
@@ -113,7 +117,7 @@ impl<'a> Placing<'a> {
                 was_standby.entry(task).or_default().push(id.clone());
             }
         }
-        Placing {
+        AssignmentBuilder {
             members,
             by_load: processes.keys().map(|process| (0, *process)).collect(),
             processes,
@@ -126,7 +130,7 @@ impl<'a> Placing<'a> {
         }
     }
 
-    fn place_active(&mut self, mut tasks: Vec<Task>) {
+    fn assign_active_tasks(&mut self, mut tasks: Vec<Task>) {
         // By partition, so that tasks that read the same partitions of joined topics stay together.
         tasks.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
         tasks.retain(|task| {
@@ -146,7 +150,7 @@ impl<'a> Placing<'a> {
         }
     }
 
-    fn place_standbys(&mut self, mut tasks: Vec<Task>, replicas: usize) {
+    fn assign_standby_tasks(&mut self, mut tasks: Vec<Task>, replicas: usize) {
         tasks.sort_by(|a, b| (b.1, &b.0).cmp(&(a.1, &a.0)));
         let mut left: Vec<(Task, usize)> = Vec::new();
         for task in tasks {

@@ -93,7 +93,7 @@ fn join_or_stay(
     let streams = find_group(ctx, classics, &group, joins)?.unwrap_or(&nobody);
     let known = streams.members.get(&id);
     let owned = owned(request);
-    check_place(ctx, &group, streams, &id, known, request.member_epoch, owned.as_ref())?;
+    validate_member(ctx, &group, streams, &id, known, request.member_epoch, owned.as_ref())?;
     let topology = topology_of(streams, request)?;
     let metadata = updated_metadata(known, request, caller);
     let mut records = Vec::new();
@@ -165,7 +165,7 @@ fn find_group<'a>(
 }
 
 /// Whether there is room for a member, and whether it may speak with its epoch.
-fn check_place(
+fn validate_member(
     ctx: &Context<'_>,
     group: &str,
     streams: &StreamsGroup,

@@ -25,7 +25,7 @@ pub(super) fn decide<'a>(parts: &'a [Subtopology], sizes: &mut Sizes<'a>) -> Res
     let fixed = read().filter(|topic| topic.partitions != 0);
     sizes.decided.extend(fixed.map(|topic| (topic.name.as_str(), topic.partitions)));
     let mut flow = Flow::of(parts, sizes);
-    while let Some((place, part)) = flow.next() {
+    while let Some((index, part)) = flow.next() {
         let largest = sources(part).filter_map(|source| flow.size(sizes, source)).max();
         let Some(largest) = largest else {
             let id = &part.subtopology_id;
@@ -34,7 +34,7 @@ pub(super) fn decide<'a>(parts: &'a [Subtopology], sizes: &mut Sizes<'a>) -> Res
                  topology that cannot be resolved. Check subtopology {id}."
             )));
         };
-        flow.done(place);
+        flow.done(index);
         for sink in &part.repartition_sink_topics {
             if !sizes.decided.contains_key(sink.as_str()) {
                 sizes.decided.insert(sink, largest);
@@ -66,19 +66,19 @@ impl<'a> Flow<'a> {
             ready: VecDeque::new(),
             begun: BTreeSet::new(),
         };
-        for (place, part) in parts.iter().enumerate() {
+        for (index, part) in parts.iter().enumerate() {
             let mut open = 0;
             for topic in &part.repartition_source_topics {
                 if !sizes.decided.contains_key(topic.name.as_str()) {
-                    flow.readers.entry(&topic.name).or_default().push(place);
+                    flow.readers.entry(&topic.name).or_default().push(index);
                     open += 1;
                 }
             }
             flow.open.push(Some(open));
             if open == 0 {
-                flow.ready.push_back(place);
+                flow.ready.push_back(index);
             } else if sources(part).count() > open {
-                flow.begun.insert(place);
+                flow.begun.insert(index);
             }
         }
         flow
@@ -95,28 +95,28 @@ impl<'a> Flow<'a> {
     /// The next part: one whose sources all have sizes, or else, within a circle, the first with any that has.
     fn next(&mut self) -> Option<(usize, &'a Subtopology)> {
         let undone =
-            || (0..self.parts.len()).find(|place| self.open.get(*place).is_some_and(Option::is_some));
-        let place = self.ready.pop_front().or_else(|| self.begun.first().copied()).or_else(undone)?;
-        self.parts.get(place).map(|part| (place, part))
+            || (0..self.parts.len()).find(|index| self.open.get(*index).is_some_and(Option::is_some));
+        let index = self.ready.pop_front().or_else(|| self.begun.first().copied()).or_else(undone)?;
+        self.parts.get(index).map(|part| (index, part))
     }
 
-    fn done(&mut self, place: usize) {
-        self.begun.remove(&place);
-        if let Some(open) = self.open.get_mut(place) {
+    fn done(&mut self, index: usize) {
+        self.begun.remove(&index);
+        if let Some(open) = self.open.get_mut(index) {
             *open = None;
         }
     }
 
     /// The size of a repartition topic is known.
     fn known(&mut self, topic: &str) {
-        for place in self.readers.get(topic).into_iter().flatten() {
-            if let Some(Some(open)) = self.open.get_mut(*place) {
+        for index in self.readers.get(topic).into_iter().flatten() {
+            if let Some(Some(open)) = self.open.get_mut(*index) {
                 *open -= 1;
                 if *open == 0 {
-                    self.begun.remove(place);
-                    self.ready.push_back(*place);
+                    self.begun.remove(index);
+                    self.ready.push_back(*index);
                 } else {
-                    self.begun.insert(*place);
+                    self.begun.insert(*index);
                 }
             }
         }

@@ -28,10 +28,10 @@ fn part(id: &str, own: &[&str], read: Sized<'_>, written: &[&str]) -> Subtopolog
 
 /// Has all sources of a part joined.
 fn joined(mut part: Subtopology) -> Subtopology {
-    let places = |count: usize| (0..).take(count).collect();
+    let indexes = |count: usize| (0..).take(count).collect();
     part.copartition_groups = vec![CopartitionGroup {
-        source_topics: places(part.source_topics.len()),
-        repartition_source_topics: places(part.repartition_source_topics.len()),
+        source_topics: indexes(part.source_topics.len()),
+        repartition_source_topics: indexes(part.repartition_source_topics.len()),
         ..Default::default()
     }];
     part
@@ -83,13 +83,13 @@ fn parts_that_feed_each_other_go_by_what_is_known() {
 #[test]
 fn a_large_circle_is_walked_once() {
     let count = 900;
-    let name = |place: usize| format!("r{place}");
+    let name = |index: usize| format!("r{index}");
     let parts: Vec<Subtopology> = (0..count)
-        .map(|place| {
-            let mut part = part(&place.to_string(), &[], &[], &[&name(place)]);
+        .map(|index| {
+            let mut part = part(&index.to_string(), &[], &[], &[&name(index)]);
             // Each reads what thirty others write.
             part.repartition_source_topics = (1..30)
-                .map(|step| TopicInfo { name: name((place + step * 31) % count), ..Default::default() })
+                .map(|step| TopicInfo { name: name((index + step * 31) % count), ..Default::default() })
                 .collect();
             part
         })

@@ -237,12 +237,12 @@ fn joined_names<'a>(part: &'a Subtopology, joined: &CopartitionGroup) -> Result<
         ))
     };
     let mut names = BTreeSet::new();
-    for place in &joined.source_topics {
-        let topic = usize::try_from(*place).ok().and_then(|place| part.source_topics.get(place));
+    for index in &joined.source_topics {
+        let topic = usize::try_from(*index).ok().and_then(|index| part.source_topics.get(index));
         names.insert(topic.ok_or_else(absent)?.as_str());
     }
-    for place in &joined.repartition_source_topics {
-        let topic = usize::try_from(*place).ok().and_then(|place| part.repartition_source_topics.get(place));
+    for index in &joined.repartition_source_topics {
+        let topic = usize::try_from(*index).ok().and_then(|index| part.repartition_source_topics.get(index));
         names.insert(topic.ok_or_else(absent)?.name.as_str());
     }
     Ok(names)

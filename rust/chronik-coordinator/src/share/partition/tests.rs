@@ -287,7 +287,7 @@ enum Event {
     },
     Acknowledge {
         member: usize,
-        place: usize,
+        position: usize,
         length: i64,
         kind: usize,
     },
@@ -308,7 +308,7 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
             Event::Fetch { member, records_max, strict, batches }
         }),
         8 => (member(), 0_usize..40, 1_i64..8, 0_usize..5)
-            .prop_map(|(member, place, length, kind)| Event::Acknowledge { member, place, length, kind }),
+            .prop_map(|(member, position, length, kind)| Event::Acknowledge { member, position, length, kind }),
         4 => Just(Event::Write),
         4 => prop_oneof![4 => Just(true), 1 => Just(false)].prop_map(Event::Written),
         1 => Just(Event::WrittenInVain),
@@ -372,8 +372,8 @@ impl Play {
             Event::Fetch { member, records_max, strict, batches } => {
                 self.fetch(member, records_max, strict, batches)
             }
-            Event::Acknowledge { member, place, length, kind } => {
-                self.acknowledge(member, place, length, kind)
+            Event::Acknowledge { member, position, length, kind } => {
+                self.acknowledge(member, position, length, kind)
             }
             Event::Write => {
                 let taken = self.share.take_write();
@@ -441,8 +441,8 @@ impl Play {
         }
     }
 
-    fn acknowledge(&mut self, member: usize, place: usize, length: i64, kind: usize) {
-        let first = place as i64;
+    fn acknowledge(&mut self, member: usize, position: usize, length: i64, kind: usize) {
+        let first = position as i64;
         let records = first.max(self.share.start().0)..first + length;
         let owned = |offset: i64| self.table.held.get(&offset).is_some_and(|(holder, _)| *holder == member);
         let legal = records.clone().all(owned) && (records.is_empty() || records.end <= self.share.end().0);

@@ -109,12 +109,13 @@ impl DiskFile for MemFile {
             requested: at_least,
         };
         // A read of this length may begin at any of so many places.
-        let places = (content.length() + 1).checked_sub(at_least as u64).ok_or_else(past_end)?;
-        let misdirected = (places > 1 && position < places)
+        let start_positions = (content.length() + 1).checked_sub(at_least as u64).ok_or_else(past_end)?;
+        let misdirected = (start_positions > 1 && position < start_positions)
             .then(|| device.faults.draw(DiskFault::MisdirectedRead, &self.path))
             .flatten();
-        let from =
-            misdirected.map_or(position, |mut random| (position + 1 + random.below(places - 1)) % places);
+        let from = misdirected.map_or(position, |mut random| {
+            (position + 1 + random.below(start_positions - 1)) % start_positions
+        });
         content.read(from, at_least, at_most).ok_or_else(past_end)
     }
 

@@ -86,7 +86,7 @@ impl Segments {
         let mut position = segment.size_bytes;
         let mut encoded = BytesMut::with_capacity(headers.len() * ENTRY_HEADER_BYTES);
         for (header, entry) in headers.iter().zip(entries) {
-            header.encode(id.place(position), &mut encoded);
+            header.encode(id.location(position), &mut encoded);
             position += header.stored_bytes();
             pieces.push(encoded.split().freeze());
             if !entry.data.is_empty() {

@@ -27,13 +27,13 @@ pub(super) async fn call(
 
 async fn call_one_of(
     address: &str,
-    places: impl IntoIterator<Item = SocketAddr>,
+    socket_addresses: impl IntoIterator<Item = SocketAddr>,
     own: &Hello,
     security: &PeerSecurity,
 ) -> Result<(PeerStream, Hello), HelloError> {
     let mut failure = HelloError::from(io::Error::from(io::ErrorKind::AddrNotAvailable));
-    for place in places.into_iter().take(limits::PEER_ADDRESSES_MAX) {
-        match greet(address, place, own, security).await {
+    for socket_address in socket_addresses.into_iter().take(limits::PEER_ADDRESSES_MAX) {
+        match greet(address, socket_address, own, security).await {
             Err(error) => failure = failure.or_later(error),
             connected => return connected,
         }
@@ -43,17 +43,17 @@ async fn call_one_of(
 
 async fn greet(
     address: &str,
-    place: SocketAddr,
+    socket_address: SocketAddr,
     own: &Hello,
     security: &PeerSecurity,
 ) -> Result<(PeerStream, Hello), HelloError> {
-    let mut stream = open(address, place, security).await?;
+    let mut stream = open(address, socket_address, security).await?;
     if let Some(secret) = &security.secret {
         let proved = timeout(limits::PEER_HELLO_TIMEOUT, secret.prove(&mut stream)).await.map_err(late)?;
         match proved {
             // Somebody who has no secret yet hangs up on a proof.
             Err(HelloError::Socket(_)) if !secret.is_required => {
-                stream = open(address, place, security).await?
+                stream = open(address, socket_address, security).await?
             }
             proved => proved?,
         }
@@ -68,24 +68,29 @@ async fn greet(
     Ok((stream, theirs))
 }
 
-async fn open(address: &str, place: SocketAddr, security: &PeerSecurity) -> Result<PeerStream, HelloError> {
+async fn open(
+    address: &str,
+    socket_address: SocketAddr,
+    security: &PeerSecurity,
+) -> Result<PeerStream, HelloError> {
     if let Some(tls) = &security.tls {
-        let handshake = tls.connect(address, connect(place).await?);
+        let handshake = tls.connect(address, connect(socket_address).await?);
         match timeout(limits::PEER_HELLO_TIMEOUT, handshake).await.map_err(late)? {
             // Somebody who has no certificate yet hangs up on a handshake.
             Err(HelloError::Socket(_)) if !tls.is_required => {}
             opened => return opened,
         }
     }
-    Ok(PeerStream::Plain(connect(place).await?))
+    Ok(PeerStream::Plain(connect(socket_address).await?))
 }
 
 fn late(_: tokio::time::error::Elapsed) -> io::Error {
     io::Error::from(io::ErrorKind::TimedOut)
 }
 
-async fn connect(place: SocketAddr) -> io::Result<TcpStream> {
-    let stream = timeout(limits::PEER_CONNECT_TIMEOUT, TcpStream::connect(place)).await.map_err(late)??;
+async fn connect(socket_address: SocketAddr) -> io::Result<TcpStream> {
+    let stream =
+        timeout(limits::PEER_CONNECT_TIMEOUT, TcpStream::connect(socket_address)).await.map_err(late)??;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
@@ -140,16 +145,16 @@ impl Drop for LookupPermit {
 /// The addresses of a `host:port`. A name server may take half a minute, which must hold up neither the thread that
 /// asks nor the end of its runtime: names are looked up on a thread that nobody waits for.
 async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
-    if let Ok(place) = address.parse() {
-        return Ok(vec![place]);
+    if let Ok(socket_address) = address.parse() {
+        return Ok(vec![socket_address]);
     }
     let (permit, name) = (LookupPermit::begin()?, address.to_owned());
     let (sender, found) = oneshot::channel();
     std::thread::Builder::new().name("chronik-names".to_owned()).spawn(move || {
-        let places = name.to_socket_addrs().map(Iterator::collect);
+        let socket_addresses = name.to_socket_addrs().map(Iterator::collect);
         drop(permit);
         // Nobody may wait for it any more.
-        let _ = sender.send(places);
+        let _ = sender.send(socket_addresses);
     })?;
     let found = timeout(limits::DNS_LOOKUP_TIMEOUT, found).await;
     let found = found.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "DNS lookup timed out"))?;
@@ -195,13 +200,17 @@ mod tests {
             let hangs_up = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let there = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let closed_port = "127.0.0.1:1".parse().unwrap();
-            let places = [closed_port, hole, hangs_up.local_addr().unwrap(), there.local_addr().unwrap()];
+            let socket_addresses =
+                [closed_port, hole, hangs_up.local_addr().unwrap(), there.local_addr().unwrap()];
             let hang_up = async { drop(hangs_up.accept().await.unwrap()) };
             let own = own();
-            let (called, (), _accepted) =
-                tokio::join!(call_one_of("", places, &own, &UNSECURED), hang_up, accept_as_peer(&there, 5));
+            let (called, (), _accepted) = tokio::join!(
+                call_one_of("", socket_addresses, &own, &UNSECURED),
+                hang_up,
+                accept_as_peer(&there, 5)
+            );
             let (stream, theirs) = called.unwrap();
-            assert_eq!((stream.socket().peer_addr().unwrap(), theirs.from), (places[3], PEER));
+            assert_eq!((stream.socket().peer_addr().unwrap(), theirs.from), (socket_addresses[3], PEER));
             // What somebody said tells more than that nobody is there.
             let foreign = async {
                 let (mut stream, _) = there.accept().await.unwrap();
@@ -209,7 +218,7 @@ mod tests {
                 stream
             };
             let (result, _stream) =
-                tokio::join!(call_one_of("", [places[3], closed_port], &own, &UNSECURED), foreign);
+                tokio::join!(call_one_of("", [socket_addresses[3], closed_port], &own, &UNSECURED), foreign);
             assert!(matches!(result, Err(HelloError::ForeignCluster { .. })), "{result:?}");
         });
     }

@@ -64,7 +64,7 @@ impl Queue {
         }
         self.other_bytes += bytes;
         self.is_pressed |= departure == Departure::AtOnce;
-        if !last.is_some_and(|place| self.merge_into(place, &mut message, bytes)) {
+        if !last.is_some_and(|position| self.merge_into(position, &mut message, bytes)) {
             if let Some(key) = partition {
                 self.last_of_partition.insert(key, self.others_taken + self.others.len() as u64);
             }
@@ -73,8 +73,8 @@ impl Queue {
         true
     }
 
-    fn merge_into(&mut self, place: u64, message: &mut PeerMessage, bytes: usize) -> bool {
-        let waiting = &mut self.others[(place - self.others_taken) as usize];
+    fn merge_into(&mut self, position: u64, message: &mut PeerMessage, bytes: usize) -> bool {
+        let waiting = &mut self.others[(position - self.others_taken) as usize];
         let fits = waiting.bytes + bytes <= limits::PEER_WRITE_BYTES || message.is_empty_append();
         let merged = match (&mut waiting.message, message) {
             (PeerMessage::Replica(_, first), PeerMessage::Replica(_, next)) => fits && first.merge(next),

@@ -2,10 +2,10 @@
 //!
 //! Owns: batches that wait to be proposed, proposals whose fate is open, and committed batches that too few members
 //! hold yet. Appends queue up and all that came in one turn are proposed together, so that they share a ready, a sync
-//! and a message per follower. [`place`] judges each and gives it its offset; [`completion`] tells what became of it.
+//! and a message per follower. [`propose`] judges each and gives it its offset; [`completion`] tells what became of it.
 
 mod completion;
-mod place;
+mod propose;
 
 use std::collections::VecDeque;
 
@@ -24,7 +24,7 @@ use crate::limits;
 use crate::producers::{Awaited, PendingProducers, Producers, VerificationGuard, Verifications};
 use crate::shared::{Environment, WorkQueues};
 
-pub(super) use place::Placing;
+pub(super) use propose::ProposalContext;
 
 /// When an append is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -135,20 +135,20 @@ impl Group {
             member.post_join(client)?;
         }
         let mut assignments = BTreeMap::new();
-        for (place, GroupMember { member, client }) in self.members.iter_mut().enumerate() {
+        for (index, GroupMember { member, client }) in self.members.iter_mut().enumerate() {
             let Some(joined) = member.collect_join(client)? else {
                 return Err(BenchError::Unexpected("a member lost its name".into()));
             };
             if joined.leader == member.id {
-                assignments.insert(place, parts(joined.members.into_iter().map(|member| member.member_id)));
+                assignments.insert(index, parts(joined.members.into_iter().map(|member| member.member_id)));
             }
         }
         let generation = self.members.first().map(|member| member.member.generation);
-        for (place, GroupMember { member, client }) in self.members.iter_mut().enumerate() {
+        for (index, GroupMember { member, client }) in self.members.iter_mut().enumerate() {
             if Some(member.generation) != generation {
                 return Err(BenchError::Unexpected("the group came together in two generations".into()));
             }
-            member.post_sync(client, assignments.remove(&place).unwrap_or_default())?;
+            member.post_sync(client, assignments.remove(&index).unwrap_or_default())?;
         }
         for GroupMember { member, client } in &mut self.members {
             if member.collect_sync(client)? != member.id.as_bytes() {

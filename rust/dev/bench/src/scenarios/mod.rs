@@ -90,7 +90,7 @@ impl Settings {
     }
 
     /// Binds the generator, or lets it go where it likes.
-    pub fn place_generator(&self) -> Result<(), BenchError> {
+    pub fn set_generator_affinity(&self) -> Result<(), BenchError> {
         match self.placement().cores() {
             Some((generator, _)) => crate::machine::pin(generator),
             None => crate::machine::unpin(),

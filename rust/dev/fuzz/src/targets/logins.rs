@@ -100,8 +100,8 @@ impl Credentials for Users {
     }
 
     fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
-        let place = mechanism.scram_number()? - 1;
-        self.credentials.get(usize::try_from(place).ok()?).filter(|_| user == USER).cloned()
+        let index = mechanism.scram_number()? - 1;
+        self.credentials.get(usize::try_from(index).ok()?).filter(|_| user == USER).cloned()
     }
 
     fn delegation_token(&self, id: &str) -> Option<&DelegationToken> {

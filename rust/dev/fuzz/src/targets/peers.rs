@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use chronik_broker::{NodeMessage, PeerMessage};
 use chronik_replica::{
-    Checkpoint, Comparison, Index, LeaderChange, PrefixPlace, ReadIndexOutcome, ReplicaMessage, Term,
+    Checkpoint, Comparison, Index, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage, Term,
 };
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
@@ -52,7 +52,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         NodeMessage::ForwardRequest { call: 1, client: None, frame: bytes.clone() },
         NodeMessage::ForwardReply { call: 1, frame: None },
     ];
-    let place = PrefixPlace { up_to: Offset(300), tombstones_below: Offset(7), file: 1, position: 1 << 20 };
+    let position =
+        PrefixPosition { up_to: Offset(300), tombstones_below: Offset(7), file: 1, position: 1 << 20 };
     let snapshot = chronik_replica::SnapshotId { index: Index(9), length: 300, crc: 7 };
     let checkpoint = Checkpoint { index: Index(9), checksum: 77 };
     let replicas = [
@@ -76,8 +77,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: None },
         ReplicaMessage::SnapshotRequest { id: snapshot, position: 64, length: 64 },
         ReplicaMessage::SnapshotChunk { id: snapshot, position: 64, bytes: bytes.clone() },
-        ReplicaMessage::PrefixRequest { place },
-        ReplicaMessage::PrefixPiece { place, bytes: bytes.clone() },
+        ReplicaMessage::PrefixRequest { position },
+        ReplicaMessage::PrefixPiece { position, bytes: bytes.clone() },
     ];
     let messages = nodes.into_iter().map(PeerMessage::Node);
     let messages = messages.chain(replicas.into_iter().map(|message| PeerMessage::Replica(key, message)));

@@ -20,7 +20,7 @@ use super::copiers::{COPIES, COPIES_PARTITIONS};
 use super::known_leader::KnownLeader;
 use super::requests::METADATA_VERSION;
 use super::users::GUARDED;
-use super::{Client, Crowd, Place, producer};
+use super::{Client, Crowd, TopicPartition, producer};
 use crate::plan::ClusterPlan;
 use crate::random::Random;
 
@@ -50,8 +50,8 @@ impl Topic {
         &*self.name == GUARDED
     }
 
-    pub(crate) fn places(&self) -> impl Iterator<Item = Place> + '_ {
-        (0..self.partitions).map(|partition| Place::new(&self.name, self.id, partition))
+    pub(crate) fn topic_partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
+        (0..self.partitions).map(|partition| TopicPartition::new(&self.name, self.id, partition))
     }
 }
 
@@ -133,18 +133,18 @@ pub(super) async fn churn(client: Client) {
         admin.record_topic_metadata(client.some_node(), &name, id).await;
         // To create the topic thousands of times would cost time and show nothing that dozens do not.
         client.rest().await;
-        let place = Place::new(&name, id, 0);
+        let partition = TopicPartition::new(&name, id, 0);
         for _ in 0..client.random.below(8) {
-            producer::write_one(&writer, &place, &mut written).await;
-            let end = client.crowd.observations.proved_end(&place);
+            producer::write_one(&writer, &partition, &mut written).await;
+            let end = client.crowd.observations.proved_end(&partition);
             // Whatever the answer is, the checker judges it.
-            let _ = client.fetch(&place, client.some_node(), (end - 1).max(0), 0, "").await;
+            let _ = client.fetch(&partition, client.some_node(), (end - 1).max(0), 0, "").await;
         }
         for _ in 0..20 {
             if admin.delete(client.some_node(), id).await {
                 admin.record_topic_metadata(client.some_node(), &name, id).await;
                 // A client that does not know of the deletion reads on, and is told that there is no such topic.
-                let _ = client.fetch(&place, client.some_node(), 0, 0, "").await;
+                let _ = client.fetch(&partition, client.some_node(), 0, 0, "").await;
                 break;
             }
             client.back_off().await;
@@ -167,16 +167,16 @@ pub(super) fn is_about_churned(event: &Event) -> bool {
 const DELETE_EVERY_US: u64 = 4_000_000;
 
 /// Now and then deletes records, so that a log begins at a later offset.
-pub(super) async fn delete_records(client: Client, places: Rc<[Place]>) {
+pub(super) async fn delete_records(client: Client, partitions: Rc<[TopicPartition]>) {
     let mut leader = KnownLeader::default();
     let admin = Admin { client };
     let client = &admin.client;
     while !client.is_closing() {
-        let Some(place) = client.random.pick(&places).cloned() else { return };
-        let node = leader.of(client, &place).await;
-        let end = client.crowd.observations.proved_end(&place);
+        let Some(partition) = client.random.pick(&partitions).cloned() else { return };
+        let node = leader.of(client, &partition).await;
+        let end = client.crowd.observations.proved_end(&partition);
         let before = client.random.below(end.unsigned_abs() + 1).cast_signed();
-        if admin.delete_before(&place, node, before).await.is_none() {
+        if admin.delete_before(&partition, node, before).await.is_none() {
             leader.forget();
         }
         let for_us = client.random.below(DELETE_EVERY_US);
@@ -268,11 +268,17 @@ impl Admin {
     }
 
     /// Deletes the records below an offset. The answer says where the log begins, and is written down as such.
-    async fn delete_before(&self, place: &Place, node: NodeId, offset: i64) -> Option<i64> {
+    async fn delete_before(
+        &self,
+        topic_partition: &TopicPartition,
+        node: NodeId,
+        offset: i64,
+    ) -> Option<i64> {
         let args = ListArgs { timestamp: EARLIEST, ..ListArgs::default() };
-        let pending = self.client.invoked(node, &place.key, Operation::List(Call::new(args)));
-        let partition = DeleteRecordsPartition { partition_index: place.partition, offset };
-        let topic = DeleteRecordsTopic { name: place.topic.to_string(), partitions: vec![partition] };
+        let pending = self.client.invoked(node, &topic_partition.key, Operation::List(Call::new(args)));
+        let partition = DeleteRecordsPartition { partition_index: topic_partition.partition, offset };
+        let topic =
+            DeleteRecordsTopic { name: topic_partition.topic.to_string(), partitions: vec![partition] };
         let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS };
         let response =
             self.client.send_request(node, false, DELETE_RECORDS_VERSION, &request).await.ok().flatten();

@@ -9,7 +9,7 @@ use chronik_wire::messages::produce::PartitionProduceResponse;
 use chronik_wire::types::NodeId;
 
 use super::requests::{PRODUCE_VERSION, PRODUCE_VERSION_BEFORE_IDS, produce};
-use super::{Client, PATIENCE_US, Place};
+use super::{Client, PATIENCE_US, TopicPartition};
 use crate::switchboard::CallError;
 
 /// Longest time the broker has for a batch, in milliseconds.
@@ -52,7 +52,7 @@ impl Batch {
     pub(super) async fn send(
         &self,
         client: &Client,
-        place: &Place,
+        partition: &TopicPartition,
         node: NodeId,
         pinned: bool,
     ) -> Result<(), ErrorCode> {
@@ -63,9 +63,9 @@ impl Batch {
             transaction: membership.map(|membership| membership.transaction.clone()),
             ..SendArgs::default()
         };
-        let pending = client.invoked(node, &place.key, Operation::Send(Call::new(args)));
+        let pending = client.invoked(node, &partition.key, Operation::Send(Call::new(args)));
         let timeout_ms = if client.random.chance(200) { 30 + client.random.below(500) } else { TIMEOUT_MS };
-        let mut request = produce(place, self.builder(), timeout_ms as i32);
+        let mut request = produce(partition, self.builder(), timeout_ms as i32);
         request.transactional_id = membership.map(|membership| membership.transactional_id.to_string());
         let keeps_epoch = membership.is_some_and(|membership| !membership.raising);
         let version = if keeps_epoch { PRODUCE_VERSION_BEFORE_IDS } else { PRODUCE_VERSION };
@@ -98,7 +98,7 @@ impl Batch {
             return Err(error_code);
         }
         client.crowd.observations.acknowledge();
-        client.crowd.observations.prove_end(place, base_offset + self.values.len() as i64);
+        client.crowd.observations.prove_end(partition, base_offset + self.values.len() as i64);
         Ok(())
     }
 }

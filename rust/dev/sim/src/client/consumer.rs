@@ -7,11 +7,11 @@ use chronik_history::EARLIEST;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
-use super::{Client, Place};
+use super::{Client, TopicPartition};
 
 /// Reads one partition from its start until the run closes.
-pub(super) async fn follow(client: Client, places: Rc<[Place]>) {
-    let Some(place) = client.random.pick(&places).cloned() else { return };
+pub(super) async fn follow(client: Client, partitions: Rc<[TopicPartition]>) {
+    let Some(partition) = client.random.pick(&partitions).cloned() else { return };
     let rack = format!("rack-{}", client.some_node().0);
     let mut node = client.some_node();
     let mut position = None;
@@ -19,17 +19,17 @@ pub(super) async fn follow(client: Client, places: Rc<[Place]>) {
         let at = match position {
             Some(at) => at,
             None => {
-                let Some(start) = client.list(&place, node, EARLIEST).await else {
+                let Some(start) = client.list(&partition, node, EARLIEST).await else {
                     client.back_off().await;
                     node = client.some_node();
                     continue;
                 };
-                client.assign(&place, start);
+                client.assign(&partition, start);
                 position = Some(start);
                 start
             }
         };
-        match client.fetch(&place, node, at, 300, &rack).await {
+        match client.fetch(&partition, node, at, 300, &rack).await {
             Ok(fetched) => {
                 position = Some(fetched.next);
                 node = next_node(&client, node, fetched.preferred);

@@ -12,7 +12,7 @@ use chronik_wire::types::NodeId;
 use super::group_requests::transactional_commit;
 use super::members::{Member, Tended, committed_offset, fate, is_fenced, recorded};
 use super::transactions::{ATTEMPTS, Identity, Step, Worker, is_final};
-use super::{Client, Crowd, Place};
+use super::{Client, Crowd, TopicPartition};
 use crate::random::Random;
 
 /// The topic that copies go to.
@@ -30,12 +30,12 @@ const STALL_US_MAX: u64 = 3_000_000;
 /// Records copied in one transaction at most.
 const RECORDS_MAX: usize = 8;
 
-fn copy_of(place: &Place, offset: i64) -> Text {
-    Text::from(format!("copy:{}:{offset}", place.key))
+fn copy_of(partition: &TopicPartition, offset: i64) -> Text {
+    Text::from(format!("copy:{}:{offset}", partition.key))
 }
 
 /// Copies what its group gives it, under a transactional id of its own.
-pub(super) async fn copy(mut member: Member, mut worker: Worker, outputs: Vec<Place>) {
+pub(super) async fn copy(mut member: Member, mut worker: Worker, outputs: Vec<TopicPartition>) {
     while !worker.client.is_closing() {
         let Some(mut identity) = worker.init().await else {
             worker.client.back_off().await;
@@ -53,9 +53,9 @@ pub(super) async fn copy(mut member: Member, mut worker: Worker, outputs: Vec<Pl
                     continue;
                 }
             }
-            if let Some(place) = member.client.random.pick(member.owned()).cloned() {
+            if let Some(partition) = member.client.random.pick(member.owned()).cloned() {
                 goes_on =
-                    copy_some(&mut member, &mut worker, &mut identity, &place, &outputs, &mut positions)
+                    copy_some(&mut member, &mut worker, &mut identity, &partition, &outputs, &mut positions)
                         .await;
             }
             if member.client.random.chance(15) {
@@ -72,15 +72,15 @@ async fn copy_some(
     member: &mut Member,
     worker: &mut Worker,
     identity: &mut Identity,
-    place: &Place,
-    outputs: &[Place],
+    partition: &TopicPartition,
+    outputs: &[TopicPartition],
     positions: &mut BTreeMap<Text, i64>,
 ) -> bool {
-    let position = match positions.get(&place.key) {
+    let position = match positions.get(&partition.key) {
         Some(position) => *position,
-        None => match member.committed(place, true).await {
+        None => match member.committed(partition, true).await {
             None => return true,
-            Some(..0) => match member.client.list(place, member.client.some_node(), EARLIEST).await {
+            Some(..0) => match member.client.list(partition, member.client.some_node(), EARLIEST).await {
                 Some(start) => start,
                 None => return true,
             },
@@ -88,24 +88,24 @@ async fn copy_some(
         },
     };
     let node = member.client.some_node();
-    let fetched = member.client.fetch_as(place, node, position, 0, "", Isolation::ReadCommitted).await;
+    let fetched = member.client.fetch_as(partition, node, position, 0, "", Isolation::ReadCommitted).await;
     let Ok(fetched) = fetched else { return true };
     let records = fetched.records.get(..fetched.records.len().min(RECORDS_MAX)).unwrap_or_default();
     let next = match records.last() {
         Some(last) if records.len() < fetched.records.len() => last.offset + 1,
         _ => fetched.next,
     };
-    positions.insert(place.key.clone(), position);
-    let Some(output) = outputs.get(place.partition as usize % outputs.len().max(1)) else { return false };
+    positions.insert(partition.key.clone(), position);
+    let Some(output) = outputs.get(partition.partition as usize % outputs.len().max(1)) else { return false };
     if records.is_empty() {
         return true;
     }
-    let values: Vec<Text> = records.iter().map(|record| copy_of(place, record.offset)).collect();
+    let values: Vec<Text> = records.iter().map(|record| copy_of(partition, record.offset)).collect();
     let name = worker.begin();
     if let Step::Failed = worker.write_values(identity, &name, output, values, &mut Vec::new()).await {
         return false;
     }
-    if let Step::Failed = commit_position(member, worker, identity, &name, place, next).await {
+    if let Step::Failed = commit_position(member, worker, identity, &name, partition, next).await {
         worker.end(identity, &name, false).await;
         return false;
     }
@@ -122,7 +122,7 @@ async fn copy_some(
     }
     if commits {
         member.client.crowd.observations.record_path("records_copied");
-        positions.insert(place.key.clone(), next);
+        positions.insert(partition.key.clone(), next);
     }
     true
 }
@@ -133,7 +133,7 @@ async fn commit_position(
     worker: &mut Worker,
     identity: &Identity,
     name: &Text,
-    place: &Place,
+    topic_partition: &TopicPartition,
     offset: i64,
 ) -> Step {
     if !worker.raising
@@ -144,7 +144,7 @@ async fn commit_position(
     let version = if worker.raising { COMMIT_VERSIONS.1 } else { COMMIT_VERSIONS.0 };
     let who = member.identity().clone();
     let producer = (&*worker.transactional_id, identity.id, identity.epoch);
-    let request = transactional_commit(producer, &who, place, offset);
+    let request = transactional_commit(producer, &who, topic_partition, offset);
     for _ in 0..ATTEMPTS {
         let node = member.coordinator().await;
         let args = TxnOffsetCommitArgs {
@@ -154,7 +154,8 @@ async fn commit_position(
             offset,
             bound_ms: None,
         };
-        let pending = member.client.invoked(node, &place.key, Operation::TxnOffsetCommit(Call::new(args)));
+        let pending =
+            member.client.invoked(node, &topic_partition.key, Operation::TxnOffsetCommit(Call::new(args)));
         let response = member.client.send_request(node, false, version, &request).await.ok().flatten();
         let code = response
             .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next())
@@ -202,33 +203,37 @@ async fn add_group(member: &Member, worker: &mut Worker, identity: &Identity) ->
 
 /// Complains of records below the group's position that were not copied, and of copies that are there twice. The logs
 /// must hold everything that was ever read.
-pub(crate) async fn check_copies(crowd: Rc<Crowd>, replicas: Vec<(Place, Vec<NodeId>)>, random: Random) {
+pub(crate) async fn check_copies(
+    crowd: Rc<Crowd>,
+    replicas: Vec<(TopicPartition, Vec<NodeId>)>,
+    random: Random,
+) {
     let client = Client::new(&crowd, "auditor-of-copies", None, random);
     let held = |copies: bool| {
-        let of_kind = replicas.iter().filter(move |(place, _)| (&*place.topic == COPIES) == copies);
-        of_kind.filter_map(|(place, nodes)| Some((place, *nodes.first()?)))
+        let of_kind = replicas.iter().filter(move |(partition, _)| (&*partition.topic == COPIES) == copies);
+        of_kind.filter_map(|(partition, nodes)| Some((partition, *nodes.first()?)))
     };
     let mut copies: BTreeMap<Text, u64> = BTreeMap::new();
-    for (place, node) in held(true) {
-        for (_, value) in read_all(&client, place, node).await {
+    for (partition, node) in held(true) {
+        for (_, value) in read_all(&client, partition, node).await {
             *copies.entry(value).or_default() += 1;
         }
     }
     for (copy, times) in copies.iter().filter(|(_, times)| **times > 1) {
         client.complain(&format!("{copy} is there {times} times"));
     }
-    for (place, node) in held(false) {
+    for (partition, node) in held(false) {
         let position = loop {
-            match committed_offset(&client, COPIERS, place, (node, true), true).await {
+            match committed_offset(&client, COPIERS, partition, (node, true), true).await {
                 Ok(position) => break position,
                 Err(_) => client.back_off().await,
             }
         };
-        for (offset, _) in read_all(&client, place, node).await {
-            if offset < position && !copies.contains_key(&copy_of(place, offset)) {
+        for (offset, _) in read_all(&client, partition, node).await {
+            if offset < position && !copies.contains_key(&copy_of(partition, offset)) {
                 client.complain(&format!(
                     "record {offset} of {} was not copied, and the position is {position}",
-                    place.key
+                    partition.key
                 ));
             }
         }
@@ -236,16 +241,16 @@ pub(crate) async fn check_copies(crowd: Rc<Crowd>, replicas: Vec<(Place, Vec<Nod
 }
 
 /// Offsets and values of all committed records of a partition at a node. Waits until no transaction is open there.
-async fn read_all(client: &Client, place: &Place, node: NodeId) -> Vec<(i64, Text)> {
+async fn read_all(client: &Client, partition: &TopicPartition, node: NodeId) -> Vec<(i64, Text)> {
     let mut records = Vec::new();
     let mut position = loop {
-        match client.list(place, node, EARLIEST).await {
+        match client.list(partition, node, EARLIEST).await {
             Some(start) => break start,
             None => client.back_off().await,
         }
     };
     loop {
-        match client.fetch_as(place, node, position, 0, "", Isolation::ReadCommitted).await {
+        match client.fetch_as(partition, node, position, 0, "", Isolation::ReadCommitted).await {
             Ok(fetched) => {
                 let stands = fetched.next == position;
                 position = fetched.next;

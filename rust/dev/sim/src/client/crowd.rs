@@ -13,7 +13,7 @@ use super::members::Member;
 use super::observations::{Observations, Remembered};
 use super::transactions::{self, Worker};
 use super::users::{self, User, Writes};
-use super::{Client, Place, Topic, admin, consumer, producer, readers, sessions};
+use super::{Client, Topic, TopicPartition, admin, consumer, producer, readers, sessions};
 use crate::plan::WorkloadPlan;
 use crate::random::Random;
 use crate::switchboard::Switchboard;
@@ -61,10 +61,10 @@ impl Crowd {
             topics
                 .iter()
                 .filter(move |topic| topic.is_for_copies() == is_for_copies && !topic.is_for_users())
-                .flat_map(Topic::places)
+                .flat_map(Topic::topic_partitions)
         };
-        let places: Rc<[Place]> = of_copies(false).collect();
-        let outputs: Vec<Place> = of_copies(true).collect();
+        let partitions: Rc<[TopicPartition]> = of_copies(false).collect();
+        let outputs: Vec<TopicPartition> = of_copies(true).collect();
         let mut number = 0;
         let mut client = |name: &str, home: Option<NodeId>| {
             number += 1;
@@ -75,63 +75,63 @@ impl Crowd {
             Client::new(self, &format!("{name}-{number}{era}"), home, random.fork(number))
         };
         for _ in 0..self.plan.writers {
-            self.run(producer::write(client("writer", None), Rc::clone(&places)));
+            self.run(producer::write(client("writer", None), Rc::clone(&partitions)));
         }
         for turn in 0..self.plan.idempotent_writers {
-            if let Some(place) = places.get(turn % places.len().max(1)) {
-                self.run(producer::write_exactly_once(client("idempotent", None), place.clone()));
+            if let Some(partition) = partitions.get(turn % partitions.len().max(1)) {
+                self.run(producer::write_exactly_once(client("idempotent", None), partition.clone()));
             }
         }
         for node in &self.nodes {
             for _ in 0..self.plan.end_readers {
-                self.run(readers::watch_the_end(client("end-reader", Some(*node)), Rc::clone(&places)));
+                self.run(readers::watch_the_end(client("end-reader", Some(*node)), Rc::clone(&partitions)));
             }
             for _ in 0..self.plan.session_readers {
-                self.run(sessions::watch_all(client("session-reader", Some(*node)), Rc::clone(&places)));
+                self.run(sessions::watch_all(client("session-reader", Some(*node)), Rc::clone(&partitions)));
             }
             for _ in 0..self.plan.scanners {
-                self.run(readers::scan(client("scanner", Some(*node)), Rc::clone(&places)));
+                self.run(readers::scan(client("scanner", Some(*node)), Rc::clone(&partitions)));
             }
         }
         for _ in 0..self.plan.consumers {
-            self.run(consumer::follow(client("consumer", None), Rc::clone(&places)));
+            self.run(consumer::follow(client("consumer", None), Rc::clone(&partitions)));
         }
         for number in 0..self.plan.transactional_writers {
             let transactional_id: Rc<str> = Rc::from(format!("app{number}"));
             for _ in 0..if self.plan.rivals { 2 } else { 1 } {
-                let (id, places) = (Rc::clone(&transactional_id), Rc::clone(&places));
-                self.run(transactions::transact(client("transactional", None), id, places));
+                let (id, partitions) = (Rc::clone(&transactional_id), Rc::clone(&partitions));
+                self.run(transactions::transact(client("transactional", None), id, partitions));
             }
         }
         if self.plan.topic_churn {
             self.run(admin::churn(client("admin", None)));
         }
         for _ in 0..self.plan.members {
-            let member = Member::new(client("member", None), CLASSIC, false, Rc::clone(&places));
+            let member = Member::new(client("member", None), CLASSIC, false, Rc::clone(&partitions));
             self.run(group_consumers::consume(member));
         }
         for _ in 0..self.plan.newer_members {
-            let member = Member::new(client("newer-member", None), NEWER, true, Rc::clone(&places));
+            let member = Member::new(client("newer-member", None), NEWER, true, Rc::clone(&partitions));
             self.run(group_consumers::consume(member));
         }
         if self.plan.members + self.plan.newer_members + self.plan.copiers > 0 {
             for node in &self.nodes {
                 let watcher = client("offset-reader", Some(*node));
-                self.run(group_consumers::watch_offsets(watcher, Rc::clone(&places)));
+                self.run(group_consumers::watch_offsets(watcher, Rc::clone(&partitions)));
             }
         }
         if self.plan.deletes_records {
-            self.run(admin::delete_records(client("deleter", None), Rc::clone(&places)));
+            self.run(admin::delete_records(client("deleter", None), Rc::clone(&partitions)));
         }
         for number in 0..self.plan.copiers {
             let reader = client("copier", None);
             let writer = Client::new(self, &reader.name, None, reader.random.fork(1));
-            let member = Member::new(reader, COPIERS, self.plan.newer_copiers, Rc::clone(&places));
-            let worker = Worker::new(writer, Rc::from(format!("copier{number}")), Rc::clone(&places));
+            let member = Member::new(reader, COPIERS, self.plan.newer_copiers, Rc::clone(&partitions));
+            let worker = Worker::new(writer, Rc::from(format!("copier{number}")), Rc::clone(&partitions));
             self.run(copiers::copy(member, worker, outputs.clone()));
         }
-        for guarded in topics.iter().filter(|topic| topic.is_for_users()).flat_map(Topic::places) {
-            let writes = Writes::new(guarded, places[0].clone());
+        for guarded in topics.iter().filter(|topic| topic.is_for_users()).flat_map(Topic::topic_partitions) {
+            let writes = Writes::new(guarded, partitions[0].clone());
             for user in User::ALL {
                 self.run(users::work(client("user", None), user, Rc::clone(&writes)));
             }

@@ -9,7 +9,7 @@ use chronik_wire::error_code::ErrorCode;
 
 use super::copiers::COPIERS;
 use super::members::{Member, Tended, committed_offset};
-use super::{Client, Place};
+use super::{Client, TopicPartition};
 
 /// The groups, by the protocol that their members speak.
 pub(super) const CLASSIC: &str = "classic";
@@ -31,9 +31,9 @@ pub(super) async fn consume(mut member: Member) {
                 continue;
             }
         }
-        for place in member.owned().to_vec() {
-            read_on(&mut member, &place, &mut positions).await;
-            if !member.owned().contains(&place) {
+        for partition in member.owned().to_vec() {
+            read_on(&mut member, &partition, &mut positions).await;
+            if !member.owned().contains(&partition) {
                 break;
             }
         }
@@ -50,33 +50,33 @@ pub(super) async fn consume(mut member: Member) {
     member.leave().await;
 }
 
-async fn read_on(member: &mut Member, place: &Place, positions: &mut BTreeMap<Text, i64>) {
-    let position = match positions.get(&place.key) {
+async fn read_on(member: &mut Member, partition: &TopicPartition, positions: &mut BTreeMap<Text, i64>) {
+    let position = match positions.get(&partition.key) {
         Some(position) => *position,
         None => {
-            let Some(begin) = begin(member, place).await else { return };
-            member.client.assign(place, begin);
+            let Some(begin) = begin(member, partition).await else { return };
+            member.client.assign(partition, begin);
             begin
         }
     };
     let node = member.client.some_node();
-    match member.client.fetch(place, node, position, 0, "").await {
+    match member.client.fetch(partition, node, position, 0, "").await {
         Ok(fetched) => {
-            positions.insert(place.key.clone(), fetched.next);
+            positions.insert(partition.key.clone(), fetched.next);
             if member.client.random.chance(40) {
                 // Processing takes long: the group may have given the partition to somebody else meanwhile.
                 let for_us = member.client.random.below(STALL_US_MAX);
                 member.client.sleep(for_us).await;
             }
             // What became of it is written down.
-            let _ = member.commit(place, fetched.next).await;
+            let _ = member.commit(partition, fetched.next).await;
         }
         Err(ErrorCode::OFFSET_OUT_OF_RANGE) => {
-            positions.remove(&place.key);
+            positions.remove(&partition.key);
             // Retention has deleted what the group was to read next.
-            if let Some(start) = member.client.list(place, node, EARLIEST).await {
-                member.client.assign(place, start);
-                positions.insert(place.key.clone(), start);
+            if let Some(start) = member.client.list(partition, node, EARLIEST).await {
+                member.client.assign(partition, start);
+                positions.insert(partition.key.clone(), start);
             }
         }
         Err(_) => {}
@@ -84,12 +84,12 @@ async fn read_on(member: &mut Member, place: &Place, positions: &mut BTreeMap<Te
 }
 
 /// Where the group's reading of a place goes on; `None` if nobody could say.
-async fn begin(member: &mut Member, place: &Place) -> Option<i64> {
+async fn begin(member: &mut Member, partition: &TopicPartition) -> Option<i64> {
     let require_stable = member.client.random.chance(500);
-    match member.committed(place, require_stable).await? {
+    match member.committed(partition, require_stable).await? {
         ..0 => {
             let node = member.client.some_node();
-            member.client.list(place, node, EARLIEST).await
+            member.client.list(partition, node, EARLIEST).await
         }
         committed => Some(committed),
     }
@@ -97,14 +97,14 @@ async fn begin(member: &mut Member, place: &Place) -> Option<i64> {
 
 /// Asks one node for the groups' offsets, whether it coordinates them or not. It may have been deposed and not know it:
 /// then it must not answer from what it remembers.
-pub(super) async fn watch_offsets(client: Client, places: Rc<[Place]>) {
+pub(super) async fn watch_offsets(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
-        let Some(place) = client.random.pick(&places) else { return };
+        let Some(partition) = client.random.pick(&partitions) else { return };
         let group = *client.random.pick(&[CLASSIC, NEWER, COPIERS]).unwrap_or(&CLASSIC);
         let (pinned, require_stable) = (client.random.chance(300), client.random.chance(300));
         // What is answered is written down.
-        let _ = committed_offset(&client, group, place, (home, pinned), require_stable).await;
+        let _ = committed_offset(&client, group, partition, (home, pinned), require_stable).await;
         client.pause().await;
     }
 }

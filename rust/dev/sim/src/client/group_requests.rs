@@ -16,7 +16,7 @@ use chronik_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 
-use super::Place;
+use super::TopicPartition;
 
 /// Time after which a silent member of the classic protocol is gone, in milliseconds.
 const SESSION_MS: i32 = 1_500;
@@ -34,7 +34,7 @@ pub(super) struct Identity {
     pub(super) generation: i32,
 }
 
-pub(super) fn join(who: &Identity, places: &[Place]) -> JoinGroupRequest {
+pub(super) fn join(who: &Identity, partitions: &[TopicPartition]) -> JoinGroupRequest {
     JoinGroupRequest {
         group_id: who.group.clone(),
         session_timeout_ms: SESSION_MS,
@@ -43,15 +43,15 @@ pub(super) fn join(who: &Identity, places: &[Place]) -> JoinGroupRequest {
         protocol_type: PROTOCOL_TYPE.to_owned(),
         protocols: vec![JoinGroupRequestProtocol {
             name: PROTOCOL.to_owned(),
-            metadata: subscription(places),
+            metadata: subscription(partitions),
         }],
         ..JoinGroupRequest::default()
     }
 }
 
 /// A subscription as consumers write it: version 0, topics, no data of the user's own.
-fn subscription(places: &[Place]) -> Bytes {
-    let topics = topics_of(places);
+fn subscription(partitions: &[TopicPartition]) -> Bytes {
+    let topics = topics_of(partitions);
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
     bytes.put_i32(topics.len() as i32);
@@ -63,8 +63,9 @@ fn subscription(places: &[Place]) -> Bytes {
     bytes.freeze()
 }
 
-fn topics_of(places: &[Place]) -> Vec<String> {
-    let mut topics: Vec<String> = places.iter().map(|place| place.topic.to_string()).collect();
+fn topics_of(partitions: &[TopicPartition]) -> Vec<String> {
+    let mut topics: Vec<String> =
+        partitions.iter().map(|topic_partition| topic_partition.topic.to_string()).collect();
     topics.sort();
     topics.dedup();
     topics
@@ -72,9 +73,13 @@ fn topics_of(places: &[Place]) -> Vec<String> {
 
 /// The leader's assignment: every partition to one of the members, in turn. Only members read it, so it is a list of
 /// numbers of partitions.
-pub(super) fn sync(who: &Identity, members: &[JoinGroupResponseMember], places: usize) -> SyncGroupRequest {
+pub(super) fn sync(
+    who: &Identity,
+    members: &[JoinGroupResponseMember],
+    partition_count: usize,
+) -> SyncGroupRequest {
     let assignments = members.iter().enumerate().map(|(turn, member)| {
-        let own = (0..places).skip(turn).step_by(members.len().max(1)).map(|number| number as u8);
+        let own = (0..partition_count).skip(turn).step_by(members.len().max(1)).map(|number| number as u8);
         SyncGroupRequestAssignment { member_id: member.member_id.clone(), assignment: own.collect() }
     });
     SyncGroupRequest {
@@ -89,15 +94,15 @@ pub(super) fn sync(who: &Identity, members: &[JoinGroupResponseMember], places: 
 }
 
 /// The places of an assignment that [`sync`] wrote.
-pub(super) fn assigned(assignment: &Bytes, places: &[Place]) -> Vec<Place> {
-    assignment.iter().filter_map(|number| places.get(usize::from(*number)).cloned()).collect()
+pub(super) fn assigned(assignment: &Bytes, partitions: &[TopicPartition]) -> Vec<TopicPartition> {
+    assignment.iter().filter_map(|number| partitions.get(usize::from(*number)).cloned()).collect()
 }
 
 /// A heartbeat of the newer protocol. Who joins says all it wants, who stays what it has.
 pub(super) fn newer_heartbeat(
     who: &Identity,
-    places: &[Place],
-    owned: &[Place],
+    partitions: &[TopicPartition],
+    owned: &[TopicPartition],
 ) -> ConsumerGroupHeartbeatRequest {
     let joins = who.generation == 0;
     ConsumerGroupHeartbeatRequest {
@@ -105,27 +110,30 @@ pub(super) fn newer_heartbeat(
         member_id: who.member_id.clone(),
         member_epoch: who.generation,
         rebalance_timeout_ms: if joins { REBALANCE_MS } else { -1 },
-        subscribed_topic_names: joins.then(|| topics_of(places)),
+        subscribed_topic_names: joins.then(|| topics_of(partitions)),
         topic_partitions: Some(lists_of(owned)),
         ..ConsumerGroupHeartbeatRequest::default()
     }
 }
 
-fn lists_of(places: &[Place]) -> Vec<TopicPartitions> {
-    let list = |place: &Place| TopicPartitions { topic_id: place.id, partitions: vec![place.partition] };
-    places.iter().map(list).collect()
+fn lists_of(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {
+    let list = |topic_partition: &TopicPartition| TopicPartitions {
+        topic_id: topic_partition.id,
+        partitions: vec![topic_partition.partition],
+    };
+    partitions.iter().map(list).collect()
 }
 
-pub(super) fn commit(who: &Identity, place: &Place, offset: i64) -> OffsetCommitRequest {
+pub(super) fn commit(who: &Identity, topic_partition: &TopicPartition, offset: i64) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition {
-        partition_index: place.partition,
+        partition_index: topic_partition.partition,
         committed_offset: offset,
         committed_metadata: Some(String::new()),
         ..OffsetCommitRequestPartition::default()
     };
     let topic = OffsetCommitRequestTopic {
-        name: place.topic.to_string(),
-        topic_id: place.id,
+        name: topic_partition.topic.to_string(),
+        topic_id: topic_partition.id,
         partitions: vec![partition],
     };
     OffsetCommitRequest {
@@ -140,16 +148,17 @@ pub(super) fn commit(who: &Identity, place: &Place, offset: i64) -> OffsetCommit
 pub(super) fn transactional_commit(
     (transactional_id, producer_id, producer_epoch): (&str, i64, i16),
     who: &Identity,
-    place: &Place,
+    topic_partition: &TopicPartition,
     offset: i64,
 ) -> TxnOffsetCommitRequest {
     let partition = TxnOffsetCommitRequestPartition {
-        partition_index: place.partition,
+        partition_index: topic_partition.partition,
         committed_offset: offset,
         committed_metadata: Some(String::new()),
         ..TxnOffsetCommitRequestPartition::default()
     };
-    let topic = TxnOffsetCommitRequestTopic { name: place.topic.to_string(), partitions: vec![partition] };
+    let topic =
+        TxnOffsetCommitRequestTopic { name: topic_partition.topic.to_string(), partitions: vec![partition] };
     TxnOffsetCommitRequest {
         transactional_id: transactional_id.to_owned(),
         group_id: who.group.clone(),
@@ -163,11 +172,15 @@ pub(super) fn transactional_commit(
 }
 
 /// Asks for one offset, without being a member.
-pub(super) fn offset_fetch(group: &str, place: &Place, require_stable: bool) -> OffsetFetchRequest {
+pub(super) fn offset_fetch(
+    group: &str,
+    topic_partition: &TopicPartition,
+    require_stable: bool,
+) -> OffsetFetchRequest {
     let topic = OffsetFetchRequestTopics {
-        name: place.topic.to_string(),
-        topic_id: place.id,
-        partition_indexes: vec![place.partition],
+        name: topic_partition.topic.to_string(),
+        topic_id: topic_partition.id,
+        partition_indexes: vec![topic_partition.partition],
     };
     let group = OffsetFetchRequestGroup {
         group_id: group.to_owned(),

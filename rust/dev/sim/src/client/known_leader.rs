@@ -3,30 +3,31 @@
 use chronik_wire::types::NodeId;
 
 use super::requests::{METADATA_VERSION, metadata_of};
-use super::{Client, Place};
+use super::{Client, TopicPartition};
 
 /// The leader of the partition that was last written to.
 #[derive(Default)]
-pub(super) struct KnownLeader(Option<(Place, NodeId)>);
+pub(super) struct KnownLeader(Option<(TopicPartition, NodeId)>);
 
 impl KnownLeader {
     /// The leader. A node is asked unless it is known.
-    pub(super) async fn of(&mut self, client: &Client, place: &Place) -> NodeId {
+    pub(super) async fn of(&mut self, client: &Client, topic_partition: &TopicPartition) -> NodeId {
         if let Some((of, leader)) = &self.0
-            && of == place
+            && of == topic_partition
         {
             return *leader;
         }
         let queried = client.some_node();
-        let response = client.send_request(queried, false, METADATA_VERSION, &metadata_of(place)).await;
+        let response =
+            client.send_request(queried, false, METADATA_VERSION, &metadata_of(topic_partition)).await;
         let leader = response.ok().flatten().and_then(|response| {
             client.crowd.meet(response.brokers.iter().map(|broker| NodeId(broker.node_id)));
             let partitions = response.topics.into_iter().next()?.partitions;
-            partitions.into_iter().find(|partition| partition.partition_index == place.partition)
+            partitions.into_iter().find(|partition| partition.partition_index == topic_partition.partition)
         });
         match leader.map(|partition| NodeId(partition.leader_id)).filter(|leader| leader.0 > 0) {
             Some(leader) => {
-                self.0 = Some((place.clone(), leader));
+                self.0 = Some((topic_partition.clone(), leader));
                 leader
             }
             None => queried,

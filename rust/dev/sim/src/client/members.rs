@@ -14,7 +14,7 @@ use chronik_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 use chronik_wire::types::NodeId;
 
 use super::group_requests::{Identity, assigned, commit, join, newer_heartbeat, offset_fetch, sync};
-use super::{Client, Place};
+use super::{Client, TopicPartition};
 
 const FIND_VERSION: i16 = 4;
 const JOIN_VERSION: i16 = 9;
@@ -45,21 +45,21 @@ pub(super) struct Member {
     who: Identity,
     newer: bool,
     /// All that the group reads.
-    places: Rc<[Place]>,
+    partitions: Rc<[TopicPartition]>,
     coordinator: Option<NodeId>,
     is_in: bool,
     incarnations: u64,
-    owned: Vec<Place>,
+    owned: Vec<TopicPartition>,
 }
 
 impl Member {
-    pub(super) fn new(client: Client, group: &str, newer: bool, places: Rc<[Place]>) -> Member {
+    pub(super) fn new(client: Client, group: &str, newer: bool, partitions: Rc<[TopicPartition]>) -> Member {
         let who = Identity { group: group.to_owned(), member_id: String::new(), generation: -1 };
         let mut member = Member {
             client,
             who,
             newer,
-            places,
+            partitions,
             coordinator: None,
             is_in: false,
             incarnations: 0,
@@ -70,7 +70,7 @@ impl Member {
     }
 
     /// What it reads.
-    pub(super) fn owned(&self) -> &[Place] {
+    pub(super) fn owned(&self) -> &[TopicPartition] {
         &self.owned
     }
 
@@ -170,7 +170,7 @@ impl Member {
     /// One attempt to join the next generation.
     async fn join(&mut self) -> bool {
         let node = self.coordinator().await;
-        let request = join(&self.who, &self.places);
+        let request = join(&self.who, &self.partitions);
         let response = self.client.send_request(node, false, JOIN_VERSION, &request).await.ok().flatten();
         let Some(response) = response else {
             self.heed(ErrorCode::NETWORK_EXCEPTION);
@@ -186,13 +186,13 @@ impl Member {
         }
         self.who.member_id = response.member_id;
         self.who.generation = response.generation_id;
-        let request = sync(&self.who, &response.members, self.places.len());
+        let request = sync(&self.who, &response.members, self.partitions.len());
         let response = self.client.send_request(node, false, SYNC_VERSION, &request).await.ok().flatten();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.heed(code);
         let Some(response) = response.filter(|_| code.is_none()) else { return false };
         self.is_in = true;
-        self.owned = assigned(&response.assignment, &self.places);
+        self.owned = assigned(&response.assignment, &self.partitions);
         self.note_owned(node);
         true
     }
@@ -200,7 +200,7 @@ impl Member {
     /// A heartbeat of the newer protocol, by which a member joins, stays and hears what to read.
     async fn heartbeat_newer(&mut self) -> Tended {
         let node = self.coordinator().await;
-        let request = newer_heartbeat(&self.who, &self.places, &self.owned);
+        let request = newer_heartbeat(&self.who, &self.partitions, &self.owned);
         let response =
             self.client.send_request(node, false, NEWER_HEARTBEAT_VERSION, &request).await.ok().flatten();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
@@ -217,22 +217,22 @@ impl Member {
             }
             return Tended::Stays;
         };
-        let is_own = |place: &&Place| {
+        let is_own = |partition: &&TopicPartition| {
             assignment
                 .topic_partitions
                 .iter()
-                .any(|list| list.topic_id == place.id && list.partitions.contains(&place.partition))
+                .any(|list| list.topic_id == partition.id && list.partitions.contains(&partition.partition))
         };
-        self.owned = self.places.iter().filter(is_own).cloned().collect();
+        self.owned = self.partitions.iter().filter(is_own).cloned().collect();
         self.note_owned(node);
         Tended::Changed
     }
 
     /// Writes down what the member was told.
     fn note_owned(&self, node: NodeId) {
-        for place in &self.owned {
+        for partition in &self.owned {
             let args = JoinArgs { group: Text::from(&*self.who.group), bound_ms: None };
-            let pending = self.client.invoked(node, &place.key, Operation::Join(Call::new(args)));
+            let pending = self.client.invoked(node, &partition.key, Operation::Join(Call::new(args)));
             self.client.returned(&pending, 0, Status::Ok, |operation| {
                 if let Operation::Join(call) = operation {
                     call.result = Some(JoinResult { generation: self.who.generation });
@@ -247,7 +247,7 @@ impl Member {
         // If the request is lost, the membership ends with the session.
         if self.newer {
             let who = Identity { generation: LEAVES, ..self.who.clone() };
-            let request = newer_heartbeat(&who, &self.places, &[]);
+            let request = newer_heartbeat(&who, &self.partitions, &[]);
             let _ = self.client.send_request(node, false, NEWER_HEARTBEAT_VERSION, &request).await;
         } else {
             let member = MemberIdentity { member_id: self.who.member_id.clone(), ..Default::default() };
@@ -262,7 +262,11 @@ impl Member {
     }
 
     /// Commits a position once and writes down what became of it.
-    pub(super) async fn commit(&mut self, place: &Place, offset: i64) -> Result<(), ErrorCode> {
+    pub(super) async fn commit(
+        &mut self,
+        topic_partition: &TopicPartition,
+        offset: i64,
+    ) -> Result<(), ErrorCode> {
         let node = self.coordinator().await;
         let args = CommitArgs {
             group: Text::from(&*self.who.group),
@@ -270,8 +274,8 @@ impl Member {
             offset,
             bound_ms: None,
         };
-        let pending = self.client.invoked(node, &place.key, Operation::Commit(Call::new(args)));
-        let request = commit(&self.who, place, offset);
+        let pending = self.client.invoked(node, &topic_partition.key, Operation::Commit(Call::new(args)));
+        let request = commit(&self.who, topic_partition, offset);
         let version = *self.client.random.pick(COMMIT_VERSIONS).unwrap_or(&9);
         let response = self.client.send_request(node, false, version, &request).await.ok().flatten();
         let code = response
@@ -287,11 +291,16 @@ impl Member {
 
     /// The group's offset, from its coordinator or from a node that forwards the request there.
     /// `None` if there is no answer; -1 if nobody has committed one.
-    pub(super) async fn committed(&mut self, place: &Place, require_stable: bool) -> Option<i64> {
+    pub(super) async fn committed(
+        &mut self,
+        partition: &TopicPartition,
+        require_stable: bool,
+    ) -> Option<i64> {
         let anywhere = self.client.random.chance(400);
         let node = if anywhere { self.client.some_node() } else { self.coordinator().await };
         let code =
-            committed_offset(&self.client, &self.who.group, place, (node, anywhere), require_stable).await;
+            committed_offset(&self.client, &self.who.group, partition, (node, anywhere), require_stable)
+                .await;
         match code {
             Ok(offset) => Some(offset),
             Err(code) => {
@@ -309,13 +318,13 @@ impl Member {
 pub(super) async fn committed_offset(
     client: &Client,
     group: &str,
-    place: &Place,
+    partition: &TopicPartition,
     (node, pinned): (NodeId, bool),
     require_stable: bool,
 ) -> Result<i64, ErrorCode> {
     let args = OffsetFetchArgs { group: Text::from(group), bound_ms: None };
-    let pending = client.invoked(node, &place.key, Operation::OffsetFetch(Call::new(args)));
-    let request = offset_fetch(group, place, require_stable);
+    let pending = client.invoked(node, &partition.key, Operation::OffsetFetch(Call::new(args)));
+    let request = offset_fetch(group, partition, require_stable);
     let version = *client.random.pick(FETCH_OFFSETS_VERSIONS).unwrap_or(&8);
     let response = client.send_request(node, pinned, version, &request).await.ok().flatten();
     let group = response.and_then(|response| response.groups.into_iter().next());

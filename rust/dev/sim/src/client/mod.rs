@@ -53,7 +53,7 @@ const REST_US: u64 = 1_000_000;
 
 /// One partition that clients use.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct TopicPartition {
     pub(crate) topic: Rc<str>,
     pub(crate) id: TopicId,
     pub(crate) partition: i32,
@@ -61,14 +61,14 @@ pub(crate) struct Place {
     pub(crate) key: Text,
 }
 
-impl Place {
+impl TopicPartition {
     /// The partition as brokers name it.
     pub(crate) fn partition_key(&self) -> PartitionKey {
         PartitionKey::new(self.id, PartitionIndex(self.partition))
     }
 
-    pub(crate) fn new(topic: &Rc<str>, id: TopicId, partition: i32) -> Place {
-        Place {
+    pub(crate) fn new(topic: &Rc<str>, id: TopicId, partition: i32) -> TopicPartition {
+        TopicPartition {
             topic: Rc::clone(topic),
             id,
             partition,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use chronik_history::{Event, History, Operation, Status, Text};
 use chronik_wire::types::NodeId;
 
-use super::{Place, admin};
+use super::{TopicPartition, admin};
 use crate::coverage::CoverageCounters;
 use crate::switchboard::Switchboard;
 
@@ -28,7 +28,7 @@ pub(crate) struct Observations {
 
 /// An operation under way.
 pub(super) struct Pending {
-    place: usize,
+    event_index: usize,
     node: NodeId,
     invoked_us: u64,
 }
@@ -58,7 +58,7 @@ impl Observations {
         let mut event = Event::invoked(self.board.stamp_ns(), client.clone(), key.clone(), operation);
         event.node = Some(node.0);
         let invoked_us = self.board.now_us();
-        Pending { place: self.history.borrow_mut().push(event), node, invoked_us }
+        Pending { event_index: self.history.borrow_mut().push(event), node, invoked_us }
     }
 
     /// Writes down how an operation ended.
@@ -70,7 +70,7 @@ impl Observations {
         change: impl FnOnce(&mut Operation),
     ) {
         let mut history = self.history.borrow_mut();
-        let Some(event) = history.events.get_mut(pending.place) else { return };
+        let Some(event) = history.events.get_mut(pending.event_index) else { return };
         event.returned_ns = Some(self.board.stamp_ns());
         event.error = error;
         event.status = status;
@@ -94,14 +94,14 @@ impl Observations {
     }
 
     /// The largest end that anybody has proved.
-    pub(super) fn proved_end(&self, place: &Place) -> i64 {
-        self.ends.borrow().get(&place.key).copied().unwrap_or(0)
+    pub(super) fn proved_end(&self, partition: &TopicPartition) -> i64 {
+        self.ends.borrow().get(&partition.key).copied().unwrap_or(0)
     }
 
     /// An answer has shown that a log reaches so far.
-    pub(super) fn prove_end(&self, place: &Place, end: i64) {
+    pub(super) fn prove_end(&self, partition: &TopicPartition, end: i64) {
         let mut ends = self.ends.borrow_mut();
-        let known = ends.entry(place.key.clone()).or_default();
+        let known = ends.entry(partition.key.clone()).or_default();
         *known = (*known).max(end);
     }
 

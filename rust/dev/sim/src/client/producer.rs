@@ -9,21 +9,21 @@ use chronik_wire::messages::init_producer_id::InitProducerIdRequest;
 
 use super::batches::{Batch, Values};
 use super::known_leader::KnownLeader;
-use super::{Client, Place};
+use super::{Client, TopicPartition};
 
 const INIT_VERSION: i16 = 4;
 
 /// Writes to all places, a batch at a time, each batch once.
-pub(super) async fn write(client: Client, places: Rc<[Place]>) {
+pub(super) async fn write(client: Client, partitions: Rc<[TopicPartition]>) {
     let mut values = Values::default();
     let mut leader = KnownLeader::default();
     while !client.is_closing() {
-        let Some(place) = client.random.pick(&places) else { return };
+        let Some(partition) = client.random.pick(&partitions) else { return };
         let values = values.next(&client);
         let pinned = client.crowd.plan.pinned_writes && client.random.chance(300);
-        let node = if pinned { client.some_node() } else { leader.of(&client, place).await };
+        let node = if pinned { client.some_node() } else { leader.of(&client, partition).await };
         let batch = Batch { values, producer: None, membership: None, keyed: client.crowd.plan.keyed };
-        if batch.send(&client, place, node, pinned).await.is_err() {
+        if batch.send(&client, partition, node, pinned).await.is_err() {
             leader.forget();
             client.back_off().await;
         }
@@ -32,16 +32,16 @@ pub(super) async fn write(client: Client, places: Rc<[Place]>) {
 }
 
 /// Writes one batch to the leader of a partition.
-pub(super) async fn write_one(client: &Client, place: &Place, values: &mut Values) {
-    let node = KnownLeader::default().of(client, place).await;
+pub(super) async fn write_one(client: &Client, partition: &TopicPartition, values: &mut Values) {
+    let node = KnownLeader::default().of(client, partition).await;
     let keyed = client.crowd.plan.keyed;
     let batch = Batch { values: values.next(client), producer: None, membership: None, keyed };
     // What became of it is written down.
-    let _ = batch.send(client, place, node, false).await;
+    let _ = batch.send(client, partition, node, false).await;
 }
 
 /// Writes to one place with several batches under way, each repeated until it is acknowledged.
-pub(super) async fn write_exactly_once(client: Client, place: Place) {
+pub(super) async fn write_exactly_once(client: Client, partition: TopicPartition) {
     let mut values = Values::default();
     let mut leader = KnownLeader::default();
     'identity: while !client.is_closing() {
@@ -60,7 +60,7 @@ pub(super) async fn write_exactly_once(client: Client, place: Place) {
                 });
                 sequence += count;
             }
-            if !deliver(&client, &place, batches, &mut leader).await {
+            if !deliver(&client, &partition, batches, &mut leader).await {
                 continue 'identity;
             }
             client.pause().await;
@@ -88,15 +88,15 @@ async fn init_producer(client: &Client) -> Option<(i64, i16)> {
 /// new id: then what became of some batches stays open.
 async fn deliver(
     client: &Client,
-    place: &Place,
+    partition: &TopicPartition,
     mut batches: VecDeque<Batch>,
     leader: &mut KnownLeader,
 ) -> bool {
     while !batches.is_empty() {
-        let node = leader.of(client, place).await;
+        let node = leader.of(client, partition).await;
         // All leave before the first answer is waited for.
         let mut under_way: Vec<_> =
-            batches.iter().map(|batch| Box::pin(batch.send(client, place, node, false))).collect();
+            batches.iter().map(|batch| Box::pin(batch.send(client, partition, node, false))).collect();
         let results = join_all(&mut under_way).await;
         drop(under_way);
         let mut kept = VecDeque::new();
@@ -112,7 +112,8 @@ async fn deliver(
                         || code == ErrorCode::UNKNOWN_PRODUCER_ID
                         || code == ErrorCode::INVALID_PRODUCER_EPOCH =>
                 {
-                    client.complain(&format!("a batch in order was refused with {code} on {}", place.key));
+                    client
+                        .complain(&format!("a batch in order was refused with {code} on {}", partition.key));
                     return false;
                 }
                 // The broker's wall clock is an hour wrong: it would refuse the batch again.

@@ -5,30 +5,30 @@ use std::rc::Rc;
 use chronik_history::{EARLIEST, LATEST};
 use chronik_wire::error_code::ErrorCode;
 
-use super::{Client, Place};
+use super::{Client, TopicPartition};
 
 /// Asks one node about the end of the log, in every way there is, starting from the largest end that is proved.
-pub(super) async fn watch_the_end(client: Client, places: Rc<[Place]>) {
+pub(super) async fn watch_the_end(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
-        let Some(place) = client.random.pick(&places) else { return };
-        let proved = client.crowd.observations.proved_end(place);
+        let Some(partition) = client.random.pick(&partitions) else { return };
+        let proved = client.crowd.observations.proved_end(partition);
         let good = match client.random.below(10) {
-            0..=2 => client.fetch(place, home, (proved - 1).max(0), 0, "").await.is_ok(),
-            3..=5 => client.fetch(place, home, proved, 0, "").await.is_ok(),
+            0..=2 => client.fetch(partition, home, (proved - 1).max(0), 0, "").await.is_ok(),
+            3..=5 => client.fetch(partition, home, proved, 0, "").await.is_ok(),
             6 => {
                 let wait_ms = 50 + client.random.below(900);
-                client.fetch(place, home, proved, wait_ms, "").await.is_ok()
+                client.fetch(partition, home, proved, wait_ms, "").await.is_ok()
             }
             7 if client.random.chance(300) => {
-                client.probe_epochs(place, home, proved).await;
+                client.probe_epochs(partition, home, proved).await;
                 true
             }
-            7 | 8 => client.list(place, home, LATEST).await.is_some(),
+            7 | 8 => client.list(partition, home, LATEST).await.is_some(),
             _ => {
-                client.list(place, home, EARLIEST).await;
+                client.list(partition, home, EARLIEST).await;
                 let epoch = client.random.below(6) as i32;
-                client.epoch_end(place, home, epoch).await
+                client.epoch_end(partition, home, epoch).await
             }
         };
         if good {
@@ -43,21 +43,21 @@ pub(super) async fn watch_the_end(client: Client, places: Rc<[Place]>) {
 const SCANNED: i64 = 100;
 
 /// Reads one node from the start, or from somewhere in the middle, to the end, again and again.
-pub(super) async fn scan(client: Client, places: Rc<[Place]>) {
+pub(super) async fn scan(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
-        let Some(place) = client.random.pick(&places) else { return };
-        let Some(start) = client.list(place, home, EARLIEST).await else {
+        let Some(partition) = client.random.pick(&partitions) else { return };
+        let Some(start) = client.list(partition, home, EARLIEST).await else {
             client.back_off().await;
             continue;
         };
         let mut position = start;
         if client.random.chance(900) {
-            position = start.max(client.crowd.observations.proved_end(place) - SCANNED);
+            position = start.max(client.crowd.observations.proved_end(partition) - SCANNED);
         }
-        client.assign(place, position);
+        client.assign(partition, position);
         while !client.is_closing() {
-            match client.fetch(place, home, position, 0, "").await {
+            match client.fetch(partition, home, position, 0, "").await {
                 Ok(fetched) if fetched.records.is_empty() => break,
                 Ok(fetched) => position = fetched.next,
                 // Retention has deleted what was to be read next: the scan begins again.

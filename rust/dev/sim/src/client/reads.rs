@@ -13,7 +13,7 @@ use super::observations::Pending;
 use super::requests::{
     EPOCH_VERSION, FETCH_VERSIONS, LIST_OFFSETS_VERSION, epoch_end, fetch, list, records_of,
 };
-use super::{Client, Place};
+use super::{Client, TopicPartition};
 
 /// The longest a node may wait in the read gate, in milliseconds.
 const GATE_CAP_MS: u64 = 5_000;
@@ -33,7 +33,7 @@ impl Client {
     /// Fetches once, now and then committed records alone, and writes down what came.
     pub(super) async fn fetch(
         &self,
-        place: &Place,
+        partition: &TopicPartition,
         node: NodeId,
         offset: i64,
         wait_ms: u64,
@@ -41,13 +41,13 @@ impl Client {
     ) -> Result<Fetched, ErrorCode> {
         let isolation =
             if self.random.chance(300) { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
-        self.fetch_as(place, node, offset, wait_ms, rack, isolation).await
+        self.fetch_as(partition, node, offset, wait_ms, rack, isolation).await
     }
 
     /// The same with an isolation of the caller's choice.
     pub(super) async fn fetch_as(
         &self,
-        place: &Place,
+        partition: &TopicPartition,
         node: NodeId,
         offset: i64,
         wait_ms: u64,
@@ -55,12 +55,12 @@ impl Client {
         isolation: Isolation,
     ) -> Result<Fetched, ErrorCode> {
         let args = FetchArgs { offset, max_wait_ms: wait_ms, isolation, ..FetchArgs::default() };
-        let pending = self.invoked(node, &place.key, Operation::Fetch(Call::new(args)));
-        let mut request = fetch(place, offset, wait_ms as i32, rack);
+        let pending = self.invoked(node, &partition.key, Operation::Fetch(Call::new(args)));
+        let mut request = fetch(partition, offset, wait_ms as i32, rack);
         request.isolation_level = i8::from(isolation == Isolation::ReadCommitted);
         let version = *self.random.pick(FETCH_VERSIONS).unwrap_or(&16);
         // This topic is recreated under its name, and only versions with ids say which of them is meant.
-        let version = if &*place.topic == CHURNED { 16 } else { version };
+        let version = if &*partition.topic == CHURNED { 16 } else { version };
         let response = self.send_request(node, false, version, &request).await;
         let bound_ms = self.crowd.observations.bound_ms(&pending, wait_ms.max(GATED_MS) + 500);
         let data = response.ok().flatten().and_then(|response| {
@@ -85,7 +85,7 @@ impl Client {
         if error.is_error() {
             return Err(error);
         }
-        self.crowd.observations.prove_end(place, data.high_watermark);
+        self.crowd.observations.prove_end(partition, data.high_watermark);
         Ok(Fetched {
             next: next.unwrap_or(offset).max(offset),
             records,
@@ -95,10 +95,16 @@ impl Client {
     }
 
     /// Asks for an offset by time and writes down what came.
-    pub(super) async fn list(&self, place: &Place, node: NodeId, timestamp: i64) -> Option<i64> {
+    pub(super) async fn list(
+        &self,
+        topic_partition: &TopicPartition,
+        node: NodeId,
+        timestamp: i64,
+    ) -> Option<i64> {
         let args = ListArgs { timestamp, ..ListArgs::default() };
-        let pending = self.invoked(node, &place.key, Operation::List(Call::new(args)));
-        let response = self.send_request(node, false, LIST_OFFSETS_VERSION, &list(place, timestamp)).await;
+        let pending = self.invoked(node, &topic_partition.key, Operation::List(Call::new(args)));
+        let response =
+            self.send_request(node, false, LIST_OFFSETS_VERSION, &list(topic_partition, timestamp)).await;
         let partition = response
             .ok()
             .flatten()
@@ -110,16 +116,17 @@ impl Client {
             call.result = result;
         })?;
         if timestamp == LATEST {
-            self.crowd.observations.prove_end(place, result.offset);
+            self.crowd.observations.prove_end(topic_partition, result.offset);
         }
         Some(result.offset)
     }
 
     /// Asks where a leader epoch ends and writes down what came. False if there was no answer, or an error.
-    pub(super) async fn epoch_end(&self, place: &Place, node: NodeId, epoch: i32) -> bool {
+    pub(super) async fn epoch_end(&self, topic_partition: &TopicPartition, node: NodeId, epoch: i32) -> bool {
         let args = EpochEndArgs { epoch, ..EpochEndArgs::default() };
-        let pending = self.invoked(node, &place.key, Operation::EpochEnd(Call::new(args)));
-        let response = self.send_request(node, false, EPOCH_VERSION, &epoch_end(place, epoch)).await;
+        let pending = self.invoked(node, &topic_partition.key, Operation::EpochEnd(Call::new(args)));
+        let response =
+            self.send_request(node, false, EPOCH_VERSION, &epoch_end(topic_partition, epoch)).await;
         let partition = response
             .ok()
             .flatten()
@@ -156,8 +163,8 @@ impl Client {
 
     /// Fetches with a leader epoch that may be older or newer than the broker's. The answer is not judged: nobody reads
     /// on from it.
-    pub(super) async fn probe_epochs(&self, place: &Place, node: NodeId, offset: i64) {
-        let mut request = fetch(place, offset, 0, "");
+    pub(super) async fn probe_epochs(&self, topic_partition: &TopicPartition, node: NodeId, offset: i64) {
+        let mut request = fetch(topic_partition, offset, 0, "");
         for partition in request.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             partition.current_leader_epoch = self.random.below(12) as i32;
             partition.last_fetched_epoch = self.random.below(12) as i32;
@@ -167,10 +174,10 @@ impl Client {
     }
 
     /// Writes down that this client reads a place on from here.
-    pub(super) fn assign(&self, place: &Place, position: i64) {
+    pub(super) fn assign(&self, partition: &TopicPartition, position: i64) {
         let args = AssignArgs { position: Some(position) };
         let node = self.home.unwrap_or(NodeId(0));
-        let pending = self.invoked(node, &place.key, Operation::Assign(Call::new(args)));
+        let pending = self.invoked(node, &partition.key, Operation::Assign(Call::new(args)));
         self.returned(&pending, 0, Status::Ok, |_| ());
     }
 }

@@ -12,7 +12,7 @@ use chronik_wire::messages::offset_for_leader_epoch::{
 };
 use chronik_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
-use super::Place;
+use super::TopicPartition;
 
 /// A version with topic ids.
 pub(super) const PRODUCE_VERSION: i16 = 13;
@@ -28,64 +28,78 @@ pub(super) const METADATA_VERSION: i16 = 12;
 /// Bytes a fetch asks for.
 const FETCH_BYTES: i32 = 64 << 10;
 
-pub(super) fn produce(place: &Place, batch: BatchBuilder, timeout_ms: i32) -> ProduceRequest {
+pub(super) fn produce(
+    topic_partition: &TopicPartition,
+    batch: BatchBuilder,
+    timeout_ms: i32,
+) -> ProduceRequest {
     let records = Some(batch.build().expect("a batch of a few records builds"));
     ProduceRequest {
         acks: -1,
         timeout_ms,
         topic_data: vec![TopicProduceData {
-            name: place.topic.to_string(),
-            topic_id: place.id,
-            partition_data: vec![PartitionProduceData { index: place.partition, records }],
+            name: topic_partition.topic.to_string(),
+            topic_id: topic_partition.id,
+            partition_data: vec![PartitionProduceData { index: topic_partition.partition, records }],
         }],
         ..ProduceRequest::default()
     }
 }
 
-pub(super) fn fetch(place: &Place, offset: i64, max_wait_ms: i32, rack: &str) -> FetchRequest {
+pub(super) fn fetch(
+    topic_partition: &TopicPartition,
+    offset: i64,
+    max_wait_ms: i32,
+    rack: &str,
+) -> FetchRequest {
     FetchRequest {
         max_wait_ms,
         min_bytes: 1,
         max_bytes: FETCH_BYTES,
-        topics: vec![fetch_topic(place, offset)],
+        topics: vec![fetch_topic(topic_partition, offset)],
         rack_id: rack.to_owned(),
         ..FetchRequest::default()
     }
 }
 
 /// One partition of a fetch.
-pub(super) fn fetch_topic(place: &Place, offset: i64) -> FetchTopic {
+pub(super) fn fetch_topic(topic_partition: &TopicPartition, offset: i64) -> FetchTopic {
     let partition = FetchPartition {
-        partition: place.partition,
+        partition: topic_partition.partition,
         fetch_offset: offset,
         partition_max_bytes: FETCH_BYTES,
         ..FetchPartition::default()
     };
-    FetchTopic { topic: place.topic.to_string(), topic_id: place.id, partitions: vec![partition] }
+    FetchTopic {
+        topic: topic_partition.topic.to_string(),
+        topic_id: topic_partition.id,
+        partitions: vec![partition],
+    }
 }
 
-pub(super) fn list(place: &Place, timestamp: i64) -> ListOffsetsRequest {
+pub(super) fn list(topic_partition: &TopicPartition, timestamp: i64) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition {
-        partition_index: place.partition,
+        partition_index: topic_partition.partition,
         timestamp,
         ..ListOffsetsPartition::default()
     };
-    let topic = ListOffsetsTopic { name: place.topic.to_string(), partitions: vec![partition] };
+    let topic = ListOffsetsTopic { name: topic_partition.topic.to_string(), partitions: vec![partition] };
     ListOffsetsRequest { topics: vec![topic], ..ListOffsetsRequest::default() }
 }
 
-pub(super) fn epoch_end(place: &Place, epoch: i32) -> OffsetForLeaderEpochRequest {
+pub(super) fn epoch_end(topic_partition: &TopicPartition, epoch: i32) -> OffsetForLeaderEpochRequest {
     let partition = OffsetForLeaderPartition {
-        partition: place.partition,
+        partition: topic_partition.partition,
         leader_epoch: epoch,
         ..OffsetForLeaderPartition::default()
     };
-    let topic = OffsetForLeaderTopic { topic: place.topic.to_string(), partitions: vec![partition] };
+    let topic =
+        OffsetForLeaderTopic { topic: topic_partition.topic.to_string(), partitions: vec![partition] };
     OffsetForLeaderEpochRequest { replica_id: -1, topics: vec![topic] }
 }
 
-pub(super) fn metadata_of(place: &Place) -> MetadataRequest {
-    let topic = MetadataRequestTopic { topic_id: place.id, name: None };
+pub(super) fn metadata_of(topic_partition: &TopicPartition) -> MetadataRequest {
+    let topic = MetadataRequestTopic { topic_id: topic_partition.id, name: None };
     MetadataRequest {
         topics: Some(vec![topic]),
         allow_auto_topic_creation: false,

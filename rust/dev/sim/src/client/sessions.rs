@@ -9,7 +9,7 @@ use chronik_wire::messages::fetch::{FetchRequest, PartitionData};
 
 use super::observations::Pending;
 use super::requests::{fetch_topic, records_of};
-use super::{Client, Place};
+use super::{Client, TopicPartition};
 
 /// A version with topic ids.
 const VERSION: i16 = 16;
@@ -17,7 +17,7 @@ const FETCH_BYTES: i32 = 256 << 10;
 
 /// What the session last said about a partition.
 struct Known {
-    place: Place,
+    partition: TopicPartition,
     position: i64,
     /// As sent to the broker last; `None` if it does not know the partition.
     sent: Option<i64>,
@@ -27,7 +27,7 @@ struct Known {
 impl Known {
     fn begin(&self, client: &Client, wait_ms: u64) -> Pending {
         let args = FetchArgs { offset: self.position, max_wait_ms: wait_ms, ..FetchArgs::default() };
-        let key: &Text = &self.place.key;
+        let key: &Text = &self.partition.key;
         client.invoked(client.home.unwrap_or_default(), key, Operation::Fetch(Call::new(args)))
     }
 
@@ -50,7 +50,7 @@ impl Known {
         self.watermarks = None;
         if data.error_code.is_none() {
             self.watermarks = Some((data.high_watermark, data.last_stable_offset, data.log_start_offset));
-            client.crowd.observations.prove_end(&self.place, data.high_watermark);
+            client.crowd.observations.prove_end(&self.partition, data.high_watermark);
             self.position = next.unwrap_or(self.position).max(self.position);
         }
     }
@@ -75,21 +75,21 @@ impl Known {
 }
 
 /// Watches the ends of all partitions at one node in one session.
-pub(super) async fn watch_all(client: Client, places: Rc<[Place]>) {
+pub(super) async fn watch_all(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     let (mut session, mut epoch) = (0, 0);
-    let mut known = fresh(&places);
+    let mut known = fresh(&partitions);
     while !client.is_closing() {
         for one in &mut known {
             // The session moves on as a consumer does, and jumps to the proved end now and then.
             if client.random.chance(500) {
-                one.position = client.crowd.observations.proved_end(&one.place);
+                one.position = client.crowd.observations.proved_end(&one.partition);
             }
         }
         let wait_ms = if client.random.chance(300) { client.random.below(400) } else { 0 };
         let changed: Vec<_> =
             known.iter().filter(|one| epoch == 0 || one.sent != Some(one.position)).collect();
-        let topics = changed.iter().map(|one| fetch_topic(&one.place, one.position)).collect();
+        let topics = changed.iter().map(|one| fetch_topic(&one.partition, one.position)).collect();
         let request = FetchRequest {
             max_wait_ms: wait_ms as i32,
             min_bytes: 1,
@@ -103,7 +103,7 @@ pub(super) async fn watch_all(client: Client, places: Rc<[Place]>) {
         let response = client.send_request(home, false, VERSION, &request).await.ok().flatten();
         let Some(response) = response.filter(|response| response.error_code.is_none()) else {
             pending.iter().for_each(|pending| client.returned(pending, 0, Status::Info, |_| ()));
-            (session, epoch, known) = (0, 0, fresh(&places));
+            (session, epoch, known) = (0, 0, fresh(&partitions));
             client.back_off().await;
             continue;
         };
@@ -119,7 +119,7 @@ pub(super) async fn watch_all(client: Client, places: Rc<[Place]>) {
             .collect();
         for (one, pending) in known.iter_mut().zip(&pending) {
             one.sent = Some(one.position);
-            match returned.remove(&(one.place.id.0, one.place.partition)) {
+            match returned.remove(&(one.partition.id.0, one.partition.partition)) {
                 Some(data) => one.take(&client, pending, &data),
                 None => one.take_unchanged(&client, pending),
             }
@@ -128,9 +128,9 @@ pub(super) async fn watch_all(client: Client, places: Rc<[Place]>) {
     }
 }
 
-fn fresh(places: &[Place]) -> Vec<Known> {
-    places
+fn fresh(partitions: &[TopicPartition]) -> Vec<Known> {
+    partitions
         .iter()
-        .map(|place| Known { place: place.clone(), position: 0, sent: None, watermarks: None })
+        .map(|partition| Known { partition: partition.clone(), position: 0, sent: None, watermarks: None })
         .collect()
 }

@@ -14,7 +14,7 @@ use chronik_wire::types::NodeId;
 
 use super::batches::{Batch, Membership, Values};
 use super::known_leader::KnownLeader;
-use super::{Client, Place};
+use super::{Client, TopicPartition};
 
 const FIND_VERSION: i16 = 4;
 const INIT_VERSION: i16 = 4;
@@ -49,15 +49,15 @@ pub(super) struct Worker {
     pub(super) transactional_id: Rc<str>,
     /// Its ends raise its epoch, and the broker adds what it writes to its transactions (KIP-890).
     pub(super) raising: bool,
-    places: Rc<[Place]>,
+    partitions: Rc<[TopicPartition]>,
     coordinator: Option<NodeId>,
     transactions: u64,
     values: Values,
 }
 
 /// Works in transactions under one transactional id.
-pub(super) async fn transact(client: Client, transactional_id: Rc<str>, places: Rc<[Place]>) {
-    let mut worker = Worker::new(client, transactional_id, places);
+pub(super) async fn transact(client: Client, transactional_id: Rc<str>, partitions: Rc<[TopicPartition]>) {
+    let mut worker = Worker::new(client, transactional_id, partitions);
     while !worker.client.is_closing() {
         let Some(mut identity) = worker.init().await else {
             worker.client.back_off().await;
@@ -74,13 +74,13 @@ pub(super) async fn transact(client: Client, transactional_id: Rc<str>, places: 
 }
 
 impl Worker {
-    pub(super) fn new(client: Client, transactional_id: Rc<str>, places: Rc<[Place]>) -> Worker {
+    pub(super) fn new(client: Client, transactional_id: Rc<str>, partitions: Rc<[TopicPartition]>) -> Worker {
         let raising = client.random.chance(500);
         Worker {
             client,
             transactional_id,
             raising,
-            places,
+            partitions,
             coordinator: None,
             transactions: 0,
             values: Values::default(),
@@ -164,8 +164,8 @@ impl Worker {
         let mut whole = true;
         let mut added = Vec::new();
         for _ in 0..1 + self.client.random.below(4) {
-            let Some(place) = self.client.random.pick(&self.places).cloned() else { return false };
-            if let Step::Failed = self.write(identity, &name, &place, &mut added).await {
+            let Some(partition) = self.client.random.pick(&self.partitions).cloned() else { return false };
+            if let Step::Failed = self.write(identity, &name, &partition, &mut added).await {
                 whole = false;
                 break;
             }
@@ -181,11 +181,11 @@ impl Worker {
         &mut self,
         identity: &mut Identity,
         name: &Text,
-        place: &Place,
+        partition: &TopicPartition,
         added: &mut Vec<Text>,
     ) -> Step {
         let values = self.values.next(&self.client);
-        self.write_values(identity, name, place, values, added).await
+        self.write_values(identity, name, partition, values, added).await
     }
 
     /// Writes one batch. The partition is added to the transaction first, unless the broker does that itself (KIP-890).
@@ -193,17 +193,17 @@ impl Worker {
         &mut self,
         identity: &mut Identity,
         name: &Text,
-        place: &Place,
+        partition: &TopicPartition,
         values: Vec<Text>,
         added: &mut Vec<Text>,
     ) -> Step {
-        if !self.raising && !added.contains(&place.key) {
-            if let Step::Failed = self.add(identity, place).await {
+        if !self.raising && !added.contains(&partition.key) {
+            if let Step::Failed = self.add(identity, partition).await {
                 return Step::Failed;
             }
-            added.push(place.key.clone());
+            added.push(partition.key.clone());
         }
-        let sequence = identity.sequences.entry(place.key.clone()).or_default();
+        let sequence = identity.sequences.entry(partition.key.clone()).or_default();
         let producer = Producer { id: identity.id, epoch: identity.epoch, sequence: Some(*sequence) };
         let membership = Membership {
             transaction: name.clone(),
@@ -214,8 +214,8 @@ impl Worker {
         let batch = Batch { values, producer: Some(producer), membership: Some(membership), keyed: false };
         let mut leader = KnownLeader::default();
         for _ in 0..ATTEMPTS {
-            let node = leader.of(&self.client, place).await;
-            match batch.send(&self.client, place, node, false).await {
+            let node = leader.of(&self.client, partition).await;
+            match batch.send(&self.client, partition, node, false).await {
                 Ok(()) => {
                     *sequence += count;
                     return Step::Done;
@@ -237,14 +237,14 @@ impl Worker {
         Step::Failed
     }
 
-    async fn add(&mut self, identity: &Identity, place: &Place) -> Step {
+    async fn add(&mut self, identity: &Identity, partition: &TopicPartition) -> Step {
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: self.transactional_id.to_string(),
             v3_and_below_producer_id: identity.id,
             v3_and_below_producer_epoch: identity.epoch,
             v3_and_below_topics: vec![AddPartitionsToTxnTopic {
-                name: place.topic.to_string(),
-                partitions: vec![place.partition],
+                name: partition.topic.to_string(),
+                partitions: vec![partition.partition],
             }],
             ..AddPartitionsToTxnRequest::default()
         };

@@ -175,8 +175,8 @@ impl Changes {
     }
 
     /// A partition shall be on as many nodes as it is, but not on one of those that could hold it.
-    pub(super) fn reassign(&mut self, servers: &Servers, place: usize, without: NodeId) -> bool {
-        let Some(key) = servers.partition(place) else { return false };
+    pub(super) fn reassign(&mut self, servers: &Servers, partition_index: usize, without: NodeId) -> bool {
+        let Some(key) = servers.partition(partition_index) else { return false };
         let Some(image) = servers.newest_image() else { return false };
         let leaves = |id: &NodeId| self.under_way.iter().any(|change| change.goal == ChangeGoal::Left(*id));
         let mut target: Vec<NodeId> =
@@ -186,7 +186,7 @@ impl Changes {
             target.retain(|id| *id != without);
         }
         // Whoever comes first is the preferred leader.
-        let turn = place % target.len().max(1);
+        let turn = partition_index % target.len().max(1);
         target.rotate_left(turn);
         target.truncate(factor);
         let moves = target.len() == factor && !servers.is_any_disk_corrupt();

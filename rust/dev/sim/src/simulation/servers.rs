@@ -32,8 +32,8 @@ impl Servers {
     /// The initial members. None of them runs yet.
     pub(super) fn new(plan: &ClusterPlan, board: &Rc<Switchboard>, random: &SharedRandom) -> Servers {
         let mut by_id = BTreeMap::new();
-        for (place, id) in (1..=plan.nodes).map(NodeId).enumerate() {
-            let per_mille = plan.clock_per_mille.get(place).copied().unwrap_or(1_000);
+        for (index, id) in (1..=plan.nodes).map(NodeId).enumerate() {
+            let per_mille = plan.clock_per_mille.get(index).copied().unwrap_or(1_000);
             let mut server = Server::new(per_mille, plan.sync_us, random);
             if plan.previous_release {
                 server.max_level = Level::V1;
@@ -210,8 +210,8 @@ impl Servers {
         self.board.note_node(id, NodeStatus::Running, "thawed");
         self.board.tasks.borrow_mut().thaw(id);
         let step_us = CATCH_UP_US / (backlog.len() as u64 + 1);
-        for (place, event) in backlog.into_iter().enumerate() {
-            let at_us = step_us * place as u64 + self.random.below(step_us.max(1));
+        for (index, event) in backlog.into_iter().enumerate() {
+            let at_us = step_us * index as u64 + self.random.below(step_us.max(1));
             self.board.after(at_us, event);
         }
     }

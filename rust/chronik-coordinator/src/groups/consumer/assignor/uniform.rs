@@ -49,8 +49,8 @@ fn fill_in_turn(input: &AssignorInput, targets: &mut Targets) {
     let share = subscribed.len() / input.members.len();
     let mut extra = subscribed.len() % input.members.len();
     let mut rooms = Vec::new();
-    for (place, (id, target)) in targets.iter_mut().enumerate() {
-        let members_left = input.members.len() - place;
+    for (index, (id, target)) in targets.iter_mut().enumerate() {
+        let members_left = input.members.len() - index;
         let takes_extra = extra > 0 && (target.len() > share || members_left <= extra);
         extra -= usize::from(takes_extra);
         let quota = share + usize::from(takes_extra);

@@ -129,10 +129,10 @@ fn segment_name(name: &str) -> Option<(u64, u64)> {
     Some((u64::from_str_radix(generation, 16).ok()?, first_index.parse().ok()?))
 }
 
-/// Writes at `at` the checksum of `place` and of everything behind.
-fn put_checksum(bytes: &mut [u8], at: usize, place: &[u64]) {
+/// Writes at `at` the checksum of `location` and of everything behind.
+fn put_checksum(bytes: &mut [u8], at: usize, location: &[u64]) {
     if bytes.len() > at + 4 {
-        let mut covered: Vec<u8> = place.iter().flat_map(|number| number.to_be_bytes()).collect();
+        let mut covered: Vec<u8> = location.iter().flat_map(|number| number.to_be_bytes()).collect();
         covered.extend_from_slice(&bytes[at + 4..]);
         bytes[at..at + 4].copy_from_slice(&crc32c::crc32c(&covered).to_be_bytes());
     }

@@ -19,7 +19,7 @@ use chronik_wire::types::NodeId;
 pub(crate) use self::operator::{change_users, create_users};
 use super::connection::Connection;
 use super::requests::{self, FETCH_VERSIONS, PRODUCE_VERSION_BEFORE_IDS};
-use super::{Client, PATIENCE_US, Place};
+use super::{Client, PATIENCE_US, TopicPartition};
 
 /// The topic that users may have the right to write to.
 pub(super) const GUARDED: &str = "guarded";
@@ -44,15 +44,15 @@ impl User {
 
 /// Where users write, and what came of it.
 pub(super) struct Writes {
-    guarded: Place,
+    guarded: TopicPartition,
     /// No user may write here. What gets there all the same is garbage to the checker.
-    forbidden: Place,
+    forbidden: TopicPartition,
     rejected: RefCell<BTreeSet<Text>>,
     stored: RefCell<BTreeSet<Text>>,
 }
 
 impl Writes {
-    pub(super) fn new(guarded: Place, forbidden: Place) -> Rc<Writes> {
+    pub(super) fn new(guarded: TopicPartition, forbidden: TopicPartition) -> Rc<Writes> {
         Rc::new(Writes { guarded, forbidden, rejected: RefCell::default(), stored: RefCell::default() })
     }
 
@@ -126,9 +126,9 @@ impl Session<'_> {
     async fn write(&self, writes: &Writes) -> Option<()> {
         let Session { client, user, node, .. } = self;
         let value = Text::from(format!("{}-{}", client.name, client.crowd.board.now_us()));
-        let request = |place| {
+        let request = |partition| {
             let batch = BatchBuilder::new().record(0, Some(value.as_bytes()), Some(value.as_bytes()));
-            requests::produce(place, batch, TIMEOUT_MS)
+            requests::produce(partition, batch, TIMEOUT_MS)
         };
         let mut both = request(&writes.guarded);
         both.topic_data.extend(request(&writes.forbidden).topic_data);

@@ -51,7 +51,7 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
 fn resolve(servers: &Servers, target: Target) -> Option<NodeId> {
     match target {
         Target::Node(id) => Some(NodeId(id)),
-        Target::LeaderOf(place) => servers.leader(servers.partition(place).unwrap_or(PartitionKey::META)),
+        Target::LeaderOf(index) => servers.leader(servers.partition(index).unwrap_or(PartitionKey::META)),
     }
 }
 
@@ -61,16 +61,16 @@ pub(super) fn links_of(shape: CutShape, victims: &[NodeId], ids: &[NodeId]) -> V
     let pairs = ids.iter().flat_map(|from| ids.iter().map(move |to| (*from, *to)));
     let all = pairs.filter(|(from, to)| from != to);
     let hit = |id: &NodeId| victims.contains(id);
-    let place = |id: &NodeId| ids.iter().position(|known| known == id).unwrap_or_default();
+    let position_of = |id: &NodeId| ids.iter().position(|known| known == id).unwrap_or_default();
     let is_cut = |link: &Link| match shape {
         CutShape::Isolate(_) => hit(&link.0) || hit(&link.1),
         CutShape::Deaf(_) => hit(&link.1),
         CutShape::Mute(_) => hit(&link.0),
         CutShape::Pair(..) => hit(&link.0) && hit(&link.1),
         CutShape::OneWay(from, to) => *link == (NodeId(from), NodeId(to)),
-        CutShape::Ring => (place(&link.0) + 1) % count != place(&link.1),
+        CutShape::Ring => (position_of(&link.0) + 1) % count != position_of(&link.1),
         CutShape::Bridge(_) => {
-            let left = |id: &NodeId| place(id) < count / 2;
+            let left = |id: &NodeId| position_of(id) < count / 2;
             !hit(&link.0) && !hit(&link.1) && left(&link.0) != left(&link.1)
         }
     };

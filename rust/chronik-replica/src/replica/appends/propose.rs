@@ -22,7 +22,7 @@ use crate::shared::Environment;
 use crate::snapshot::ReplicatedState;
 
 /// What batches are judged by.
-pub(in crate::replica) struct Placing<'a> {
+pub(in crate::replica) struct ProposalContext<'a> {
     pub(in crate::replica) member: &'a RaftMember,
     pub(in crate::replica) state: &'a ReplicatedState,
     /// Members in sync, the leader among them.
@@ -35,7 +35,7 @@ pub(in crate::replica) struct Placing<'a> {
 /// What becomes of a batch.
 enum AppendDecision {
     /// It takes its place, and both levels together know it.
-    Place,
+    Append,
     /// It repeats a batch that has its place.
     Repeats(Original),
     /// It ends a transaction that has ended.
@@ -46,32 +46,32 @@ enum AppendDecision {
 
 /// What a turn proposes, in log order.
 #[derive(Default)]
-pub(in crate::replica) struct Placed {
+pub(in crate::replica) struct PreparedProposals {
     pub(in crate::replica) entries: Vec<Entry>,
     proposals: Vec<Proposal>,
 }
 
 impl Appends {
     /// Places what waits, within the bounds of a ready.
-    pub(in crate::replica) fn place_queued(&mut self, by: &Placing<'_>) -> Placed {
+    pub(in crate::replica) fn prepare_proposals(&mut self, by: &ProposalContext<'_>) -> PreparedProposals {
         let first = by.member.last_index().0 + 1;
-        let mut placed = Placed::default();
+        let mut prepared = PreparedProposals::default();
         let mut bytes = 0;
-        while let Some(queued) = self.next_within_bounds(placed.entries.len(), bytes) {
+        while let Some(queued) = self.next_within_bounds(prepared.entries.len(), bytes) {
             bytes += queued.batch.len();
-            let index = Index(first + placed.entries.len() as u64);
-            if let Some((entry, proposal)) = self.place(queued, index, by) {
-                placed.entries.push(entry);
-                placed.proposals.push(proposal);
+            let index = Index(first + prepared.entries.len() as u64);
+            if let Some((entry, proposal)) = self.prepare_proposal(queued, index, by) {
+                prepared.entries.push(entry);
+                prepared.proposals.push(proposal);
             }
         }
-        placed
+        prepared
     }
 
     /// What was placed is in raft's hands. True if there is more that could be proposed at once.
-    pub(in crate::replica) fn on_proposed(&mut self, placed: Placed, env: &Environment) -> bool {
-        env.counters.appends_proposed.add(placed.proposals.len() as u64);
-        for proposal in placed.proposals {
+    pub(in crate::replica) fn on_proposed(&mut self, prepared: PreparedProposals, env: &Environment) -> bool {
+        env.counters.appends_proposed.add(prepared.proposals.len() as u64);
+        for proposal in prepared.proposals {
             self.in_flight_bytes += proposal.bytes;
             self.in_flight.push_back(proposal);
         }
@@ -97,7 +97,12 @@ impl Appends {
     }
 
     /// Judges a batch and gives it its offset and epoch; `None` if it was answered instead.
-    fn place(&mut self, queued: QueuedAppend, index: Index, by: &Placing<'_>) -> Option<(Entry, Proposal)> {
+    fn prepare_proposal(
+        &mut self,
+        queued: QueuedAppend,
+        index: Index,
+        by: &ProposalContext<'_>,
+    ) -> Option<(Entry, Proposal)> {
         let QueuedAppend { mut batch, condition, waiting } = queued;
         let fields = batch::fields(&batch)?;
         if waiting.acks == Acks::All && by.in_sync < by.required {
@@ -108,7 +113,7 @@ impl Appends {
         }
         let base_offset = self.next_offset;
         match self.check_producer(&fields.effect, condition, (base_offset, index), by) {
-            AppendDecision::Place => {}
+            AppendDecision::Append => {}
             AppendDecision::Repeats(original) => {
                 self.join_original(original, waiting, by);
                 return None;
@@ -134,7 +139,7 @@ impl Appends {
     }
 
     /// A repetition shares the original's fate.
-    fn join_original(&mut self, original: Original, mut waiting: AppendWaiter, by: &Placing<'_>) {
+    fn join_original(&mut self, original: Original, mut waiting: AppendWaiter, by: &ProposalContext<'_>) {
         by.env.counters.duplicate_batches.increment();
         waiting.duplicate = true;
         match original {
@@ -161,14 +166,14 @@ impl Appends {
         &mut self,
         effect: &ProducerEffect,
         condition: AppendCondition,
-        place: (Offset, Index),
-        by: &Placing<'_>,
+        position: (Offset, Index),
+        by: &ProposalContext<'_>,
     ) -> AppendDecision {
         match (effect, condition) {
-            (ProducerEffect::Nothing, _) => AppendDecision::Place,
-            (ProducerEffect::Records(batch), _) => self.check_records(batch, condition, place, by),
+            (ProducerEffect::Nothing, _) => AppendDecision::Append,
+            (ProducerEffect::Records(batch), _) => self.check_records(batch, condition, position, by),
             (ProducerEffect::End(marker), AppendCondition::Marker { bumps_epoch }) => {
-                self.check_marker(marker, bumps_epoch, place.1, by)
+                self.check_marker(marker, bumps_epoch, position.1, by)
             }
             // Markers are made here, from what a coordinator says, and come from nowhere else.
             (ProducerEffect::End(_), _) => AppendDecision::Rejected(AppendError::InvalidBatch),
@@ -180,7 +185,7 @@ impl Appends {
         batch: &ProducerBatch,
         condition: AppendCondition,
         (base_offset, index): (Offset, Index),
-        by: &Placing<'_>,
+        by: &ProposalContext<'_>,
     ) -> AppendDecision {
         let applied = &by.state.producers;
         if let Err(objection) = self.producers.check(applied, batch) {
@@ -212,7 +217,7 @@ impl Appends {
         // Only now: what was refused above comes again, and is still awaited.
         self.awaited.begun(batch.producer);
         self.producers.push_batch(applied, batch, base_offset, index);
-        AppendDecision::Place
+        AppendDecision::Append
     }
 
     /// Whether an earlier batch of a producer that is unknown here must have got lost on its way.
@@ -220,7 +225,7 @@ impl Appends {
         &self,
         batch: &ProducerBatch,
         condition: AppendCondition,
-        by: &Placing<'_>,
+        by: &ProposalContext<'_>,
     ) -> bool {
         let is_later = batch.numbers.is_some_and(|numbers| numbers.first != 0);
         let from_zero = matches!(condition, AppendCondition::Verified { from_zero: true, .. });
@@ -244,7 +249,7 @@ impl Appends {
         marker: &Marker,
         bumps_epoch: bool,
         index: Index,
-        by: &Placing<'_>,
+        by: &ProposalContext<'_>,
     ) -> AppendDecision {
         // Whatever is being verified for this producer belongs to a transaction that ends here.
         self.verifications.end(marker.producer);
@@ -253,7 +258,7 @@ impl Appends {
         match self.producers.check_marker(applied, marker, bumps_epoch) {
             MarkerDecision::Append => {
                 self.producers.push_marker(applied, marker, index);
-                AppendDecision::Place
+                AppendDecision::Append
             }
             MarkerDecision::Ended => AppendDecision::Ended,
             MarkerDecision::Fenced(current) => {
@@ -270,7 +275,7 @@ impl Appends {
 
 /// In the place of a marker that has nothing to end comes an entry without a record: it takes no offset, and its commit
 /// proves that nobody else has led since, under whom the next transaction may have begun.
-fn confirm_end(mut waiting: AppendWaiter, index: Index, by: &Placing<'_>) -> (Entry, Proposal) {
+fn confirm_end(mut waiting: AppendWaiter, index: Index, by: &ProposalContext<'_>) -> (Entry, Proposal) {
     by.env.counters.duplicate_markers.increment();
     waiting.duplicate = true;
     let (term, base_offset) = (by.member.term(), Offset::UNKNOWN);

@@ -12,13 +12,13 @@ use super::DumpError;
 const HINTS_MAX: usize = 5;
 
 /// What is to be shown, on a disk that is only looked at.
-pub(super) enum Place {
+pub(super) enum DumpInput {
     DataDirectory(Arc<dyn Disk>),
     Partition { disk: Arc<dyn Disk>, dir: String },
     Segment { disk: Arc<dyn Disk>, dir: String, name: String },
 }
 
-pub(super) fn find(path: &Path) -> Result<Place, DumpError> {
+pub(super) fn find(path: &Path) -> Result<DumpInput, DumpError> {
     let shown = path.display();
     let path = path.canonicalize().map_err(|error| {
         DumpError::NothingThere(format!("cannot open {shown}: {error}; specify the data directory of a node"))
@@ -29,7 +29,7 @@ pub(super) fn find(path: &Path) -> Result<Place, DumpError> {
     let disk_at = |path: &Path| -> Arc<dyn Disk> { Arc::new(ReadOnlyDisk::new(path)) };
     if path.is_file() {
         let dir = above(&path);
-        return Ok(Place::Segment { disk: disk_at(&above(&dir)), dir: name(&dir), name: name(&path) });
+        return Ok(DumpInput::Segment { disk: disk_at(&above(&dir)), dir: name(&dir), name: name(&path) });
     }
     // A directory that may not be read says so here, and not that it is empty.
     std::fs::read_dir(&path).map_err(|error| {
@@ -39,11 +39,11 @@ pub(super) fn find(path: &Path) -> Result<Place, DumpError> {
     })?;
     let disk = disk_at(&path);
     if is_data_directory(&disk)? {
-        return Ok(Place::DataDirectory(disk));
+        return Ok(DumpInput::DataDirectory(disk));
     }
     let has_log = |name: &String| name == "state" || name.ends_with(".log");
     if disk.list(".").map_err(LogError::from)?.iter().any(has_log) {
-        return Ok(Place::Partition { disk: disk_at(&above(&path)), dir: name(&path) });
+        return Ok(DumpInput::Partition { disk: disk_at(&above(&path)), dir: name(&path) });
     }
     let mut below = disk.list_dirs().map_err(LogError::from)?;
     below.retain(|name| is_data_directory(&disk_at(&path.join(name))).unwrap_or(false));
