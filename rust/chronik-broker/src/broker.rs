@@ -241,7 +241,7 @@ fn serve_here(parts: Weak<BrokerParts>) -> ServeHere {
         let parts = parts.upgrade();
         Box::pin(async move {
             let served = dispatch::handle(parts?, &Connection::between_nodes(client), frame).await;
-            served.ok()?.map(|pieces| Bytes::from(pieces.concat()))
+            served.ok()?.map(|chunks| Bytes::from(chunks.concat()))
         })
     })
 }

@@ -7,7 +7,7 @@ use chronik_mutants::{Mutant, planted};
 use chronik_security::ANONYMOUS;
 use chronik_wire::api::ApiKey;
 use chronik_wire::codec::Reader;
-use chronik_wire::header::{HeaderError, RequestHeader, unsupported_version_pieces};
+use chronik_wire::header::{HeaderError, RequestHeader, unsupported_version_chunks};
 
 use crate::apis::fallback_versions;
 use crate::authentication::take_bare_token;
@@ -274,7 +274,7 @@ fn respond_to_bad_header(counters: &BrokerCounters, release: Release, error: &He
 
 /// The response that makes a client retry ApiVersions with a lower version.
 fn unsupported_api_versions(release: Release, correlation_id: i32) -> Outcome {
-    unsupported_version_pieces(correlation_id, fallback_versions(release)).map(Some).map_err(|_| UNENCODABLE)
+    unsupported_version_chunks(correlation_id, fallback_versions(release)).map(Some).map_err(|_| UNENCODABLE)
 }
 
 #[cfg(test)]

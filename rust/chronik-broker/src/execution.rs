@@ -10,7 +10,7 @@ use chronik_wire::api::Request;
 use chronik_wire::codec::{EncodeError, Message, Reader};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::Named;
-use chronik_wire::header::{RequestHeader, decode_request, response_pieces};
+use chronik_wire::header::{RequestHeader, decode_request, response_chunks};
 
 use crate::authorization::{Authorized, authorize_and_handle};
 use crate::connection::CloseReason;
@@ -79,8 +79,8 @@ fn decode<Q: Request>(context: &Context, header: &RequestHeader, reader: Reader)
 fn encode<R: Message + 'static>(header: &RequestHeader, observer: Observer, response: Option<R>) -> Encoded {
     let Some(response) = response else { return Ok((None, ErrorCode::NONE)) };
     observer.note_response(&response);
-    let pieces = response_pieces(header.api, header.version, header.correlation_id, &response);
-    pieces.map(|(pieces, error)| (Some(pieces), error)).map_err(|error| unencodable(header, &error))
+    let chunks = response_chunks(header.api, header.version, header.correlation_id, &response);
+    chunks.map(|(chunks, error)| (Some(chunks), error)).map_err(|error| unencodable(header, &error))
 }
 
 fn unencodable(header: &RequestHeader, error: &EncodeError) -> CloseReason {

@@ -71,7 +71,7 @@ pub(crate) const SNAPSHOTS_WAITING_MAX: usize = 16;
 pub(crate) const SLAB_BYTES: usize = 64 << 10;
 
 /// Pieces handed to one vectored write; Linux takes 1,024.
-pub(crate) const VECTORED_PIECES_MAX: usize = 1024;
+pub(crate) const VECTORED_CHUNKS_MAX: usize = 1024;
 
 /// Fault plans that a MemDisk holds at a time.
 pub(crate) const FAULT_PLANS_MAX: usize = 256;
@@ -106,7 +106,7 @@ pub(crate) const MANIFEST_TERMS_MAX: usize = 1 << 20;
 pub(crate) const MANIFEST_BYTES_MAX: u64 = 32 << 20;
 
 /// Bytes of a compacted prefix handed out at once to a member that fetches it.
-pub const PREFIX_PIECE_BYTES_MAX: usize = 1 << 20;
+pub const PREFIX_CHUNK_BYTES_MAX: usize = 1 << 20;
 
 /// Starts of a node that the history of its disk records. A rollback that no peer reports within so many starts is not
 /// detected.

@@ -25,17 +25,17 @@ fn an_append_of_many_pieces_arrives_in_order() {
     let disk = FileDisk::open(root.path()).unwrap();
     disk.create_dir("p").unwrap();
     let file = disk.create("p", "f").unwrap();
-    let pieces: Vec<Bytes> = (0..5000_u32).map(|n| Bytes::copy_from_slice(&n.to_be_bytes())).collect();
-    assert_eq!(file.append(&pieces).unwrap(), 0);
+    let buffers: Vec<Bytes> = (0..5000_u32).map(|n| Bytes::copy_from_slice(&n.to_be_bytes())).collect();
+    assert_eq!(file.append(&buffers).unwrap(), 0);
     assert_eq!(file.append(&[Bytes::new(), Bytes::from_static(b"end")]).unwrap(), 20_000);
     file.sync().unwrap();
     let reopened = disk.open("p", "f").unwrap();
     let all = reopened.read_at(0, 20_003, 0).unwrap();
-    assert!(all.chunks(4).zip(&pieces).all(|(read, piece)| read == piece.as_ref()));
+    assert!(all.chunks(4).zip(&buffers).all(|(read, buffer)| read == buffer.as_ref()));
     assert_eq!(reopened.read_at(19_999, 1, 100).unwrap().len(), 4);
     assert!(matches!(reopened.read_at(20_000, 4, 4), Err(DiskError::PastEnd { .. })));
     reopened.truncate(8).unwrap();
-    assert_eq!((reopened.len(), reopened.append(&pieces[..1]).unwrap()), (8, 8));
+    assert_eq!((reopened.len(), reopened.append(&buffers[..1]).unwrap()), (8, 8));
 }
 
 #[cfg(target_os = "linux")]

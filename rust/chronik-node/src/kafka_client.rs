@@ -86,8 +86,8 @@ impl KafkaClient {
     /// Sends a request and returns its correlation id. The ids count up from 1.
     pub fn send<R: Request>(&mut self, version: i16, request: &R) -> Result<i32, ClientError> {
         self.last_correlation_id = self.last_correlation_id.wrapping_add(1);
-        let pieces = request_frame(version, self.last_correlation_id, Some(self.options.client_id), request)?;
-        self.send_frame(&pieces.concat())?;
+        let chunks = request_frame(version, self.last_correlation_id, Some(self.options.client_id), request)?;
+        self.send_frame(&chunks.concat())?;
         Ok(self.last_correlation_id)
     }
 

@@ -58,7 +58,7 @@ pub const RESPONSE_BYTES_MAX: usize = 8 << 20;
 /// A buffer of small answers that has grown beyond this is given back when they are written.
 pub const WRITE_BUFFER_BYTES_KEPT: usize = 1 << 10;
 /// Pieces handed to one vectored write.
-pub const WRITE_PIECES_MAX: usize = 64;
+pub const WRITE_CHUNKS_MAX: usize = 64;
 
 /// Longest time a client may take for its TLS handshake, and again for its login.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,6 +1,6 @@
 //! Every bound of this crate, in one place. A queue, map, frame or wait that is not named here does not grow.
 
-use chronik_log::limits::{ENTRY_DATA_BYTES_MAX, PREFIX_PIECE_BYTES_MAX};
+use chronik_log::limits::{ENTRY_DATA_BYTES_MAX, PREFIX_CHUNK_BYTES_MAX};
 use chronik_wire::limits::{MAX_STATE_BYTES, MAX_STORED_STATE_BYTES};
 
 /// Largest raft append message in bytes, one entry apart that is larger by itself.
@@ -123,7 +123,7 @@ const MESSAGE_HEAD_BYTES_MAX: usize = 16 * 1024;
 const _: () = {
     let payload_max = MESSAGE_BYTES_MAX - MESSAGE_HEAD_BYTES_MAX;
     assert!(ENTRY_DATA_BYTES_MAX + APPEND_MESSAGE_BYTES_MAX as usize <= payload_max);
-    assert!(PREFIX_PIECE_BYTES_MAX <= payload_max);
+    assert!(PREFIX_CHUNK_BYTES_MAX <= payload_max);
     assert!(SNAPSHOT_CHUNK_BYTES_MAX <= payload_max);
     // State within its limit reaches a follower at level 1 too.
     assert!(MAX_STATE_BYTES < SNAPSHOT_MESSAGE_BYTES_MAX);

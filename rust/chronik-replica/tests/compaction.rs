@@ -246,7 +246,7 @@ fn a_leader_that_falls_during_the_transfer_is_followed_by_one_that_sends_the_sam
     let mut world = world_with_a_member_behind();
     let before = table(&mut world, 1);
     world.recover();
-    world.hold = Some(Box::new(|flight| matches!(flight.message, ReplicaMessage::PrefixPiece { .. })));
+    world.hold = Some(Box::new(|flight| matches!(flight.message, ReplicaMessage::PrefixChunk { .. })));
     world.until("a piece is on its way", |world| !world.held.is_empty());
     world.crash(1, UnsyncedPolicy::Drop);
     world.notify_peer_down(1, true);

@@ -96,8 +96,8 @@ impl DiskFile for PanickingFile {
     fn len(&self) -> u64 {
         self.file.len()
     }
-    fn append(&self, pieces: &[Bytes]) -> Result<u64, DiskError> {
-        self.file.append(pieces)
+    fn append(&self, chunks: &[Bytes]) -> Result<u64, DiskError> {
+        self.file.append(chunks)
     }
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
         self.file.write_at(position, bytes)

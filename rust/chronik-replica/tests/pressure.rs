@@ -128,12 +128,12 @@ fn a_member_far_behind_is_fed_in_portions() {
     world.recover();
     world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(120));
     assert_eq!(world.values(3).len(), 120);
-    let portion = limits::APPEND_MESSAGE_BYTES_MAX as usize;
+    let message_bytes_max = limits::APPEND_MESSAGE_BYTES_MAX as usize;
     let fed = fed.borrow();
-    assert!(fed.largest <= portion, "an append of {} bytes", fed.largest);
-    assert!(fed.max_since_response <= limits::APPEND_MESSAGES_IN_FLIGHT_MAX * portion);
+    assert!(fed.largest <= message_bytes_max, "an append of {} bytes", fed.largest);
+    assert!(fed.max_since_response <= limits::APPEND_MESSAGES_IN_FLIGHT_MAX * message_bytes_max);
     assert!(fed.max_since_response < 40 << 20, "{} bytes before an answer", fed.max_since_response);
-    assert!(fed.max_since_response > 2 * portion, "the window is used");
+    assert!(fed.max_since_response > 2 * message_bytes_max, "the window is used");
 }
 
 #[test]

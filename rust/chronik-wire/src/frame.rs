@@ -87,8 +87,8 @@ pub fn next_frame(buffer: &mut BytesMut, limits: &FrameLimits) -> Result<Option<
 ///
 /// # Errors
 /// [`FrameError::TooLarge`] if the field cannot hold the length.
-pub fn length_prefix(pieces: &[Bytes]) -> Result<[u8; LENGTH_BYTES], FrameError> {
-    let length = pieces.iter().map(Bytes::len).sum();
+pub fn length_prefix(chunks: &[Bytes]) -> Result<[u8; LENGTH_BYTES], FrameError> {
+    let length = chunks.iter().map(Bytes::len).sum();
     i32::try_from(length)
         .map(i32::to_be_bytes)
         .map_err(|_| FrameError::TooLarge { length, max: i32::MAX as usize })

@@ -1,7 +1,7 @@
 //! Headers, and whole frames: a header, a body and the length before them.
 //!
 //! Brokers read a header with [`RequestHeader::read`], then the body with [`decode_request`], and answer with
-//! [`response_frame`] or [`response_pieces`]. Clients write [`request_frame`] and read [`decode_response`].
+//! [`response_frame`] or [`response_chunks`]. Clients write [`request_frame`] and read [`decode_response`].
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -38,7 +38,7 @@ pub enum HeaderError {
         /// The request's correlation id.
         correlation_id: i32,
     },
-    /// A version without a layout. Answer ApiVersions with [`unsupported_version_pieces`]; for the others close.
+    /// A version without a layout. Answer ApiVersions with [`unsupported_version_chunks`]; for the others close.
     #[error("{api} has no version {version}")]
     UnsupportedVersion {
         /// The API.
@@ -143,7 +143,7 @@ pub fn response_frame<M: Message>(
 
 /// A response's header and body as pieces, without the length; [`crate::frame::length_prefix`] makes that. Beside them
 /// the first error that the response tells of.
-pub fn response_pieces<M: Message>(
+pub fn response_chunks<M: Message>(
     api: ApiKey,
     version: i16,
     correlation_id: i32,
@@ -168,7 +168,7 @@ pub fn decode_response<R: Request>(frame: Bytes, version: i16) -> Result<(i32, R
 
 /// The answer to ApiVersions in a version the broker does not have: UNSUPPORTED_VERSION in the layout of version 0,
 /// which every client can read, with the versions it may try instead (KIP-511). Pieces without the length.
-pub fn unsupported_version_pieces(
+pub fn unsupported_version_chunks(
     correlation_id: i32,
     api_keys: Vec<ApiVersion>,
 ) -> Result<Vec<Bytes>, EncodeError> {
@@ -177,5 +177,5 @@ pub fn unsupported_version_pieces(
         api_keys,
         ..ApiVersionsResponse::default()
     };
-    response_pieces(ApiKey::ApiVersions, 0, correlation_id, &body).map(|(pieces, _)| pieces)
+    response_chunks(ApiKey::ApiVersions, 0, correlation_id, &body).map(|(chunks, _)| chunks)
 }

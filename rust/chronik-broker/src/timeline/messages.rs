@@ -180,7 +180,7 @@ pub(super) fn note_fetched(
     (partition.offset, partition.high_watermark, partition.error) =
         (offset, data.high_watermark, data.error_code);
     // Counted by offsets, so that not every batch is looked at.
-    partition.records = data.records.pieces().last().and_then(end_offset).map_or(0, |end| end - offset);
+    partition.records = data.records.chunks().last().and_then(end_offset).map_or(0, |end| end - offset);
     if data.preferred_read_replica >= 0 {
         about.numbers.push(("preferred_read_replica", data.preferred_read_replica.into()));
     }

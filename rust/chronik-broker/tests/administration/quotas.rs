@@ -234,11 +234,11 @@ fn the_narrowest_quota_counts_and_every_client_has_its_own_account() {
     assert_eq!(throttled_produce(&mut cluster, leader, 8_000), 0, "a quota with a user comes first");
     assert!(throttled_produce(&mut cluster, leader, 8_000) > 0);
     let request = produce_request("t", 0, one(&"x".repeat(8_000)), -1, 1_000);
-    let pieces = request_frame(9, 7, Some("other"), &request).expect("encodes");
-    let frame = Bytes::from(pieces.concat()).slice(4..);
+    let chunks = request_frame(9, 7, Some("other"), &request).expect("encodes");
+    let frame = Bytes::from(chunks.concat()).slice(4..);
     let broker = cluster.node(leader).broker.clone();
     let result = cluster.run(async move { broker.handle(&connection(false), frame).await });
-    let pieces = result.expect("open").expect("an answer");
-    let (_, response) = decode_response::<ProduceRequest>(Bytes::from(pieces.concat()), 9).expect("decodes");
+    let chunks = result.expect("open").expect("an answer");
+    let (_, response) = decode_response::<ProduceRequest>(Bytes::from(chunks.concat()), 9).expect("decodes");
     assert_eq!(response.throttle_time_ms, 0, "another client starts even");
 }

@@ -196,14 +196,14 @@ impl TestCluster {
         version: i16,
         request: &R,
     ) -> impl Future<Output = Result<Option<R::Response>, CloseReason>> + use<R> {
-        let pieces = request_frame(version, 7, Some("test"), request).expect("request encodes");
-        let frame = Bytes::from(pieces.concat()).slice(4..);
+        let chunks = request_frame(version, 7, Some("test"), request).expect("request encodes");
+        let frame = Bytes::from(chunks.concat()).slice(4..);
         let (broker, connection) = (Rc::clone(&self.node(node).broker), connection.clone());
         async move {
             let encoded = broker.handle(&connection, frame).await?;
-            Ok(encoded.map(|pieces| {
+            Ok(encoded.map(|chunks| {
                 let (correlation, response) =
-                    decode_response::<R>(Bytes::from(pieces.concat()), version).expect("response decodes");
+                    decode_response::<R>(Bytes::from(chunks.concat()), version).expect("response decodes");
                 assert_eq!(correlation, 7);
                 response
             }))

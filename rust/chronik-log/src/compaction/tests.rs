@@ -585,16 +585,16 @@ fn transfer(from: &PartitionLog, to: &mut PartitionLog, spoil: Option<usize>) ->
     let snapshot = from.snapshot()?.unwrap();
     assert!(!snapshot.prefix.is_empty());
     let mut next_position = to.receive_prefix(&snapshot.prefix)?;
-    let mut pieces = 0;
+    let mut chunk_count = 0;
     while let Some(position) = next_position {
-        let mut piece = from.prefix_piece(position)?.unwrap();
-        if spoil == Some(pieces) {
-            let mut bad = piece.to_vec();
+        let mut chunk = from.read_prefix_chunk(position)?.unwrap();
+        if spoil == Some(chunk_count) {
+            let mut bad = chunk.to_vec();
             bad[60] ^= 1;
-            piece = Bytes::from(bad);
+            chunk = Bytes::from(bad);
         }
-        next_position = to.take_prefix_piece(position, piece)?;
-        pieces += 1;
+        next_position = to.receive_prefix_chunk(position, chunk)?;
+        chunk_count += 1;
     }
     to.install_snapshot(&Snapshot::decode(&snapshot.encode()).unwrap())
 }

@@ -21,21 +21,21 @@ struct Open {
     file: Arc<dyn DiskFile>,
     segment: Segment,
     crc: u32,
-    pieces: Vec<Bytes>,
+    pending_chunks: Vec<Bytes>,
     pending_bytes: usize,
 }
 
 impl Open {
-    fn push(&mut self, piece: Bytes) {
-        self.crc = crc32c_append(self.crc, &piece);
-        self.pending_bytes += piece.len();
-        self.pieces.push(piece);
+    fn push(&mut self, chunk: Bytes) {
+        self.crc = crc32c_append(self.crc, &chunk);
+        self.pending_bytes += chunk.len();
+        self.pending_chunks.push(chunk);
     }
 
     fn flush(&mut self) -> Result<(), LogError> {
-        if !self.pieces.is_empty() {
-            self.file.append(&self.pieces)?;
-            self.pieces.clear();
+        if !self.pending_chunks.is_empty() {
+            self.file.append(&self.pending_chunks)?;
+            self.pending_chunks.clear();
             self.pending_bytes = 0;
         }
         Ok(())
@@ -116,7 +116,7 @@ impl PrefixWriter {
             file,
             segment: Segment::new(first_index, base_offset),
             crc: 0,
-            pieces: Vec::new(),
+            pending_chunks: Vec::new(),
             pending_bytes: 0,
         };
         open.push(file_header(segment_id(self.id, number), base_offset).encode());

@@ -22,11 +22,12 @@ impl ColdBytes {
         let mut position = self.position;
         let end = position.saturating_add(self.length.max(at_least) as u64).min(self.file.len());
         while position < end {
-            let piece = usize::try_from(end - position).unwrap_or(PIECE_BYTES).min(PIECE_BYTES);
-            if self.file.read_at(position, piece, piece).is_err() {
+            let chunk_bytes =
+                usize::try_from(end - position).unwrap_or(PREFETCH_CHUNK_BYTES).min(PREFETCH_CHUNK_BYTES);
+            if self.file.read_at(position, chunk_bytes, chunk_bytes).is_err() {
                 return;
             }
-            position += piece as u64;
+            position += chunk_bytes as u64;
         }
     }
 }
@@ -38,7 +39,7 @@ impl fmt::Debug for ColdBytes {
 }
 
 /// What is read at once while fetching.
-const PIECE_BYTES: usize = 256 << 10;
+const PREFETCH_CHUNK_BYTES: usize = 256 << 10;
 
 /// How this thread reads.
 #[derive(Default)]

@@ -22,7 +22,7 @@ use super::open_files::{Descriptor, with_descriptor};
 use super::removal::{Removals, is_removed};
 use super::reserve::Reserve;
 use super::{Disk, DiskError, DiskFile, Links, sharing};
-use crate::limits::{LINK_CHECK_INTERVAL_MS, VECTORED_PIECES_MAX};
+use crate::limits::{LINK_CHECK_INTERVAL_MS, VECTORED_CHUNKS_MAX};
 
 /// A directory of the file system that holds one directory per partition.
 #[derive(Debug)]
@@ -262,10 +262,10 @@ impl OsFile {
         Ok(())
     }
 
-    fn write_pieces(&self, file: &File, start: u64, pieces: &[Bytes]) -> Result<u64, DiskError> {
+    fn write_buffers(&self, file: &File, start: u64, buffers: &[Bytes]) -> Result<u64, DiskError> {
         let mut position = start;
-        for group in pieces.chunks(VECTORED_PIECES_MAX) {
-            let mut slices: Vec<IoSlice<'_>> = group.iter().map(|piece| IoSlice::new(piece)).collect();
+        for group in buffers.chunks(VECTORED_CHUNKS_MAX) {
+            let mut slices: Vec<IoSlice<'_>> = group.iter().map(|buffer| IoSlice::new(buffer)).collect();
             let mut rest = slices.as_mut_slice();
             IoSlice::advance_slices(&mut rest, 0);
             while !rest.is_empty() {
@@ -288,10 +288,10 @@ impl DiskFile for OsFile {
         self.length.load(Ordering::Acquire)
     }
 
-    fn append(&self, pieces: &[Bytes]) -> Result<u64, DiskError> {
+    fn append(&self, buffers: &[Bytes]) -> Result<u64, DiskError> {
         self.change(|file| {
             let start = self.len();
-            match self.write_pieces(file, start, pieces) {
+            match self.write_buffers(file, start, buffers) {
                 Ok(end) => {
                     self.length.store(end, Ordering::Release);
                     Ok(start)

@@ -65,7 +65,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
 
     /// Appends the pieces as one write and returns the position of the first. All or nothing: after
     /// [`DiskError::Full`] the file is as it was.
-    fn append(&self, pieces: &[Bytes]) -> Result<u64, DiskError>;
+    fn append(&self, buffers: &[Bytes]) -> Result<u64, DiskError>;
 
     /// Overwrites bytes in place, or extends the file; a gap reads as zeros.
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError>;

@@ -86,7 +86,7 @@ impl DiskFile for ReadOnlyFile {
         self.length
     }
 
-    fn append(&self, _pieces: &[Bytes]) -> Result<u64, DiskError> {
+    fn append(&self, _buffers: &[Bytes]) -> Result<u64, DiskError> {
         Err(read_only_error("append to", &self.path))
     }
 

@@ -25,8 +25,8 @@ const SMALL_BYTES: u64 = 16 << 20;
 /// The same for directories that go together.
 const FEW_DIRECTORIES: usize = 16;
 /// What is taken from a file at a time, and the pause after it.
-const PIECE_BYTES: u64 = 2 << 20;
-const PIECE_PAUSE: Duration = Duration::from_millis(2);
+const TRUNCATE_STEP_BYTES: u64 = 2 << 20;
+const TRUNCATE_STEP_PAUSE: Duration = Duration::from_millis(2);
 /// Files up to this size go without either.
 const TINY_BYTES: u64 = 256 << 10;
 /// How long a file waits for those who still read it, before it is given back in one piece behind them.
@@ -126,7 +126,7 @@ impl Removed {
             Removed::File(file, users) => {
                 let since = Instant::now();
                 while !users.are_gone() && since.elapsed() < LAST_USERS_MAX {
-                    thread::sleep(PIECE_PAUSE);
+                    thread::sleep(TRUNCATE_STEP_PAUSE);
                 }
                 if users.are_gone() {
                     // What is left goes when the file is closed.
@@ -165,10 +165,10 @@ fn shorten(file: &File) -> io::Result<()> {
     let metadata = file.metadata()?;
     let mut length = metadata.len();
     while length > 0 && metadata.nlink() == 0 && is_open_elsewhere(file) == Some(false) {
-        length = length.saturating_sub(PIECE_BYTES);
+        length = length.saturating_sub(TRUNCATE_STEP_BYTES);
         file.set_len(length)?;
         file.sync_data()?;
-        thread::sleep(PIECE_PAUSE);
+        thread::sleep(TRUNCATE_STEP_PAUSE);
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use crate::compaction::{
     write_manifest,
 };
 use crate::error::LogError;
-use crate::limits::PREFIX_PIECE_BYTES_MAX;
+use crate::limits::PREFIX_CHUNK_BYTES_MAX;
 use crate::segment::Segment;
 use crate::segment_header::SegmentId;
 use crate::snapshot::TEMPORARY_SUFFIX;
@@ -144,7 +144,11 @@ impl Compacted {
 
     /// Bytes of the prefix from `position` on, at most as many as one piece has; `None` if that prefix is not
     /// the present one any more.
-    pub(super) fn piece(&self, position: PrefixPosition, dir: &LogDir) -> Result<Option<Bytes>, LogError> {
+    pub(super) fn read_chunk(
+        &self,
+        position: PrefixPosition,
+        dir: &LogDir,
+    ) -> Result<Option<Bytes>, LogError> {
         let Some(prefix) = &self.prefix else { return Ok(None) };
         if prefix.manifest.id() != (position.up_to, position.tombstones_below) {
             return Ok(None);
@@ -153,7 +157,7 @@ impl Compacted {
             return Ok(None);
         };
         let rest = prefix.files[at].mark.size_bytes.saturating_sub(position.position);
-        let bytes = usize::try_from(rest).unwrap_or(usize::MAX).min(PREFIX_PIECE_BYTES_MAX);
+        let bytes = usize::try_from(rest).unwrap_or(usize::MAX).min(PREFIX_CHUNK_BYTES_MAX);
         if bytes == 0 {
             return Ok(None);
         }
@@ -176,7 +180,7 @@ impl Compacted {
     }
 
     /// Takes bytes of the prefix that is being received; those of any other place are ignored.
-    pub(super) fn take_piece(
+    pub(super) fn receive_chunk(
         &mut self,
         position: PrefixPosition,
         bytes: Bytes,

@@ -33,13 +33,13 @@ impl PartitionLog {
 
     /// Takes bytes of the prefix that is being received; says what is needed next, `None` if that is everything. Bytes
     /// of any other place are ignored. On [`LogError::DiskFull`] the piece may be asked for again.
-    pub fn take_prefix_piece(
+    pub fn receive_prefix_chunk(
         &mut self,
         position: PrefixPosition,
         bytes: Bytes,
     ) -> Result<Option<PrefixPosition>, LogError> {
         self.dir.check_writable()?;
-        self.compacted.take_piece(position, bytes, self.config.index_interval_bytes, &mut self.dir)?;
+        self.compacted.receive_chunk(position, bytes, self.config.index_interval_bytes, &mut self.dir)?;
         Ok(self.compacted.next_chunk_position())
     }
 

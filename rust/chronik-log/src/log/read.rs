@@ -201,8 +201,8 @@ impl PartitionLog {
 
     /// Bytes of the compacted prefix from `position` on, at most as many as one piece has; `None` if that prefix is not
     /// the present one any more.
-    pub fn prefix_piece(&self, position: PrefixPosition) -> Result<Option<Bytes>, LogError> {
-        self.compacted.piece(position, &self.dir)
+    pub fn read_prefix_chunk(&self, position: PrefixPosition) -> Result<Option<Bytes>, LogError> {
+        self.compacted.read_chunk(position, &self.dir)
     }
 
     /// Index of the first entry that is in memory, or else will be.

@@ -32,7 +32,7 @@ fn has_lost_sector(position: u64, bytes: &[u8]) -> bool {
     let (first, rest) = bytes.split_at(to_border.min(bytes.len()));
     std::iter::once(first)
         .chain(rest.chunks(SECTOR_BYTES as usize))
-        .any(|piece| !piece.is_empty() && piece.iter().all(|byte| *byte == 0))
+        .any(|chunk| !chunk.is_empty() && chunk.iter().all(|byte| *byte == 0))
 }
 
 #[cfg(test)]

@@ -29,9 +29,9 @@ pub(super) fn request<R: Request>(
         code: ErrorCode::UNKNOWN_SERVER_ERROR.0,
         message,
     };
-    let pieces =
+    let chunks =
         request_frame(version, 0, Some("cluster"), request).map_err(|error| failed(error.to_string()))?;
-    let frame = joined(pieces).split_off(LENGTH_BYTES);
+    let frame = joined(chunks).split_off(LENGTH_BYTES);
     let response_frame = shards.call(0, what, move |shard| {
         Box::pin(async move {
             let Some(hosted) = select_node(&shard) else { return Err(None) };
@@ -42,7 +42,7 @@ pub(super) fn request<R: Request>(
         })
     })?;
     let response_frame = match response_frame {
-        Ok(pieces) => joined(pieces.unwrap_or_default()),
+        Ok(chunks) => joined(chunks.unwrap_or_default()),
         Err(None) => return Err(ClusterError::NoLiveNode),
         Err(Some(reason)) => return Err(failed(reason)),
     };
@@ -59,10 +59,10 @@ fn select_node(shard: &Shard) -> Option<Rc<HostedNode>> {
     awake.iter().find(|hosted| Some(hosted.node) == controller).or_else(|| awake.first()).cloned()
 }
 
-pub(super) fn joined(pieces: Vec<Bytes>) -> Bytes {
-    let mut whole = BytesMut::with_capacity(pieces.iter().map(Bytes::len).sum());
-    for piece in pieces {
-        whole.extend_from_slice(&piece);
+pub(super) fn joined(chunks: Vec<Bytes>) -> Bytes {
+    let mut whole = BytesMut::with_capacity(chunks.iter().map(Bytes::len).sum());
+    for chunk in chunks {
+        whole.extend_from_slice(&chunk);
     }
     whole.freeze()
 }

@@ -88,7 +88,7 @@ fn write(snapshot: &Snapshot, path: &Path) -> io::Result<()> {
     packer.include_checksum(true)?;
     packer.long_distance_matching(true)?;
     packer.window_log(WINDOW_LOG)?;
-    content.finish().iter().try_for_each(|piece| packer.write_all(piece))?;
+    content.finish().iter().try_for_each(|chunk| packer.write_all(chunk))?;
     packer.finish()?.sync_all()
 }
 
@@ -158,9 +158,9 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, FormatError> {
         put_text(&mut out, &name);
         out.put_i64((end - position).cast_signed());
         while position < end {
-            let piece = file.read_at(position, 1, usize::try_from(end - position)?)?;
-            position += piece.len() as u64;
-            out.put_bytes(&piece);
+            let chunk = file.read_at(position, 1, usize::try_from(end - position)?)?;
+            position += chunk.len() as u64;
+            out.put_bytes(&chunk);
         }
     }
     check_size(out.len() as u64).map(|()| out)

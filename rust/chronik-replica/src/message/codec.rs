@@ -6,7 +6,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_log::compaction::PrefixPosition;
-use chronik_log::limits::{PREFIX_PIECE_BYTES_MAX, SENT_SNAPSHOT_BYTES_MAX};
+use chronik_log::limits::{PREFIX_CHUNK_BYTES_MAX, SENT_SNAPSHOT_BYTES_MAX};
 use chronik_log::{Index, Term};
 use chronik_wire::codec::{DecodeError, DecodeErrorKind, Reader, put_unsigned_varlong, put_varlong};
 use chronik_wire::types::{NodeId, Offset};
@@ -24,7 +24,7 @@ const READ_INDEX_RESPONSE: u8 = 3;
 const HIBERNATE: u8 = 4;
 const LEARNER: u8 = 5;
 const PREFIX_REQUEST: u8 = 6;
-const PREFIX_PIECE: u8 = 7;
+const PREFIX_CHUNK: u8 = 7;
 const CHECKSUM: u8 = 8;
 const CHECKSUM_REPLY: u8 = 9;
 const DIVERGED: u8 = 10;
@@ -91,11 +91,11 @@ impl ReplicaMessage {
 
 fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
     // The head's place, and room for one payload.
-    let mut pieces = Vec::with_capacity(2);
-    pieces.push(Bytes::new());
+    let mut buffers = Vec::with_capacity(2);
+    buffers.push(Bytes::new());
     match message {
-        ReplicaMessage::Raft(message) => encode_raft(RAFT, message, &mut head, &mut pieces),
-        ReplicaMessage::Learner(message) => encode_raft(LEARNER, message, &mut head, &mut pieces),
+        ReplicaMessage::Raft(message) => encode_raft(RAFT, message, &mut head, &mut buffers),
+        ReplicaMessage::Learner(message) => encode_raft(LEARNER, message, &mut head, &mut buffers),
         ReplicaMessage::ReadIndexRequest { request_id, wait_ms } => {
             head.put_u8(READ_INDEX_REQUEST);
             put_unsigned_varlong(&mut head, *request_id);
@@ -107,8 +107,8 @@ fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
             encode_outcome(outcome, &mut head);
         }
         ReplicaMessage::SnapshotOffer { message, id } => {
-            encode_raft(SNAPSHOT_OFFER, message, &mut head, &mut pieces);
-            assert_eq!(pieces.len(), 1, "an offer has no payload");
+            encode_raft(SNAPSHOT_OFFER, message, &mut head, &mut buffers);
+            assert_eq!(buffers.len(), 1, "an offer has no payload");
             encode_snapshot_id(id, &mut head);
         }
         ReplicaMessage::SnapshotRequest { id, position, length } => {
@@ -118,18 +118,18 @@ fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
         ReplicaMessage::SnapshotChunk { id, position, bytes } => {
             head.put_u8(SNAPSHOT_CHUNK);
             encode_chunk_head(id, *position, bytes.len(), &mut head);
-            pieces.push(bytes.clone());
+            buffers.push(bytes.clone());
         }
         ReplicaMessage::PrefixRequest { position: prefix_position } => {
             head.put_u8(PREFIX_REQUEST);
             encode_prefix_position(prefix_position, &mut head);
         }
-        ReplicaMessage::PrefixPiece { position: prefix_position, bytes } => {
-            head.put_u8(PREFIX_PIECE);
+        ReplicaMessage::PrefixChunk { position: prefix_position, bytes } => {
+            head.put_u8(PREFIX_CHUNK);
             encode_prefix_position(prefix_position, &mut head);
             put_unsigned_varlong(&mut head, bytes.len() as u64);
             if !bytes.is_empty() {
-                pieces.push(bytes.clone());
+                buffers.push(bytes.clone());
             }
         }
         ReplicaMessage::Checksum { term, checkpoint, wants_reply } => {
@@ -158,8 +158,8 @@ fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
             checksum.iter().for_each(|checksum| head.put_u64(*checksum));
         }
     }
-    pieces[0] = head.freeze();
-    pieces
+    buffers[0] = head.freeze();
+    buffers
 }
 
 fn encode_snapshot_id(id: &SnapshotId, head: &mut BytesMut) {
@@ -244,7 +244,7 @@ fn encode_outcome(outcome: &ReadIndexOutcome, head: &mut BytesMut) {
     }
 }
 
-fn encode_raft(mark: u8, message: &Message, head: &mut BytesMut, pieces: &mut Vec<Bytes>) {
+fn encode_raft(mark: u8, message: &Message, head: &mut BytesMut, buffers: &mut Vec<Bytes>) {
     let kind = message.get_msg_type();
     let byte = TYPES.iter().find(|(known, _)| *known == kind).map(|(_, byte)| *byte);
     let has_snapshot = kind == MessageType::MsgSnapshot;
@@ -283,7 +283,7 @@ fn encode_raft(mark: u8, message: &Message, head: &mut BytesMut, pieces: &mut Ve
         put_unsigned_varlong(head, entry.term);
         put_unsigned_varlong(head, entry.data.len() as u64);
         if !entry.data.is_empty() {
-            pieces.push(entry.data.clone());
+            buffers.push(entry.data.clone());
         }
     }
     if has_snapshot {
@@ -298,7 +298,7 @@ fn encode_raft(mark: u8, message: &Message, head: &mut BytesMut, pieces: &mut Ve
         }
         put_unsigned_varlong(head, snapshot.data.len() as u64);
         if !snapshot.data.is_empty() {
-            pieces.push(snapshot.data.clone());
+            buffers.push(snapshot.data.clone());
         }
     }
 }
@@ -331,10 +331,10 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
             ReplicaMessage::SnapshotChunk { id, position, bytes: reader.take(length)? }
         }
         PREFIX_REQUEST => ReplicaMessage::PrefixRequest { position: decode_prefix_position(&mut reader)? },
-        PREFIX_PIECE => {
+        PREFIX_CHUNK => {
             let prefix_position = decode_prefix_position(&mut reader)?;
-            let length = reader.read_bounded(PREFIX_PIECE_BYTES_MAX)?;
-            ReplicaMessage::PrefixPiece { position: prefix_position, bytes: reader.take(length)? }
+            let length = reader.read_bounded(PREFIX_CHUNK_BYTES_MAX)?;
+            ReplicaMessage::PrefixChunk { position: prefix_position, bytes: reader.take(length)? }
         }
         CHECKSUM => ReplicaMessage::Checksum {
             term: Term(reader.read_unsigned_varlong()?),
@@ -465,8 +465,8 @@ mod tests {
     use proptest::prelude::*;
 
     fn round_trip(message: ReplicaMessage) {
-        let pieces = message.encode();
-        let whole: Vec<u8> = pieces.iter().flat_map(|piece| piece.to_vec()).collect();
+        let buffers = message.encode();
+        let whole: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.to_vec()).collect();
         assert_eq!(ReplicaMessage::decode(Bytes::from(whole.clone())).unwrap(), message);
         for cut in 0..whole.len() {
             assert!(ReplicaMessage::decode(Bytes::from(whole[..cut].to_vec())).is_err(), "cut at {cut}");
@@ -535,11 +535,11 @@ mod tests {
         let prefix_position =
             PrefixPosition { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 1 << 33 };
         round_trip(ReplicaMessage::PrefixRequest { position: prefix_position });
-        round_trip(ReplicaMessage::PrefixPiece {
+        round_trip(ReplicaMessage::PrefixChunk {
             position: prefix_position,
             bytes: Bytes::from_static(b"bytes of a file"),
         });
-        round_trip(ReplicaMessage::PrefixPiece { position: prefix_position, bytes: Bytes::new() });
+        round_trip(ReplicaMessage::PrefixChunk { position: prefix_position, bytes: Bytes::new() });
         round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: None });
     }
 
@@ -570,7 +570,7 @@ mod tests {
             b"\x03\xac\x02\x01\x08"
         );
         assert_eq!(
-            encoded(ReplicaMessage::PrefixPiece {
+            encoded(ReplicaMessage::PrefixChunk {
                 position: prefix_position,
                 bytes: Bytes::from_static(b"piece")
             }),
@@ -582,9 +582,9 @@ mod tests {
     fn payloads_are_shared_not_copied() {
         let message = append();
         let payload = message.get_entries()[0].data.as_ptr();
-        let pieces = ReplicaMessage::Raft(message).encode();
-        assert_eq!(pieces.len(), 4, "head and three payloads");
-        assert_eq!(pieces[1].as_ptr(), payload);
+        let buffers = ReplicaMessage::Raft(message).encode();
+        assert_eq!(buffers.len(), 4, "head and three payloads");
+        assert_eq!(buffers[1].as_ptr(), payload);
     }
 
     #[test]
@@ -606,8 +606,8 @@ mod tests {
 
         #[test]
         fn garbled_appends_never_panic(at in 0usize..40, byte in any::<u8>()) {
-            let pieces = ReplicaMessage::Raft(append()).encode();
-            let mut whole: Vec<u8> = pieces.iter().flat_map(|piece| piece.to_vec()).collect();
+            let buffers = ReplicaMessage::Raft(append()).encode();
+            let mut whole: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.to_vec()).collect();
             let at = at % whole.len();
             whole[at] = byte;
             let _ = ReplicaMessage::decode(Bytes::from(whole));

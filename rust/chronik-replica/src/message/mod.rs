@@ -2,13 +2,13 @@
 //!
 //! Raft's own messages, the read barrier (never raft's ReadIndex, which drops requests in silence), the compacted
 //! beginning of a log piece by piece, and the leader's word that a group may sleep. [`codec`] turns them into bytes; in
-//! one process they travel as they are. [`portion`] cuts appends to size before either.
+//! one process they travel as they are. [`split`] cuts appends to size before either.
 
 mod codec;
-mod portion;
+mod split;
 
 pub(crate) use codec::is_sendable;
-pub(crate) use portion::{in_portions, is_oversized};
+pub(crate) use split::{is_oversized, split_append};
 
 use bytes::Bytes;
 use chronik_log::compaction::PrefixPosition;
@@ -81,7 +81,7 @@ pub enum ReplicaMessage {
         position: PrefixPosition,
     },
     /// A piece of a compacted prefix.
-    PrefixPiece {
+    PrefixChunk {
         /// Where it belongs.
         position: PrefixPosition,
         /// The bytes; none if the prefix is another by now.
@@ -182,7 +182,7 @@ impl ReplicaMessage {
             | ReplicaMessage::ReadIndexRequest { .. }
             | ReplicaMessage::ReadIndexResponse { .. }
             | ReplicaMessage::PrefixRequest { .. }
-            | ReplicaMessage::PrefixPiece { .. }
+            | ReplicaMessage::PrefixChunk { .. }
             | ReplicaMessage::Hibernate { .. } => Level::V1,
             // It only responds to an offer, whose sender can read it. The follower may need that very snapshot to
             // learn the level.
@@ -210,7 +210,7 @@ impl ReplicaMessage {
     /// bounds the size.
     pub fn merge(&mut self, next: &mut ReplicaMessage) -> bool {
         match (self, next) {
-            (ReplicaMessage::Raft(first), ReplicaMessage::Raft(next)) => portion::merge(first, next),
+            (ReplicaMessage::Raft(first), ReplicaMessage::Raft(next)) => split::merge(first, next),
             _ => false,
         }
     }
@@ -230,7 +230,7 @@ impl ReplicaMessage {
             ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::SnapshotOffer { .. }
             | ReplicaMessage::SnapshotChunk { .. }
-            | ReplicaMessage::PrefixPiece { .. }
+            | ReplicaMessage::PrefixChunk { .. }
             | ReplicaMessage::Checksum { .. }
             | ReplicaMessage::Hibernate { .. } => false,
         }
@@ -256,7 +256,7 @@ impl ReplicaMessage {
                 let entries: usize = message.get_entries().iter().map(|entry| entry.data.len() + 16).sum();
                 HEAD + entries + message.get_snapshot().data.len()
             }
-            ReplicaMessage::PrefixPiece { bytes, .. } | ReplicaMessage::SnapshotChunk { bytes, .. } => {
+            ReplicaMessage::PrefixChunk { bytes, .. } | ReplicaMessage::SnapshotChunk { bytes, .. } => {
                 HEAD + bytes.len()
             }
             _ => HEAD,

@@ -9,7 +9,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::Replica;
 use super::learners::notice_lost_entries;
-use super::prefix_transfer::serve_piece;
+use super::prefix_transfer::send_prefix_chunk;
 use super::raft_member::{Admission, RaftMember};
 use super::read_index::reject_request_while_stopped;
 use crate::checksum::Checkpoint;
@@ -109,12 +109,13 @@ impl Replica {
             }
             ReplicaMessage::PrefixRequest { position } => {
                 member.extend_snapshot_offer(from, &shared.env);
-                if let Err(error) = serve_piece(from, position, member, &shared.env, &mut shared.outbox) {
+                if let Err(error) = send_prefix_chunk(from, position, member, &shared.env, &mut shared.outbox)
+                {
                     self.stop_after("cannot read compacted files", &error, shared);
                 }
             }
-            ReplicaMessage::PrefixPiece { position, bytes } => {
-                match prefix.on_piece(from, (position, bytes), member, &shared.env, &mut shared.outbox) {
+            ReplicaMessage::PrefixChunk { position, bytes } => {
+                match prefix.on_chunk(from, (position, bytes), member, &shared.env, &mut shared.outbox) {
                     Ok(Some(snapshot)) => self.on_raft_message(from, snapshot, shared),
                     Ok(None) => {}
                     Err(reason) => self.stop(reason, shared),

@@ -19,18 +19,18 @@ use crate::shared::{Environment, Outbox};
 ///
 /// # Errors
 /// Why it cannot be read: the replica must stop.
-pub(super) fn serve_piece(
+pub(super) fn send_prefix_chunk(
     from: NodeId,
     position: PrefixPosition,
     member: &RaftMember,
     env: &Environment,
     outbox: &mut Outbox,
 ) -> Result<(), LogError> {
-    match member.log().prefix_piece(position) {
-        Ok(piece) => {
-            let bytes = piece.unwrap_or_default();
+    match member.log().read_prefix_chunk(position) {
+        Ok(chunk) => {
+            let bytes = chunk.unwrap_or_default();
             env.counters.prefix_pieces_sent.increment();
-            outbox.send(from, member.key(), ReplicaMessage::PrefixPiece { position, bytes }, env.level);
+            outbox.send(from, member.key(), ReplicaMessage::PrefixChunk { position, bytes }, env.level);
             Ok(())
         }
         Err(error) if error.is_passing() => Ok(()),
@@ -116,7 +116,7 @@ impl PrefixTransfer {
     ///
     /// # Errors
     /// Why it cannot be written: the replica must stop.
-    pub(super) fn on_piece(
+    pub(super) fn on_chunk(
         &mut self,
         from: NodeId,
         (position, bytes): (PrefixPosition, Bytes),
@@ -130,11 +130,11 @@ impl PrefixTransfer {
             // The prefix was replaced: the leader sends another snapshot when it hears that this one went nowhere.
             return Ok(None);
         }
-        if !member.room.has_room_for_piece(bytes.len(), env) {
+        if !member.room.has_space_for_chunk(bytes.len(), env) {
             member.room.note_full(env);
             return Ok(None);
         }
-        let received = member.log_mut().take_prefix_piece(position, bytes);
+        let received = member.log_mut().receive_prefix_chunk(position, bytes);
         let whole = matches!(received, Ok(None));
         if let Some(requested) = settle(received, member, env)? {
             self.request_chunk(from, transfer.message, (requested, 0), member, env, outbox);

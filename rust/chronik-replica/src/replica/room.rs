@@ -63,7 +63,7 @@ impl DiskRoom {
     }
 
     /// Whether a member may write a piece of a file that it is sent.
-    pub(super) fn has_room_for_piece(&self, bytes: usize, env: &Environment) -> bool {
+    pub(super) fn has_space_for_chunk(&self, bytes: usize, env: &Environment) -> bool {
         env.has_room(bytes, self.reserve_bytes(env) / 2)
     }
 

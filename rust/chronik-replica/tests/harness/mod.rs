@@ -427,8 +427,8 @@ impl World {
 
     /// Gives one message to its node, through the codec.
     pub fn deliver(&mut self, flight: Flight) {
-        let pieces = flight.message.encode();
-        let whole: Vec<u8> = pieces.iter().flat_map(|piece| piece.to_vec()).collect();
+        let chunks = flight.message.encode();
+        let whole: Vec<u8> = chunks.iter().flat_map(|chunk| chunk.to_vec()).collect();
         let message = ReplicaMessage::decode(Bytes::from(whole)).unwrap();
         assert_eq!(message, flight.message);
         self.delivered += 1;

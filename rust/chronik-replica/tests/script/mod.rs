@@ -14,7 +14,7 @@ pub(crate) use stage::Variant;
 
 /// A piece of a script file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Piece {
+enum Section {
     Prose(String),
     Block { line: usize, commands: Vec<String>, trace: String },
 }
@@ -22,7 +22,7 @@ enum Piece {
 /// A script file in memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Script {
-    pieces: Vec<Piece>,
+    sections: Vec<Section>,
 }
 
 const RULE: &str = "----";
@@ -35,53 +35,53 @@ impl Script {
     }
 
     fn parse(text: &str) -> Script {
-        let mut pieces = Vec::new();
+        let mut sections = Vec::new();
         let mut lines = text.lines().enumerate().peekable();
         while let Some((at, first)) = lines.next() {
             if first.is_empty() {
                 continue;
             }
-            let mut piece = vec![first.to_owned()];
+            let mut section = vec![first.to_owned()];
             while let Some((_, line)) = lines.next_if(|(_, line)| !line.is_empty()) {
-                piece.push(line.to_owned());
+                section.push(line.to_owned());
             }
             if first.starts_with('#') {
-                pieces.push(Piece::Prose(in_lines(&piece)));
+                sections.push(Section::Prose(in_lines(&section)));
                 continue;
             }
-            let rule = piece.iter().position(|line| line == RULE);
+            let rule = section.iter().position(|line| line == RULE);
             let rule = rule.unwrap_or_else(|| panic!("line {}: no {RULE} after `{first}`", at + 1));
-            let trace = in_lines(&piece.split_off(rule)[1..]);
-            pieces.push(Piece::Block { line: at + 1, commands: piece, trace });
+            let trace = in_lines(&section.split_off(rule)[1..]);
+            sections.push(Section::Block { line: at + 1, commands: section, trace });
         }
-        Script { pieces }
+        Script { sections }
     }
 
     /// The script with the traces that its commands leave now.
     pub(crate) fn play(&self, variant: Variant) -> Script {
         let mut stage = Stage::new(variant);
-        let played = |piece: &Piece| match piece {
-            Piece::Prose(_) => piece.clone(),
-            Piece::Block { line, commands, .. } => {
-                Piece::Block { line: *line, commands: commands.clone(), trace: stage.run(commands) }
+        let played = |section: &Section| match section {
+            Section::Prose(_) => section.clone(),
+            Section::Block { line, commands, .. } => {
+                Section::Block { line: *line, commands: commands.clone(), trace: stage.run(commands) }
             }
         };
-        Script { pieces: self.pieces.iter().map(played).collect() }
+        Script { sections: self.sections.iter().map(played).collect() }
     }
 
     pub(crate) fn write(&self) -> String {
-        let text = |piece: &Piece| match piece {
-            Piece::Prose(text) => text.clone(),
-            Piece::Block { commands, trace, .. } => format!("{}{RULE}\n{trace}", in_lines(commands)),
+        let text = |section: &Section| match section {
+            Section::Prose(text) => text.clone(),
+            Section::Block { commands, trace, .. } => format!("{}{RULE}\n{trace}", in_lines(commands)),
         };
-        self.pieces.iter().map(text).collect::<Vec<_>>().join("\n")
+        self.sections.iter().map(text).collect::<Vec<_>>().join("\n")
     }
 
     /// The first difference to what was played, for a person to read; `None` if there is none.
     pub(crate) fn difference(&self, name: &str, played: &Script) -> Option<String> {
-        let pairs = self.pieces.iter().zip(&played.pieces);
+        let pairs = self.sections.iter().zip(&played.sections);
         let (expected, found) = pairs.into_iter().find(|(expected, found)| expected != found)?;
-        let (Piece::Block { line, commands, trace: expected }, Piece::Block { trace: found, .. }) =
+        let (Section::Block { line, commands, trace: expected }, Section::Block { trace: found, .. }) =
             (expected, found)
         else {
             return Some(format!("{name}: the prose changed"));

@@ -48,7 +48,7 @@ impl Names {
             ReplicaMessage::PrefixRequest { position } => {
                 format!("wants file {} of the log compacted up to {}", position.file, position.up_to)
             }
-            ReplicaMessage::PrefixPiece { position, bytes } => {
+            ReplicaMessage::PrefixChunk { position, bytes } => {
                 format!("{} bytes of the log compacted up to {}", bytes.len(), position.up_to)
             }
             // Periodic, like the heartbeats of an idle leader.

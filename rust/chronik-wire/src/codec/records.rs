@@ -10,19 +10,19 @@ use super::{DecodeError, EncodeError, Field, Kind, Layout, Reader, Writer};
 /// null records crash clients.
 #[derive(Clone, Default)]
 pub struct Records {
-    pieces: Vec<Bytes>,
+    chunks: Vec<Bytes>,
     byte_count: usize,
 }
 
 impl Records {
     /// No records.
-    pub const EMPTY: Records = Records { pieces: Vec::new(), byte_count: 0 };
+    pub const EMPTY: Records = Records { chunks: Vec::new(), byte_count: 0 };
 
     /// Appends whole batches. Empty pieces are dropped.
-    pub fn push(&mut self, piece: Bytes) {
-        if !piece.is_empty() {
-            self.byte_count += piece.len();
-            self.pieces.push(piece);
+    pub fn push(&mut self, chunk: Bytes) {
+        if !chunk.is_empty() {
+            self.byte_count += chunk.len();
+            self.chunks.push(chunk);
         }
     }
 
@@ -37,36 +37,36 @@ impl Records {
     }
 
     /// The pieces in order.
-    pub fn pieces(&self) -> &[Bytes] {
-        &self.pieces
+    pub fn chunks(&self) -> &[Bytes] {
+        &self.chunks
     }
 
     /// All bytes in one piece; copies only when there are several.
     pub fn to_bytes(&self) -> Bytes {
-        if let [only] = self.pieces.as_slice() {
+        if let [only] = self.chunks.as_slice() {
             return only.clone();
         }
         let mut joined = BytesMut::with_capacity(self.byte_count);
-        for piece in &self.pieces {
-            joined.extend_from_slice(piece);
+        for chunk in &self.chunks {
+            joined.extend_from_slice(chunk);
         }
         joined.freeze()
     }
 }
 
 impl From<Bytes> for Records {
-    fn from(piece: Bytes) -> Self {
+    fn from(chunk: Bytes) -> Self {
         let mut records = Records::EMPTY;
-        records.push(piece);
+        records.push(chunk);
         records
     }
 }
 
 impl FromIterator<Bytes> for Records {
-    fn from_iter<I: IntoIterator<Item = Bytes>>(pieces: I) -> Self {
+    fn from_iter<I: IntoIterator<Item = Bytes>>(chunks: I) -> Self {
         let mut records = Records::EMPTY;
-        for piece in pieces {
-            records.push(piece);
+        for chunk in chunks {
+            records.push(chunk);
         }
         records
     }
@@ -76,7 +76,7 @@ impl PartialEq for Records {
     /// Equal bytes, however they are cut into pieces.
     fn eq(&self, other: &Self) -> bool {
         fn bytes(records: &Records) -> impl Iterator<Item = &u8> {
-            records.pieces.iter().flatten()
+            records.chunks.iter().flatten()
         }
         self.byte_count == other.byte_count && bytes(self).eq(bytes(other))
     }
@@ -84,7 +84,7 @@ impl PartialEq for Records {
 
 impl fmt::Debug for Records {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Records({} bytes in {} pieces)", self.byte_count, self.pieces.len())
+        write!(f, "Records({} bytes in {} pieces)", self.byte_count, self.chunks.len())
     }
 }
 
@@ -102,8 +102,8 @@ impl Field for Records {
 
     fn write(&self, writer: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
         writer.put_length(self.byte_count, layout.flexible)?;
-        for piece in &self.pieces {
-            writer.put_bytes(piece);
+        for chunk in &self.chunks {
+            writer.put_bytes(chunk);
         }
         Ok(())
     }

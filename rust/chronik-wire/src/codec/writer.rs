@@ -14,8 +14,8 @@ const LENGTH_PREFIX_BYTES: usize = 4;
 #[derive(Debug, Default)]
 pub struct Writer {
     /// Finished pieces. While `head` is set, the first is a placeholder for it.
-    pieces: Vec<Bytes>,
-    /// Bytes in `pieces` and `head`.
+    chunks: Vec<Bytes>,
+    /// Bytes in `chunks` and `head`.
     finished_bytes: usize,
     /// Small fields since the last shared piece.
     tail: BytesMut,
@@ -109,7 +109,7 @@ impl Writer {
         } else {
             self.close_tail();
             self.finished_bytes += bytes.len();
-            self.pieces.push(bytes.clone());
+            self.chunks.push(bytes.clone());
         }
     }
 
@@ -150,8 +150,8 @@ impl Writer {
         content(&mut inner)?;
         self.put_unsigned_varint(tag);
         self.put_unsigned_varint(i32_length(inner.len())? as u32);
-        for piece in inner.finish() {
-            self.put_bytes(&piece);
+        for chunk in inner.finish() {
+            self.put_bytes(&chunk);
         }
         Ok(())
     }
@@ -159,20 +159,20 @@ impl Writer {
     /// The pieces of a writer made by [`Writer::new`].
     pub fn finish(mut self) -> Vec<Bytes> {
         self.close_tail();
-        self.pieces
+        self.chunks
     }
 
     /// The pieces of a writer made by [`Writer::framed`], with the frame's length filled in.
     pub fn finish_frame(mut self) -> Result<Vec<Bytes>, EncodeError> {
         let length = i32_length(self.len().saturating_sub(LENGTH_PREFIX_BYTES))?;
         self.close_tail();
-        if let (Some(mut head), Some(first)) = (self.head.take(), self.pieces.first_mut()) {
+        if let (Some(mut head), Some(first)) = (self.head.take(), self.chunks.first_mut()) {
             if let Some(prefix) = head.first_chunk_mut::<LENGTH_PREFIX_BYTES>() {
                 *prefix = length.to_be_bytes();
             }
             *first = head.freeze();
         }
-        Ok(self.pieces)
+        Ok(self.chunks)
     }
 
     fn put_compact_length(&mut self, length: usize) -> Result<(), EncodeError> {
@@ -184,13 +184,13 @@ impl Writer {
         if self.tail.is_empty() {
             return;
         }
-        let piece = self.tail.split();
-        self.finished_bytes += piece.len();
+        let chunk = self.tail.split();
+        self.finished_bytes += chunk.len();
         if self.framed && self.head.is_none() {
-            self.head = Some(piece);
-            self.pieces.push(Bytes::new());
+            self.head = Some(chunk);
+            self.chunks.push(Bytes::new());
         } else {
-            self.pieces.push(piece.freeze());
+            self.chunks.push(chunk.freeze());
         }
     }
 }

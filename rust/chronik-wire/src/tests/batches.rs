@@ -311,17 +311,17 @@ fn with_payload(codec: Compression, payload: &[u8]) -> BatchView {
 
 /// Compressed zeros that fill the size bound and a little more, made by repeating one compressed piece.
 fn bomb(codec: Compression) -> Vec<u8> {
-    let piece_bytes = if codec == Compression::Snappy { 32_000 } else { 64_000 };
-    let piece = one_record(&vec![0; piece_bytes], codec).slice(HEADER_BYTES..);
-    let pieces = MAX_DECOMPRESSED_BYTES / piece_bytes + 1;
+    let chunk_bytes = if codec == Compression::Snappy { 32_000 } else { 64_000 };
+    let chunk = one_record(&vec![0; chunk_bytes], codec).slice(HEADER_BYTES..);
+    let chunk_count = MAX_DECOMPRESSED_BYTES / chunk_bytes + 1;
     match codec {
         Compression::None => vec![0; MAX_DECOMPRESSED_BYTES],
         // Members and frames may follow each other.
-        Compression::Gzip | Compression::Zstd => piece.repeat(pieces),
+        Compression::Gzip | Compression::Zstd => chunk.repeat(chunk_count),
         // Sixteen bytes of header, then blocks.
-        Compression::Snappy => [&piece[..16], &piece[16..].repeat(pieces)].concat(),
+        Compression::Snappy => [&chunk[..16], &chunk[16..].repeat(chunk_count)].concat(),
         // Seven bytes of header, blocks, and four bytes of end mark.
-        Compression::Lz4 => [&piece[..7], &piece[7..piece.len() - 4].repeat(pieces), &[0; 4]].concat(),
+        Compression::Lz4 => [&chunk[..7], &chunk[7..chunk.len() - 4].repeat(chunk_count), &[0; 4]].concat(),
     }
 }
 

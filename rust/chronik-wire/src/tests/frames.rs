@@ -100,6 +100,6 @@ fn a_large_frame_alone_in_its_buffer_becomes_writable_without_a_copy() {
 
 #[test]
 fn the_length_prefix_counts_all_pieces() {
-    let pieces = [Bytes::from_static(b"abc"), Bytes::new(), Bytes::from_static(b"de")];
-    assert_eq!(length_prefix(&pieces), Ok([0, 0, 0, 5]));
+    let chunks = [Bytes::from_static(b"abc"), Bytes::new(), Bytes::from_static(b"de")];
+    assert_eq!(length_prefix(&chunks), Ok([0, 0, 0, 5]));
 }

@@ -14,8 +14,8 @@ use crate::messages::api_versions::ApiVersion;
 use crate::messages::*;
 
 /// A frame without its length, which is checked.
-fn body(pieces: Vec<Bytes>) -> Bytes {
-    let mut frame = joined(pieces);
+fn body(chunks: Vec<Bytes>) -> Bytes {
+    let mut frame = joined(chunks);
     assert_eq!(frame.get_i32() as usize, frame.len());
     frame
 }
@@ -37,7 +37,7 @@ fn exchange<R: Request>() {
         }
         let response = R::Response::default();
         let frame = body(response_frame(R::KEY, version, 78, &response).unwrap());
-        assert_eq!(joined(response_pieces(R::KEY, version, 78, &response).unwrap().0), frame);
+        assert_eq!(joined(response_chunks(R::KEY, version, 78, &response).unwrap().0), frame);
         let theirs = TheirResponseHeader::decode(&mut frame.clone(), R::KEY.response_header_version(version));
         assert_eq!(theirs.unwrap().correlation_id, 78);
         decode_response::<R>(frame.clone(), version).unwrap();
@@ -83,7 +83,7 @@ fn unknown_apis_and_versions_keep_the_correlation_id() {
 #[test]
 fn an_unknown_version_of_api_versions_is_answered_in_version_0() {
     let entry = ApiVersion { api_key: 18, min_version: 0, max_version: 4 };
-    let frame = joined(unsupported_version_pieces(5, vec![entry.clone()]).unwrap());
+    let frame = joined(unsupported_version_chunks(5, vec![entry.clone()]).unwrap());
     assert_eq!(frame[..], [0, 0, 0, 5, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
     let (correlation_id, body) = decode_response::<ApiVersionsRequest>(frame, 0).unwrap();
     assert_eq!((correlation_id, body.error_code), (5, ErrorCode::UNSUPPORTED_VERSION));
@@ -107,8 +107,8 @@ fn records_travel_as_slices_and_leave_as_slices() {
     let partition = PartitionData { records: batch.clone().into(), ..Default::default() };
     let topic = FetchableTopicResponse { partitions: vec![partition], ..Default::default() };
     let response = FetchResponse { responses: vec![topic], ..Default::default() };
-    let pieces = response_frame(ApiKey::Fetch, 13, 1, &response).unwrap();
-    assert!(pieces.iter().any(|piece| piece.as_ptr() == batch.as_ptr()), "the batch left without a copy");
+    let chunks = response_frame(ApiKey::Fetch, 13, 1, &response).unwrap();
+    assert!(chunks.iter().any(|chunk| chunk.as_ptr() == batch.as_ptr()), "the batch left without a copy");
 
     use crate::messages::produce::{PartitionProduceData, TopicProduceData};
     let partition = PartitionProduceData { index: 0, records: Some(batch) };

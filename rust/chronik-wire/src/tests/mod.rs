@@ -33,11 +33,11 @@ pub(crate) fn encoded<M: Message>(message: &M, version: i16) -> Bytes {
 }
 
 /// Pieces as one.
-pub(crate) fn joined(pieces: Vec<Bytes>) -> Bytes {
-    pieces
+pub(crate) fn joined(chunks: Vec<Bytes>) -> Bytes {
+    chunks
         .iter()
-        .fold(BytesMut::new(), |mut all, piece| {
-            all.extend_from_slice(piece);
+        .fold(BytesMut::new(), |mut all, chunk| {
+            all.extend_from_slice(chunk);
             all
         })
         .freeze()

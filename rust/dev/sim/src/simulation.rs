@@ -409,7 +409,7 @@ impl Simulation {
                     return;
                 }
                 let response = match response {
-                    Ok(pieces) => Ok(pieces.map(|pieces| Bytes::from(pieces.concat()))),
+                    Ok(chunks) => Ok(chunks.map(|chunks| Bytes::from(chunks.concat()))),
                     Err(CloseReason::AuthenticationFailed { response }) => Ok(Some(response.concat().into())),
                     Err(reason) => {
                         board.print_event(|| format!("node {id} closes a connection: {reason}"));

@@ -154,13 +154,13 @@ impl<'a> Acquisition<'a> {
             .map(|(range, run)| (range, run.delivery_count))
             .collect();
         for (range, delivery_count) in free {
-            let portion = self.rules.portion(delivery_count, range.end - range.start);
-            if portion.is_some() && !self.ranges.is_empty() {
+            let throttled = self.rules.throttled_length(delivery_count, range.end - range.start);
+            if throttled.is_some() && !self.ranges.is_empty() {
                 return false;
             }
-            let length = self.length(portion.unwrap_or(range.end - range.start));
+            let length = self.length(throttled.unwrap_or(range.end - range.start));
             self.hold(range.start..range.start.saturating_add(length).min(range.end));
-            if portion.is_some() || self.left <= 0 && self.request.mode == AcquireMode::RecordLimit {
+            if throttled.is_some() || self.left <= 0 && self.request.mode == AcquireMode::RecordLimit {
                 return false;
             }
         }
@@ -213,7 +213,7 @@ impl DeliveryRules {
     /// How many of `length` neighbours are delivered together, and nothing with them, because they have been delivered
     /// so often; `None` while there is no cause for that. From half of the deliveries on every one halves the portion,
     /// and the last attempt is a record's own.
-    fn portion(&self, delivery_count: i16, length: i64) -> Option<i64> {
+    fn throttled_length(&self, delivery_count: i16, length: i64) -> Option<i64> {
         let suspicious_from = (self.delivery_count_max + 1) / 2;
         let suspicious_from = suspicious_from.max(2);
         if self.delivery_count_max > 2 && delivery_count >= self.delivery_count_max - 1 {

@@ -133,9 +133,9 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
         for range in if count <= 3 { vec![(0, 1)] } else { vec![(0, 0), (1, 1)] } {
             let from = share.next_fetch_offset(&RULES).expect("something");
             let got = share.acquire(&request("two", 100), from, &log, &RULES, 0);
-            let portion =
+            let expected =
                 if count == 3 { vec![acquired(0, 1, 3)] } else { vec![acquired(range.0, range.1, count)] };
-            assert_eq!(got, portion);
+            assert_eq!(got, expected);
         }
         share.ack("two", all(0, 1, AcknowledgeType::Release), 0).expect("its own");
         share.write();

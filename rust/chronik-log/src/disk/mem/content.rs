@@ -95,21 +95,21 @@ impl Content {
         self.clean_length
     }
 
-    pub(super) fn append(&mut self, pieces: &[Bytes], total: usize) {
+    pub(super) fn append(&mut self, buffers: &[Bytes], total: usize) {
         if total <= PACKED_APPEND_BYTES_MAX {
             if self.open.len() + total > SLAB_BYTES {
                 self.close_slab();
             }
-            for piece in pieces {
-                self.open.extend_from_slice(piece);
+            for buffer in buffers {
+                self.open.extend_from_slice(buffer);
             }
             self.length += total as u64;
             return;
         }
         self.close_slab();
-        for piece in pieces.iter().filter(|piece| !piece.is_empty()) {
-            self.chunks.push(Chunk { start: self.length, bytes: piece.clone() });
-            self.length += piece.len() as u64;
+        for buffer in buffers.iter().filter(|buffer| !buffer.is_empty()) {
+            self.chunks.push(Chunk { start: self.length, bytes: buffer.clone() });
+            self.length += buffer.len() as u64;
         }
     }
 
@@ -443,9 +443,9 @@ fn sectors(start: u64, end: u64) -> impl Iterator<Item = (u64, u64)> {
     let mut from = start;
     std::iter::from_fn(move || {
         let to = (from - from % SECTOR_BYTES + SECTOR_BYTES).min(end);
-        let piece = (from < end).then_some((from, to));
+        let range = (from < end).then_some((from, to));
         from = to;
-        piece
+        range
     })
 }
 
@@ -542,8 +542,8 @@ mod tests {
         for bytes in &torn {
             assert_eq!(&bytes[..700], &[1; 700][..]);
             for (from, to) in sectors(700, bytes.len() as u64) {
-                let piece = &bytes[usize::try_from(from).unwrap()..usize::try_from(to).unwrap()];
-                assert!(piece.iter().all(|byte| *byte == piece[0] && (*byte == 2 || *byte == 0)));
+                let sector = &bytes[usize::try_from(from).unwrap()..usize::try_from(to).unwrap()];
+                assert!(sector.iter().all(|byte| *byte == sector[0] && (*byte == 2 || *byte == 0)));
             }
             if bytes.len() == 3200 {
                 shapes.insert([700, 1024, 1536, 2048, 2560, 3072].map(|at: usize| bytes[at]));

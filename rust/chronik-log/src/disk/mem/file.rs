@@ -64,18 +64,18 @@ impl DiskFile for MemFile {
         self.node.content.lock().length()
     }
 
-    fn append(&self, pieces: &[Bytes]) -> Result<u64, DiskError> {
+    fn append(&self, buffers: &[Bytes]) -> Result<u64, DiskError> {
         let mut content = self.writable()?;
         let position = content.length();
         if let Err(error) = self.check(DiskFault::Write, "append to") {
-            let arrived = first_half(pieces);
+            let arrived = first_half(buffers);
             self.reserve(arrived.len() as u64)?;
             content.append(std::slice::from_ref(&arrived), arrived.len());
             return Err(error);
         }
-        let total = pieces.iter().map(Bytes::len).sum::<usize>();
+        let total = buffers.iter().map(Bytes::len).sum::<usize>();
         self.reserve(total as u64)?;
-        content.append(pieces, total);
+        content.append(buffers, total);
         Ok(position)
     }
 
@@ -143,8 +143,8 @@ impl DiskFile for MemFile {
 }
 
 /// What a write that breaks off leaves behind.
-fn first_half(pieces: &[Bytes]) -> Bytes {
-    let mut whole = pieces.concat();
+fn first_half(buffers: &[Bytes]) -> Bytes {
+    let mut whole = buffers.concat();
     whole.truncate(whole.len() / 2);
     Bytes::from(whole)
 }

@@ -71,10 +71,10 @@ impl Segments {
         config: &LogConfig,
     ) -> Result<(), LogError> {
         let Some(first) = headers.first() else { return Ok(()) };
-        let mut pieces = Vec::with_capacity(entries.len() * 2 + 1);
+        let mut chunks = Vec::with_capacity(entries.len() * 2 + 1);
         let begun = if self.active { None } else { Some(self.begin(first.index, previous_term, dir)?) };
         if let Some((_, header)) = &begun {
-            pieces.push(header.clone());
+            chunks.push(header.clone());
         }
         let segment = match &begun {
             Some((segment, _)) => Some(segment),
@@ -88,13 +88,13 @@ impl Segments {
         for (header, entry) in headers.iter().zip(entries) {
             header.encode(id.location(position), &mut encoded);
             position += header.stored_bytes();
-            pieces.push(encoded.split().freeze());
+            chunks.push(encoded.split().freeze());
             if !entry.data.is_empty() {
-                pieces.push(entry.data.clone());
+                chunks.push(entry.data.clone());
             }
         }
 
-        let appended = file.append(&pieces);
+        let appended = file.append(&chunks);
         if appended.is_err() && begun.is_some() {
             // Best effort: if even this fails, recovery removes the empty file.
             dir.remove(&segment::file_name(self.generation, first.index))?;

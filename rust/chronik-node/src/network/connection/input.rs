@@ -159,13 +159,13 @@ mod tests {
         bytes
     }
 
-    /// Feeds `bytes` in pieces of `piece` and returns the frames that come out.
-    fn frames(bytes: &[u8], piece: usize) -> Vec<Bytes> {
+    /// Feeds `bytes` in pieces of `chunk_size` and returns the frames that come out.
+    fn frames(bytes: &[u8], chunk_size: usize) -> Vec<Bytes> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             let mut input = Input::new(FrameLimits::DEFAULT);
             let mut out = Vec::new();
-            for mut chunk in bytes.chunks(piece) {
+            for mut chunk in bytes.chunks(chunk_size) {
                 while !chunk.is_empty() {
                     poll_fn(|context| input.poll_read(context, &mut chunk)).await.unwrap();
                     while let Some(frame) = input.next_frame().unwrap() {
@@ -186,11 +186,11 @@ mod tests {
                 .map(|&size| (0..size).map(|at| (at * 7 + size) as u8).collect())
                 .collect();
         let stream: Vec<u8> = payloads.iter().flat_map(|payload| framed(payload)).collect();
-        for piece in [1, 3, 1_000, 5_000, 70_000, stream.len()] {
-            let got = frames(&stream, piece);
-            assert_eq!(got.len(), payloads.len(), "pieces of {piece}");
+        for chunk_size in [1, 3, 1_000, 5_000, 70_000, stream.len()] {
+            let got = frames(&stream, chunk_size);
+            assert_eq!(got.len(), payloads.len(), "pieces of {chunk_size}");
             for (frame, payload) in got.iter().zip(&payloads) {
-                assert!(frame == payload, "frame of {} in pieces of {piece}", payload.len());
+                assert!(frame == payload, "frame of {} in pieces of {chunk_size}", payload.len());
             }
         }
     }

@@ -17,8 +17,8 @@ use crate::limits;
 /// The writing half of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
-    pieces: VecDeque<Bytes>,
-    /// The small ones that follow the last of `pieces`.
+    chunks: VecDeque<Bytes>,
+    /// The small ones that follow the last of `chunks`.
     tail: BytesMut,
     /// The buffer behind the tail may be more than a connection at rest shall keep.
     has_grown: bool,
@@ -32,13 +32,13 @@ impl Output {
         // Answers are far below 2 GiB: a fetch is bounded by the broker, everything else by its request.
         let prefix = u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes();
         self.tail.put_slice(&prefix);
-        for piece in frame {
-            if piece.len() < SHARE_BYTES {
-                self.tail.put_slice(&piece);
+        for chunk in frame {
+            if chunk.len() < SHARE_BYTES {
+                self.tail.put_slice(&chunk);
             } else {
                 self.has_grown = true;
                 let tail = self.tail.split().freeze();
-                self.pieces.extend([tail, piece].into_iter().filter(|piece| !piece.is_empty()));
+                self.chunks.extend([tail, chunk].into_iter().filter(|chunk| !chunk.is_empty()));
             }
         }
         self.has_grown |= self.tail.capacity() > limits::WRITE_BUFFER_BYTES_KEPT;
@@ -59,14 +59,14 @@ impl Output {
         if self.bytes == 0 {
             return Poll::Ready(Ok(0));
         }
-        let written = if self.pieces.is_empty() {
+        let written = if self.chunks.is_empty() {
             ready!(Pin::new(stream).poll_write(context, &self.tail))?
         } else {
-            let mut slices = [IoSlice::new(&[]); limits::WRITE_PIECES_MAX];
-            let pieces = self.pieces.iter().map(|piece| &piece[..]).chain([&self.tail[..]]);
+            let mut slices = [IoSlice::new(&[]); limits::WRITE_CHUNKS_MAX];
+            let chunks = self.chunks.iter().map(|chunk| &chunk[..]).chain([&self.tail[..]]);
             let mut count = 0;
-            for (slice, piece) in slices.iter_mut().zip(pieces) {
-                *slice = IoSlice::new(piece);
+            for (slice, chunk) in slices.iter_mut().zip(chunks) {
+                *slice = IoSlice::new(chunk);
                 count += 1;
             }
             ready!(Pin::new(stream).poll_write_vectored(context, &slices[..count]))?
@@ -80,13 +80,13 @@ impl Output {
 
     fn consume(&mut self, mut written: usize) {
         self.bytes -= written;
-        while let Some(piece) = self.pieces.front_mut() {
-            if piece.len() > written {
-                piece.advance(written);
+        while let Some(chunk) = self.chunks.front_mut() {
+            if chunk.len() > written {
+                chunk.advance(written);
                 return;
             }
-            written -= piece.len();
-            self.pieces.pop_front();
+            written -= chunk.len();
+            self.chunks.pop_front();
         }
         if written < self.tail.len() {
             self.tail.advance(written);
@@ -111,7 +111,7 @@ mod tests {
         for (responses, is_kept) in [(1, true), (1_000, false)] {
             (0..responses)
                 .for_each(|_| output.push(vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")]));
-            assert!(output.pieces.is_empty());
+            assert!(output.chunks.is_empty());
             let mut sent = Vec::new();
             assert!(output.poll_write(&mut context, &mut sent).is_ready());
             assert_eq!(sent, b"\0\0\0\x02ab".repeat(responses));

@@ -11,7 +11,7 @@ use raft::{Progress, ProgressState};
 use super::{RaftMember, flow_control};
 use crate::ids::node_of;
 use crate::limits;
-use crate::message::{ReplicaMessage, in_portions, is_oversized, is_sendable};
+use crate::message::{ReplicaMessage, is_oversized, is_sendable, split_append};
 use crate::shared::{Environment, Outbox, WorkQueues};
 
 impl RaftMember {
@@ -58,7 +58,7 @@ impl RaftMember {
             self.attach_space(to, &mut message, env);
             self.send_probe_checksum(to, &message, env, outbox);
             if is_oversized(&message) {
-                for message in in_portions(message).into_iter().filter_map(|part| self.as_sent(part, env)) {
+                for message in split_append(message).into_iter().filter_map(|part| self.as_sent(part, env)) {
                     outbox.send(to, self.key, message, env.level);
                 }
             } else if let Some(message) = self.as_sent(message, env) {

@@ -80,8 +80,8 @@ async fn connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Result<()
             && let Some((response, rest)) = next(&mut input, port, &batch)?
         {
             discard = rest;
-            for piece in response {
-                stream.write_all(&piece).await.map_err(BenchError::io("answering"))?;
+            for chunk in response {
+                stream.write_all(&chunk).await.map_err(BenchError::io("answering"))?;
             }
             continue;
         }

@@ -78,7 +78,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         ReplicaMessage::SnapshotRequest { id: snapshot, position: 64, length: 64 },
         ReplicaMessage::SnapshotChunk { id: snapshot, position: 64, bytes: bytes.clone() },
         ReplicaMessage::PrefixRequest { position },
-        ReplicaMessage::PrefixPiece { position, bytes: bytes.clone() },
+        ReplicaMessage::PrefixChunk { position, bytes: bytes.clone() },
     ];
     let messages = nodes.into_iter().map(PeerMessage::Node);
     let messages = messages.chain(replicas.into_iter().map(|message| PeerMessage::Replica(key, message)));

@@ -5,7 +5,7 @@ use chronik_wire::api::{ApiKey, Request};
 use chronik_wire::codec::{DecodeErrorKind, Message, Reader};
 use chronik_wire::for_each_api;
 use chronik_wire::header::{
-    HeaderError, RequestHeader, decode_request, decode_response, request_frame, unsupported_version_pieces,
+    HeaderError, RequestHeader, decode_request, decode_response, request_frame, unsupported_version_chunks,
 };
 use chronik_wire::messages::*;
 
@@ -55,9 +55,9 @@ fn typed_body<R: Request>(header: &RequestHeader, reader: Reader, frame_bytes: u
     let decoded = bounded(R::NAME, frame_bytes, || decode_request::<R>(reader, version));
     let Ok(request) = decoded else { return false };
     let client_id = header.client_id.as_deref();
-    let pieces = request_frame(version, header.correlation_id, client_id, &request).expect("it was decoded");
+    let chunks = request_frame(version, header.correlation_id, client_id, &request).expect("it was decoded");
     // Behind the length.
-    let mut again = Reader::new(Bytes::from(pieces.concat()).slice(4..));
+    let mut again = Reader::new(Bytes::from(chunks.concat()).slice(4..));
     assert_eq!(RequestHeader::read(&mut again).as_ref(), Ok(header));
     let same = decode_request::<R>(again, version).expect("what we write we read");
     assert_eq!(encoded(&same, version), encoded(&request, version), "{} version {version}", R::NAME);
@@ -69,9 +69,9 @@ fn check_header_error(error: HeaderError) {
     match error {
         HeaderError::UnsupportedVersion { api: ApiKey::ApiVersions, version, correlation_id } => {
             assert!(!ApiKey::ApiVersions.layouts().contains(&version));
-            let pieces =
-                unsupported_version_pieces(correlation_id, Vec::new()).expect("an empty table encodes");
-            let response = decode_response::<ApiVersionsRequest>(Bytes::from(pieces.concat()), 0);
+            let chunks =
+                unsupported_version_chunks(correlation_id, Vec::new()).expect("an empty table encodes");
+            let response = decode_response::<ApiVersionsRequest>(Bytes::from(chunks.concat()), 0);
             let (echoed, response) = response.expect("version 0 reads it");
             assert_eq!((echoed, response.error_code.0), (correlation_id, 35));
         }

@@ -41,9 +41,9 @@ impl Connection {
         version: i16,
         request: &R,
     ) -> Result<Option<R::Response>, CallError> {
-        let pieces =
+        let chunks =
             request_frame(version, 7, Some(&self.client_id), request).expect("a request of our own encodes");
-        let frame = Bytes::from(pieces.concat()).slice(4..);
+        let frame = Bytes::from(chunks.concat()).slice(4..);
         let result = self.board.call(self.number.get(), node, pinned, frame, patience_us).await;
         match result {
             Ok(None) => Ok(None),

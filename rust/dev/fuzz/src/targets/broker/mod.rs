@@ -93,8 +93,8 @@ fn is_affordable(frame: &[u8]) -> bool {
 fn send_and_check(node: &mut Node, frame: Bytes) -> bool {
     let header = RequestHeader::read(&mut Reader::new(frame.clone()));
     match node.send_frame(frame) {
-        Ok(Some(pieces)) => {
-            let response = Bytes::from(pieces.concat());
+        Ok(Some(chunks)) => {
+            let response = Bytes::from(chunks.concat());
             match header {
                 Ok(header) => is_readable(&header, response),
                 // ApiVersions of an unknown version.

@@ -20,30 +20,30 @@ pub(crate) fn is_oversized(message: &Message) -> bool {
 }
 
 /// Splits an append into consecutive appends that are not oversized.
-pub(crate) fn in_portions(mut message: Message) -> Vec<Message> {
-    let mut portions = Vec::new();
-    let mut portion = Vec::new();
-    let mut portion_bytes = 0;
+pub(crate) fn split_append(mut message: Message) -> Vec<Message> {
+    let mut chunks = Vec::new();
+    let mut chunk = Vec::new();
+    let mut chunk_bytes = 0;
     for entry in message.take_entries() {
-        if !portion.is_empty() && portion_bytes + cost(&entry) > limits::APPEND_MESSAGE_BYTES_MAX {
-            portions.push(next_portion(&mut message, std::mem::take(&mut portion)));
-            portion_bytes = 0;
+        if !chunk.is_empty() && chunk_bytes + cost(&entry) > limits::APPEND_MESSAGE_BYTES_MAX {
+            chunks.push(next_chunk(&mut message, std::mem::take(&mut chunk)));
+            chunk_bytes = 0;
         }
-        portion_bytes += cost(&entry);
-        portion.push(entry);
+        chunk_bytes += cost(&entry);
+        chunk.push(entry);
     }
-    portions.push(next_portion(&mut message, portion));
-    portions
+    chunks.push(next_chunk(&mut message, chunk));
+    chunks
 }
 
 /// An append of `entries`, which follow the position of `head`; the head moves behind them.
-fn next_portion(head: &mut Message, entries: Vec<Entry>) -> Message {
-    let mut portion = head.clone();
+fn next_chunk(head: &mut Message, entries: Vec<Entry>) -> Message {
+    let mut chunk = head.clone();
     if let Some(last) = entries.last() {
         (head.index, head.log_term) = (last.index, last.term);
     }
-    portion.set_entries(entries.into());
-    portion
+    chunk.set_entries(entries.into());
+    chunk
 }
 
 /// Lets `first` say what `next` says too, if that is an append of the same leader that goes on where it ends. The
@@ -92,26 +92,25 @@ mod tests {
     #[test]
     fn portions_follow_each_other_and_say_the_same() {
         let whole = append(&[600 << 10, 400 << 10, 300 << 10, 2 << 20, 0, 5]);
-        let portions = in_portions(whole.clone());
-        assert!(is_oversized(&whole) && !portions.iter().any(is_oversized));
-        let lengths: Vec<usize> = portions.iter().map(|portion| portion.get_entries().len()).collect();
+        let chunks = split_append(whole.clone());
+        assert!(is_oversized(&whole) && !chunks.iter().any(is_oversized));
+        let lengths: Vec<usize> = chunks.iter().map(|chunk| chunk.get_entries().len()).collect();
         assert_eq!(lengths, [2, 1, 1, 2]);
         let mut before = (whole.index, whole.log_term);
-        for portion in &portions {
-            assert_eq!((portion.index, portion.log_term), before);
-            assert_eq!((portion.term, portion.commit), (whole.term, whole.commit));
-            let last = portion.get_entries().last().unwrap();
+        for chunk in &chunks {
+            assert_eq!((chunk.index, chunk.log_term), before);
+            assert_eq!((chunk.term, chunk.commit), (whole.term, whole.commit));
+            let last = chunk.get_entries().last().unwrap();
             before = (last.index, last.term);
         }
-        let entries: Vec<Entry> =
-            portions.iter().flat_map(|portion| portion.get_entries().to_vec()).collect();
+        let entries: Vec<Entry> = chunks.iter().flat_map(|chunk| chunk.get_entries().to_vec()).collect();
         assert_eq!(entries, whole.get_entries());
     }
 
     #[test]
     fn only_appends_that_follow_each_other_are_merged() {
         let whole = Message { msg_type: MessageType::MsgAppend, ..append(&[600 << 10, 600 << 10]) };
-        let [first, next] = <[Message; 2]>::try_from(in_portions(whole.clone())).unwrap();
+        let [first, next] = <[Message; 2]>::try_from(split_append(whole.clone())).unwrap();
         let merged = |first: &Message, mut next: Message| {
             let mut first = first.clone();
             merge(&mut first, &mut next).then_some(first)
@@ -127,8 +126,8 @@ mod tests {
 
     #[test]
     fn empty_entries_are_bounded_in_number() {
-        let portions = in_portions(append(&vec![0; limits::MESSAGE_ENTRIES_MAX + 1]));
-        assert!(portions.iter().all(|portion| portion.get_entries().len() <= limits::MESSAGE_ENTRIES_MAX));
-        assert_eq!(portions.len(), 2);
+        let chunks = split_append(append(&vec![0; limits::MESSAGE_ENTRIES_MAX + 1]));
+        assert!(chunks.iter().all(|chunk| chunk.get_entries().len() <= limits::MESSAGE_ENTRIES_MAX));
+        assert_eq!(chunks.len(), 2);
     }
 }
