@@ -40,9 +40,9 @@ def describe(brokers: Brokers, options: Namespace) -> None:
             lines = [f"as of {time.strftime('%H:%M:%S')}; press Ctrl-C to stop", *lines]
             if can_redraw(sys.stdout) and not options.json:
                 sys.stdout.write(_CLEAR_SCREEN)
-                room = max(1, shutil.get_terminal_size().lines - 2)
-                if len(lines) > room + 1:
-                    lines[room:] = [f"({counted(len(lines) - room, 'more line')} without --watch)"]
+                max_lines = max(1, shutil.get_terminal_size().lines - 2)
+                if len(lines) > max_lines + 1:
+                    lines[max_lines:] = [f"({counted(len(lines) - max_lines, 'more line')} without --watch)"]
             report(options.json, state, lines)
             sys.stdout.flush()
         time.sleep(limits.WATCH_SECONDS)

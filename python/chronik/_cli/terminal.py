@@ -105,13 +105,13 @@ def table(rows: Sequence[Mapping[str, object]], *names: str) -> list[str]:
     return lines
 
 
-def _fit(whole: list[int], least: list[int], room: int) -> list[int]:
+def _fit(whole: list[int], least: list[int], available: int) -> list[int]:
     """The widths of the columns that have room: the last ones go, the widest shrink, and the first, a name, last."""
     count = len(whole)
-    while count > 1 and sum(least[:count]) + len(_GAP) * (count - 1) > room:
+    while count > 1 and sum(least[:count]) + len(_GAP) * (count - 1) > available:
         count -= 1
-    widths = [min(width, room) for width in whole[:count]]
-    while sum(widths) + len(_GAP) * (count - 1) > room:
+    widths = [min(width, available) for width in whole[:count]]
+    while sum(widths) + len(_GAP) * (count - 1) > available:
         shrinkable = [at for at in range(1, count) if widths[at] > least[at]]
         widths[max(shrinkable, key=lambda at: widths[at], default=0)] -= 1
     return widths

@@ -21,7 +21,7 @@ use proptest::prelude::*;
 #[derive(Clone, Debug)]
 enum Op {
     Append { sizes: Vec<(u8, u16)> },
-    AppendToFullDisk { room: u64, back: u64, sizes: Vec<(u8, u16)> },
+    AppendToFullDisk { free_bytes: u64, back: u64, sizes: Vec<(u8, u16)> },
     Overwrite { back: u64, sizes: Vec<(u8, u16)> },
     Vote { vote: u64 },
     Commit { ahead: u64 },
@@ -59,7 +59,7 @@ fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         12 => sizes().prop_map(|sizes| Op::Append { sizes }),
         2 => (0..3000_u64, 0..3_u64, sizes())
-            .prop_map(|(room, back, sizes)| Op::AppendToFullDisk { room, back, sizes }),
+            .prop_map(|(free_bytes, back, sizes)| Op::AppendToFullDisk { free_bytes, back, sizes }),
         3 => (1..12_u64, sizes()).prop_map(|(back, sizes)| Op::Overwrite { back, sizes }),
         2 => (1..4_u64).prop_map(|vote| Op::Vote { vote }),
         5 => (0..8_u64).prop_map(|ahead| Op::Commit { ahead }),
@@ -206,7 +206,9 @@ impl World {
             Op::Append { sizes } => {
                 self.append(self.model.last_index().next(), sizes).unwrap();
             }
-            Op::AppendToFullDisk { room, back, sizes } => self.append_to_full_disk(*room, *back, sizes),
+            Op::AppendToFullDisk { free_bytes, back, sizes } => {
+                self.append_to_full_disk(*free_bytes, *back, sizes)
+            }
             Op::Overwrite { back, sizes } => {
                 let first = self.raise_term_for(*back);
                 self.append(first, sizes).unwrap();
@@ -306,11 +308,11 @@ impl World {
         Ok(())
     }
 
-    fn append_to_full_disk(&mut self, room: u64, back: u64, sizes: &[(u8, u16)]) {
+    fn append_to_full_disk(&mut self, free_bytes: u64, back: u64, sizes: &[(u8, u16)]) {
         let first = self.raise_term_for(back);
         let Backing::Memory(disk) = &self.backing else { return };
         let disk = disk.clone();
-        disk.set_quota(Some(disk.used_bytes() + room));
+        disk.set_quota(Some(disk.used_bytes() + free_bytes));
         let last_index = self.log().last_index();
         if let Err(error) = self.append(first, sizes) {
             assert!(matches!(error, LogError::DiskFull { .. }), "{error}");
@@ -581,7 +583,7 @@ fn a_log_start_beyond_what_a_power_cut_left_does_not_come_back() {
         Op::SwitchFsync,
         Op::MoveLogStart { percent: 34 },
         Op::Kill,
-        Op::AppendToFullDisk { room: 0, back: 0, sizes: vec![(0, 0)] },
+        Op::AppendToFullDisk { free_bytes: 0, back: 0, sizes: vec![(0, 0)] },
         Op::Crash { policy: UnsyncedPolicy::Torn { seed: 4_020_439_020_387_101_451 } },
         append(&[(3, 0)]),
     ];

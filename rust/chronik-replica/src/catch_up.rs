@@ -33,7 +33,7 @@ impl CatchUp {
     pub(crate) fn may_read(&self, key: PartitionKey, follower: NodeId, now_ms: u64) -> bool {
         match self.turns.get(&(key, follower)) {
             Some(turn) => self.waiting.is_empty() || now_ms < turn.began_ms + limits::CATCH_UP_TURN_MS,
-            None => self.waiting.is_empty() && self.has_room() || key == PartitionKey::META,
+            None => self.waiting.is_empty() && self.has_free_slot() || key == PartitionKey::META,
         }
     }
 
@@ -99,10 +99,10 @@ impl CatchUp {
         if self.waiting.is_empty() {
             return None;
         }
-        if !self.has_room() {
+        if !self.has_free_slot() {
             self.turns.retain(|_, turn| now_ms < turn.read_ms + limits::CATCH_UP_IDLE_TIMEOUT_MS);
         }
-        if !self.has_room() {
+        if !self.has_free_slot() {
             return None;
         }
         let next = self.next.and_then(|next| self.waiting.range(next..).next());
@@ -113,7 +113,7 @@ impl CatchUp {
         Some(lagging)
     }
 
-    fn has_room(&self) -> bool {
+    fn has_free_slot(&self) -> bool {
         self.turns.len() < limits::CATCH_UP_FOLLOWERS_MAX
     }
 }

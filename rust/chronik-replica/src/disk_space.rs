@@ -56,7 +56,7 @@ impl DiskSpaceMonitor {
         if now_ms < self.next_check_ms {
             return;
         }
-        self.next_check_ms = now_ms + limits::DISK_ROOM_KNOWN_MS;
+        self.next_check_ms = now_ms + limits::FREE_SPACE_CACHE_MS;
         // If the disk cannot be queried, the next write reports the real error.
         self.update(disk.available_bytes().ok().flatten().unwrap_or(u64::MAX), reserve_bytes);
     }

@@ -160,9 +160,9 @@ pub const STALL_NOTICE_MS: u64 = 10_000;
 
 /// How long the disk's word on its free space holds where there is much, in milliseconds, and how much that is, in
 /// bytes.
-pub const DISK_ROOM_KNOWN_MS: u64 = 100;
-/// See [`DISK_ROOM_KNOWN_MS`].
-pub const DISK_ROOM_AMPLE_BYTES: u64 = 2 << 30;
+pub const FREE_SPACE_CACHE_MS: u64 = 100;
+/// See [`FREE_SPACE_CACHE_MS`].
+pub const FREE_SPACE_CACHE_MARGIN_BYTES: u64 = 2 << 30;
 
 /// Sends to members that wait until the leader has read their entries from the disk.
 pub const COLD_READS_MAX: usize = 64;

@@ -26,7 +26,7 @@ fn world() -> World {
 fn set_free(world: &mut World, node: i32, free_bytes: Option<u64>) {
     let disk = &world.node(node).disk;
     disk.set_quota(free_bytes.map(|free_bytes| disk.used_bytes() + free_bytes));
-    world.now_ms += limits::DISK_ROOM_KNOWN_MS;
+    world.now_ms += limits::FREE_SPACE_CACHE_MS;
     let now_ms = world.now_ms;
     world.host(node).check_disk_space(now_ms);
     world.settle();

@@ -36,7 +36,7 @@ class RealClients:
         self._history = history
         self._topic = topic
         self._ended = threading.Event()
-        self._room = threading.BoundedSemaphore(IN_FLIGHT_MAX)
+        self._in_flight_slots = threading.BoundedSemaphore(IN_FLIGHT_MAX)
         self.sent = 0
         self.consumed = 0
         self.failures: list[str] = []
@@ -73,10 +73,10 @@ class RealClients:
             for number in itertools.count():
                 if self._ended.wait(SEND_PAUSE_SECONDS):
                     break
-                if not self._room.acquire(timeout=0.1):
+                if not self._in_flight_slots.acquire(timeout=0.1):
                     continue
                 future = recorded.send(self._topic, b"kafka-python:%d" % number, partition=0)
-                future.add_both(lambda _: self._room.release())
+                future.add_both(lambda _: self._in_flight_slots.release())
                 future.add_errback(lambda error, number=number: self.failures.append(f"send {number}: {error!r}"))
                 self.sent += 1
             producer.flush(timeout=DELIVERY_MS / 1000)

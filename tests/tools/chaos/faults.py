@@ -25,7 +25,7 @@ DOWN_SECONDS = (0.1, 2.0)
 FULL_SECONDS = (0.5, 3.0)
 DELAY_MS = (5, 150)
 CLIENTS_SHARE = 0.3
-DISK_ROOM_BYTES_MAX = 20_000
+FREE_SPACE_BYTES_MAX = 20_000
 REST_SECONDS = (0.1, 1.0)
 WIPED_READS = 20
 TOUR_PACE = 0.2
@@ -175,8 +175,8 @@ class Faults:
     def fill_disk(self) -> None:
         """The log of the topic cannot grow, or no file at all can, the state of votes included."""
         node = self._victim()
-        room = self._random.randint(0, DISK_ROOM_BYTES_MAX)
-        limit = self._random.choice((0, self._servers.largest_file_bytes(node) + room))
+        free_bytes = self._random.randint(0, FREE_SPACE_BYTES_MAX)
+        limit = self._random.choice((0, self._servers.largest_file_bytes(node) + free_bytes))
         text = f"no file of node {node} may grow" + (f" beyond {limit} bytes" if limit else "")
         with self._fault("disk full", text):
             self._servers.fill_disk(node, limit)

@@ -116,7 +116,7 @@ impl Quota {
     }
 
     /// The most that may be sent at once.
-    pub(crate) fn room_bytes(&self) -> usize {
+    pub(crate) fn burst_bytes(&self) -> usize {
         self.capacity as usize
     }
 }
@@ -131,7 +131,7 @@ impl Buckets {
     /// milliseconds.
     fn charge(&mut self, quota: &Quota, count: usize, now_ms: i64) -> u64 {
         if self.0.len() >= limits::QUOTA_BUCKETS_MAX && !self.0.contains_key(&quota.key) {
-            self.make_room();
+            self.evict_least_recently_used();
         }
         let full = Bucket { left: quota.capacity, filled_at_ms: now_ms };
         let bucket = self.0.entry(quota.key.clone()).or_insert(full);
@@ -143,7 +143,7 @@ impl Buckets {
     }
 
     /// Forgets the bucket that was used longest ago: it is the likeliest to be full again, as a new one is.
-    fn make_room(&mut self) {
+    fn evict_least_recently_used(&mut self) {
         let oldest = self.0.iter().min_by_key(|(_, bucket)| bucket.filled_at_ms).map(|(key, _)| key.clone());
         if let Some(oldest) = oldest {
             self.0.remove(&oldest);

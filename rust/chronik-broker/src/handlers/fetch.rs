@@ -120,11 +120,11 @@ impl Fetch {
         let racks = racks(&context, &request.rack_id);
         let quota = quota_of(&context, Direction::Fetch);
         // More than the quota lets through at once would keep the client waiting for longer than it listens.
-        let room_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::room_bytes);
+        let quota_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::burst_bytes);
         let broker = &context.broker;
         let settings = broker.topic_configs.broker(&broker.node.image(), config);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(settings.fetch_max_bytes);
-        let max_bytes = max_bytes.min(limits::FETCH_RESPONSE_BYTES_MAX).min(room_bytes);
+        let max_bytes = max_bytes.min(limits::FETCH_RESPONSE_BYTES_MAX).min(quota_bytes);
         Fetch {
             partitions: requested
                 .into_iter()

@@ -135,7 +135,7 @@ struct Fetched {
 impl Fetching {
     fn new(context: &Context, who: &ShareMember, request: &ShareFetchRequest) -> Fetching {
         let quota = quota_of(context, Direction::Fetch);
-        let room_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::room_bytes);
+        let quota_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::burst_bytes);
         let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0);
         let strict = context.version >= RENEWALS_FROM && request.share_acquire_mode == RECORD_LIMIT;
         let park_deadline_ms = park_deadline_ms(context, request);
@@ -147,7 +147,7 @@ impl Fetching {
             mode: if strict { AcquireMode::RecordLimit } else { AcquireMode::BatchOptimized },
             records_max: request.max_records.into(),
             batch_records: request.batch_size.max(1).into(),
-            bytes_max: bytes_max.min(limits::FETCH_RESPONSE_BYTES_MAX).min(room_bytes),
+            bytes_max: bytes_max.min(limits::FETCH_RESPONSE_BYTES_MAX).min(quota_bytes),
             quota,
             gate_deadline_ms: context.arrived_ms + gate_ms,
             park_deadline_ms,

@@ -89,7 +89,7 @@ impl About {
     }
 
     /// A partition has failed: if it was left out, one that has not is left out instead.
-    pub(super) fn make_room_for(&mut self, topic: &str, index: i32) {
+    pub(super) fn free_slot_for(&mut self, topic: &str, index: i32) {
         if self.partitions_left_out > 0
             && self.position_of(topic, index).is_none()
             && let Some(good) = self.partitions.iter().rposition(|known| !known.error.is_error())

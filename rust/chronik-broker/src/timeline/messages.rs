@@ -131,7 +131,7 @@ pub(super) fn note_response(about: &mut About, image: &MetaImage, message: &dyn 
             let name = name_or_id(image, &topic.name, topic.topic_id);
             for result in &topic.partition_responses {
                 if result.error_code.is_error() {
-                    about.make_room_for(name, result.index);
+                    about.free_slot_for(name, result.index);
                 }
                 if let Some(partition) = about.partition(name, result.index) {
                     (partition.offset, partition.error) = (result.base_offset, result.error_code);

@@ -103,7 +103,7 @@ impl About {
         if let Some(entry) = entries.find(|entry| entry.index == WHOLE_TOPIC && !entry.error.is_error()) {
             entry.index = index;
         }
-        self.make_room_for(topic, index);
+        self.free_slot_for(topic, index);
         if let Some(entry) = self.partition(topic, index) {
             entry.error = error;
         }

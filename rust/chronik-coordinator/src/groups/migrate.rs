@@ -53,7 +53,7 @@ pub(crate) fn to_consumer(
         return not_found(format!("Group {group} is not a consumer group."));
     }
     if !group_exists(ctx.state, classics, group) {
-        check_room(ctx, classics)?;
+        check_group_limit(ctx, classics)?;
     }
     let members = match classics.get(group) {
         None => Vec::new(),
@@ -92,7 +92,7 @@ pub(crate) fn end_classic(ctx: &mut Context<'_>, classics: &mut Classics, group:
 ///
 /// # Errors
 /// [`ErrorCode::GROUP_MAX_SIZE_REACHED`].
-pub(crate) fn check_room(ctx: &Context<'_>, classics: &Classics) -> Result<(), (ErrorCode, String)> {
+pub(crate) fn check_group_limit(ctx: &Context<'_>, classics: &Classics) -> Result<(), (ErrorCode, String)> {
     if ctx.state.group_count() + classics.count() < limits::GROUPS_MAX {
         return Ok(());
     }
@@ -260,7 +260,7 @@ fn classic_member(image: &MetaImage, member: &Member) -> ClassicMember {
 }
 
 /// Makes room for a classic group where one of the newer protocol has no members left. Its offsets stay.
-pub(crate) fn make_room_for_classic(ctx: &mut Context<'_>, group: &Arc<str>) {
+pub(crate) fn delete_empty_consumer_group(ctx: &mut Context<'_>, group: &Arc<str>) {
     let Some(present) = ctx.state.group(group) else { return };
     let records = offsets::group_tombstones(group, present);
     records.into_iter().for_each(|record| ctx.write(record));

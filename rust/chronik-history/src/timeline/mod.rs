@@ -39,9 +39,9 @@ pub fn page(events: &str, histories: &[(&History, i64)]) -> String {
     let mut lines = format!("{events}\n");
     if !histories.is_empty() {
         let kinds = kinds(events);
-        let room = TIMELINE_OPERATIONS_MAX / histories.len();
+        let operations_max = TIMELINE_OPERATIONS_MAX / histories.len();
         for &(history, began_ns) in histories {
-            of_history::write(&mut lines, history, began_ns, &kinds, room);
+            of_history::write(&mut lines, history, began_ns, &kinds, operations_max);
         }
     }
     let script: String = SCRIPTS.iter().map(|script| without_imports(script)).collect();

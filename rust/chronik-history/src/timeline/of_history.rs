@@ -23,7 +23,13 @@ enum Line<'a> {
 }
 
 /// Appends the lines of one history to those of events of these kinds; there is room for so many operations.
-pub(super) fn write(out: &mut String, history: &History, began_ns: i64, kinds: &BTreeSet<&str>, room: usize) {
+pub(super) fn write(
+    out: &mut String,
+    history: &History,
+    began_ns: i64,
+    kinds: &BTreeSet<&str>,
+    operations_max: usize,
+) {
     let converter = Converter::new(history, began_ns);
     let is_shown = |event: &&Event| converter.us(event.invoked_ns) >= 0;
     let shown: Vec<&Event> = history.events.iter().filter(is_shown).collect();
@@ -47,7 +53,7 @@ pub(super) fn write(out: &mut String, history: &History, began_ns: i64, kinds: &
     if fills_lanes {
         let mut others = shown;
         others.retain(|event| api(&event.operation).is_some() && !cited.contains_key(&event.number));
-        let kept = sample(&others, &cited, room);
+        let kept = sample(&others, &cited, operations_max);
         operations_left_out = others.len() - kept.len();
         lines.extend(kept.iter().map(|event| Line::Request(converter.request(event))));
     }
@@ -126,9 +132,9 @@ fn anomaly<'a>(converter: &Converter<'a>, found: &Anomaly, cited: &BTreeMap<u64,
     }
 }
 
-/// At most `room` events. Those around an anomaly, those that failed and the rest each have a third of it, and what
+/// At most `operations_max` events. Those around an anomaly, those that failed and the rest each have a third of it, and what
 /// the others do not need; within each part they are thinned out evenly, so that a gap on the page is one of the run.
-fn sample<'a>(events: &[&'a Event], cited: &BTreeMap<u64, &Event>, room: usize) -> Vec<&'a Event> {
+fn sample<'a>(events: &[&'a Event], cited: &BTreeMap<u64, &Event>, operations_max: usize) -> Vec<&'a Event> {
     let mut spots = BTreeSet::new();
     spots.extend(cited.values().map(|event| event.invoked_ns));
     let mut parts = [Vec::new(), Vec::new(), Vec::new()];
@@ -145,7 +151,7 @@ fn sample<'a>(events: &[&'a Event], cited: &BTreeMap<u64, &Event>, room: usize) 
     parts.sort_unstable_by_key(Vec::len);
     let mut kept = Vec::new();
     for (done, part) in parts.iter().enumerate() {
-        let count = part.len().min((room - kept.len()) / (parts.len() - done));
+        let count = part.len().min((operations_max - kept.len()) / (parts.len() - done));
         kept.extend((0..count).map(|index| part[index * part.len() / count]));
     }
     kept

@@ -79,7 +79,7 @@ impl PartitionLog {
 
     fn write_entries(&mut self, mut headers: &[EntryHeader], mut entries: &[Entry]) -> Result<(), LogError> {
         while !headers.is_empty() {
-            let fitting = self.segments.make_room(headers, &self.config);
+            let fitting = self.segments.roll_and_count_fitting(headers, &self.config);
             let (now, later) = headers.split_at(fitting);
             let (entries_now, entries_later) = entries.split_at(fitting);
             let previous_term = self.terms.term_at(self.last_index());

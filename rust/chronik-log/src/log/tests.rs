@@ -227,16 +227,16 @@ fn an_empty_log_writes_nothing() {
 
 #[test]
 fn a_full_disk_refuses_the_append_and_recovers_by_itself() {
-    for room in (0..4000).step_by(37) {
+    for free_bytes in (0..4000).step_by(37) {
         let disk = MemDisk::new();
         let mut log = filled(&disk, 10);
-        disk.set_quota(Some(disk.used_bytes() + room));
+        disk.set_quota(Some(disk.used_bytes() + free_bytes));
         let used = disk.used_bytes();
         match log.append(&entries(11..=40, 1)) {
-            Ok(()) => panic!("thirty entries fitted into {room} bytes"),
+            Ok(()) => panic!("thirty entries fitted into {free_bytes} bytes"),
             Err(error) => assert!(matches!(error, LogError::DiskFull { .. }), "{error}"),
         }
-        assert_eq!((log.last_index(), disk.used_bytes()), (Index(10), used), "room {room}");
+        assert_eq!((log.last_index(), disk.used_bytes()), (Index(10), used), "room {free_bytes}");
         log.set_hard_state(HardState { term: Term(5), vote: 2, commit: Index(10) }, true).unwrap();
         log.sync_now().unwrap();
         disk.set_quota(None);

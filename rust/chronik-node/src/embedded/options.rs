@@ -200,10 +200,10 @@ impl ClusterOptions {
         let fixed: Vec<_> = listeners.iter().filter(|listener| listener.bind.port != 0).collect();
         for (index, one) in fixed.iter().enumerate() {
             for other in fixed.iter().skip(index + 1) {
-                let room = usize::from(one.bind.port.abs_diff(other.bind.port));
-                if room < self.nodes && one.bind.host == other.bind.host {
+                let distance = usize::from(one.bind.port.abs_diff(other.bind.port));
+                if distance < self.nodes && one.bind.host == other.bind.host {
                     return invalid(format!(
-                        "listeners {} and {} are {room} ports apart, but each needs {} consecutive ports; \
+                        "listeners {} and {} are {distance} ports apart, but each needs {} consecutive ports; \
                          choose ports that are further apart",
                         one.name, other.name, self.nodes
                     ));

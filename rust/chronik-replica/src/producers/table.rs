@@ -92,7 +92,7 @@ impl Producers {
             }
             producer.batches.push_back(Accepted { numbers, base_offset });
         }
-        self.make_room();
+        self.evict_least_recently_used();
     }
 
     /// Records an applied marker. Returns where the transaction began that it ended, if one was open.
@@ -104,7 +104,7 @@ impl Producers {
     ) -> Option<Offset> {
         let before = self.stand(marker.producer).unwrap_or_else(|| Stand::new(marker.epoch));
         self.set_stand(marker.producer, before.after_marker(marker), timestamp_ms, index);
-        self.make_room();
+        self.evict_least_recently_used();
         before.open_since
     }
 
@@ -170,7 +170,7 @@ impl Producers {
         producer
     }
 
-    fn make_room(&mut self) {
+    fn evict_least_recently_used(&mut self) {
         while self.by_id.len() > limits::PRODUCERS_MAX {
             let Some((_, oldest)) = self.by_use.pop_first() else { return };
             self.by_id.remove(&oldest);

@@ -10,8 +10,8 @@ use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 use raft::eraftpb::{Entry, Snapshot as RaftSnapshot};
 
+use super::disk_budget::is_disk_full;
 use super::open::restore_error;
-use super::room::is_disk_full;
 use super::{Replica, segments, snapshots};
 use crate::batch::{self, ProducerEffect};
 use crate::checksum::LogChecksum;
@@ -138,7 +138,7 @@ impl Replica {
         match log.set_log_start(offset).and_then(|()| log.drop_segments_below_log_start()) {
             Ok(_) => {}
             Err(error) if is_disk_full(&error) => {
-                member.room.note_full(env);
+                member.disk_budget.note_full(env);
                 self.unwritten_log_start = Some(offset);
             }
             Err(error) => return Err(error),

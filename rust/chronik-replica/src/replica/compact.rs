@@ -7,7 +7,7 @@ use chronik_mutants::{Mutant, planted};
 use chronik_wire::types::Offset;
 
 use super::Replica;
-use super::room::is_disk_full;
+use super::disk_budget::is_disk_full;
 use crate::disk_space::DiskSpace;
 use crate::shared::{Shared, WorkQueues};
 
@@ -66,7 +66,7 @@ impl Replica {
             Err(LogError::Disk(DiskError::NotFound { file })) => {
                 self.recheck_segment(&file, &mut shared.queues)
             }
-            Err(error) if is_disk_full(&error) => member.room.note_full(&shared.env),
+            Err(error) if is_disk_full(&error) => member.disk_budget.note_full(&shared.env),
             Err(error) => self.stop_after("background log task failed", &error, shared),
         }
     }

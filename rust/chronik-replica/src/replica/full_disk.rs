@@ -16,7 +16,7 @@ impl Replica {
     /// The member that should lead instead of this one because of its disk space.
     pub(super) fn successor_with_space(&self, env: &Environment, queues: &WorkQueues) -> Option<NodeId> {
         let Replica { member, followers, reassignment, settings, .. } = self;
-        let own = member.room.space(env);
+        let own = member.disk_budget.space(env);
         if own == DiskSpace::Available || !member.is_confirmed() || planted(Mutant::FullDiskKeepsLeadership) {
             return None;
         }

@@ -193,7 +193,7 @@ impl Followers {
         if to == member.node() {
             return Ok(());
         }
-        if member.space_of(to) < member.room.space(env) {
+        if member.space_of(to) < member.disk_budget.space(env) {
             // If the member's latest report was lost, the next heartbeat fetches it for the caller's retry.
             member.wake_up(env, queues);
             return Err(ReplicaError::DiskFull { key: member.key(), node: to });

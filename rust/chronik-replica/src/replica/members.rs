@@ -12,8 +12,8 @@ use chronik_wire::types::NodeId;
 use raft::eraftpb::Entry;
 
 use super::Replica;
+use super::disk_budget::is_disk_full;
 use super::persist::{promise_commit, sync_promise};
-use super::room::is_disk_full;
 use crate::entry;
 use crate::ids::raft_id;
 use crate::members::{MemberChange, TargetMember};
@@ -58,7 +58,7 @@ impl Replica {
         {
             Ok(()) => {}
             // The next change writes it again.
-            Err(error) if is_disk_full(&error) => member.room.note_full(&shared.env),
+            Err(error) if is_disk_full(&error) => member.disk_budget.note_full(&shared.env),
             Err(error) => return Err(error.to_string()),
         }
         Ok(())

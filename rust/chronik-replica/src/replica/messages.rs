@@ -216,11 +216,11 @@ fn is_for(member: &mut RaftMember, from: NodeId, message: &Message, env: &Enviro
 fn accepts(member: &mut RaftMember, message: &Message, env: &Environment) -> bool {
     match message.get_msg_type() {
         MessageType::MsgAppend => {
-            let has_room = member.room.has_room_to_follow(message.get_entries(), env);
-            if !has_room {
-                member.room.note_full(env);
+            let has_space = member.disk_budget.has_space_to_replicate(message.get_entries(), env);
+            if !has_space {
+                member.disk_budget.note_full(env);
             }
-            has_room
+            has_space
         }
         MessageType::MsgSnapshot => {
             let stored = Snapshot::decode(&message.get_snapshot().data);

@@ -6,7 +6,7 @@
 //! [`learners`] are the other members as their leader sees them; [`reassignment`] and [`members`] are how members come
 //! and go; [`upkeep`] is what a leader proposes because time passed, and [`controls`] tracks those entries until they
 //! are applied; [`compact`] runs compaction jobs and [`prefix_transfer`] fetches compacted files; [`segments`] sees to
-//! closed segments, and [`snapshots`] to those that go; [`room`] says who may still write when the disk fills, and
+//! closed segments, and [`snapshots`] to those that go; [`disk_budget`] says who may still write when the disk fills, and
 //! [`full_disk`] who leads then; [`hibernation`] is hibernation; [`divergence`] compares logs between replicas;
 //! [`suspension`] withholds the vote of a rolled-back disk.
 //!
@@ -19,6 +19,7 @@ mod appends;
 mod apply;
 mod compact;
 mod controls;
+mod disk_budget;
 mod divergence;
 mod full_disk;
 mod hibernation;
@@ -36,7 +37,6 @@ mod read;
 mod read_index;
 mod reassignment;
 mod role;
-mod room;
 mod segments;
 mod snapshots;
 mod stop;

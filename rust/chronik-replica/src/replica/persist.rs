@@ -11,8 +11,8 @@ use chronik_mutants::{Mutant, planted};
 use raft::Ready;
 use raft::eraftpb::{Message, MessageType};
 
+use super::disk_budget::is_disk_full;
 use super::raft_member::RaftMember;
-use super::room::is_disk_full;
 use crate::config::SyncMode;
 use crate::entry;
 use crate::limits;
@@ -184,7 +184,7 @@ pub(super) fn write(
         let replaces = entries.first().is_some_and(|first| first.index <= member.log().last_index());
         member.log_mut().append(&entries)?;
         env.counters.log_truncations.add(u64::from(replaces));
-        member.room.note_written(env);
+        member.disk_budget.note_written(env);
         outbox.disk_activity.has_written = true;
         if entries.iter().any(|entry| entry.kind == EntryKind::Batch) {
             // That is how a follower learns of it.

@@ -9,8 +9,8 @@ use chronik_log::{LogError, Snapshot};
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
+use super::disk_budget::is_disk_full;
 use super::raft_member::RaftMember;
-use super::room::is_disk_full;
 use crate::limits;
 use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Outbox};
@@ -130,8 +130,8 @@ impl PrefixTransfer {
             // The prefix was replaced: the leader sends another snapshot when it hears that this one went nowhere.
             return Ok(None);
         }
-        if !member.room.has_space_for_chunk(bytes.len(), env) {
-            member.room.note_full(env);
+        if !member.disk_budget.has_space_for_chunk(bytes.len(), env) {
+            member.disk_budget.note_full(env);
             return Ok(None);
         }
         let received = member.log_mut().receive_prefix_chunk(position, bytes);
@@ -163,11 +163,11 @@ fn settle(
 ) -> Result<Option<PrefixPosition>, String> {
     match received {
         Ok(requested) => {
-            member.room.forget_full();
+            member.disk_budget.forget_full();
             Ok(requested)
         }
         Err(error) if is_disk_full(&error) => {
-            member.room.note_full(env);
+            member.disk_budget.note_full(env);
             Ok(None)
         }
         // What is no manifest comes from a node of another version.

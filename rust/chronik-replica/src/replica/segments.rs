@@ -7,8 +7,8 @@ use chronik_log::{Index, LogError, SegmentJob, SegmentReport};
 use chronik_wire::level::Level;
 
 use super::Replica;
+use super::disk_budget::is_disk_full;
 use super::raft_member::RaftMember;
-use super::room::is_disk_full;
 use crate::limits;
 use crate::shared::{Environment, Shared, WorkQueues};
 
@@ -85,7 +85,7 @@ impl Replica {
                 request_segment_job(member, &mut shared.queues);
                 self.request_snapshot_job(shared);
             }
-            Err(error) if is_disk_full(&error) => member.room.note_full(&shared.env),
+            Err(error) if is_disk_full(&error) => member.disk_budget.note_full(&shared.env),
             Err(error) if error.is_passing() => {
                 tracing::warn!(key = ?member.key(), node = %member.node(), %error, "segment maintenance postponed");
             }

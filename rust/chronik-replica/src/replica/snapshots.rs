@@ -4,8 +4,8 @@
 use chronik_log::{LogError, SnapshotJob, SnapshotReport};
 
 use super::Replica;
+use super::disk_budget::is_disk_full;
 use super::raft_member::RaftMember;
-use super::room::is_disk_full;
 use crate::config::SyncMode;
 use crate::shared::{Environment, Shared, WorkQueues};
 
@@ -91,6 +91,6 @@ fn wait_if_full(error: LogError, member: &mut RaftMember, env: &Environment) -> 
     if !is_disk_full(&error) {
         return Err(error);
     }
-    member.room.note_full(env);
+    member.disk_budget.note_full(env);
     Ok(())
 }

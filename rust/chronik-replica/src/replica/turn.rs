@@ -9,8 +9,8 @@ use chronik_mutants::{Mutant, planted};
 use raft::Ready;
 
 use super::appends::ProposalContext;
+use super::disk_budget::is_disk_full;
 use super::persist::{self, write_commit};
-use super::room::is_disk_full;
 use super::{Replica, members};
 use crate::error::AppendError;
 use crate::ids::node_of;
@@ -140,8 +140,10 @@ impl Replica {
             let error = AppendError::NotLeader { hint: node_of(target) };
             return appends.fail_queued(&error, &state.producers, &shared.env);
         }
-        if !appends.is_queue_empty() && !member.room.has_room_to_append(appends.queued_bytes(), &shared.env) {
-            member.room.note_full(&shared.env);
+        if !appends.is_queue_empty()
+            && !member.disk_budget.has_space_to_append(appends.queued_bytes(), &shared.env)
+        {
+            member.disk_budget.note_full(&shared.env);
             shared.env.disk_space.on_rejected(appends.queued_bytes());
             appends.fail_queued(&AppendError::Storage, &state.producers, &shared.env);
         }
@@ -182,10 +184,9 @@ impl Replica {
     /// Persists a ready and finishes it, or keeps it while the disk is full.
     fn take_ready(&mut self, mut ready: Ready, shared: &mut Shared) {
         let mut written = self.write_ready(&ready, shared);
-        if written
-            .as_ref()
-            .is_err_and(|error| self.member.room.make_room(ready.entries(), error, &shared.env))
-        {
+        if written.as_ref().is_err_and(|error| {
+            self.member.disk_budget.release_reserved_space(ready.entries(), error, &shared.env)
+        }) {
             written = self.write_ready(&ready, shared);
         }
         match written {
@@ -194,7 +195,7 @@ impl Replica {
                 if shared.env.is_time_to_tell_of_stall() {
                     tracing::warn!(node = %self.member.node(), %error, "replica is paused until writes succeed again");
                 }
-                self.member.room.note_full(&shared.env);
+                self.member.disk_budget.note_full(&shared.env);
                 self.readies.stall(ready);
                 return;
             }

@@ -17,7 +17,7 @@ use crate::snapshot_transfer::TransferBudget;
 
 /// What the disk said of its room. Asked for every append it would answer more often than it writes.
 #[derive(Clone, Copy, Debug, Default)]
-struct KnownRoom {
+struct CachedFreeSpace {
     /// Free bytes beyond those that others on the same disk may take meanwhile.
     ample_bytes: u64,
     until_ms: u64,
@@ -48,7 +48,7 @@ pub(crate) struct Environment {
     next_limit_notice_ms: Cell<u64>,
     /// How full the disk is.
     pub(crate) disk_space: DiskSpaceMonitor,
-    room: Cell<KnownRoom>,
+    free_space: Cell<CachedFreeSpace>,
     /// No log line about a write that waits before this time.
     next_stall_log_ms: u64,
 }
@@ -77,7 +77,7 @@ impl Environment {
             snapshots_in: TransferBudget::default(),
             next_limit_notice_ms: Cell::new(0),
             disk_space,
-            room: Cell::default(),
+            free_space: Cell::default(),
             next_stall_log_ms: 0,
         }
     }
@@ -88,17 +88,18 @@ impl Environment {
     }
 
     /// Whether the disk has room for `bytes` beside a reserve kept for raft's own records.
-    pub(crate) fn has_room(&self, bytes: usize, reserve_bytes: u64) -> bool {
+    pub(crate) fn has_free_space(&self, bytes: usize, reserve_bytes: u64) -> bool {
         let required_bytes = reserve_bytes.saturating_add(bytes as u64);
-        let known = self.room.get();
+        let known = self.free_space.get();
         if self.now_ms < known.until_ms && known.ample_bytes >= required_bytes {
-            self.room.set(KnownRoom { ample_bytes: known.ample_bytes - bytes as u64, ..known });
+            self.free_space.set(CachedFreeSpace { ample_bytes: known.ample_bytes - bytes as u64, ..known });
             return true;
         }
         // A disk that cannot be asked is left to the write, which names the real error.
         let Some(free_bytes) = self.disk.available_bytes().ok().flatten() else { return true };
-        let ample_bytes = free_bytes.saturating_sub(limits::DISK_ROOM_AMPLE_BYTES);
-        self.room.set(KnownRoom { ample_bytes, until_ms: self.now_ms + limits::DISK_ROOM_KNOWN_MS });
+        let ample_bytes = free_bytes.saturating_sub(limits::FREE_SPACE_CACHE_MARGIN_BYTES);
+        self.free_space
+            .set(CachedFreeSpace { ample_bytes, until_ms: self.now_ms + limits::FREE_SPACE_CACHE_MS });
         free_bytes >= required_bytes
     }
 

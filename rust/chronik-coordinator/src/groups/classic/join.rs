@@ -76,7 +76,7 @@ impl JoinRequest {
 impl ClassicGroup {
     /// Somebody joins, for the first time or again.
     pub(crate) fn join(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
-        if !self.has_room_for(ctx, &request.member_id) || !self.has_room_for_metadata(&request) {
+        if !self.has_capacity_for(ctx, &request.member_id) || !self.has_capacity_for_metadata(&request) {
             ctx.reply(request.request_id, join_error("", ErrorCode::GROUP_MAX_SIZE_REACHED));
             return;
         }
@@ -92,24 +92,25 @@ impl ClassicGroup {
         }
     }
 
-    fn has_room_for(&self, ctx: &Context<'_>, member_id: &str) -> bool {
+    fn has_capacity_for(&self, ctx: &Context<'_>, member_id: &str) -> bool {
         let members_max = ctx.config.classic.members_max;
         let known = self.members.all().get(member_id);
         match self.state {
-            ClassicState::Empty => members_max > 0 && self.pending_has_room(ctx, member_id),
+            ClassicState::Empty => members_max > 0 && self.has_pending_capacity(ctx, member_id),
             // Who is first to join the next generation is in; others may have to stay outside.
             ClassicState::PreparingRebalance => {
                 known.is_some_and(|member| member.join.is_some())
-                    || self.members.joined().count() < members_max && self.pending_has_room(ctx, member_id)
+                    || self.members.joined().count() < members_max
+                        && self.has_pending_capacity(ctx, member_id)
             }
             ClassicState::CompletingRebalance | ClassicState::Stable => {
                 known.is_some()
-                    || self.members.all().len() < members_max && self.pending_has_room(ctx, member_id)
+                    || self.members.all().len() < members_max && self.has_pending_capacity(ctx, member_id)
             }
         }
     }
 
-    fn has_room_for_metadata(&self, request: &JoinRequest) -> bool {
+    fn has_capacity_for_metadata(&self, request: &JoinRequest) -> bool {
         let bytes = |protocols: &[(String, Bytes)]| -> usize {
             protocols.iter().map(|(name, metadata)| name.len() + metadata.len()).sum()
         };
@@ -119,7 +120,7 @@ impl ClassicGroup {
     }
 
     /// Ids that were given out are bounded like members, whether or not anybody comes back with them.
-    fn pending_has_room(&self, ctx: &Context<'_>, member_id: &str) -> bool {
+    fn has_pending_capacity(&self, ctx: &Context<'_>, member_id: &str) -> bool {
         !member_id.is_empty() || self.pending.len() < ctx.config.classic.members_max
     }
 

@@ -51,7 +51,7 @@ fn becomes_classic(
 ) -> bool {
     let Some(consumer) = ctx.state.consumer(group) else { return true };
     if consumer.members.is_empty() {
-        migrate::make_room_for_classic(ctx, group);
+        migrate::delete_empty_consumer_group(ctx, group);
         return true;
     }
     let former = request.instance_id.as_deref().and_then(|instance_id| consumer.static_member(instance_id));

@@ -76,7 +76,7 @@ pub(crate) fn commit(
         topic.partitions.iter().map(move |partition| (id, partition.partition_index))
     });
     let checked = check_commit(ctx, classics, &group, &committer, partitions)
-        .and_then(|()| check_room(ctx.state, &group, count))
+        .and_then(|()| check_offset_limit(ctx.state, &group, count))
         .or_else(|error| {
             let is_full = error == ErrorCode::INVALID_COMMIT_OFFSET_SIZE;
             if is_full && only_replaces(ctx.state, &request) { Ok(()) } else { Err(error) }
@@ -138,7 +138,7 @@ pub(crate) fn commit_in_transaction(
     });
     let checked = check_transaction(ctx.state, &group, transaction)
         .and_then(|()| check_commit(ctx, classics, &group, &committer, partitions))
-        .and_then(|()| check_room(ctx.state, &group, count));
+        .and_then(|()| check_offset_limit(ctx.state, &group, count));
     if let Err(error) = checked {
         return txn_commit_error_response(&request, error);
     }
@@ -196,12 +196,12 @@ fn check_commit(
 }
 
 /// Kafka has no such bounds and no such errors; this one tells the client that it commits too much.
-fn check_room(state: &GroupsState, group: &Arc<str>, partitions: usize) -> Result<(), ErrorCode> {
-    let has_room = match state.group(group) {
+fn check_offset_limit(state: &GroupsState, group: &Arc<str>, partitions: usize) -> Result<(), ErrorCode> {
+    let fits = match state.group(group) {
         Some(group) => group.offsets.len() + partitions <= limits::OFFSETS_PER_GROUP_MAX,
         None => state.group_count() < limits::GROUPS_MAX && partitions <= limits::OFFSETS_PER_GROUP_MAX,
     };
-    if has_room { Ok(()) } else { Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE) }
+    if fits { Ok(()) } else { Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE) }
 }
 
 /// Whether the group has an offset for every partition of the commit, so that their number stays the same.

@@ -145,7 +145,7 @@ fn find_group<'a>(
     if !joins {
         return not_found(format!("Share group {group} not found. Join it with epoch 0."));
     }
-    migrate::check_room(ctx, classics)?;
+    migrate::check_group_limit(ctx, classics)?;
     Ok(None)
 }
 

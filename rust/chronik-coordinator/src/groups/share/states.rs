@@ -165,7 +165,7 @@ pub(crate) fn move_states(
     let share = match empty_group(ctx, classics, group)? {
         Some(share) => share.clone(),
         None => {
-            migrate::check_room(ctx, classics).map_err(|(error, _)| error)?;
+            migrate::check_group_limit(ctx, classics).map_err(|(error, _)| error)?;
             ShareGroup::default()
         }
     };

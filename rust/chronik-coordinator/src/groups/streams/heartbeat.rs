@@ -159,7 +159,7 @@ fn find_group<'a>(
         return not_found(format!("Group {group} is not a streams group."));
     }
     if !group_exists(ctx.state, classics, group) {
-        migrate::check_room(ctx, classics)?;
+        migrate::check_group_limit(ctx, classics)?;
     }
     Ok(None)
 }

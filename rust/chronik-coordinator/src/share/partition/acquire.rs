@@ -60,12 +60,12 @@ pub struct AcquiredRange {
 /// Where a fetch would have to read, if there is anything to be had.
 pub(super) fn next_fetch_offset(window: &Window, rules: &DeliveryRules) -> Option<Offset> {
     let free = window.runs().find(|(_, run)| run.hold == Hold::Free);
-    let new = (room(window, rules) > 0).then_some(window.end());
+    let new = (in_flight_capacity(window, rules) > 0).then_some(window.end());
     free.map(|(range, _)| range.start).or(new).map(Offset)
 }
 
 /// How many more records may be under way.
-fn room(window: &Window, rules: &DeliveryRules) -> i64 {
+fn in_flight_capacity(window: &Window, rules: &DeliveryRules) -> i64 {
     if window.run_count() >= limits::RUNS_BEFORE_NEW_RECORDS_MAX {
         return 0;
     }
@@ -165,14 +165,14 @@ impl<'a> Acquisition<'a> {
             }
         }
         let first_new = records.start.max(self.window.end());
-        let room = room(self.window, self.rules);
+        let capacity = in_flight_capacity(self.window, self.rules);
         if first_new < records.end {
-            if room <= 0 {
+            if capacity <= 0 {
                 return false;
             }
             let length = match self.request.mode {
                 AcquireMode::BatchOptimized => records.end - first_new,
-                AcquireMode::RecordLimit => self.length(records.end - first_new).min(room),
+                AcquireMode::RecordLimit => self.length(records.end - first_new).min(capacity),
             };
             self.window.extend(first_new + length, Run::NEW);
             self.hold(first_new..first_new + length);

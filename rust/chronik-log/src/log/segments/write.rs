@@ -34,7 +34,11 @@ impl Segments {
 
     /// How many of these entries the next [`append`](Self::append) may take. An active segment without room
     /// for the first is closed.
-    pub(in crate::log) fn make_room(&mut self, headers: &[EntryHeader], config: &LogConfig) -> usize {
+    pub(in crate::log) fn roll_and_count_fitting(
+        &mut self,
+        headers: &[EntryHeader],
+        config: &LogConfig,
+    ) -> usize {
         let Some(first) = headers.first() else { return 0 };
         let limit_bytes = config.segment_bytes_bounded();
         let limit_ms = |header: &EntryHeader| {

@@ -80,7 +80,7 @@ impl Share {
     }
 
     /// Whether more may be read, `in_frame` in the middle of a large frame; if not, the task is woken when it may.
-    pub(crate) fn has_room(&mut self, in_frame: bool, context: &Context<'_>) -> bool {
+    pub(crate) fn may_read(&mut self, in_frame: bool, context: &Context<'_>) -> bool {
         if self.budget.used.get() < self.budget.max {
             return true;
         }
@@ -112,13 +112,13 @@ mod tests {
         let (mut one, mut two) = (Share::new(Rc::clone(&budget)), Share::new(Rc::clone(&budget)));
         let context = Context::from_waker(Waker::noop());
         one.set(99, 0);
-        assert!(two.has_room(false, &context));
+        assert!(two.may_read(false, &context));
         one.set(100, 0);
-        assert!(!two.has_room(false, &context));
-        assert!(!two.has_room(false, &context));
+        assert!(!two.may_read(false, &context));
+        assert!(!two.may_read(false, &context));
         assert_eq!(budget.waiting.borrow().len(), 1);
         drop(one);
-        assert!(two.has_room(false, &context));
+        assert!(two.may_read(false, &context));
         assert!(budget.waiting.borrow().is_empty());
         assert_eq!(budget.used.get(), 0);
     }
@@ -130,12 +130,12 @@ mod tests {
         let context = Context::from_waker(Waker::noop());
         one.set(0, 60);
         two.set(0, 60);
-        assert!(one.has_room(true, &context) && one.has_room(true, &context));
-        assert!(!two.has_room(true, &context), "one at a time");
+        assert!(one.may_read(true, &context) && one.may_read(true, &context));
+        assert!(!two.may_read(true, &context), "one at a time");
         one.set(70, 0);
-        assert!(two.has_room(true, &context), "the frame is there, the next one may go on");
+        assert!(two.may_read(true, &context), "the frame is there, the next one may go on");
         drop(two);
         one.set(70, 60);
-        assert!(one.has_room(true, &context), "an exception ends with its connection");
+        assert!(one.may_read(true, &context), "an exception ends with its connection");
     }
 }

@@ -72,13 +72,13 @@ impl Input {
         stream: &mut (impl AsyncRead + Unpin),
     ) -> Poll<io::Result<usize>> {
         if let Some(large) = &mut self.large {
-            large.make_room();
+            large.grow_if_full();
             let missing = large.length - large.buffer.len();
             let mut target = (&mut large.buffer).limit(missing);
             return pin!(stream.read_buf(&mut target)).poll(context);
         }
-        let room = self.shared.capacity() - self.shared.len();
-        if room < self.read_bytes / 2 {
+        let spare_capacity = self.shared.capacity() - self.shared.len();
+        if spare_capacity < self.read_bytes / 2 {
             self.shared.reserve(self.read_bytes);
         }
         let offered = (self.shared.capacity() - self.shared.len()).min(self.read_bytes);
@@ -140,7 +140,7 @@ impl Large {
         Large { buffer, length }
     }
 
-    fn make_room(&mut self) {
+    fn grow_if_full(&mut self) {
         if self.buffer.len() == self.buffer.capacity() {
             let goal = self.buffer.len().saturating_mul(limits::LARGE_FRAME_GROWTH).min(self.length);
             self.buffer.reserve(goal - self.buffer.len());

@@ -284,12 +284,12 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             return false;
         }
         let in_frame = self.input.large_frame_bytes() > 0;
-        if !self.pipeline.has_room() {
+        if !self.pipeline.has_capacity() {
             // Time in which we do not read is not the client's.
             self.frame_since = self.now;
             return false;
         }
-        if !self.share.has_room(in_frame, context) {
+        if !self.share.may_read(in_frame, context) {
             // Nor is this, unless half a frame of this client is what others wait for.
             if !in_frame {
                 self.frame_since = self.now;

@@ -46,7 +46,7 @@ impl Pipeline {
     }
 
     /// Whether more requests may be received.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         self.waiting.len() < limits::REQUESTS_WAITING_MAX && self.bytes < limits::REQUEST_BYTES_MAX
     }
 
@@ -213,9 +213,9 @@ mod tests {
     fn room_ends_at_the_limit() {
         let mut pipeline = Pipeline::default();
         for _ in 0..limits::REQUESTS_WAITING_MAX {
-            assert!(pipeline.has_room());
+            assert!(pipeline.has_capacity());
             pipeline.push(RequestClass::Produce, frame(0));
         }
-        assert!(!pipeline.has_room());
+        assert!(!pipeline.has_capacity());
     }
 }

@@ -75,14 +75,14 @@ impl Appends {
             self.in_flight_bytes += proposal.bytes;
             self.in_flight.push_back(proposal);
         }
-        !self.queued.is_empty() && self.has_flight_room(0)
+        !self.queued.is_empty() && self.has_in_flight_capacity(0)
     }
 
     fn next_within_bounds(&mut self, taken: usize, taken_bytes: usize) -> Option<QueuedAppend> {
         let len = self.queued.front()?.batch.len();
         let ready_full = taken >= limits::PROPOSALS_PER_READY_MAX
             || (taken > 0 && taken_bytes + len > limits::PROPOSAL_BYTES_PER_READY_MAX);
-        if ready_full || !self.has_flight_room(taken_bytes + len) {
+        if ready_full || !self.has_in_flight_capacity(taken_bytes + len) {
             return None;
         }
         let queued = self.queued.pop_front()?;
@@ -90,7 +90,7 @@ impl Appends {
         Some(queued)
     }
 
-    fn has_flight_room(&self, more_bytes: usize) -> bool {
+    fn has_in_flight_capacity(&self, more_bytes: usize) -> bool {
         self.in_flight.is_empty()
             || (self.in_flight.len() < limits::PROPOSALS_IN_FLIGHT_MAX
                 && self.in_flight_bytes + more_bytes <= limits::PROPOSAL_BYTES_IN_FLIGHT_MAX)
@@ -200,7 +200,7 @@ impl Appends {
             {
                 return AppendDecision::Rejected(AppendError::Unverified { producer: batch.producer });
             }
-            if !self.has_room_for(batch, by.state) {
+            if !self.has_transaction_capacity(batch, by.state) {
                 if by.env.should_log_limit() {
                     tracing::warn!(
                         key = ?by.member.key(),
@@ -235,7 +235,7 @@ impl Appends {
     }
 
     /// Whether a transactional batch belongs to an open transaction, or one more may be opened.
-    fn has_room_for(&self, batch: &ProducerBatch, state: &ReplicatedState) -> bool {
+    fn has_transaction_capacity(&self, batch: &ProducerBatch, state: &ReplicatedState) -> bool {
         let stand = self.producers.stand(&state.producers, batch.producer);
         if stand.is_some_and(|stand| stand.open_since.is_some()) {
             return true;

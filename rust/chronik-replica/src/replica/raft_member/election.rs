@@ -170,7 +170,7 @@ impl RaftMember {
     fn defers_to_others(&self, env: &Environment) -> bool {
         let delay_ticks =
             limits::FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS * self.raw.raft.randomized_election_timeout();
-        self.room.space(env) != DiskSpace::Available
+        self.disk_budget.space(env) != DiskSpace::Available
             && !self.is_sole_voter()
             && self.elections.leaderless_ticks < delay_ticks
     }

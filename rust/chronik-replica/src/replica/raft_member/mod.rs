@@ -16,8 +16,8 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{RawNode, Ready, StateRole};
 
+use super::disk_budget::DiskBudget;
 use super::hibernation_state::HibernationState;
-use super::room::DiskRoom;
 use crate::checksum::LogChecksum;
 use crate::config::VoterStatus;
 use crate::error::ReplicaError;
@@ -44,7 +44,7 @@ pub(crate) struct RaftMember {
     /// The checksum of the applied entries.
     pub(super) checksum: LogChecksum,
     /// What the disk lets it write.
-    pub(super) room: DiskRoom,
+    pub(super) disk_budget: DiskBudget,
     /// Whether it gets ticks.
     pub(super) hibernation: HibernationState,
 }
@@ -78,7 +78,7 @@ impl RaftMember {
             snapshots_sent: Vec::new(),
             space_reports: space_reports::SpaceReports::default(),
             checksum: spec.checksum,
-            room: DiskRoom::new(spec.key, spec.has_machine),
+            disk_budget: DiskBudget::new(spec.key, spec.has_machine),
             hibernation: HibernationState::default(),
         };
         member.set_suspended(env.is_suspended);

@@ -234,7 +234,7 @@ impl RaftMember {
         // Raft answers 0 for what it does not know, which the leader takes for an empty log.
         (rejection.reject_hint, rejection.log_term) = (last, log.term(last).unwrap_or(0));
         rejection.commit = log.committed;
-        rejection.priority = self.room.space(env).to_priority();
+        rejection.priority = self.disk_budget.space(env).to_priority();
         outbox.send(to, self.key, ReplicaMessage::Raft(rejection), env.level);
     }
 }

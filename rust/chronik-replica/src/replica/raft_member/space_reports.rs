@@ -31,7 +31,7 @@ impl RaftMember {
     pub(super) fn attach_space(&mut self, to: NodeId, message: &mut Message, env: &Environment) {
         message.priority = match message.get_msg_type() {
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => {
-                self.room.report_space(env).to_priority()
+                self.disk_budget.report_space(env).to_priority()
             }
             MessageType::MsgTimeoutNow => self.space_of(to).to_priority(),
             _ => return,
@@ -56,7 +56,7 @@ impl RaftMember {
     /// Whether this is a `TimeoutNow` from a leader that assumed more disk space here than there is.
     pub(in crate::replica) fn lacks_space_for_transfer(&self, message: &Message, env: &Environment) -> bool {
         message.get_msg_type() == MessageType::MsgTimeoutNow
-            && self.room.space(env) < DiskSpace::from_priority(message.priority)
+            && self.disk_budget.space(env) < DiskSpace::from_priority(message.priority)
     }
 
     /// Reports a change of the disk space from a hibernating follower, which has no heartbeat to respond to. The
@@ -64,7 +64,7 @@ impl RaftMember {
     pub(in crate::replica) fn report_changed_space(&mut self, env: &Environment, outbox: &mut Outbox) {
         if !self.hibernation.is_hibernating()
             || self.other_leader().is_none()
-            || self.room.is_space_reported(env)
+            || self.disk_budget.is_space_reported(env)
         {
             return;
         }

@@ -19,8 +19,8 @@ pub(super) fn serve(mut stream: TcpStream, response_bytes: usize) -> io::Result<
     let mut buffer = vec![0; ECHO_BUFFER_BYTES];
     let mut have = 0;
     loop {
-        let room = buffer.get_mut(have..).unwrap_or_default();
-        match stream.read(room)? {
+        let free_space = buffer.get_mut(have..).unwrap_or_default();
+        match stream.read(free_space)? {
             0 => return Ok(()),
             read => have += read,
         }

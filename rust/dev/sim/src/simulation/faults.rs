@@ -133,8 +133,8 @@ impl Simulation {
                 servers.change(victims, |server| server.disk.slow_down(*sync_us))
             }
             FaultKind::SlowNode { turn_us, .. } => servers.set_turn_us(victims, *turn_us),
-            FaultKind::FullDisk { room_bytes, .. } => {
-                servers.change(victims, |server| server.disk.leave_room(*room_bytes))
+            FaultKind::FullDisk { room_bytes: free_bytes, .. } => {
+                servers.change(victims, |server| server.disk.limit_free_space(*free_bytes))
             }
             FaultKind::NoDescriptors { files, .. } => {
                 servers.change(victims, |server| server.disk.files().limit_open_files(Some(*files)))

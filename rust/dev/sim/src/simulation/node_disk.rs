@@ -103,9 +103,9 @@ impl NodeDisk {
         self.files.clear_faults();
     }
 
-    /// It is full but for `room_bytes` beyond what Raft keeps for itself.
-    pub(super) fn leave_room(&self, room_bytes: u64) {
-        self.files.set_quota(Some(self.files.used_bytes() + DISK_RESERVE_BYTES + room_bytes));
+    /// It is full but for `free_bytes` beyond what Raft keeps for itself.
+    pub(super) fn limit_free_space(&self, free_bytes: u64) {
+        self.files.set_quota(Some(self.files.used_bytes() + DISK_RESERVE_BYTES + free_bytes));
     }
 
     /// Only a part of the reserve is left, so that every produce request is rejected.

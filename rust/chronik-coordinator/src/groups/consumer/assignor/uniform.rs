@@ -62,9 +62,9 @@ fn fill_in_turn(input: &AssignorInput, targets: &mut Targets) {
         }
     }
     let mut free = free.into_iter();
-    for (id, room) in rooms {
+    for (id, missing) in rooms {
         if let Some(target) = targets.get_mut(&id) {
-            *target = target.iter().chain(free.by_ref().take(room)).collect();
+            *target = target.iter().chain(free.by_ref().take(missing)).collect();
         }
     }
 }

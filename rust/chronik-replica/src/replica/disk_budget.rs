@@ -11,7 +11,7 @@ use crate::shared::Environment;
 
 /// What one replica may take of the disk.
 #[derive(Debug)]
-pub(super) struct DiskRoom {
+pub(super) struct DiskBudget {
     /// Groups with a machine are the cluster's own: without them no topic can be deleted, no setting changed and no
     /// group go on, which is what people need when the disk is full.
     has_machine: bool,
@@ -22,9 +22,9 @@ pub(super) struct DiskRoom {
     reported: DiskSpace,
 }
 
-impl DiskRoom {
-    pub(super) fn new(key: PartitionKey, has_machine: bool) -> DiskRoom {
-        DiskRoom {
+impl DiskBudget {
+    pub(super) fn new(key: PartitionKey, has_machine: bool) -> DiskBudget {
+        DiskBudget {
             has_machine,
             is_metadata: key == PartitionKey::META,
             met_full_disk: false,
@@ -49,22 +49,22 @@ impl DiskRoom {
     }
 
     /// Whether a leader may append `bytes` of records.
-    pub(super) fn has_room_to_append(&self, bytes: usize, env: &Environment) -> bool {
-        env.has_room(bytes, self.reserve_bytes(env)) || self.may_use_reserved(bytes, false, env)
+    pub(super) fn has_space_to_append(&self, bytes: usize, env: &Environment) -> bool {
+        env.has_free_space(bytes, self.reserve_bytes(env)) || self.may_use_reserved(bytes, false, env)
     }
 
     /// Whether a member may write what its leader sends. It goes nearer to the end than the leader does, so that what
     /// is appended anywhere has room here.
-    pub(super) fn has_room_to_follow(&self, entries: &[Entry], env: &Environment) -> bool {
+    pub(super) fn has_space_to_replicate(&self, entries: &[Entry], env: &Environment) -> bool {
         let bytes = data_bytes(entries);
         let helps = entries.iter().all(helps);
         let reserve_bytes = if helps { 0 } else { self.reserve_bytes(env) / 2 };
-        bytes == 0 || env.has_room(bytes, reserve_bytes) || self.may_use_reserved(bytes, helps, env)
+        bytes == 0 || env.has_free_space(bytes, reserve_bytes) || self.may_use_reserved(bytes, helps, env)
     }
 
     /// Whether a member may write a piece of a file that it is sent.
     pub(super) fn has_space_for_chunk(&self, bytes: usize, env: &Environment) -> bool {
-        env.has_room(bytes, self.reserve_bytes(env) / 2)
+        env.has_free_space(bytes, self.reserve_bytes(env) / 2)
     }
 
     /// Whether the space that is set aside has `bytes` for this group. Coordinators get half of it, and entries that
@@ -80,7 +80,12 @@ impl DiskRoom {
     }
 
     /// The disk did not take these entries. True if it has been given room for another try, which must follow at once.
-    pub(super) fn make_room(&self, entries: &[Entry], error: &LogError, env: &Environment) -> bool {
+    pub(super) fn release_reserved_space(
+        &self,
+        entries: &[Entry],
+        error: &LogError,
+        env: &Environment,
+    ) -> bool {
         let bytes = data_bytes(entries);
         matches!(error, LogError::DiskFull { shortage: Shortage::Space | Shortage::Quota, .. })
             && self.may_use_reserved(bytes, entries.iter().all(helps), env)
