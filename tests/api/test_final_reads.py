@@ -7,19 +7,19 @@ import pytest
 from chronik._history import readers
 from chronik.errors import ClusterTimeoutError
 
-PATIENCE_SECONDS = 0.2
+STALL_TIMEOUT_SECONDS = 0.2
 
 
 @pytest.fixture
 def history(chronik_cluster, monkeypatch):
     with chronik_cluster.history() as history:
         history.wait_for_writes(1)
-    monkeypatch.setattr(readers, "READ_AGAIN_SECONDS", PATIENCE_SECONDS)
+    monkeypatch.setattr(readers, "READ_AGAIN_SECONDS", STALL_TIMEOUT_SECONDS)
     return history
 
 
 def test_time_spent_reading_one_node_does_not_count_against_the_next(chronik_cluster, history):
-    with chronik_cluster.intercept(api="Fetch", delay=2 * PATIENCE_SECONDS) as slow:
+    with chronik_cluster.intercept(api="Fetch", delay=2 * STALL_TIMEOUT_SECONDS) as slow:
         history.finish()
     assert slow.count >= len(chronik_cluster.nodes)
 

@@ -127,7 +127,7 @@ pub const REPAIRS_PER_COMMAND_MAX: usize = 1_000;
 /// Time for which a damaged replica must have seen one leader elsewhere before it is replaced, in times of the silence
 /// after which a node counts as gone: one that has lost its majority steps down well before, also where thousands of
 /// groups hear of it one after the other.
-pub const REPAIR_PATIENCE_TIMEOUTS: u64 = 20;
+pub const REPAIR_DELAY_PEER_TIMEOUTS: u64 = 20;
 /// Pause before it is looked again whether the peers of a damaged replica do without it.
 pub const REPAIR_PAUSE_MS: u64 = 1_000;
 /// Bytes that are read of the file `node/accept-data-loss`.

@@ -189,7 +189,7 @@ pub const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest time an administrative request may take.
 pub const ADMIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time after which a leader transfer is asked for again.
-pub const TRANSFER_PATIENCE: Duration = Duration::from_millis(500);
+pub const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Longest time a stopping node waits for others to take over what it leads.
 pub const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(500);
 

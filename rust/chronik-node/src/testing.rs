@@ -12,7 +12,7 @@ use chronik_wire::frame::FrameLimits;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::limits;
-use crate::network::connection::{Patience, RequestBudget, Service, serve};
+use crate::network::connection::{PerConnectionLimits, RequestBudget, Service, serve};
 use crate::peers::tcp::admin::AdminRequest;
 use crate::peers::tcp::{ANYBODY, Hello, HelloError};
 use crate::telemetry::stats::{IoCounters, NodeCounters};
@@ -47,8 +47,8 @@ where
 {
     let budget = RequestBudget::new(limits::NODE_REQUEST_BYTES_MAX);
     let service = Functions { class, execute };
-    let patience = Patience { idle: limits::IDLE_FOREVER, frames: FrameLimits::DEFAULT };
-    serve(stream, service, Arc::new(IoCounters::default()), budget, patience).await.to_string()
+    let connection_limits = PerConnectionLimits { idle: limits::IDLE_FOREVER, frames: FrameLimits::DEFAULT };
+    serve(stream, service, Arc::new(IoCounters::default()), budget, connection_limits).await.to_string()
 }
 
 /// Hears the first frame of a peer, and its question if it has one; the error says why the peer would be refused.

@@ -13,7 +13,7 @@ use chronik_node::{
     Transport,
 };
 use chronik_wire::error_code::ErrorCode;
-use support::{Client, PATIENCE, PRODUCE, assert_quiet, eventually, produce_acked, produce_request, start};
+use support::{Client, PRODUCE, TIMEOUT, assert_quiet, eventually, produce_acked, produce_request, start};
 
 fn on_files(folder: &Path, durability: Durability, transport: Transport) -> Cluster {
     start(|options| {
@@ -153,7 +153,7 @@ fn three_servers_form_a_cluster_and_come_back() {
         || -> Vec<NodeServer> { (1..=3).map(|node| server(node, &raft, folder.path(), "three")).collect() };
     let mut servers = start_all();
     for server in &servers {
-        assert!(server.wait_ready(PATIENCE).unwrap());
+        assert!(server.wait_ready(TIMEOUT).unwrap());
     }
     let mut client = Client::connect(servers[0].kafka_address().port);
     eventually("every broker is listed", || client.metadata(&[]).unwrap().brokers.len() == 3);
@@ -169,7 +169,7 @@ fn three_servers_form_a_cluster_and_come_back() {
 
     let servers = start_all();
     for server in &servers {
-        assert!(server.wait_ready(PATIENCE).unwrap());
+        assert!(server.wait_ready(TIMEOUT).unwrap());
         let mut client = Client::connect(server.kafka_address().port);
         eventually("the records are back", || client.latest("t").unwrap() == Ok(2));
     }
@@ -189,7 +189,7 @@ fn a_node_of_another_cluster_is_refused() {
 #[test]
 fn a_single_server_needs_nobody() {
     let server = NodeServer::start(NodeOptions::new(NodeId(0))).unwrap();
-    assert!(server.wait_ready(PATIENCE).unwrap());
+    assert!(server.wait_ready(TIMEOUT).unwrap());
     let mut client = Client::connect(server.kafka_address().port);
     support::create_topic(&mut client, "t", 1);
     assert_eq!(client.produce("t", b"x").unwrap(), Ok(0));

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use chronik_node::{ClusterError, NodeId, Transport};
 
-use support::{Client, PATIENCE, assert_quiet, produce_acked, start, with_topic};
+use support::{Client, TIMEOUT, assert_quiet, produce_acked, start, with_topic};
 
 fn threads() -> usize {
     std::fs::read_dir("/proc/self/task").unwrap().count()
@@ -28,7 +28,7 @@ fn resident_kib() -> usize {
 /// after it was joined.
 #[track_caller]
 fn assert_back_to(expected: (usize, usize)) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while (threads(), descriptors()) != expected {
         assert!(
             Instant::now() < deadline,

@@ -14,10 +14,10 @@ use crate::crossing;
 
 /// How long a call lets older ones end first that nobody waits for any more. Most take milliseconds; one that hangs
 /// must not keep the call waiting that would help it.
-const ABANDONED_PATIENCE: Duration = Duration::from_secs(2);
+const ABANDONED_CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a start lets clusters end that nobody waits for any more, and that may have its ports and files.
-const ENDINGS_PATIENCE: Duration = Duration::from_secs(10);
+const ABANDONED_LIFECYCLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A running cluster.
 pub(crate) struct Engine {
@@ -32,7 +32,7 @@ impl Engine {
         let call = endings().begin();
         let number = call.number();
         let started = crossing::leave(py, move || {
-            call.wait_for_abandoned(ENDINGS_PATIENCE);
+            call.wait_for_abandoned(ABANDONED_LIFECYCLE_TIMEOUT);
             // Together: where nobody takes the cluster any more the call ends after it.
             Cluster::start(options).map(|cluster| (cluster, call))
         });
@@ -75,7 +75,7 @@ impl Engine {
     fn end(&self) -> Result<(), ClusterError> {
         let ended = self.cluster.stop();
         // Calls under way fail now that the nodes are gone, but one of them may have bound a port again meanwhile.
-        self.calls.begin().wait_for_all(ABANDONED_PATIENCE);
+        self.calls.begin().wait_for_all(ABANDONED_CALL_TIMEOUT);
         ended.and(self.cluster.stop())
     }
 
@@ -93,7 +93,7 @@ impl Engine {
         let call = self.calls.begin();
         let number = call.number();
         let outcome = crossing::leave(py, move || {
-            call.wait_for_abandoned(ABANDONED_PATIENCE);
+            call.wait_for_abandoned(ABANDONED_CALL_TIMEOUT);
             work(&engine.cluster)
         });
         self.calls.abandon(number);

@@ -206,10 +206,10 @@ fn a_batch_that_waits_for_the_own_term_is_not_appended_before_it() {
     world.until("node 2 leads", |world| world.view(2).role == Role::Leader);
     let deadline_ms = world.now_ms + 50;
     let mut hasty = world.host(2).append(KEY, batch(&["x"]), Acks::All, deadline_ms);
-    let mut patient = world.append(2, batch(&["y"]));
+    let mut long_deadline = world.append(2, batch(&["y"]));
     assert_eq!(world.wait(&mut hasty), Err(AppendError::NotLeader { hint: None }), "nothing was appended");
     world.release();
-    assert_eq!(world.wait(&mut patient), ok(0));
+    assert_eq!(world.wait(&mut long_deadline), ok(0));
     assert_eq!(world.values(3), ["y"]);
 }
 

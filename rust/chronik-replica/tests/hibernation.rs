@@ -18,7 +18,7 @@ fn hibernating_world() -> World {
     world
 }
 
-fn impatient() -> TopicSettings {
+fn with_short_max_lag() -> TopicSettings {
     TopicSettings { replica_lag_max_ms: 300, ..TopicSettings::default() }
 }
 
@@ -75,7 +75,7 @@ fn a_group_sleeps_on_a_host_whose_ticks_come_late() {
 #[test]
 fn a_member_that_calls_and_cannot_be_called_is_not_in_sync() {
     let mut world = World::new(3);
-    world.create_all(KEY, impatient());
+    world.create_all(KEY, with_short_max_lag());
     world.produce(1, batch(&["a"])).unwrap();
     // As after a start at an address that nobody has heard of: its requests for votes come through.
     world.cut(1, 3);
@@ -137,7 +137,7 @@ fn a_sleeping_group_whose_leader_died_elects_when_told_or_asked() {
     world.ticks(100);
     assert!(all_hibernate(&world), "nobody knows yet");
     for node in [2, 3] {
-        world.host(node).set_settings(KEY, impatient());
+        world.host(node).set_settings(KEY, with_short_max_lag());
     }
     world.notify_peer_down(1, false);
     world.until("another leader", |world| world.confirmed_leader(KEY).is_some());
@@ -227,7 +227,7 @@ fn a_group_in_use_is_not_kept_waiting_by_thousands_that_sleep() {
 #[test]
 fn a_group_sleeps_while_a_minority_is_down_and_looks_after_it_later() {
     let mut world = World::new(3);
-    world.create_all(KEY, impatient());
+    world.create_all(KEY, with_short_max_lag());
     world.crash(3, UnsyncedPolicy::Drop);
     world.notify_peer_down(3, false);
     world.produce(1, batch(&["a"])).unwrap();

@@ -25,7 +25,7 @@ class KafkaServers(Servers):
     """Each node is broker and controller, with Kafka's own time-outs. Clients come through the proxies."""
 
     # After `kill -9` a broker reads all that it has not synced before it serves.
-    start_seconds = patience_seconds = 900.0
+    start_seconds = recovery_seconds = 900.0
     status_after_sigterm = 128 + SIGTERM
 
     def _command(self, id: int) -> list[str]:

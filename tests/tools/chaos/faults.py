@@ -38,7 +38,7 @@ class Faults:
         self._pace = 1.0
         self._servers = servers
         self._network = servers.network
-        self._patience = servers.patience_seconds
+        self._recovery_seconds = servers.recovery_seconds
         self._history = history
         self._topic = topic
         self._random = random.Random(seed)
@@ -190,7 +190,7 @@ class Faults:
             self._servers.kill(node)
             self._servers.wipe(node)
             self._servers.start(node)
-            self._history.wait_for_reads(WIPED_READS, [node], timeout=self._patience + refill_seconds)
+            self._history.wait_for_reads(WIPED_READS, [node], timeout=self._recovery_seconds + refill_seconds)
 
     # Inside.
 
@@ -220,13 +220,15 @@ class Faults:
         time.sleep(self._pace * self._random.uniform(*seconds))
 
     def _wait_until_whole(self) -> None:
-        self._servers.wait_until_whole(self._topic, self._patience)
+        self._servers.wait_until_whole(self._topic, self._recovery_seconds)
 
     def _wait_for_a_write(self) -> None:
         try:
-            self._history.wait_for_writes(1, timeout=self._patience)
+            self._history.wait_for_writes(1, timeout=self._recovery_seconds)
         except ClusterTimeoutError as error:
-            raise AssertionError(f"nothing was acknowledged {self._patience} s after the leader's death") from error
+            raise AssertionError(
+                f"nothing was acknowledged {self._recovery_seconds} s after the leader's death"
+            ) from error
 
 
 KINDS: dict[Callable[[Faults], None], int] = {

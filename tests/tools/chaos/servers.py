@@ -28,7 +28,7 @@ class Servers:
     """The processes, their files below one folder, and their network."""
 
     start_seconds = 60.0
-    patience_seconds = 30.0
+    recovery_seconds = 30.0
     """How long a node may take to stop, and the cluster to recover from a fault."""
     status_after_sigterm = 0
 
@@ -86,7 +86,7 @@ class Servers:
         with self._lock:
             process = self._running.pop(id)
         process.terminate()
-        status = process.wait(self.patience_seconds)
+        status = process.wait(self.recovery_seconds)
         self.timeline.node(id, "down", "SIGTERM")
         return status
 

@@ -20,7 +20,7 @@ from tests.tools.parity.listeners import Listeners
 
 START_SECONDS = 600.0
 # A client that waits longer after each refusal measures its own patience.
-IMPATIENT = {"reconnect_backoff_ms": 10, "reconnect_backoff_max_ms": 20, "retry_backoff_ms": 10}
+FAST_RETRIES = {"reconnect_backoff_ms": 10, "reconnect_backoff_max_ms": 20, "retry_backoff_ms": 10}
 QUIET_SECONDS, BUSY_SECONDS_MAX, SLOW_SYNC_SECONDS = 5.0, 120.0, 0.02
 CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 
@@ -76,7 +76,7 @@ def wait_until_served(broker: Broker, topic: str, index: int = 0) -> None:
     def served() -> bool:
         try:
             consumer = KafkaConsumer(
-                bootstrap_servers=broker.address, api_version=(2, 6), request_timeout_ms=2_000, **IMPATIENT
+                bootstrap_servers=broker.address, api_version=(2, 6), request_timeout_ms=2_000, **FAST_RETRIES
             )
         except KafkaError:
             return False

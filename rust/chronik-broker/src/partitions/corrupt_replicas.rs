@@ -169,7 +169,7 @@ impl CorruptReplicas {
             return Vec::new();
         }
         let now_ms = self.runtime.now_ms();
-        let patience_ms = limits::REPAIR_PATIENCE_TIMEOUTS * self.config.peer_timeout_ms;
+        let stable_leader_ms = limits::REPAIR_DELAY_PEER_TIMEOUTS * self.config.peer_timeout_ms;
         let mut due = self.due.borrow_mut();
         for (key, replacement) in due.iter_mut() {
             let leader = self.view.with(|view| view.leader(*key)).filter(|(leader, _)| *leader != own);
@@ -181,7 +181,7 @@ impl CorruptReplicas {
         let ready = |(key, replacement): &(&PartitionKey, &PendingReplacement)| {
             let several =
                 image.assignment(**key).is_some_and(|known| known.target_members().count() >= REPLICAS_MIN);
-            several && replacement.led.is_some_and(|(_, since_ms)| now_ms >= since_ms + patience_ms)
+            several && replacement.led.is_some_and(|(_, since_ms)| now_ms >= since_ms + stable_leader_ms)
         };
         let ready = due.iter().filter(ready).take(limits::REPAIRS_PER_COMMAND_MAX);
         ready

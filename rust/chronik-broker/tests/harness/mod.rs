@@ -35,7 +35,7 @@ const TICK_MS: u64 = 10;
 const STEP_MS: u64 = 5;
 const HEARTBEAT_MS: u64 = 50;
 /// Simulated time after which a test has failed.
-const PATIENCE_MS: u64 = 60_000;
+const WAIT_TIMEOUT_MS: u64 = 60_000;
 
 /// One node.
 pub struct TestNode {
@@ -135,7 +135,7 @@ impl TestCluster {
 
     /// Runs until `condition`; panics when it never comes.
     pub fn wait_for(&mut self, what: &str, mut condition: impl FnMut(&TestCluster) -> bool) {
-        let give_up_ms = self.now_ms() + PATIENCE_MS;
+        let give_up_ms = self.now_ms() + WAIT_TIMEOUT_MS;
         while !condition(self) {
             assert!(self.now_ms() < give_up_ms, "waited in vain for {what}");
             self.step();
@@ -145,7 +145,7 @@ impl TestCluster {
     /// Runs everything until `future` is ready.
     pub fn run<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
-        let give_up_ms = self.now_ms() + PATIENCE_MS;
+        let give_up_ms = self.now_ms() + WAIT_TIMEOUT_MS;
         loop {
             if let Poll::Ready(value) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
                 return value;

@@ -43,7 +43,7 @@ const PREFETCH_CHUNK_BYTES: usize = 256 << 10;
 
 /// How this thread reads.
 #[derive(Default)]
-enum Patience {
+enum ReadMode {
     /// It waits for the disk.
     #[default]
     Waits,
@@ -55,7 +55,7 @@ enum Patience {
 }
 
 thread_local! {
-    static PATIENCE: RefCell<Patience> = const { RefCell::new(Patience::Waits) };
+    static READ_MODE: RefCell<ReadMode> = const { RefCell::new(ReadMode::Waits) };
 }
 
 /// Ends the impatience of a thread, also after a panic.
@@ -63,33 +63,33 @@ struct Restored;
 
 impl Drop for Restored {
     fn drop(&mut self) {
-        PATIENCE.set(Patience::Waits);
+        READ_MODE.set(ReadMode::Waits);
     }
 }
 
 /// Runs `read` without waiting for the disk. If something was not in memory, the result says so in some way of its own
 /// and is of no use: it comes with the bytes to fetch before the next try.
 pub fn at_hand<R>(read: impl FnOnce() -> R) -> (R, Option<ColdBytes>) {
-    PATIENCE.set(Patience::AtHand { missed: None });
+    READ_MODE.set(ReadMode::AtHand { missed: None });
     let restored = Restored;
     let result = read();
-    let missed = match PATIENCE.take() {
-        Patience::AtHand { missed } => missed,
-        Patience::Waits => None,
+    let missed = match READ_MODE.take() {
+        ReadMode::AtHand { missed } => missed,
+        ReadMode::Waits => None,
     };
     drop(restored);
     (result, missed)
 }
 
 /// Whether this thread must not wait now.
-pub(super) fn is_impatient() -> bool {
-    PATIENCE.with_borrow(|patience| matches!(patience, Patience::AtHand { .. }))
+pub(super) fn is_enabled() -> bool {
+    READ_MODE.with_borrow(|mode| matches!(mode, ReadMode::AtHand { .. }))
 }
 
 /// Notes what was not there, and gives the error that the read ends with.
 pub(super) fn miss(name: &str, bytes: ColdBytes) -> DiskError {
-    PATIENCE.with_borrow_mut(|patience| {
-        if let Patience::AtHand { missed } = patience {
+    READ_MODE.with_borrow_mut(|mode| {
+        if let ReadMode::AtHand { missed } = mode {
             missed.get_or_insert(bytes);
         }
     });

@@ -242,7 +242,7 @@ impl OsFile {
         at_most: usize,
     ) -> Option<Result<Bytes, DiskError>> {
         let rest = usize::try_from(self.len().saturating_sub(position)).unwrap_or(usize::MAX);
-        if !at_hand::is_impatient() || rest < at_least {
+        if !at_hand::is_enabled() || rest < at_least {
             return None;
         }
         let mut buffer = vec![0; at_most.max(at_least).min(rest)];

@@ -99,7 +99,7 @@ pub(super) fn transfer_leader(
             request_transfer(shards, key, from, to)?;
         }
         // A transfer may be given up, for one when the target lags; then it is asked for again.
-        let moved = shards.find(limits::TRANSFER_PATIENCE, move |shard| {
+        let moved = shards.find(limits::TRANSFER_RETRY_INTERVAL, move |shard| {
             let states = states_of(shard);
             let all = states.iter().all(|state| known_leader(std::slice::from_ref(state), key) == Some(to));
             all.then_some(())

@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use crate::client_security::{ListenerSecurity, TlsError};
 use crate::limits;
 use crate::network::admission::{Admission, ConnectionPermit};
-use crate::network::connection::{self, Ended, Execution, Patience, Service};
+use crate::network::connection::{self, Ended, Execution, PerConnectionLimits, Service};
 use crate::network::kafka_listeners::ListenerKind;
 use crate::network::open_connections::Registration;
 use crate::network::ports::OpenPort;
@@ -79,7 +79,7 @@ fn admit(
     kind: &ListenerKind,
     permit: ConnectionPermit,
 ) -> Result<(), String> {
-    let patience = Patience::from(&settings(shard, node));
+    let connection_limits = PerConnectionLimits::from(&settings(shard, node));
     stream.set_nodelay(true).map_err(|error| error.to_string())?;
     // As in Kafka. Where idle connections are never closed, nothing else ends that of a client that vanished.
     SockRef::from(&stream).set_keepalive(true).map_err(|error| error.to_string())?;
@@ -93,7 +93,7 @@ fn admit(
     connection.pinned |= security.is_pinned;
     let port = shard.deal();
     if Arc::ptr_eq(&port, shard.port()) {
-        host(&hosted, stream, connection, security, permit, patience);
+        host(&hosted, stream, connection, security, permit, connection_limits);
         return Ok(());
     }
     let stream = stream.into_std().map_err(|error| error.to_string())?;
@@ -102,7 +102,7 @@ fn admit(
         let Some(hosted) = shard.hosted(node) else { return };
         match TcpStream::from_std(client.stream) {
             Ok(stream) => {
-                host(&hosted, stream, client.connection, client.security, client.permit, patience);
+                host(&hosted, stream, client.connection, client.security, client.permit, connection_limits);
             }
             Err(error) => tracing::warn!(%error, "cannot hand a connection over to its shard"),
         }
@@ -122,7 +122,7 @@ fn host(
     connection: Connection,
     security: Arc<ListenerSecurity>,
     permit: ConnectionPermit,
-    patience: Patience,
+    connection_limits: PerConnectionLimits,
 ) {
     let counters = Arc::clone(&hosted.counters.io);
     let budget = Rc::clone(&hosted.budget);
@@ -139,11 +139,12 @@ fn host(
         };
         let mut stream = stream;
         let ended = match &security.tls {
-            None => connection::serve(&mut stream, service(None), counters, budget, patience).await,
+            None => connection::serve(&mut stream, service(None), counters, budget, connection_limits).await,
             Some(tls) => match tls.accept(stream).await {
                 Ok((mut stream, certified)) => {
                     let service = service(certified.as_deref());
-                    let ended = connection::serve(&mut stream, service, counters, budget, patience).await;
+                    let ended =
+                        connection::serve(&mut stream, service, counters, budget, connection_limits).await;
                     // A client that is not told takes the end for an attack.
                     let _ = tokio::time::timeout(limits::FAREWELL_TIMEOUT, stream.shutdown()).await;
                     ended

@@ -16,7 +16,7 @@ use chronik_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, Me
 use chronik_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 /// Longest time a test waits for anything.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One connection. Requests may be pipelined: `send` several, then `receive` as many.
 pub struct Client(KafkaClient);
@@ -33,7 +33,7 @@ fn connection_result<T>(result: Result<T, ClientError>) -> std::io::Result<T> {
 impl Client {
     pub fn connect(port: u16) -> Client {
         let options =
-            ClientOptions { client_id: "test", timeout: PATIENCE, frame_limits: FrameLimits::DEFAULT };
+            ClientOptions { client_id: "test", timeout: TIMEOUT, frame_limits: FrameLimits::DEFAULT };
         Client(KafkaClient::connect(("127.0.0.1", port), options).expect("the node accepts connections"))
     }
 
@@ -128,7 +128,7 @@ pub fn fetch_request(topic: &str, offset: i64, max_wait_ms: i32) -> FetchRequest
 
 /// Waits until `holds`; fails the test with `what` if it never does.
 pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < deadline, "did not come about: {what}");
         std::thread::yield_now();
@@ -137,7 +137,7 @@ pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 
 /// Produces at whoever leads until it is acknowledged; the offset.
 pub fn produce_acked(cluster: &Cluster, topic: &str, value: &[u8]) -> i64 {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let leader = cluster.leader(topic, 0).expect("a leader");
         if let Ok(Ok(offset)) = Client::to(cluster, leader).produce(topic, value) {

@@ -122,8 +122,8 @@ impl<W> ReadGate<W> {
     /// Sends the waiting set off as one round under a fresh id. Returns when it counts as lost.
     pub(crate) fn start_round(&mut self, id: u64, target: RoundTarget, now_ms: u64) -> u64 {
         assert!(self.round.is_none(), "one round in flight per partition and node");
-        let patience_ms = self.round_timeout_ms << self.lost.min(8);
-        let expires_ms = now_ms + patience_ms.min(limits::ROUND_TIMEOUT_MS_MAX);
+        let timeout_ms = self.round_timeout_ms << self.lost.min(8);
+        let expires_ms = now_ms + timeout_ms.min(limits::ROUND_TIMEOUT_MS_MAX);
         let waiters = std::mem::take(&mut self.next);
         self.resting_until_ms = None;
         self.round = Some(Round { id, target, expires_ms, waiters });

@@ -144,7 +144,7 @@ impl Replica {
 
     /// Whether this is a replica without a vote that lags, and nobody waits for it to catch up. Its entries will wake
     /// it.
-    fn is_patient_learner(&self, index: Index, env: &Environment) -> bool {
+    fn is_idle_lagging_learner(&self, index: Index, env: &Environment) -> bool {
         self.member.voter_status(env) == VoterStatus::Learner
             && self.member.last_index() < index
             && self.readies.is_idle()
@@ -162,7 +162,7 @@ impl Replica {
         let member = &self.member;
         let agrees = member.leader() == Some(from) && !member.leads() && member.term() == term;
         // Long polls do not keep a group awake: whatever would answer them arrives as a message.
-        if agrees && (self.is_settled(index) || self.is_patient_learner(index, &shared.env)) {
+        if agrees && (self.is_settled(index) || self.is_idle_lagging_learner(index, &shared.env)) {
             self.hibernate(&shared.env, &mut shared.queues);
             self.member.report_changed_space(&shared.env, &mut shared.outbox);
         }

@@ -12,7 +12,7 @@ use super::trace::{Names, NodeState, counted};
 use crate::harness::{Flight, GateReceiver, KEY, LATE, World, batch, ending, transactional, values_of};
 
 /// Ticks after which what a script waits for will not come any more.
-const PATIENCE_TICKS: usize = 1_000;
+const TIMEOUT_TICKS: usize = 1_000;
 
 /// How a script is played.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -216,7 +216,7 @@ impl Stage {
             _ => return None,
         };
         self.world.settle();
-        for _ in 0..PATIENCE_TICKS {
+        for _ in 0..TIMEOUT_TICKS {
             if done(&self.world) {
                 return Some(Vec::new());
             }

@@ -24,16 +24,16 @@ use chronik_wire::messages::{CreateTopicsRequest, FetchRequest, MetadataRequest,
 use socket2::{Domain, Socket, Type};
 
 /// Longest wait for anything here.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Asks until `poll` has something to show.
 pub(crate) fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(found) = poll() {
             return found;
         }
-        assert!(Instant::now() < deadline, "{what}: not within {PATIENCE:?}");
+        assert!(Instant::now() < deadline, "{what}: not within {TIMEOUT:?}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -208,7 +208,7 @@ pub(crate) fn server() -> Command {
 pub(crate) fn run_to_its_end(command: &mut Command) -> (Option<i32>, String) {
     let process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let mut process = process.expect("the server starts");
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while process.try_wait().expect("the server can be waited for").is_none() {
         if Instant::now() >= deadline {
             process.kill().expect("the server can be killed");
@@ -236,7 +236,7 @@ pub(crate) struct Client(KafkaClient);
 impl Client {
     pub(crate) fn try_connect(address: SocketAddr) -> Option<Client> {
         let options =
-            ClientOptions { client_id: "test", timeout: PATIENCE, frame_limits: FrameLimits::DEFAULT };
+            ClientOptions { client_id: "test", timeout: TIMEOUT, frame_limits: FrameLimits::DEFAULT };
         KafkaClient::connect(address, options).ok().map(Client)
     }
 

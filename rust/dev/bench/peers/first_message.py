@@ -16,7 +16,7 @@ import time
 GROUPS = int(sys.argv[1]) if len(sys.argv) > 1 else 20
 CLUSTERS = 3
 TOPIC = "first-message"
-PATIENCE_S = 30
+TIMEOUT_S = 30
 SETTLE_S = 0.3
 PAUSE_S_MIN = 0.02
 REQUEST = re.compile(r"\S+ \[thrd:(\S+)\]: .*(Sent|Received) \S+ \(.*CorrId (\d+)")
@@ -62,13 +62,13 @@ def confluent(bootstrap, group):
     consumer.poll(SETTLE_S)
     begin = time.perf_counter()
     consumer.subscribe([TOPIC])
-    message = consumer.poll(PATIENCE_S)
+    message = consumer.poll(TIMEOUT_S)
     end = time.perf_counter()
     # The lines are handed over by polls.
     consumer.poll(0)
     consumer.close()
     if message is None or message.error():
-        raise RuntimeError(f"no message within {PATIENCE_S} s: {message and message.error()}")
+        raise RuntimeError(f"no message within {TIMEOUT_S} s: {message and message.error()}")
     return end - begin, wire.pauses(begin, end)
 
 
@@ -81,8 +81,8 @@ def kafka_python(bootstrap, group):
     begin = time.perf_counter()
     consumer.subscribe([TOPIC])
     while not consumer.poll(timeout_ms=1000):
-        if time.perf_counter() > begin + PATIENCE_S:
-            raise RuntimeError(f"no message within {PATIENCE_S} s")
+        if time.perf_counter() > begin + TIMEOUT_S:
+            raise RuntimeError(f"no message within {TIMEOUT_S} s")
     elapsed = time.perf_counter() - begin
     consumer.close()
     return elapsed, 0.0
@@ -98,7 +98,7 @@ def cluster_with_message():
     cluster.create_topic(TOPIC, partitions=1)
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
     producer.produce(TOPIC, b"here")
-    if producer.flush(PATIENCE_S):
+    if producer.flush(TIMEOUT_S):
         raise RuntimeError("the message was not taken")
     return cluster
 

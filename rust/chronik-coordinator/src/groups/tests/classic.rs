@@ -185,12 +185,12 @@ fn an_empty_group_waits_for_more_members_but_not_for_ever() {
     let (first, second) = (broker.joined(first), broker.joined(second));
     assert_eq!((first.generation_id, first.members.len(), second.generation_id), (1, 2, 1));
 
-    let patience = JoinGroupRequest { rebalance_timeout_ms: 7_000, session_timeout_ms: 60_000, ..join() };
+    let request = JoinGroupRequest { rebalance_timeout_ms: 7_000, session_timeout_ms: 60_000, ..join() };
     let mut broker = TestBroker::with(config(&[("group.initial.rebalance.delay.ms", "3000")]));
-    let (_, first) = broker.send_first_join(patience.clone());
+    let (_, first) = broker.send_first_join(request.clone());
     for _ in 0..3 {
         broker.advance(2_333);
-        broker.send_first_join(patience.clone());
+        broker.send_first_join(request.clone());
     }
     broker.advance(1);
     assert_eq!(broker.joined(first).members.len(), 4, "the most patient one's time is up");

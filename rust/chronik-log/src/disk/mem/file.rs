@@ -97,7 +97,7 @@ impl DiskFile for MemFile {
         let content = self.content()?;
         let device = &self.shared.device;
         device.faults.admit_read(&self.path)?;
-        if at_hand::is_impatient() && device.faults.plays(DiskFault::ColdRead, &self.path) {
+        if at_hand::is_enabled() && device.faults.plays(DiskFault::ColdRead, &self.path) {
             let file = Arc::new(self.clone());
             return Err(at_hand::miss(&self.path, ColdBytes { file, position, length: at_most }));
         }

@@ -76,17 +76,17 @@ pub(crate) enum Ended {
 
 /// What a client may do with its connection.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Patience {
+pub(crate) struct PerConnectionLimits {
     /// Longest time without a request, or without a byte of an answer taken.
     pub(crate) idle: Duration,
     /// Its largest request.
     pub(crate) frames: FrameLimits,
 }
 
-impl From<&ConnectionSettings> for Patience {
-    fn from(settings: &ConnectionSettings) -> Patience {
+impl From<&ConnectionSettings> for PerConnectionLimits {
+    fn from(settings: &ConnectionSettings) -> PerConnectionLimits {
         let idle = settings.idle_max_ms.map_or(limits::IDLE_FOREVER, Duration::from_millis);
-        Patience {
+        PerConnectionLimits {
             idle: idle.min(limits::IDLE_FOREVER),
             frames: FrameLimits { max_frame_bytes: settings.request_bytes_max },
         }
@@ -99,7 +99,7 @@ pub(crate) async fn serve<T, S>(
     service: S,
     counters: Arc<IoCounters>,
     budget: Rc<RequestBudget>,
-    patience: Patience,
+    connection_limits: PerConnectionLimits,
 ) -> Ended
 where
     T: AsyncRead + AsyncWrite + Unpin,
@@ -111,9 +111,9 @@ where
         service,
         counters,
         share: Share::new(budget),
-        idle: patience.idle,
-        frames: patience.frames,
-        input: Input::new(if is_logged_in { patience.frames } else { UNAUTHENTICATED_FRAME_LIMITS }),
+        idle: connection_limits.idle,
+        frames: connection_limits.frames,
+        input: Input::new(if is_logged_in { connection_limits.frames } else { UNAUTHENTICATED_FRAME_LIMITS }),
         is_logged_in,
         is_flushed: true,
         began: now,
@@ -127,7 +127,7 @@ where
         frame_since: now,
         write_since: now,
     };
-    let mut timer = pin!(tokio::time::sleep_until(now + patience.idle));
+    let mut timer = pin!(tokio::time::sleep_until(now + connection_limits.idle));
     poll_fn(|context| session.poll(context, timer.as_mut())).await
 }
 

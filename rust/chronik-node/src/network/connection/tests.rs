@@ -47,7 +47,8 @@ impl Service for Echo {
     }
 }
 
-const PATIENCE: Patience = Patience { idle: Duration::from_secs(600), frames: FrameLimits::DEFAULT };
+const CONNECTION_LIMITS: PerConnectionLimits =
+    PerConnectionLimits { idle: Duration::from_secs(600), frames: FrameLimits::DEFAULT };
 
 fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -75,7 +76,7 @@ fn connect_within(echo: &Echo, pipe_bytes: usize, budget: &Rc<RequestBudget>) ->
     let counters = Arc::new(IoCounters::default());
     let (service, io) = (echo.clone(), Arc::clone(&counters));
     tokio::task::spawn_local(async move {
-        let _ = sender.send(serve(far, service, io, budget, PATIENCE).await);
+        let _ = sender.send(serve(far, service, io, budget, CONNECTION_LIMITS).await);
     });
     Client { pipe: near, ended, counters }
 }
@@ -220,7 +221,7 @@ fn half_a_frame_and_silence_are_given_up() {
         client.receive().await;
         let begun = Instant::now();
         assert!(matches!(client.ended.await, Ok(Ended::Idle)));
-        assert!(begun.elapsed() >= PATIENCE.idle - Duration::from_secs(1));
+        assert!(begun.elapsed() >= CONNECTION_LIMITS.idle - Duration::from_secs(1));
     });
 }
 
@@ -230,7 +231,7 @@ fn a_parked_request_is_not_idle() {
         let echo = Echo::default();
         let mut client = connect(&echo, 1 << 10);
         client.send(b"wait").await;
-        tokio::time::sleep(PATIENCE.idle * 3).await;
+        tokio::time::sleep(CONNECTION_LIMITS.idle * 3).await;
         echo.bell.notify_one();
         assert_eq!(client.receive().await, b"wait");
     });

@@ -74,7 +74,7 @@ const KIND_PENDING: u8 = 4;
 
 impl AdminRequest {
     /// How long the answer may take.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn timeout(&self) -> Duration {
         match self {
             AdminRequest::RaiseLevel(_) => limits::RAISE_LEVEL_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
             AdminRequest::Join => limits::PEER_ADMIN_REQUEST_TIMEOUT,
@@ -177,7 +177,7 @@ pub(crate) async fn send_request(
         AdminResponse::receive(&mut stream).await
     };
     let late = |_| Err(HelloError::Socket(io::ErrorKind::TimedOut.into()));
-    let response = tokio::time::timeout(request.patience(), exchange).await.unwrap_or_else(late)?;
+    let response = tokio::time::timeout(request.timeout(), exchange).await.unwrap_or_else(late)?;
     Ok((theirs.from, response))
 }
 

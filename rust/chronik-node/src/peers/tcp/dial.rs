@@ -168,7 +168,7 @@ mod tests {
     use socket2::{Domain, Socket, Type};
     use tokio::net::TcpListener;
 
-    use super::super::testing::{PATIENCE, PEER, accept_as_peer, hello, run};
+    use super::super::testing::{PEER, TEST_TIMEOUT, accept_as_peer, hello, run};
 
     fn own() -> Hello {
         Hello { from: super::super::testing::ME, to: PEER, ..hello(1) }
@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn a_name_without_an_address_is_an_error() {
         run(async {
-            let found = timeout(PATIENCE, resolve("no port")).await.unwrap();
+            let found = timeout(TEST_TIMEOUT, resolve("no port")).await.unwrap();
             assert_eq!(found.unwrap_err().kind(), io::ErrorKind::InvalidInput);
         });
     }

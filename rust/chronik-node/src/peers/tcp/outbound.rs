@@ -156,7 +156,7 @@ mod tests {
     use chronik_wire::types::PartitionKey;
     use raft::eraftpb::{Message, MessageType};
 
-    use super::super::testing::{PATIENCE, PEER, run};
+    use super::super::testing::{PEER, TEST_TIMEOUT, run};
     use super::*;
 
     #[test]
@@ -181,7 +181,7 @@ mod tests {
                 let first = poll_fn(|context| Poll::Ready(outbound.poll_due(context, pause.as_mut()))).await;
                 assert_eq!(first.is_pending(), departure == Departure::WithNext && is_busy);
                 let due = poll_fn(|context| outbound.poll_due(context, pause.as_mut()));
-                tokio::time::timeout(PATIENCE, due).await.expect("the pause ends");
+                tokio::time::timeout(TEST_TIMEOUT, due).await.expect("the pause ends");
             });
         }
     }

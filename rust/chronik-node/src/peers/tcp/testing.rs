@@ -24,7 +24,7 @@ pub(super) const PEER: NodeId = NodeId(2);
 /// Where nobody listens.
 pub(super) const NOWHERE: &str = "127.0.0.1:1";
 /// Longest wait for anything.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the peer says of itself.
 pub(super) fn hello(incarnation: u64) -> Hello {
@@ -52,7 +52,7 @@ pub(super) struct Listening {
 impl Listening {
     /// A node that bears a silent peer for as long as a test may take.
     pub(super) async fn start(addresses: BTreeMap<NodeId, String>) -> Listening {
-        Listening::start_with(addresses, 10 * PATIENCE).await
+        Listening::start_with(addresses, 10 * TEST_TIMEOUT).await
     }
 
     pub(super) async fn start_with(
@@ -64,7 +64,7 @@ impl Listening {
 
     /// A node whose cluster has a secret.
     pub(super) async fn start_guarded(security: PeerSecurity) -> Listening {
-        Listening::start_plan(BTreeMap::new(), 10 * PATIENCE, security).await
+        Listening::start_plan(BTreeMap::new(), 10 * TEST_TIMEOUT, security).await
     }
 
     async fn start_plan(
@@ -111,7 +111,7 @@ pub(super) async fn accept_as_peer(listener: &TcpListener, incarnation: u64) -> 
         hello(incarnation).send(&mut stream).await.unwrap();
         stream
     };
-    tokio::time::timeout(PATIENCE, accepted).await.expect("the node calls")
+    tokio::time::timeout(TEST_TIMEOUT, accepted).await.expect("the node calls")
 }
 
 pub(super) fn run(test: impl Future<Output = ()>) {
@@ -123,7 +123,7 @@ pub(super) fn run(test: impl Future<Output = ()>) {
 }
 
 pub(super) async fn is_closed(stream: &mut TcpStream) -> bool {
-    let end = tokio::time::timeout(PATIENCE, stream.read(&mut [0])).await;
+    let end = tokio::time::timeout(TEST_TIMEOUT, stream.read(&mut [0])).await;
     end.is_ok_and(|read| read.is_ok_and(|count| count == 0))
 }
 
@@ -134,5 +134,5 @@ pub(super) async fn settled(condition: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, until).await.expect("not in time");
+    tokio::time::timeout(TEST_TIMEOUT, until).await.expect("not in time");
 }

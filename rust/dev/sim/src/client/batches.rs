@@ -9,7 +9,7 @@ use chronik_wire::messages::produce::PartitionProduceResponse;
 use chronik_wire::types::NodeId;
 
 use super::requests::{PRODUCE_VERSION, PRODUCE_VERSION_BEFORE_IDS, produce};
-use super::{Client, PATIENCE_US, TopicPartition};
+use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
 use crate::switchboard::CallError;
 
 /// Longest time the broker has for a batch, in milliseconds.
@@ -70,9 +70,10 @@ impl Batch {
         let keeps_epoch = membership.is_some_and(|membership| !membership.raising);
         let version = if keeps_epoch { PRODUCE_VERSION_BEFORE_IDS } else { PRODUCE_VERSION };
         // Some give up before the broker does, and send the batch again while the first attempt is still under way.
-        let patience_us =
-            if client.random.chance(200) { 1_000 + client.random.below(200_000) } else { PATIENCE_US };
-        let response = client.connection.send_request(patience_us, node, pinned, version, &request).await;
+        let client_timeout_us =
+            if client.random.chance(200) { 1_000 + client.random.below(200_000) } else { REQUEST_TIMEOUT_US };
+        let response =
+            client.connection.send_request(client_timeout_us, node, pinned, version, &request).await;
         let bound_ms = client.crowd.observations.bound_ms(&pending, timeout_ms + 1_500);
         let result = match response {
             Ok(response) => response.and_then(|response| {

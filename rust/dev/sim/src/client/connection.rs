@@ -31,11 +31,11 @@ impl Connection {
         connection
     }
 
-    /// Sends a request and waits for its answer, for `patience_us` at most. `pinned` says that it goes to the node's
+    /// Sends a request and waits for its answer, for `timeout_us` at most. `pinned` says that it goes to the node's
     /// pinned address.
     pub(super) async fn send_request<R: Request>(
         &self,
-        patience_us: u64,
+        timeout_us: u64,
         node: NodeId,
         pinned: bool,
         version: i16,
@@ -44,7 +44,7 @@ impl Connection {
         let chunks =
             request_frame(version, 7, Some(&self.client_id), request).expect("a request of our own encodes");
         let frame = Bytes::from(chunks.concat()).slice(4..);
-        let result = self.board.call(self.number.get(), node, pinned, frame, patience_us).await;
+        let result = self.board.call(self.number.get(), node, pinned, frame, timeout_us).await;
         match result {
             Ok(None) => Ok(None),
             Ok(Some(frame)) => {

@@ -42,7 +42,7 @@ pub(crate) use observations::Remembered;
 pub(crate) use users::create_users;
 
 /// Time after which a client stops waiting for an answer, in microseconds: more than any answer may take.
-const PATIENCE_US: u64 = 15_000_000;
+const REQUEST_TIMEOUT_US: u64 = 15_000_000;
 /// Time from one rest to the next, in microseconds. All clients rest together, so that raft groups hibernate.
 const REST_EVERY_US: u64 = 6_000_000;
 /// Pause after a failure, in microseconds.
@@ -134,7 +134,7 @@ impl Client {
         version: i16,
         request: &R,
     ) -> Result<Option<R::Response>, CallError> {
-        self.connection.send_request(PATIENCE_US, node, pinned, version, request).await
+        self.connection.send_request(REQUEST_TIMEOUT_US, node, pinned, version, request).await
     }
 
     /// Writes down that an operation begins. Complete it with [`Client::returned`].

@@ -24,7 +24,7 @@ const FINE_STEP_MS: u64 = 10;
 const FINE_STEPS: u32 = 200;
 const COARSE_STEP_MS: u64 = 5_000;
 /// Longest simulated time in which everything must be answered: the longest wait a request may ask for, and some.
-const PATIENCE_MS: u64 = 360_000;
+const REQUEST_TIMEOUT_MS: u64 = 360_000;
 /// Passes over all tasks after which a node must have come to rest.
 const PASSES_MAX: usize = 10_000;
 
@@ -107,7 +107,7 @@ impl Node {
     /// Runs everything until `future` is ready.
     fn run<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
-        let give_up_ms = self.time.now_ms.get() + PATIENCE_MS;
+        let give_up_ms = self.time.now_ms.get() + REQUEST_TIMEOUT_MS;
         let mut steps = 0;
         loop {
             self.settle();

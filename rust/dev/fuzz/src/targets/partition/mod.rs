@@ -24,7 +24,7 @@ const PRODUCERS: usize = 3;
 /// These bits of an operation make it one of transactions.
 const TRANSACTIONAL: u8 = 0x30;
 /// Simulated milliseconds until the healed partition must have finished everything.
-const PATIENCE_MS: u64 = 20_000;
+const RECOVERY_TIMEOUT_MS: u64 = 20_000;
 
 /// The input is a sequence of operations, each a byte and its operands.
 pub fn run(data: &[u8]) -> FuzzOutcome {
@@ -131,7 +131,7 @@ fn collect(cluster: &mut Cluster, model: &mut Model) {
 /// Heals everything: each answer must come, each replica must hold the same, and all of it must fit what clients know.
 fn finish(cluster: &mut Cluster, model: &mut Model) {
     cluster.heal();
-    let give_up_ms = cluster.now_ms() + PATIENCE_MS;
+    let give_up_ms = cluster.now_ms() + RECOVERY_TIMEOUT_MS;
     while !cluster.is_done() {
         assert!(cluster.now_ms() < give_up_ms, "healed, and still not done: {}", cluster.describe());
         cluster.ticks(1);

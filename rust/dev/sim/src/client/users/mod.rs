@@ -19,7 +19,7 @@ use chronik_wire::types::NodeId;
 pub(crate) use self::operator::{change_users, create_users};
 use super::connection::Connection;
 use super::requests::{self, FETCH_VERSIONS, PRODUCE_VERSION_BEFORE_IDS};
-use super::{Client, PATIENCE_US, TopicPartition};
+use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
 
 /// The topic that users may have the right to write to.
 pub(super) const GUARDED: &str = "guarded";
@@ -153,6 +153,10 @@ impl Session<'_> {
     }
 
     async fn send_request<R: Request>(&self, version: i16, request: &R) -> Option<R::Response> {
-        self.connection.send_request(PATIENCE_US, self.node, true, version, request).await.ok().flatten()
+        self.connection
+            .send_request(REQUEST_TIMEOUT_US, self.node, true, version, request)
+            .await
+            .ok()
+            .flatten()
     }
 }
