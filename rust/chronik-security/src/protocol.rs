@@ -117,7 +117,7 @@ impl SaslSettings {
         let mechanisms = names.iter().map(mechanism).collect::<Result<Vec<_>, _>>()?;
         let jaas_key = format!("listener.name.{}.plain.{}", listener.to_lowercase(), "sasl.jaas.config");
         let plain_users = match config.get(&jaas_key) {
-            Some(jaas) => plain_users(jaas).map_err(|mistake| format!("{jaas_key}: {mistake}"))?,
+            Some(jaas) => plain_users(jaas).map_err(|error| format!("{jaas_key}: {error}"))?,
             None => BTreeMap::new(),
         };
         let takes_tokens = mechanisms.contains(&Mechanism::OauthBearer);

@@ -81,7 +81,7 @@ impl ConfigFile {
         for error in &errors {
             let at = error.span().map_or(0, |span| span.start);
             let cause = reader.pasted_character(at).unwrap_or_else(|| first_line(error.message()));
-            findings.mistake(reader.location(at), format!("not valid TOML: {cause}"));
+            findings.error(reader.location(at), format!("not valid TOML: {cause}"));
         }
         let mut file = ConfigFile::default();
         if errors.is_empty() {
@@ -140,14 +140,14 @@ impl Reader<'_> {
                 }
                 DeValue::Array(peers) if full == "peers" => {
                     if !file.peers.is_empty() {
-                        findings.mistake(&location, "peers are listed twice; keep one of the lists");
+                        findings.error(&location, "peers are listed twice; keep one of the lists");
                     }
                     for peer in peers.iter() {
                         self.peer(peer, file, findings);
                     }
                 }
                 _ if full == "peers" => {
-                    findings.mistake(location, "peers must be [[peers]] tables, one per node");
+                    findings.error(location, "peers must be [[peers]] tables, one per node");
                 }
                 written => self.value(full, location, written, file, findings),
             }
@@ -162,7 +162,7 @@ impl Reader<'_> {
                 if let Some(name) = misplaced::guard_in(&path, &text) {
                     let location = self.location(key.span().start);
                     findings.warnings.retain(|warning| warning.location != location);
-                    findings.mistake(
+                    findings.error(
                         location,
                         format!("{name} is a security setting; move it to the [config] table"),
                     );
@@ -205,7 +205,7 @@ impl Reader<'_> {
                     let text = format!("{name} is a Kafka setting; move it to the [config] table");
                     // `log` is a key of ours with another meaning. A file with the others has always started a node.
                     if known.is_some() {
-                        findings.mistake(location, text)
+                        findings.error(location, text)
                     } else {
                         findings.warn(location, text)
                     }
@@ -229,23 +229,21 @@ impl Reader<'_> {
             Some(text) => {
                 let earlier = file.values.insert(known, Written { text, location: location.clone() });
                 if let Some(earlier) = earlier {
-                    findings.mistake(
+                    findings.error(
                         location,
                         format!("{key} is already set at {}; keep only one", earlier.location),
                     );
                 }
             }
-            None => findings.mistake(
-                location,
-                format!("{key} must be a single value, but is a TOML {}", value.type_str()),
-            ),
+            None => findings
+                .error(location, format!("{key} must be a single value, but is a TOML {}", value.type_str())),
         }
     }
 
     fn peer(&self, peer: &Spanned<DeValue<'_>>, file: &mut ConfigFile, findings: &mut Findings) {
         let location = self.location(peer.span().start);
         let Some(table) = peer.get_ref().as_table() else {
-            findings.mistake(location, "a peer must be a table with id, addr and raft_port");
+            findings.error(location, "a peer must be a table with id, addr and raft_port");
             return;
         };
         let mut read = PeerTable { location, values: BTreeMap::new() };
@@ -257,7 +255,7 @@ impl Reader<'_> {
                     read.values.insert(known, Written { text, location });
                 }
                 (Some(known), None) if known == key => {
-                    findings.mistake(location, format!("{known} of a peer must be a single value"));
+                    findings.error(location, format!("{known} of a peer must be a single value"));
                 }
                 _ => findings.warn(location, unknown_of_a_peer(key)),
             }
@@ -285,13 +283,13 @@ impl Reader<'_> {
                     let earlier =
                         file.kafka_config.insert(name.clone(), Written { text, location: location.clone() });
                     if let Some(earlier) = earlier {
-                        findings.mistake(
+                        findings.error(
                             location,
                             format!("{name} is already set at {}; keep only one", earlier.location),
                         );
                     }
                 }
-                None => findings.mistake(location, format!("{name} must be a value or a list of values")),
+                None => findings.error(location, format!("{name} must be a value or a list of values")),
             }
         }
     }
@@ -417,17 +415,16 @@ mod tests {
                 "node.toml:6: unknown key \"zebra\" is ignored",
             ]
         );
-        assert!(findings.mistakes.is_empty());
+        assert!(findings.errors.is_empty());
     }
 
     #[test]
     fn broken_toml_and_values_of_the_wrong_shape_are_mistakes_with_their_lines() {
         let (_, findings) = read("node_id = 1\ndata_dir = \n");
-        assert_eq!(findings.mistakes[0].location, "node.toml:2");
-        assert!(findings.mistakes[0].text.starts_with("not valid TOML: "), "{findings:?}");
+        assert_eq!(findings.errors[0].location, "node.toml:2");
+        assert!(findings.errors[0].text.starts_with("not valid TOML: "), "{findings:?}");
         let (_, findings) = read("node_id = [1]\npeers = 3\n[cluster]\nrack = \"a\"\nenabled = { x = 1 }\n");
-        let locations: Vec<&str> =
-            findings.mistakes.iter().map(|mistake| mistake.location.as_str()).collect();
+        let locations: Vec<&str> = findings.errors.iter().map(|error| error.location.as_str()).collect();
         assert_eq!(locations.len(), 3);
         for location in ["node.toml:1", "node.toml:2", "node.toml:5"] {
             assert!(locations.contains(&location), "{location} in {locations:?}");
@@ -444,7 +441,7 @@ mod tests {
         let misplaced = |line: u32, name: &str| {
             format!("node.toml:{line}: {name} is a Kafka setting; move it to the [config] table")
         };
-        assert_eq!(texts(&findings.mistakes), [misplaced(1, "log.retention.hours")]);
+        assert_eq!(texts(&findings.errors), [misplaced(1, "log.retention.hours")]);
         let mut warnings = texts(&findings.warnings);
         warnings.sort_unstable();
         assert_eq!(warnings, [misplaced(2, "num.partitions"), misplaced(4, "auto.create.topics.enable")]);
@@ -453,7 +450,7 @@ mod tests {
     #[test]
     fn a_key_set_both_flat_and_under_cluster_is_a_mistake() {
         let (_, findings) = read("node_id = 1\n[cluster]\nnode_id = 2\n");
-        assert_eq!(findings.mistakes.len(), 1);
-        assert!(findings.mistakes[0].text.contains("node_id is already set at node.toml:"));
+        assert_eq!(findings.errors.len(), 1);
+        assert!(findings.errors[0].text.contains("node_id is already set at node.toml:"));
     }
 }

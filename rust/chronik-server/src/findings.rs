@@ -27,7 +27,7 @@ impl fmt::Display for Finding {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Findings {
     /// Each of them forbids a start.
-    pub mistakes: Vec<Finding>,
+    pub errors: Vec<Finding>,
     /// The start goes on, but the user probably meant something else.
     pub warnings: Vec<Finding>,
     /// Settings that are accepted but have no effect.
@@ -36,8 +36,8 @@ pub struct Findings {
 
 impl Findings {
     /// Records a mistake.
-    pub(crate) fn mistake(&mut self, location: impl Into<String>, text: impl Into<String>) {
-        self.mistakes.push(Finding { location: location.into(), text: text.into() });
+    pub(crate) fn error(&mut self, location: impl Into<String>, text: impl Into<String>) {
+        self.errors.push(Finding { location: location.into(), text: text.into() });
     }
 
     /// Records a warning.

@@ -121,7 +121,7 @@ impl Layers<'_> {
                     (Source::File(location), Some(key)) => format!("{location}: {key}"),
                     (source, _) => source.to_string(),
                 };
-                findings.mistake(location, error.to_string());
+                findings.error(location, error.to_string());
                 None
             }
         }
@@ -192,7 +192,7 @@ mod tests {
         ] {
             let (value, findings) = resolve_node_id(flag, variable, file);
             assert_eq!(value, None);
-            assert_eq!(findings.mistakes[0].to_string(), line);
+            assert_eq!(findings.errors[0].to_string(), line);
         }
     }
 

@@ -86,15 +86,15 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     }
     if invocation.action == Action::Start || invocation.check {
         security::review(&settings, &mut findings);
-        if !findings.mistakes.is_empty() {
-            output::complain(settings::mistake_lines(&findings).trim_end());
+        if !findings.errors.is_empty() {
+            output::complain(settings::format_errors(&findings).trim_end());
             return exit_wrong;
         }
     }
     let summary = match invocation.check.then(|| security::check(&settings, &mut findings)).transpose() {
         Ok(summary) => summary,
-        Err(mistake) => {
-            output::complain(format_args!("chronik-server: {mistake}"));
+        Err(message) => {
+            output::complain(format_args!("chronik-server: {message}"));
             return exit_wrong;
         }
     };
@@ -179,7 +179,7 @@ fn show_data(request: &dump::Request, flags: &BTreeMap<&'static str, String>) ->
 fn resolve_or_report(flags: &BTreeMap<&'static str, String>) -> Option<(Settings, Findings)> {
     match resolve(flags) {
         Ok((Some(settings), findings)) => return Some((settings, findings)),
-        Ok((None, findings)) => output::complain(settings::mistake_lines(&findings).trim_end()),
+        Ok((None, findings)) => output::complain(settings::format_errors(&findings).trim_end()),
         Err(line) => output::complain(format_args!("chronik-server: {line}")),
     }
     None

@@ -13,7 +13,7 @@ use crate::table::aligned;
 pub(crate) fn review(settings: &Settings, findings: &mut Findings) {
     match review_security(&config(settings), settings.raft.is_some()) {
         Ok(warnings) => warnings.into_iter().for_each(|text| findings.warn("", text)),
-        Err(errors) => errors.into_iter().for_each(|text| findings.mistake("", text)),
+        Err(errors) => errors.into_iter().for_each(|text| findings.error("", text)),
     }
 }
 

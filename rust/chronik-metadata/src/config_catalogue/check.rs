@@ -22,29 +22,29 @@ pub type Accepted = (BTreeMap<String, String>, Vec<String>);
 /// One line per mistake: a name that Kafka does not know (with the nearest it does), a value of the
 /// wrong type or out of range.
 pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Accepted, Vec<String>> {
-    let (mut accepted, mut warnings, mut mistakes) = (BTreeMap::new(), Vec::new(), Vec::new());
+    let (mut accepted, mut warnings, mut errors) = (BTreeMap::new(), Vec::new(), Vec::new());
     for (name, value) in config {
         match broker_key(SettingName::parse(name).key) {
-            None if shown_name(name) != name => mistakes.push(format!(
+            None if shown_name(name) != name => errors.push(format!(
                 "invalid setting name that begins with {:?}; expected name=value",
                 shown_name(name)
             )),
-            None => mistakes.push(unknown_broker_key(name).message),
+            None => errors.push(unknown_broker_key(name).message),
             Some(_) if name.ends_with("jwks.endpoint.url") && has_user(value) => {
-                mistakes.push(format!(
+                errors.push(format!(
                     "{name}: the URL contains credentials, which DescribeConfigs would reveal; use a URL without \
                      them, and write any other @ as %40"
                 ));
             }
-            Some(key) if !key.sensitive && security::contains_secret(value) => mistakes.push(format!(
+            Some(key) if !key.sensitive && security::contains_secret(value) => errors.push(format!(
                 "{name}: the value contains PEM text, a JAAS entry or another setting's secret; {}",
                 security::remedy_for_secret(key)
             )),
             Some(key) => match check_value(key, value).and_then(|()| security::check(key, value.trim())) {
                 Err(broken) if key.sensitive || name.contains("secret") => {
-                    mistakes.push(format!("{name}: {broken}"))
+                    errors.push(format!("{name}: {broken}"))
                 }
-                Err(broken) => mistakes.push(format!("{name}={value}: {broken}")),
+                Err(broken) => errors.push(format!("{name}={value}: {broken}")),
                 Ok(()) => {
                     if key.effect == Effect::None {
                         warnings.push(format!("{name} has no effect in chronik; it is accepted and ignored"));
@@ -54,7 +54,7 @@ pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Accepted
             },
         }
     }
-    if mistakes.is_empty() { Ok((accepted, warnings)) } else { Err(mistakes) }
+    if errors.is_empty() { Ok((accepted, warnings)) } else { Err(errors) }
 }
 
 /// Any `@` in a remote URL counts, because a password with an unescaped `/` looks like the start of the path.
@@ -240,9 +240,9 @@ mod tests {
             ("log.cleanup.policy", "delete,shred"),
             ("default.replication.factor", "0"),
         ]);
-        let mistakes = check_broker_config(&given).expect_err("all wrong");
-        assert_eq!(mistakes.len(), given.len(), "{mistakes:#?}");
-        assert!(mistakes.iter().any(|line| line.contains("did you mean \"num.partitions\"")));
+        let errors = check_broker_config(&given).expect_err("all wrong");
+        assert_eq!(errors.len(), given.len(), "{errors:#?}");
+        assert!(errors.iter().any(|line| line.contains("did you mean \"num.partitions\"")));
     }
 
     #[test]

@@ -78,7 +78,7 @@ impl KeySource for KeyFile {
 
 fn read(path: &Path) -> Result<KeySet, String> {
     let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
-    text.and_then(|text| KeySet::read(&text)).map_err(|mistake| format!("{}: {mistake}", path.display()))
+    text.and_then(|text| KeySet::read(&text)).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Keys that a thread downloads again for as long as this lives.
@@ -148,7 +148,7 @@ impl Endpoint {
         }
         let body = response.body_mut().with_config().limit(limits::KEY_SET_BYTES_MAX);
         let text = body.read_to_string().map_err(failed)?;
-        KeySet::read(&text).map_err(|mistake| format!("{url}: {mistake}"))
+        KeySet::read(&text).map_err(|error| format!("{url}: {error}"))
     }
 
     fn renew(&self, keys: &Mutex<KeySet>, hurried: &Receiver<()>) {
@@ -166,8 +166,8 @@ impl Endpoint {
                     *keys.lock() = replacement(new);
                     self.refresh
                 }
-                Err(mistake) => {
-                    tracing::warn!(%mistake, "cannot refresh the JWKS; continuing with the previous keys");
+                Err(error) => {
+                    tracing::warn!(mistake = %error, "cannot refresh the JWKS; continuing with the previous keys");
                     self.backoff.min(self.refresh)
                 }
             };

@@ -50,7 +50,7 @@ impl Tls {
         let rules = option_of(config, listener, "ssl.principal.mapping.rules").unwrap_or("DEFAULT");
         let rules = PrincipalRules::read(rules)
             .map(Principals::new)
-            .map_err(|mistake| format!("ssl.principal.mapping.rules of listener {listener}: {mistake}"))?;
+            .map_err(|error| format!("ssl.principal.mapping.rules of listener {listener}: {error}"))?;
         Ok(Tls { rules, context: Arc::new(TlsContext::read(settings)?) })
     }
 

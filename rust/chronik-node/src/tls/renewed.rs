@@ -24,7 +24,7 @@ struct Current<T> {
     changed: Vec<Option<SystemTime>>,
     checked_at: Instant,
     /// Why changed files are not used yet, as it was logged.
-    mistake: String,
+    last_error: String,
 }
 
 impl<T> Renewed<T> {
@@ -40,7 +40,7 @@ impl<T> Renewed<T> {
         // Looked at first: what changes while it is read is read again.
         let changed = changed(&files);
         let value = Arc::new(load()?);
-        let current = Current { value, changed, checked_at: Instant::now(), mistake: String::new() };
+        let current = Current { value, changed, checked_at: Instant::now(), last_error: String::new() };
         Ok(Renewed { listener: listener.to_owned(), files, current: Mutex::new(current) })
     }
 
@@ -54,13 +54,13 @@ impl<T> Renewed<T> {
                 match load() {
                     Ok(value) => {
                         (current.value, current.changed) = (Arc::new(value), changed);
-                        current.mistake.clear();
+                        current.last_error.clear();
                         tracing::info!(listener = %self.listener, files = ?self.files, "reloaded changed files");
                     }
                     // They may be half written, or not readable yet; what was there before is still good.
-                    Err(mistake) if mistake != current.mistake => {
-                        tracing::warn!(%mistake, "cannot reload changed files; continuing with the previous contents");
-                        current.mistake = mistake;
+                    Err(error) if error != current.last_error => {
+                        tracing::warn!(mistake = %error, "cannot reload changed files; continuing with the previous contents");
+                        current.last_error = error;
                     }
                     Err(_) => {}
                 }

@@ -311,8 +311,8 @@ mod tests {
         for (text, expected) in
             [("", "not a valid JSON Web Key Set"), ("{}", "missing field"), (r#"{"keys":[]}"#, "signing key")]
         {
-            let mistake = KeySet::read(text).and_then(|keys| keys.check_usable()).unwrap_err();
-            assert!(mistake.contains(expected), "{mistake}");
+            let error = KeySet::read(text).and_then(|keys| keys.check_usable()).unwrap_err();
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

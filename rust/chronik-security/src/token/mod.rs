@@ -77,7 +77,7 @@ impl TokenRules {
         };
         let takes_unsecured = option(UNSECURED_TOKENS).is_some_and(|text| text.eq_ignore_ascii_case("true"));
         let keys = match option(KEY_SET_URL) {
-            Some(url) => open(url).map_err(|mistake| format!("{KEY_SET_URL}: {mistake}"))?,
+            Some(url) => open(url).map_err(|error| format!("{KEY_SET_URL}: {error}"))?,
             None if takes_unsecured => Arc::new(KeySet::default()),
             None => {
                 return Err(format!(

@@ -45,14 +45,14 @@ impl KafkaConfig {
                     let value = value.trim().to_owned();
                     config.insert(name.trim().to_owned(), Sourced { value, source: Source::Flag("--set") });
                 }
-                None => findings.mistake("--set", misplaced::argument_without_value(line)),
+                None => findings.error("--set", misplaced::argument_without_value(line)),
             }
         }
         for (name, value) in &config {
             let location = value.source.to_string();
             match check(name, &value.value) {
                 Ok(warnings) => warnings.into_iter().for_each(|text| findings.warn(&location, text)),
-                Err(mistakes) => mistakes.into_iter().for_each(|text| findings.mistake(&location, text)),
+                Err(errors) => errors.into_iter().for_each(|text| findings.error(&location, text)),
             }
         }
         KafkaConfig(config)
@@ -78,7 +78,7 @@ impl KafkaConfig {
                 format!("this variable is ignored; set {guard}{prefix} in the [config] table or with --set");
             let is_set = self.0.keys().any(|key| letters(key) == letters(name));
             if (is_of_listener || BROKER_ONLY.contains(&name)) && !is_set && !value.trim().is_empty() {
-                findings.mistake(variable, format!("{text}, or unset the variable"));
+                findings.error(variable, format!("{text}, or unset the variable"));
             } else {
                 findings.warn(variable, text);
             }
@@ -97,7 +97,7 @@ impl KafkaConfig {
         let own = layers.value(own, findings, &parse);
         match (own, self.parsed(kafka_name, parse)) {
             (Some(own), Some(kafka)) if own.value != kafka.value => {
-                findings.mistake(
+                findings.error(
                     kafka.source.to_string(),
                     format!(
                         "{kafka_name} is {}, but {} sets it to {}; keep only one",

@@ -60,7 +60,7 @@ pub(super) fn resolve(
     kafka_config: &KafkaConfig,
     findings: &mut Findings,
 ) -> Option<Listeners> {
-    let mistakes_before = findings.mistakes.len();
+    let errors_before = findings.errors.len();
     let bind = layers.value(BIND, findings, split);
     let kafka_port = layers.value(KAFKA_PORT, findings, port);
     let advertise = layers.value(ADVERTISE, findings, split);
@@ -72,7 +72,7 @@ pub(super) fn resolve(
     let bind = one_of(bind, named_bind, port_set, LISTENERS, findings);
     let port_set = advertised_port.as_ref().map(|port| port.source.to_string());
     let advertise = one_of(advertise, named_advertise, port_set, ADVERTISED_LISTENERS, findings);
-    if findings.mistakes.len() > mistakes_before {
+    if findings.errors.len() > errors_before {
         return None;
     }
     let own_kafka = members.own().and_then(|own| own.kafka.as_ref());
@@ -104,7 +104,7 @@ pub(super) fn resolve(
             ),
         );
     }
-    let valid = findings.mistakes.len() == mistakes_before;
+    let valid = findings.errors.len() == errors_before;
     valid.then_some(Listeners { kafka, advertised, pinned_port, raft, raft_advertised })
 }
 
@@ -138,8 +138,8 @@ fn by_kafka_names(kafka_config: &KafkaConfig, findings: &mut Findings) -> (Optio
             });
             (bind, advertised.map(|advertised| sourced(ADVERTISED_LISTENERS, advertised)))
         }
-        Err(mistake) => {
-            findings.mistake(source(LISTENERS).to_string(), mistake);
+        Err(error) => {
+            findings.error(source(LISTENERS).to_string(), error);
             (None, None)
         }
     }
@@ -155,8 +155,7 @@ fn one_of(
 ) -> Option<Address> {
     let own_source = own.as_ref().map(|own| own.source.to_string()).or(port_set);
     if let (Some(own), Some(named)) = (own_source, &named) {
-        findings
-            .mistake(named.source.to_string(), format!("{kafka_name} conflicts with {own}; keep only one"));
+        findings.error(named.source.to_string(), format!("{kafka_name} conflicts with {own}; keep only one"));
     }
     own.or(named)
 }
@@ -215,7 +214,7 @@ fn advertised(
         }
         (None, None) => {
             if kafka.value.is_unspecified() {
-                findings.mistake(
+                findings.error(
                     kafka.source.to_string(),
                     format!(
                         "a listener on {} requires an advertised address; set CHRONIK_ADVERTISED_ADDR or \
@@ -229,7 +228,7 @@ fn advertised(
     };
     let address = HostPort { host: host.clone(), port: 0 };
     if address.is_unspecified() && !matches!(source, Source::Derived(_)) {
-        findings.mistake(
+        findings.error(
             source.to_string(),
             format!("{host} is not a routable address; advertise a host that clients can reach"),
         );
@@ -268,7 +267,7 @@ fn check_own(
     for (position, (role, listener)) in present.iter().enumerate() {
         for (other_role, other) in present.iter().skip(position + 1) {
             if listener.value.collides_with(&other.value) {
-                findings.mistake(
+                findings.error(
                     other.source.to_string(),
                     format!(
                         "the {role} listener ({}) and the {other_role} listener ({}) use the same address; \

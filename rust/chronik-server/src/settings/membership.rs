@@ -68,7 +68,7 @@ impl Membership {
 
 /// Resolves members and node id. `None` only after a mistake was recorded.
 pub(super) fn resolve(layers: &Layers<'_>, findings: &mut Findings) -> Option<Membership> {
-    let mistakes_before = findings.mistakes.len();
+    let errors_before = findings.errors.len();
     let enabled = layers.value(ENABLED, findings, switch);
     let node_id = layers.value(NODE_ID, findings, node_id);
     let join = layers.value(JOIN, findings, addresses).unwrap_or(Sourced::default_value(Vec::new()));
@@ -82,21 +82,21 @@ pub(super) fn resolve(layers: &Layers<'_>, findings: &mut Findings) -> Option<Me
         Some(list) if !disabled_by_environment(&enabled) => raft_peers(&list, findings),
         _ => BTreeMap::new(),
     };
-    if findings.mistakes.len() > mistakes_before {
+    if findings.errors.len() > errors_before {
         return None;
     }
     let peers = with_raft_peers(peers, raft_peers, node_id.as_ref(), layers, findings);
     if let Some(enabled) =
         enabled.filter(|enabled| enabled.value && peers.is_empty() && join.value.is_empty())
     {
-        findings.mistake(
+        findings.error(
             enabled.source.to_string(),
             "the cluster is enabled but has no peers; list them as [[peers]] or in CHRONIK_CLUSTER_PEERS",
         );
     }
     check_peers(&peers, findings);
     let node_id = own_id(node_id, &peers, &join.value, findings)?;
-    (findings.mistakes.len() == mistakes_before).then_some(Membership { node_id, peers, join })
+    (findings.errors.len() == errors_before).then_some(Membership { node_id, peers, join })
 }
 
 fn disabled_by_environment(enabled: &Option<Sourced<bool>>) -> bool {
@@ -120,7 +120,7 @@ fn peers_from_list(list: &Sourced<String>, findings: &mut Findings) -> Vec<Peer>
         let (host, kafka, raft) = match parts.as_slice() {
             [host, kafka, raft] | [host, kafka, _, raft] if !host.is_empty() => (*host, *kafka, *raft),
             _ => {
-                findings.mistake(&location, format!("peer {id} is \"{element}\"; expected host:kafka:raft"));
+                findings.error(&location, format!("peer {id} is \"{element}\"; expected host:kafka:raft"));
                 continue;
             }
         };
@@ -133,7 +133,7 @@ fn peers_from_list(list: &Sourced<String>, findings: &mut Findings) -> Vec<Peer>
             }),
             (kafka, raft) => {
                 for error in [kafka.err(), raft.err()].into_iter().flatten() {
-                    findings.mistake(&location, format!("peer {id}: {error}"));
+                    findings.error(&location, format!("peer {id}: {error}"));
                 }
             }
         }
@@ -146,11 +146,11 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
     let id = match table.values.get("id").map(|id| (id, node_id(&id.text))) {
         Some((_, Ok(id))) => Some(id),
         Some((id, Err(error))) => {
-            findings.mistake(format!("{}: id", id.location), error);
+            findings.error(format!("{}: id", id.location), error);
             None
         }
         None => {
-            findings.mistake(&table.location, "a peer has no id; give each peer a unique id, starting at 1");
+            findings.error(&table.location, "a peer has no id; give each peer a unique id, starting at 1");
             None
         }
     };
@@ -159,30 +159,30 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
         match HostPort::parse(&written.text) {
             Ok(address) => Some(address),
             Err(error) => {
-                findings.mistake(format!("{}: {key}", written.location), error.to_string());
+                findings.error(format!("{}: {key}", written.location), error.to_string());
                 None
             }
         }
     };
-    let mistakes_before = findings.mistakes.len();
+    let errors_before = findings.errors.len();
     let kafka = address("addr", findings).or_else(|| address("kafka", findings));
     let raft = match (table.values.get("raft_port"), &kafka) {
         (Some(written), kafka) => match (port(&written.text), kafka) {
             (Ok(port), Some(kafka)) => Some(HostPort { host: kafka.host.clone(), port }),
             (Ok(_), None) => None,
             (Err(error), _) => {
-                findings.mistake(format!("{}: raft_port", written.location), error);
+                findings.error(format!("{}: raft_port", written.location), error);
                 None
             }
         },
         (None, _) => address("raft", findings),
     };
     // What is missing is said once, and not on top of what is malformed.
-    if findings.mistakes.len() == mistakes_before {
+    if findings.errors.len() == errors_before {
         if kafka.is_none() {
-            findings.mistake(&table.location, "a peer has no Kafka address; add addr = \"host:port\"");
+            findings.error(&table.location, "a peer has no Kafka address; add addr = \"host:port\"");
         } else if raft.is_none() {
-            findings.mistake(&table.location, "a peer has no Raft address; add raft_port = PORT");
+            findings.error(&table.location, "a peer has no Raft address; add raft_port = PORT");
         }
     }
     Some(Peer { id: id?, kafka: Some(kafka?), raft: raft?, source: Source::File(table.location.clone()) })
@@ -201,13 +201,11 @@ fn raft_peers(list: &Sourced<String>, findings: &mut Findings) -> BTreeMap<i32, 
         match parsed {
             Ok((id, address)) => {
                 if peers.insert(id, (address, list.source.clone())).is_some() {
-                    findings.mistake(
-                        list.source.to_string(),
-                        format!("peer {id} is listed twice; keep only one"),
-                    );
+                    findings
+                        .error(list.source.to_string(), format!("peer {id} is listed twice; keep only one"));
                 }
             }
-            Err(error) => findings.mistake(list.source.to_string(), error),
+            Err(error) => findings.error(list.source.to_string(), error),
         }
     }
     peers
@@ -240,7 +238,7 @@ fn with_raft_peers(
         match peers.iter_mut().find(|peer| peer.id == id) {
             Some(peer) => peer.raft = raft,
             None => findings
-                .mistake(source.to_string(), format!("peer {id} is not in the list of peers; add it there")),
+                .error(source.to_string(), format!("peer {id} is not in the list of peers; add it there")),
         }
     }
     peers
@@ -249,31 +247,31 @@ fn with_raft_peers(
 /// Ids and addresses must be unique, and usable by others.
 fn check_peers(peers: &[Peer], findings: &mut Findings) {
     if peers.len() > PEERS_MAX {
-        findings.mistake("", format!("too many peers: {}; the limit is {PEERS_MAX}", peers.len()));
+        findings.error("", format!("too many peers: {}; the limit is {PEERS_MAX}", peers.len()));
     }
     let mut ids: BTreeMap<i32, &Peer> = BTreeMap::new();
     let mut addresses: BTreeMap<(String, u16), (i32, &str)> = BTreeMap::new();
     for peer in peers {
         let location = peer.source.to_string();
         if peer.id == 0 {
-            findings.mistake(&location, "peer id 0 is not allowed in a cluster; number the peers from 1");
+            findings.error(&location, "peer id 0 is not allowed in a cluster; number the peers from 1");
         }
         if ids.insert(peer.id, peer).is_some() {
             findings
-                .mistake(&location, format!("peer id {} is used twice; give each peer a unique id", peer.id));
+                .error(&location, format!("peer id {} is used twice; give each peer a unique id", peer.id));
         }
         let listeners = [("Kafka", peer.kafka.as_ref()), ("Raft", Some(&peer.raft))];
         for (role, address) in listeners.into_iter().filter_map(|(role, address)| Some((role, address?))) {
             if address.port == 0 {
                 findings
-                    .mistake(&location, format!("{role} address {address} of peer {} needs a port", peer.id));
+                    .error(&location, format!("{role} address {address} of peer {} needs a port", peer.id));
             } else if role == "Raft" && address.is_unspecified() && peers.len() > 1 && peer.kafka.is_some() {
-                findings.mistake(
+                findings.error(
                     &location,
                     format!("Raft address {address} of peer {} is not a routable address", peer.id),
                 );
             } else if let Some((id, earlier)) = addresses.insert(address.comparable(), (peer.id, role)) {
-                findings.mistake(
+                findings.error(
                     &location,
                     format!(
                         "{address} is both the {earlier} address of peer {id} and the {role} address of \
@@ -316,18 +314,18 @@ fn own_id(
         if peers.is_empty() && join.is_empty() {
             return Some(Sourced::default_value(NODE_ID_DEFAULT));
         }
-        findings.mistake("", "this node has no id; set node_id in the file, CHRONIK_NODE_ID or --node-id");
+        findings.error("", "this node has no id; set node_id in the file, CHRONIK_NODE_ID or --node-id");
         return None;
     };
     if !join.is_empty() && node_id.value == 0 {
         let text = "node id 0 is not allowed in a cluster; number the nodes from 1";
-        findings.mistake(node_id.source.to_string(), text);
+        findings.error(node_id.source.to_string(), text);
         return None;
     }
     if join.is_empty() && !peers.is_empty() && peers.iter().all(|peer| peer.id != node_id.value) {
         let ids: Vec<String> = peers.iter().map(|peer| peer.id.to_string()).collect();
         let text = format!("node id {} is not among the peers ({})", node_id.value, ids.join(", "));
-        findings.mistake(node_id.source.to_string(), text);
+        findings.error(node_id.source.to_string(), text);
         return None;
     }
     Some(node_id)

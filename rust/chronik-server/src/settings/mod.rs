@@ -128,7 +128,7 @@ impl Settings {
         let layers = Layers { flags: inputs.flags, environment: inputs.environment, file };
         check_environment(inputs.environment, &mut findings);
         let settings = Settings::from_layers(&layers, inputs, &mut findings);
-        let valid = findings.mistakes.is_empty();
+        let valid = findings.errors.is_empty();
         (settings.filter(|_| valid), findings)
     }
 
@@ -229,7 +229,7 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
         match (compat::reason_for_ignoring(name), misplaced::guard_in(name, value)) {
             (Some(reason), _) => findings.note(name, format!("no effect: {reason}")),
             (None, Some(guard)) => {
-                findings.mistake(
+                findings.error(
                     name,
                     format!("unknown variable; set {guard} in the [config] table or with --set"),
                 );
@@ -274,8 +274,8 @@ fn rack(text: &str) -> Result<String, String> {
 }
 
 /// The mistakes as one text, a line each, behind the warnings: a misspelt name is often why another is missing.
-pub fn mistake_lines(findings: &Findings) -> String {
-    findings.warnings.iter().chain(&findings.mistakes).map(|finding| format!("{finding}\n")).collect()
+pub fn format_errors(findings: &Findings) -> String {
+    findings.warnings.iter().chain(&findings.errors).map(|finding| format!("{finding}\n")).collect()
 }
 
 #[cfg(test)]

@@ -35,12 +35,12 @@ pub(super) fn resolve(
     kafka_config: &KafkaConfig,
     findings: &mut Findings,
 ) -> Option<Replication> {
-    let mistakes_before = findings.mistakes.len();
+    let errors_before = findings.errors.len();
     let parse = |text: &str| number(1, i16::MAX as u64)(text).map(|number| number as usize);
     let factor = kafka_config.either(layers, REPLICATION_FACTOR, KAFKA_REPLICATION_FACTOR, findings, parse);
     let min_insync =
         kafka_config.either(layers, MIN_INSYNC_REPLICAS, KAFKA_MIN_INSYNC_REPLICAS, findings, parse);
-    if findings.mistakes.len() > mistakes_before {
+    if findings.errors.len() > errors_before {
         return None;
     }
     let factor = fit(factor, REPLICATION_FACTOR_DEFAULT, nodes, "replication factor", "nodes", findings);
@@ -53,7 +53,7 @@ pub(super) fn resolve(
         "replicas",
         findings,
     );
-    (findings.mistakes.len() == mistakes_before).then_some(Replication { factor, min_insync })
+    (findings.errors.len() == errors_before).then_some(Replication { factor, min_insync })
 }
 
 fn fit(
@@ -76,7 +76,7 @@ fn fit(
                     Sourced::derived(most, format!("{name}, capped"))
                 }
                 source => {
-                    findings.mistake(source.to_string(), text);
+                    findings.error(source.to_string(), text);
                     requested
                 }
             }

@@ -34,14 +34,14 @@ fn resolve(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &str) -> 
 #[track_caller]
 fn valid(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &str) -> Settings {
     let (settings, findings) = resolve(flags, env, file);
-    settings.unwrap_or_else(|| panic!("{}", mistake_lines(&findings)))
+    settings.unwrap_or_else(|| panic!("{}", format_errors(&findings)))
 }
 
 #[track_caller]
-fn mistakes(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &str) -> Vec<String> {
+fn resolve_errors(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &str) -> Vec<String> {
     let (settings, findings) = resolve(flags, env, file);
     assert!(settings.is_none());
-    findings.mistakes.iter().map(ToString::to_string).collect()
+    findings.errors.iter().map(ToString::to_string).collect()
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn raft_peers_alone_are_a_cluster_and_with_peers_replace_their_addresses() {
     let replaced = valid(&[], &[("CHRONIK_RAFT_PEERS", "2@10.0.0.2:7000")], &node_file(1));
     assert_eq!(replaced.peers[1].raft, address("10.0.0.2:7000"));
     assert_eq!(
-        mistakes(&[], &[("CHRONIK_RAFT_PEERS", "9@10.0.0.2:7000")], &node_file(1)),
+        resolve_errors(&[], &[("CHRONIK_RAFT_PEERS", "9@10.0.0.2:7000")], &node_file(1)),
         ["CHRONIK_RAFT_PEERS: peer 9 is not in the list of peers; add it there"]
     );
 }
@@ -211,12 +211,12 @@ fn listeners_open_to_other_machines_only_when_asked() {
     );
     assert_eq!(listener(&[("CHRONIK_KAFKA_PORT", "0")]), expected("1", "127.0.0.1:0", "127.0.0.1:0", ""));
     assert_eq!(
-        mistakes(&[], &[("CHRONIK_BIND_ADDR", "0.0.0.0")], ""),
+        resolve_errors(&[], &[("CHRONIK_BIND_ADDR", "0.0.0.0")], ""),
         ["CHRONIK_BIND_ADDR: a listener on 0.0.0.0:9092 requires an advertised address; \
           set CHRONIK_ADVERTISED_ADDR or --advertise"]
     );
     assert_eq!(
-        mistakes(&[], &[("CHRONIK_ADVERTISED_ADDR", "0.0.0.0")], ""),
+        resolve_errors(&[], &[("CHRONIK_ADVERTISED_ADDR", "0.0.0.0")], ""),
         [
             "CHRONIK_ADVERTISED_ADDR: 0.0.0.0 is not a routable address; advertise a host that clients can reach"
         ]
@@ -228,7 +228,7 @@ fn a_node_id_of_0_is_for_single_nodes_only() {
     assert_eq!(valid(&[("--node-id", "0")], &[], "").node_id.value, 0);
     let file = node_file(1).replace("node_id = 1", "node_id = 0").replace("\nid = 1", "\nid = 0");
     assert_eq!(
-        mistakes(&[], &[], &file),
+        resolve_errors(&[], &[], &file),
         ["node.toml:5: peer id 0 is not allowed in a cluster; number the peers from 1"]
     );
 }
@@ -247,7 +247,7 @@ fn every_mistake_has_its_own_line() {
                 [[peers]]\naddr = \"localhost:9093\"\nraft_port = 70000\n\
                 [[peers]]\nid = -3\naddr = \"localhost:9094\"\n\
                 [config]\n\"num.partition\" = 3\n";
-    let lines = mistakes(&[("--log", "loud=very")], &[("CHRONIK_KAFKA_PORT", "x")], file);
+    let lines = resolve_errors(&[("--log", "loud=very")], &[("CHRONIK_KAFKA_PORT", "x")], file);
     for expected in [
         "node.toml:8: addr: \"localhost\" has no port; expected host:port",
         "node.toml:10: a peer has no id; give each peer a unique id, starting at 1",
@@ -270,34 +270,34 @@ fn every_mistake_has_its_own_line() {
 fn peers_must_be_unique_and_include_this_node() {
     let twice = node_file(1).replace("id = 3", "id = 2");
     assert_eq!(
-        mistakes(&[], &[], &twice),
+        resolve_errors(&[], &[], &twice),
         ["node.toml:13: peer id 2 is used twice; give each peer a unique id"]
     );
     let same = node_file(1)
         .replace("raft_port = 5003", "raft_port = 9093")
         .replace("localhost:9093", "127.0.0.1:9093");
     assert_eq!(
-        mistakes(&[], &[], &same),
+        resolve_errors(&[], &[], &same),
         ["node.toml:13: localhost:9093 is both the Kafka address of peer 2 and the Raft address of peer 3; \
           give each listener a unique address"]
     );
     assert_eq!(
-        mistakes(&[("--node-id", "7")], &[], &node_file(1)),
+        resolve_errors(&[("--node-id", "7")], &[], &node_file(1)),
         ["--node-id: node id 7 is not among the peers (1, 2, 3)"]
     );
     let nameless = node_file(1).replace("node_id = 1\n", "");
     assert_eq!(
-        mistakes(&[], &[], &nameless),
+        resolve_errors(&[], &[], &nameless),
         ["this node has no id; set node_id in the file, CHRONIK_NODE_ID or --node-id"]
     );
     assert_eq!(
-        mistakes(&[], &[], "enabled = true\n"),
+        resolve_errors(&[], &[], "enabled = true\n"),
         [
             "node.toml:1: the cluster is enabled but has no peers; list them as [[peers]] or in CHRONIK_CLUSTER_PEERS"
         ]
     );
     assert_eq!(
-        mistakes(&[], &[("CHRONIK_CLUSTER_PEERS", "a:9092,b:x:5002")], ""),
+        resolve_errors(&[], &[("CHRONIK_CLUSTER_PEERS", "a:9092,b:x:5002")], ""),
         [
             "CHRONIK_CLUSTER_PEERS: peer 1 is \"a:9092\"; expected host:kafka:raft",
             "CHRONIK_CLUSTER_PEERS: peer 2: \"x\" is not a valid port; expected a number from 0 to 65535",
@@ -308,14 +308,14 @@ fn peers_must_be_unique_and_include_this_node() {
 #[test]
 fn own_listeners_must_not_collide() {
     assert_eq!(
-        mistakes(&[("--pinned-port", "9092")], &[], &node_file(1)),
+        resolve_errors(&[("--pinned-port", "9092")], &[], &node_file(1)),
         [
             "--pinned-port: the Kafka listener (127.0.0.1:9092) and the pinned listener (127.0.0.1:9092) use the same \
           address; change one of the ports"
         ]
     );
     assert_eq!(
-        mistakes(&[("--kafka-port", "5001")], &[], &node_file(1)).len(),
+        resolve_errors(&[("--kafka-port", "5001")], &[], &node_file(1)).len(),
         1,
         "the Kafka port on the own Raft port"
     );
@@ -325,12 +325,12 @@ fn own_listeners_must_not_collide() {
 fn replication_is_a_mistake_in_the_file_and_capped_from_the_environment() {
     let file = node_file(1).replace("replication_factor = 3", "replication_factor = 4");
     assert_eq!(
-        mistakes(&[], &[], &file),
+        resolve_errors(&[], &[], &file),
         ["node.toml:3: replication factor 4 is larger than the number of nodes (3)"]
     );
     let file = node_file(1).replace("replication_factor = 3", "replication_factor = 1");
     assert_eq!(
-        mistakes(&[], &[], &file),
+        resolve_errors(&[], &[], &file),
         ["node.toml:4: min.insync.replicas 2 is larger than the number of replicas (1)"]
     );
     let (settings, findings) =
@@ -350,7 +350,7 @@ fn kafka_names_may_set_the_same_numbers_once() {
         valid(&[("--set", "default.replication.factor=2\0min.insync.replicas=-1")], &[], &peers_only());
     assert_eq!((by_kafka.replication_factor.value, by_kafka.min_insync_replicas.value), (2, 2));
     assert_eq!(
-        mistakes(&[("--set", "min.insync.replicas=1")], &[], &node_file(1)),
+        resolve_errors(&[("--set", "min.insync.replicas=1")], &[], &node_file(1)),
         ["--set: min.insync.replicas is 1, but node.toml:4 sets it to 2; keep only one"]
     );
 }
@@ -363,7 +363,7 @@ fn other_settings_with_a_kafka_name_take_either() {
     assert!(!settings.fetch_from_followers.value);
     assert_eq!(settings.gate_cap_ms.value, 70);
     assert_eq!(
-        mistakes(&[("--set", by_kafka)], &[("CHRONIK_FETCH_FROM_FOLLOWERS", "true")], ""),
+        resolve_errors(&[("--set", by_kafka)], &[("CHRONIK_FETCH_FROM_FOLLOWERS", "true")], ""),
         [
             "--set: chronik.fetch.from.followers is false, but CHRONIK_FETCH_FROM_FOLLOWERS sets it to true; keep only one"
         ]
@@ -384,7 +384,7 @@ fn kafka_configuration_is_checked_and_flags_win_over_the_file() {
     assert_eq!(config["log.retention.ms"].source, Source::File("node.toml:3".into()));
     assert_eq!(findings.warnings[0].to_string(), "node.toml:4: zookeeper.connect has no effect");
     assert_eq!(
-        mistakes(&[("--set", "verbose")], &[], ""),
+        resolve_errors(&[("--set", "verbose")], &[], ""),
         ["--set: an argument has no value; expected name=value"]
     );
 }
@@ -397,7 +397,7 @@ fn the_live_page_is_on_loopback_unless_a_host_is_named() {
     }
     let settings = resolve(&[], &[], "http = 8080\nhttp_hosts = [\"a.test\", \"b.test\"]").0.unwrap();
     assert_eq!(settings.http.hosts.unwrap().value, ["a.test", "b.test"]);
-    assert!(mistakes(&[("--http", "9092")], &[], "")[0].contains("another listener"));
+    assert!(resolve_errors(&[("--http", "9092")], &[], "")[0].contains("another listener"));
 }
 
 #[test]
@@ -461,7 +461,7 @@ fn a_misspelt_name_is_told_with_the_mistake_that_it_causes() {
     let file = node_file(1).replace("node_id", "nod_id");
     let (settings, findings) = resolve(&[], &[], &file);
     assert!(settings.is_none());
-    let lines = mistake_lines(&findings);
+    let lines = format_errors(&findings);
     assert!(lines.contains("did you mean \"node_id\"?") && lines.contains("this node has no id"), "{lines}");
 }
 
@@ -520,7 +520,7 @@ fn the_address_that_peers_are_told_can_be_reached() {
 #[test]
 fn addresses_to_join_that_reach_nobody_are_mistakes() {
     let join_errors =
-        |join: &str, id: &str| mistakes(&[("--join", join), ("--node-id", id)], &[], "").join("\n");
+        |join: &str, id: &str| resolve_errors(&[("--join", join), ("--node-id", id)], &[], "").join("\n");
     assert_eq!(join_errors("a", "4"), "--join: \"a\" has no port; expected host:port");
     assert_eq!(
         join_errors("0.0.0.0:5001", "4"),
@@ -531,7 +531,7 @@ fn addresses_to_join_that_reach_nobody_are_mistakes() {
         join_errors("a:5001", "0"),
         "--node-id: node id 0 is not allowed in a cluster; number the nodes from 1"
     );
-    let nameless = mistakes(&[("--join", "a:5001")], &[], "");
+    let nameless = resolve_errors(&[("--join", "a:5001")], &[], "");
     assert_eq!(nameless, ["this node has no id; set node_id in the file, CHRONIK_NODE_ID or --node-id"]);
 }
 
@@ -568,7 +568,7 @@ fn a_key_below_the_last_peer_and_a_pasted_character_are_named_as_the_cause() {
     for (file, cause) in
         [("rack =\u{a0}\"a\"", "non-breaking or zero-width space"), ("rack = “a”", "typographic quotes")]
     {
-        let found = mistakes(&[], &[], file);
+        let found = resolve_errors(&[], &[], file);
         assert!(found[0].contains(cause), "{found:?}");
     }
 }

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use chronik_wire::messages::streams_common::Subtopology;
 
-use super::topology::{Sizes, Trouble, invalid, sources};
+use super::topology::{Sizes, TopologyError, invalid, sources};
 
 /// Decides the size of every repartition topic.
-pub(super) fn decide<'a>(parts: &'a [Subtopology], sizes: &mut Sizes<'a>) -> Result<(), Trouble> {
+pub(super) fn decide<'a>(parts: &'a [Subtopology], sizes: &mut Sizes<'a>) -> Result<(), TopologyError> {
     let read = || parts.iter().flat_map(|part| &part.repartition_source_topics);
     let written: BTreeSet<&str> =
         parts.iter().flat_map(|part| &part.repartition_sink_topics).map(String::as_str).collect();

@@ -40,19 +40,22 @@ pub(crate) struct ConfiguredSubtopology {
 }
 
 /// Why a topology cannot be configured.
-pub(super) enum Trouble {
+pub(super) enum TopologyError {
     /// It makes no sense, whatever the topics.
     Invalid(String),
     /// It does not fit the topics there are.
     Topics(Status),
 }
 
-pub(super) fn invalid(message: impl Into<String>) -> Trouble {
-    Trouble::Invalid(message.into())
+pub(super) fn invalid(message: impl Into<String>) -> TopologyError {
+    TopologyError::Invalid(message.into())
 }
 
-pub(super) fn mispartitioned(message: String) -> Trouble {
-    Trouble::Topics(Status { status_code: status::INCORRECTLY_PARTITIONED_TOPICS, status_detail: message })
+pub(super) fn mispartitioned(message: String) -> TopologyError {
+    TopologyError::Topics(Status {
+        status_code: status::INCORRECTLY_PARTITIONED_TOPICS,
+        status_detail: message,
+    })
 }
 
 /// Looks what the topology comes to with the topics there are.
@@ -62,10 +65,10 @@ pub(super) fn mispartitioned(message: String) -> Trouble {
 pub(super) fn configure(topology: &Topology, image: &MetaImage) -> Result<ConfiguredTopology, String> {
     match Sizes::of(topology, image).and_then(|sizes| sizes.configured(topology)) {
         Ok(configured) => Ok(configured),
-        Err(Trouble::Topics(problem)) => {
+        Err(TopologyError::Topics(problem)) => {
             Ok(ConfiguredTopology { problem: Some(problem), ..Default::default() })
         }
-        Err(Trouble::Invalid(message)) => Err(message),
+        Err(TopologyError::Invalid(message)) => Err(message),
     }
 }
 
@@ -83,7 +86,7 @@ pub(super) struct Sizes<'a> {
 }
 
 impl<'a> Sizes<'a> {
-    fn of(topology: &'a Topology, image: &'a MetaImage) -> Result<Sizes<'a>, Trouble> {
+    fn of(topology: &'a Topology, image: &'a MetaImage) -> Result<Sizes<'a>, TopologyError> {
         let parts = &topology.subtopologies;
         if let Some(part) = parts.iter().find(|part| sources(part).next().is_none()) {
             return Err(reads_nothing(part));
@@ -93,7 +96,7 @@ impl<'a> Sizes<'a> {
         let absent: BTreeSet<&str> =
             sources_read.map(String::as_str).filter(|name| image.topic(name).is_none()).collect();
         if !absent.is_empty() {
-            return Err(Trouble::Topics(Status {
+            return Err(TopologyError::Topics(Status {
                 status_code: status::MISSING_SOURCE_TOPICS,
                 status_detail: format!("Source topics {} are missing.", named(&absent)),
             }));
@@ -121,13 +124,13 @@ impl<'a> Sizes<'a> {
         existing.and_then(|count| i32::try_from(count).ok()).or_else(|| self.decided.get(topic).copied())
     }
 
-    fn known(&self, topic: &str) -> Result<i32, Trouble> {
+    fn known(&self, topic: &str) -> Result<i32, TopologyError> {
         self.get(topic).ok_or_else(|| {
             invalid(format!("The number of partitions of topic {topic} cannot be determined."))
         })
     }
 
-    fn largest_source(&self, part: &Subtopology) -> Result<i32, Trouble> {
+    fn largest_source(&self, part: &Subtopology) -> Result<i32, TopologyError> {
         let mut largest = None;
         for source in sources(part) {
             largest = largest.max(Some(self.known(source)?));
@@ -141,7 +144,7 @@ impl<'a> Sizes<'a> {
         part: &'a Subtopology,
         joined: &CopartitionGroup,
         fixed: &BTreeMap<&str, i32>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), TopologyError> {
         let names = joined_names(part, joined)?;
         let (internal, own): (Vec<&str>, Vec<&str>) =
             names.iter().partition(|name| fixed.contains_key(*name));
@@ -185,7 +188,7 @@ impl<'a> Sizes<'a> {
         Ok(())
     }
 
-    fn configured(self, topology: &Topology) -> Result<ConfiguredTopology, Trouble> {
+    fn configured(self, topology: &Topology) -> Result<ConfiguredTopology, TopologyError> {
         let mut subtopologies = BTreeMap::new();
         let mut internal: BTreeMap<&str, &TopicInfo> = BTreeMap::new();
         let mut tasks: i64 = 0;
@@ -224,12 +227,15 @@ impl<'a> Sizes<'a> {
     }
 }
 
-fn reads_nothing(part: &Subtopology) -> Trouble {
+fn reads_nothing(part: &Subtopology) -> TopologyError {
     invalid(format!("No source topics found for subtopology {}", part.subtopology_id))
 }
 
 /// The names of joined sources.
-fn joined_names<'a>(part: &'a Subtopology, joined: &CopartitionGroup) -> Result<BTreeSet<&'a str>, Trouble> {
+fn joined_names<'a>(
+    part: &'a Subtopology,
+    joined: &CopartitionGroup,
+) -> Result<BTreeSet<&'a str>, TopologyError> {
     let absent = || {
         invalid(format!(
             "A copartition group of subtopology {} refers to a source topic that the subtopology does not have.",

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use chronik_node::config_catalogue;
-use chronik_server::settings::{Inputs, Settings, mistake_lines};
+use chronik_server::settings::{Inputs, Settings, format_errors};
 use chronik_server::table::table;
 use chronik_server::{compat, env};
 
@@ -47,13 +47,13 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         holds_data: &|_| false,
     };
     let (settings, findings) = Settings::resolve(&inputs);
-    assert_eq!(settings.is_some(), findings.mistakes.is_empty(), "settings or mistakes: {findings:?}");
-    let mistakes = mistake_lines(&findings);
-    for finding in findings.mistakes.iter().chain(&findings.warnings).chain(&findings.notes) {
+    assert_eq!(settings.is_some(), findings.errors.is_empty(), "settings or mistakes: {findings:?}");
+    let error_report = format_errors(&findings);
+    for finding in findings.errors.iter().chain(&findings.warnings).chain(&findings.notes) {
         assert!(!finding.to_string().is_empty());
     }
     let Some(settings) = settings else {
-        assert!(!mistakes.is_empty());
+        assert!(!error_report.is_empty());
         return FuzzOutcome::Rejected;
     };
     assert_eq!(Settings::resolve(&inputs).0.as_ref(), Some(&settings), "the same inputs give other settings");

@@ -26,7 +26,7 @@ const POLL_INTERVAL_US: u64 = 100_000;
 const ATTEMPT_MS: u64 = 2_000;
 /// Time after a node's crash at which an operator removes another one, in microseconds. The crashed node's last
 /// delayed message has arrived by then. Until it has, a leader cannot distinguish that node from a live one.
-const MISTAKE_US: u64 = LATE_US_MAX + 500_000;
+const WRONG_REMOVAL_DELAY_US: u64 = LATE_US_MAX + 500_000;
 /// Nodes beyond those that the cluster was bootstrapped with, at most.
 const NEWCOMERS_MAX: usize = 2;
 
@@ -204,7 +204,7 @@ impl Changes {
     pub(super) fn remove_by_mistake(&mut self, servers: &Servers, id: NodeId, until_us: u64) -> bool {
         let can_cancel = servers.newest_image().is_some_and(|image| image.level >= Level::V2);
         let is_unchanged = servers.ids().len() == servers.plan().nodes as usize;
-        let goal = ChangeGoal::RemovedByMistake(id, self.board.now_us() + MISTAKE_US, until_us);
+        let goal = ChangeGoal::RemovedByMistake(id, self.board.now_us() + WRONG_REMOVAL_DELAY_US, until_us);
         can_cancel && is_unchanged && self.start_change(goal)
     }
 
