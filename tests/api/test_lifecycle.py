@@ -380,7 +380,7 @@ def test_repr_shows_addresses_and_leaders(chronik_cluster: chronik.Cluster, topi
 
 
 def test_stats_have_the_promised_counters(chronik_cluster: chronik.Cluster, topic: str):
-    promised = {
+    documented = {
         "fetches_served_as_leader",
         "fetches_served_as_follower",
         "read_gate_rounds",
@@ -393,6 +393,6 @@ def test_stats_have_the_promised_counters(chronik_cluster: chronik.Cluster, topi
     with Connection(chronik_cluster.node(1).bootstrap_servers) as connection:
         connection.metadata()
     stats = chronik_cluster.node(1).stats()
-    assert promised <= set(stats)
+    assert documented <= set(stats)
     assert all(isinstance(count, int) and count >= 0 for count in stats.values())
     assert chronik_cluster.stats()["bytes_in"] >= stats["bytes_in"] > 0

@@ -90,7 +90,7 @@ struct Model {
     before_term: Term,
     log_start: Offset,
     /// Entries up to here survive any crash.
-    promised: Index,
+    durable_index: Index,
     /// Hard states written, oldest first; those from `floor` on may be found after a crash.
     written: Vec<HardState>,
     floor: usize,
@@ -106,7 +106,7 @@ impl Model {
             first_offset: Offset(0),
             before_term: Term(0),
             log_start: Offset(0),
-            promised: Index(0),
+            durable_index: Index(0),
             written: vec![HardState::default()],
             floor: 0,
             state_dirty: false,
@@ -140,7 +140,7 @@ impl Model {
 
     fn truncate_from(&mut self, index: Index) {
         self.entries.truncate(usize::try_from(index.0 - self.first_index.0).unwrap());
-        self.promised = self.promised.min(index.prev());
+        self.durable_index = self.durable_index.min(index.prev());
     }
 
     fn drop_before(&mut self, first_index: Index) {
@@ -345,12 +345,12 @@ impl World {
         let (batch, through, state) = self.syncing.remove(0);
         let done = batch.sync().unwrap();
         self.log().on_synced(done);
-        self.model.promised = self.model.promised.max(through);
+        self.model.durable_index = self.model.durable_index.max(through);
         self.model.floor = self.model.floor.max(state.unwrap_or(0));
     }
 
     fn save_snapshot(&mut self, index: Index) {
-        let persisted = if self.config.fsync { self.model.promised } else { self.model.last_index() };
+        let persisted = if self.config.fsync { self.model.durable_index } else { self.model.last_index() };
         let committed = self.model.hard().commit.min(persisted);
         if index < self.model.first_index || index > committed {
             return;
@@ -398,7 +398,7 @@ impl World {
         self.model.first_offset = next_offset;
         self.model.before_term = term;
         self.model.log_start = next_offset;
-        self.model.promised = index;
+        self.model.durable_index = index;
         self.model.written.push(hard);
         self.model.floor = self.model.written.len() - 1;
         self.model.saved.clear();
@@ -411,7 +411,7 @@ impl World {
         self.log().set_config(config).unwrap();
         self.model.state_dirty = false;
         self.syncing.clear();
-        self.model.promised = if self.config.fsync { self.model.last_index() } else { Index(0) };
+        self.model.durable_index = if self.config.fsync { self.model.last_index() } else { Index(0) };
         self.model.floor = if self.config.fsync { self.model.written.len() - 1 } else { 0 };
     }
 
@@ -459,7 +459,12 @@ impl World {
         let model = &mut self.model;
 
         assert_eq!(log.first_index(), model.first_index, "first index after {policy:?}");
-        assert!(log.last_index() >= model.promised, "{} of {} promised", log.last_index(), model.promised);
+        assert!(
+            log.last_index() >= model.durable_index,
+            "{} of {} promised",
+            log.last_index(),
+            model.durable_index
+        );
         assert!(log.last_index() <= model.last_index());
         if policy == UnsyncedPolicy::Keep || !self.backing.loses_unsynced_bytes() {
             assert_eq!(log.last_index(), model.last_index(), "a killed process loses nothing");
@@ -480,7 +485,7 @@ impl World {
         model.floor = 0;
         model.state_dirty = false;
         // Opening syncs what it read.
-        model.promised = if self.config.fsync { log.last_index() } else { Index(0) };
+        model.durable_index = if self.config.fsync { log.last_index() } else { Index(0) };
         let newest = log.newest_snapshot().unwrap();
         let newest_index = newest.as_ref().map_or(Index(0), |snapshot| snapshot.index);
         assert!(newest_index <= hard.commit);

@@ -22,7 +22,7 @@ fn open(disk: &MemDisk) -> Result<PartitionLog, LogError> {
 
 /// What the log has promised so far, in the order of the promises.
 #[derive(Clone, Debug, Default)]
-struct Promised {
+struct DurableState {
     hard: HardState,
     first_index: Index,
     /// Entries from `first_index` on that were synced; a truncation takes its part out before it begins.
@@ -34,13 +34,13 @@ struct Promised {
 /// A log whose life is written down beside it.
 struct Life {
     log: PartitionLog,
-    promised: Promised,
+    durable: DurableState,
 }
 
 impl Life {
     fn append(&mut self, from: u64, count: u64, term: u64) -> Result<(), LogError> {
         let last = Index(from - 1);
-        self.promised.entries.retain(|entry| entry.index <= last);
+        self.durable.entries.retain(|entry| entry.index <= last);
         let mut end = self.log.offset_after_index(last)?;
         let mut entries = Vec::new();
         for index in from..from + count {
@@ -48,7 +48,7 @@ impl Life {
             entries.push(Entry::new(Index(index), Term(term), EntryKind::Batch, data));
             end = Offset(end.0 + 2);
         }
-        self.promised.written = self.promised.written.max(Index(from + count - 1));
+        self.durable.written = self.durable.written.max(Index(from + count - 1));
         self.log.append(&entries)
     }
 
@@ -60,9 +60,9 @@ impl Life {
     fn sync(&mut self) -> Result<(), LogError> {
         self.log.sync_now()?;
         let first = self.log.first_index();
-        self.promised.entries = self.log.entries(first, self.log.last_index().next(), u64::MAX)?;
-        self.promised.first_index = first;
-        self.promised.hard = self.log.hard_state();
+        self.durable.entries = self.log.entries(first, self.log.last_index().next(), u64::MAX)?;
+        self.durable.first_index = first;
+        self.durable.hard = self.log.hard_state();
         Ok(())
     }
 
@@ -120,8 +120,8 @@ impl Life {
         // Dropped entries are promised no more, from before the first of them goes.
         let kept =
             self.log.segments().iter().find(|segment| segment.end_offset > Offset(16)).unwrap().first_index;
-        self.promised.entries.retain(|entry| entry.index >= kept);
-        self.promised.first_index = kept;
+        self.durable.entries.retain(|entry| entry.index >= kept);
+        self.durable.first_index = kept;
         self.log.drop_segments_below_log_start()?;
         self.append(17, 3, 2)?;
         self.log.run_snapshot_jobs()?;
@@ -138,8 +138,8 @@ impl Life {
         };
         self.hard_state(4, 0, 12)?;
         self.sync()?;
-        self.promised.entries.clear();
-        self.promised.written = Index(30);
+        self.durable.entries.clear();
+        self.durable.written = Index(30);
         self.log.install_snapshot(&ahead)?;
         self.append(31, 5, 4)?;
         self.sync()
@@ -147,8 +147,8 @@ impl Life {
 }
 
 /// Runs the life until the power goes after so many changes. What was promised, and whether the life ended before.
-fn live(disk: &MemDisk, changes: u64) -> (Promised, bool) {
-    let mut life = Life { log: open(disk).unwrap(), promised: Promised::default() };
+fn live(disk: &MemDisk, changes: u64) -> (DurableState, bool) {
+    let mut life = Life { log: open(disk).unwrap(), durable: DurableState::default() };
     disk.cut_power_after(changes);
     let ended = match life.run() {
         Ok(()) => true,
@@ -157,24 +157,24 @@ fn live(disk: &MemDisk, changes: u64) -> (Promised, bool) {
             false
         }
     };
-    (life.promised, ended)
+    (life.durable, ended)
 }
 
-fn check(log: &PartitionLog, promised: &Promised, context: &str) {
+fn check(log: &PartitionLog, durable: &DurableState, context: &str) {
     let hard = log.hard_state();
-    assert!(hard.term >= promised.hard.term, "{context}: {hard:?}, promised {promised:?}");
-    if hard.term == promised.hard.term {
-        assert_eq!(hard.vote, promised.hard.vote, "{context}");
+    assert!(hard.term >= durable.hard.term, "{context}: {hard:?}, promised {durable:?}");
+    if hard.term == durable.hard.term {
+        assert_eq!(hard.vote, durable.hard.vote, "{context}");
     }
     let (first, last) = (log.first_index(), log.last_index());
     let found = log.entries(first, last.next(), u64::MAX).unwrap();
-    for entry in promised.entries.iter().filter(|entry| entry.index >= first) {
+    for entry in durable.entries.iter().filter(|entry| entry.index >= first) {
         assert!(found.contains(entry), "{context}: entry {} of {first}..={last} is gone", entry.index);
     }
-    if let Some(entry) = promised.entries.first().filter(|_| first > promised.first_index) {
+    if let Some(entry) = durable.entries.first().filter(|_| first > durable.first_index) {
         assert!(log.newest_snapshot().unwrap().is_some(), "{context}: {entry:?} went without a snapshot");
     }
-    assert!(last <= promised.written.max(Index(35)), "{context}");
+    assert!(last <= durable.written.max(Index(35)), "{context}");
     assert!(log.read(log.log_start(), log.log_end(), usize::MAX, true).is_ok(), "{context}");
 }
 
@@ -185,7 +185,7 @@ fn no_moment_of_a_power_cut_costs_a_promise() {
         let (_, ended) = live(&MemDisk::new(), changes);
         for seed in 0..SEEDS {
             let disk = MemDisk::new();
-            let (promised, _) = live(&disk, changes);
+            let (durable, _) = live(&disk, changes);
             let policy = match seed {
                 0 => UnsyncedPolicy::Drop,
                 1 => UnsyncedPolicy::Keep,
@@ -194,7 +194,7 @@ fn no_moment_of_a_power_cut_costs_a_promise() {
             disk.crash(policy);
             let context = format!("power cut after {changes} changes, {policy:?}");
             let mut log = open(&disk).unwrap_or_else(|error| panic!("{context}: {error}"));
-            check(&log, &promised, &context);
+            check(&log, &durable, &context);
             cut_tails += u32::from(log.recovery().cut_bytes > 0);
             // The log goes on from there, and a second cut while it opens again loses nothing either.
             let term = Term(log.hard_state().term.0 + 1);

@@ -56,7 +56,7 @@ pub use host::{
 };
 pub use ids::MemberId;
 pub use members::{Membership, TargetMember};
-pub use message::{Comparison, Promise, ReadIndexOutcome, ReplicaMessage};
+pub use message::{Comparison, DurableResponse, ReadIndexOutcome, ReplicaMessage};
 pub use producers::VerificationGuard;
 pub use replica::{
     AbortedTransaction, Acks, AppendReceiver, Appended, Cleanup, EndMarker, EpochEnd, FollowerProgress,

@@ -116,7 +116,8 @@ fn a_new_leader_continues_the_transfer() {
 #[test]
 fn an_installed_snapshot_is_not_fetched_again_when_its_acknowledgement_is_lost() {
     let mut world = world_with_a_follower_behind();
-    world.hold = Some(Box::new(|flight| flight.from == NodeId(3) && flight.message.promise().is_some()));
+    world.hold =
+        Some(Box::new(|flight| flight.from == NodeId(3) && flight.message.as_durable_response().is_some()));
     world.recover();
     world.until("node 3 installed it", |world| world.counters(3).snapshots_installed.get() == 1);
     let chunks = world.counters(1).snapshot_chunks_sent.get();

@@ -99,8 +99,8 @@ impl PartitionLog {
     }
 
     /// A commit index that is durable, or will be with the next sync. That of the hard state may be larger.
-    pub fn promised_commit(&self) -> Index {
-        self.state.promised_commit()
+    pub fn commit_marked_for_sync(&self) -> Index {
+        self.state.commit_marked_for_sync()
     }
 
     /// Writes the hard state. With `must_sync` the log is dirty afterwards; a mere advance of the commit

@@ -20,12 +20,12 @@ pub(super) struct SmallState {
     /// The file holds promises that were not handed to a sync.
     dirty: bool,
     /// The commit index of the last promise since the log was opened.
-    promised_commit: Index,
+    commit_marked_for_sync: Index,
 }
 
 impl SmallState {
     pub(super) fn new(state: LogState, file: StateFile, last_segment: LastSegment) -> SmallState {
-        SmallState { state, file, last_segment, dirty: false, promised_commit: Index::ZERO }
+        SmallState { state, file, last_segment, dirty: false, commit_marked_for_sync: Index::ZERO }
     }
 
     pub(super) fn get(&self) -> LogState {
@@ -45,11 +45,11 @@ impl SmallState {
     /// The next sync includes the file.
     pub(super) fn mark_dirty(&mut self) {
         self.dirty = true;
-        self.promised_commit = self.state.hard.commit;
+        self.commit_marked_for_sync = self.state.hard.commit;
     }
 
-    pub(super) fn promised_commit(&self) -> Index {
-        self.promised_commit
+    pub(super) fn commit_marked_for_sync(&self) -> Index {
+        self.commit_marked_for_sync
     }
 
     /// The file, if it must be synced.

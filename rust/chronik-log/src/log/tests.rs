@@ -716,7 +716,7 @@ fn a_commit_index_is_promised_only_by_a_write_that_must_be_synced() {
     log.append(&entries(13..=13, 1)).unwrap();
     log.set_hard_state(HardState { commit: Index(12), ..log.hard_state() }, false).unwrap();
     log.sync_now().unwrap();
-    assert_eq!(log.promised_commit(), Index(10));
+    assert_eq!(log.commit_marked_for_sync(), Index(10));
     disk.crash(UnsyncedPolicy::Drop);
     assert_eq!(open(&disk).unwrap().hard_state().commit, Index(10));
 }

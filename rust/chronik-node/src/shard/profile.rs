@@ -133,10 +133,10 @@ mod tests {
 
     #[test]
     fn both_profiles_keep_their_promise() {
-        for (profile, promise_ms) in [(Profile::TEST, 500), (Profile::SERVER, 2_000)] {
+        for (profile, failover_ms) in [(Profile::TEST, 500), (Profile::SERVER, 2_000)] {
             assert_eq!(profile.check(), Ok(()));
             let election_ms = profile.tick_ms * profile.election_ticks as u64;
-            assert!(2 * election_ms <= promise_ms, "an election alone may take {} ms", 2 * election_ms);
+            assert!(2 * election_ms <= failover_ms, "an election alone may take {} ms", 2 * election_ms);
         }
     }
 

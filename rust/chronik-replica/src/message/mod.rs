@@ -150,7 +150,7 @@ pub enum ReplicaMessage {
 
 /// What the sender of a message must not forget, whatever happens to it: leaders count on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Promise {
+pub enum DurableResponse {
     /// The receiver has its vote.
     Vote {
         /// In this term.
@@ -237,13 +237,15 @@ impl ReplicaMessage {
     }
 
     /// What the sender promises by this message, if it does.
-    pub fn promise(&self) -> Option<Promise> {
+    pub fn as_durable_response(&self) -> Option<DurableResponse> {
         let ReplicaMessage::Raft(message) = self else { return None };
         let term = Term(message.term);
         match message.get_msg_type() {
             _ if message.reject => None,
-            MessageType::MsgRequestVoteResponse => Some(Promise::Vote { term }),
-            MessageType::MsgAppendResponse => Some(Promise::Holds { term, index: Index(message.index) }),
+            MessageType::MsgRequestVoteResponse => Some(DurableResponse::Vote { term }),
+            MessageType::MsgAppendResponse => {
+                Some(DurableResponse::Holds { term, index: Index(message.index) })
+            }
             _ => None,
         }
     }

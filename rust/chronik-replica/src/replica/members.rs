@@ -13,7 +13,7 @@ use raft::eraftpb::Entry;
 
 use super::Replica;
 use super::disk_budget::is_disk_full;
-use super::persist::{promise_commit, sync_promise};
+use super::persist::{persist_commit_index, sync_or_schedule};
 use crate::entry;
 use crate::ids::raft_id;
 use crate::members::{MemberChange, TargetMember};
@@ -53,8 +53,8 @@ impl Replica {
         self.member.mark_dirty(&mut shared.queues);
         self.carry_out_member_change(change, shared)?;
         let member = &mut self.member;
-        match promise_commit(member.log_mut(), index)
-            .and_then(|()| sync_promise(member, &shared.env, &mut shared.queues))
+        match persist_commit_index(member.log_mut(), index)
+            .and_then(|()| sync_or_schedule(member, &shared.env, &mut shared.queues))
         {
             Ok(()) => {}
             // The next change writes it again.

@@ -77,7 +77,7 @@ impl Readies {
         if member.log().dirty() && env.config.sync != SyncMode::Inline {
             self.unsynced.push_back(Unsynced { number: 0, needs_sync: true, messages: Vec::new() });
         }
-        sync_promise(member, env, queues)
+        sync_or_schedule(member, env, queues)
     }
 
     /// Tells raft that a ready is written, and syncs it or leaves it to the next sync job.
@@ -197,15 +197,15 @@ pub(super) fn write(
     }
     if ready.entries().iter().any(entry::is_members) {
         let committed = member.committed();
-        promise_commit(member.log_mut(), committed)?;
+        persist_commit_index(member.log_mut(), committed)?;
     }
     Ok(())
 }
 
 /// Who holds a change of members knows durably that the one before it is committed. Else it could start again with
 /// members of long ago and win an election among them.
-pub(super) fn promise_commit(log: &mut PartitionLog, commit: Index) -> Result<(), LogError> {
-    if commit <= log.promised_commit() || planted(Mutant::MembersForgotten) {
+pub(super) fn persist_commit_index(log: &mut PartitionLog, commit: Index) -> Result<(), LogError> {
+    if commit <= log.commit_marked_for_sync() || planted(Mutant::MembersForgotten) {
         return Ok(());
     }
     let written = log.hard_state();
@@ -219,9 +219,9 @@ fn write_hard_state(log: &mut PartitionLog, mut state: HardState) -> Result<(), 
         state.vote = raft::INVALID_ID;
     }
     let written = log.hard_state();
-    let promises = (state.term, state.vote) != (written.term, written.vote);
-    if promises || state.commit.0.saturating_sub(written.commit.0) >= limits::COMMIT_WRITE_LAG {
-        log.set_hard_state(state, promises)?;
+    let must_sync = (state.term, state.vote) != (written.term, written.vote);
+    if must_sync || state.commit.0.saturating_sub(written.commit.0) >= limits::COMMIT_WRITE_LAG {
+        log.set_hard_state(state, must_sync)?;
     }
     Ok(())
 }
@@ -239,7 +239,7 @@ pub(super) fn write_commit(member: &mut RaftMember) -> Result<(), LogError> {
 }
 
 /// Syncs what was promised outside a ready, or leaves it to the next sync job.
-pub(super) fn sync_promise(
+pub(super) fn sync_or_schedule(
     member: &mut RaftMember,
     env: &Environment,
     queues: &mut WorkQueues,

@@ -76,11 +76,11 @@ impl WorkQueues {
     /// of an idle group take at present. On a host with more to do than a tick has time for, heartbeats come late, and
     /// nobody is to blame.
     pub(crate) fn unresponsive_timeout_ms(&self, env: &Environment) -> u64 {
-        let promised_ms = env.config.election_timeout_ms();
+        let configured_ms = env.config.election_timeout_ms();
         let first_ms = self.ticked_ms.front().copied().unwrap_or(env.now_ms);
         let taken_ms = env.now_ms.saturating_sub(first_ms);
         let idle_ms = taken_ms * self.awake.idle_tick_interval(&env.config) as u64;
-        idle_ms.clamp(promised_ms, limits::TICKS_STRETCHED_MAX * promised_ms)
+        idle_ms.clamp(configured_ms, limits::TICKS_STRETCHED_MAX * configured_ms)
     }
 
     /// The replica gets a place in the next turn.

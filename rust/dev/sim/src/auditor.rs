@@ -2,7 +2,7 @@
 //! per term, equal logs at equal indexes, leaders that hold everything committed, applied state that only moves forward
 //! and is a function of the applied index, votes and acknowledgements that survive a restart.
 
-mod promises;
+mod durability;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use chronik_replica::{Host, Index, MemberId, Membership, Replica, ReplicaMessage
 use chronik_splitmix::mix;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use promises::Promises;
+use durability::DurabilityChecker;
 
 /// Violations kept; the first one matters.
 const VIOLATIONS_MAX: usize = 20;
@@ -39,7 +39,7 @@ struct Group {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Auditor {
     groups: BTreeMap<PartitionKey, Group>,
-    promises: Promises,
+    durability: DurabilityChecker,
     /// Groups of topics that some node has removed: other nodes leave them when they hear of it.
     deleted: BTreeSet<PartitionKey>,
     /// Replicas that a node has removed, and must not create again.
@@ -66,7 +66,7 @@ impl Auditor {
                 ));
             }
             if !self.deleted.contains(&replica.key())
-                && let Some(violation) = self.promises.before_turn(node, incarnation, replica)
+                && let Some(violation) = self.durability.before_turn(node, incarnation, replica)
             {
                 self.violate(violation);
             }
@@ -76,7 +76,7 @@ impl Auditor {
     /// A node goes down, or has ended a turn: what was removed from it is promised no longer. `image` is what the node
     /// knows of the metadata: a replica whose topic is still there has moved elsewhere.
     pub(crate) fn forget_removed(&mut self, node: NodeId, incarnation: u64, host: &Host, image: &MetaImage) {
-        let removed = self.promises.forget_removed(node, incarnation, |key| host.replica(key).is_some());
+        let removed = self.durability.forget_removed(node, incarnation, |key| host.replica(key).is_some());
         for key in removed.into_iter().filter(|key| image.topic_by_id(key.topic).is_none()) {
             self.deleted.insert(key);
             self.removed.insert((node, key));
@@ -92,24 +92,24 @@ impl Auditor {
         message: &ReplicaMessage,
     ) {
         let Some(replica) = host.replica(key).filter(|_| !self.deleted.contains(&key)) else { return };
-        if let Some(violation) = self.promises.on_message_sent(node, to, replica, message) {
+        if let Some(violation) = self.durability.on_message_sent(node, to, replica, message) {
             self.violate(violation);
         }
     }
 
     /// The power of a node went in the middle of a turn.
     pub(crate) fn on_power_cut(&mut self, node: NodeId) {
-        self.promises.on_power_cut(node);
+        self.durability.on_power_cut(node);
     }
 
     /// The disk of a node was wiped, and with it whatever the node had promised to keep.
     pub(crate) fn on_wiped(&mut self, node: NodeId) {
-        self.promises.on_wiped(node);
+        self.durability.on_wiped(node);
     }
 
     /// The disk of a node was replaced with an older copy, which lacks what the node has promised since.
     pub(crate) fn on_restored(&mut self, node: NodeId) {
-        self.promises.forget(node);
+        self.durability.forget(node);
     }
 
     /// Checks every replica of a node. Returns what changed about leadership, for the story.
@@ -151,7 +151,7 @@ impl Auditor {
             return None;
         }
         self.check_applied(node, incarnation, key, replica);
-        self.promises.after_turn(node, replica);
+        self.durability.after_turn(node, replica);
         if !replica.leads() {
             return None;
         }

@@ -353,7 +353,7 @@ struct Table {
     /// Settled, with the number of the write and whether for good.
     settling: BTreeMap<i64, (u64, bool, usize, i64)>,
     /// A member was told that it is done.
-    promised: std::collections::BTreeSet<i64>,
+    confirmed: std::collections::BTreeSet<i64>,
 }
 
 struct Play {
@@ -429,7 +429,7 @@ impl Play {
             for offset in range.first.0..=range.last.0 {
                 let within = |batch: &ReadRange| (batch.first.0..=batch.last.0).contains(&offset);
                 assert!(read.iter().any(|batch| batch.deliverable && within(batch)), "{offset} is a record");
-                assert!(!self.table.promised.contains(&offset), "{offset} is done and was handed out again");
+                assert!(!self.table.confirmed.contains(&offset), "{offset} is done and was handed out again");
                 assert!(!self.table.settling.contains_key(&offset), "{offset} is being settled");
                 let held = self.table.held.insert(offset, (member, self.now_ms + FEW.lock_duration_ms));
                 assert_eq!(held, None, "{offset} is somebody's");
@@ -482,7 +482,7 @@ impl Play {
             let (_, for_good, member, until_ms) = self.table.settling.remove(&offset).expect("there");
             match (success_reported, for_good) {
                 (true, true) => {
-                    self.table.promised.insert(offset);
+                    self.table.confirmed.insert(offset);
                 }
                 (true, false) => {}
                 (false, _) => {
@@ -527,7 +527,7 @@ impl Play {
         let first = self.share.window.runs().next();
         assert!(first.is_none_or(|(_, run)| !matches!(run.hold, Hold::Done(_))), "the start is not done");
         // Whatever a member was told is done is so in the coordinator's state.
-        for offset in &self.table.promised {
+        for offset in &self.table.confirmed {
             let done = *offset < self.persisted.0.0
                 || self
                     .persisted

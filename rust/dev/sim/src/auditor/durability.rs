@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_replica::{Index, MemberId, Promise, Replica, ReplicaMessage, Term};
+use chronik_replica::{DurableResponse, Index, MemberId, Replica, ReplicaMessage, Term};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 /// What one replica must hold when its node starts again.
@@ -28,7 +28,7 @@ struct Held {
 
 /// The promises of all nodes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Promises {
+pub(super) struct DurabilityChecker {
     /// Per member and term: who got its vote. Not even a wiped disk excuses a second one; a disk that was admitted
     /// again is another member.
     votes: BTreeMap<(PartitionKey, MemberId, Term), NodeId>,
@@ -38,7 +38,7 @@ pub(super) struct Promises {
     wiped: BTreeSet<(PartitionKey, MemberId)>,
 }
 
-impl Promises {
+impl DurabilityChecker {
     /// A replica before its next turn. The first one of an incarnation must show what earlier incarnations promised.
     pub(super) fn before_turn(
         &mut self,
@@ -108,16 +108,16 @@ impl Promises {
         message: &ReplicaMessage,
     ) -> Option<String> {
         let key = replica.key();
-        match message.promise()? {
+        match message.as_durable_response()? {
             // Two nodes that both lost everything may take each other for a cluster that begins; they are a minority.
-            Promise::Vote { term }
+            DurableResponse::Vote { term }
                 if self.is_wiped(key, replica.member()) && !self.is_wiped_node(key, to) =>
             {
                 Some(format!(
                     "{key:?}: node {node}, whose disk was wiped, voted for node {to} in term {term}"
                 ))
             }
-            Promise::Vote { term } => {
+            DurableResponse::Vote { term } => {
                 let held = self.held.entry((key, node)).or_default();
                 held.vote = held.vote.filter(|(known, _)| *known >= term).or(Some((term, to)));
                 let before = *self.votes.entry((key, replica.member(), term)).or_insert(to);
@@ -125,7 +125,7 @@ impl Promises {
                     format!("{key:?}: node {node} voted for node {before} and for node {to} in term {term}")
                 })
             }
-            Promise::Holds { term, index } => {
+            DurableResponse::Holds { term, index } => {
                 // An answer to a former leader may speak of entries that are replaced by now.
                 let now = replica.log().term(index).ok().filter(|now| *now <= term)?;
                 let held = self.held.entry((key, node)).or_default();
