@@ -241,7 +241,7 @@ def test_the_nodes_of_the_compose_file_become_healthy_together(program: Path, tm
     kafka, raft = (dict(zip(nodes, free_ports(len(nodes)), strict=True)) for _ in range(2))
     published = {service.published: kafka[id] for id, service in nodes.items()}
 
-    def on_this_machine(id: int, value: str) -> str:
+    def to_local_addresses(id: int, value: str) -> str:
         """What names and published ports of containers are here: the same listeners on loopback."""
         value = re.sub(r"node(\d):9092:5001", lambda n: f"127.0.0.1:{kafka[int(n[1])]}:{raft[int(n[1])]}", value)
         value = re.sub(r"^0\.0\.0\.0:5001$", f"127.0.0.1:{raft[id]}", value)
@@ -249,7 +249,7 @@ def test_the_nodes_of_the_compose_file_become_healthy_together(program: Path, tm
 
     environments = {
         id: IMAGE.environment()
-        | {name: on_this_machine(id, value) for name, value in service.environment.items()}
+        | {name: to_local_addresses(id, value) for name, value in service.environment.items()}
         | {
             "CHRONIK_CLUSTER_CONFIG": str(PACKAGING / "node.toml"),
             "CHRONIK_DATA_DIR": str(tmp_path / f"data{id}"),

@@ -165,7 +165,7 @@ impl Coordinator for Transactions {
 
     /// Every open transaction has its whole time again: a wall clock decides about nobody who lives.
     fn lead(state: TransactionsState, config: TransactionsConfig, inputs: Inputs) -> Transactions {
-        let mut machine = Transactions {
+        let mut coordinator = Transactions {
             state: TransactionsState::default(),
             config,
             agenda: Agenda::default(),
@@ -176,26 +176,26 @@ impl Coordinator for Transactions {
             match transaction.status {
                 TransactionStatus::Ongoing => {
                     let deadline_ms = inputs.now_ms.saturating_add(transaction.timeout_ms.into());
-                    machine.agenda.set(id, Some(deadline_ms));
+                    coordinator.agenda.set(id, Some(deadline_ms));
                 }
                 // No coordinator writes such a decision; whose log has one gets it completed by the clock.
                 _ if transaction.status.is_prepared() && transaction.partitions.is_empty() => {
-                    machine.agenda.set(id, Some(inputs.now_ms));
+                    coordinator.agenda.set(id, Some(inputs.now_ms));
                 }
                 TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => {
-                    machine.markers.order(id, transaction, None);
+                    coordinator.markers.order(id, transaction, None);
                 }
                 _ => {
                     let since_ms = transaction.updated_ms.max(config.ages_from_ms.unwrap_or(i64::MIN));
                     let idle_ms = inputs.wall_ms.saturating_sub(since_ms);
                     let left_ms =
                         config.id_expiration_ms.saturating_sub(idle_ms).clamp(0, config.id_expiration_ms);
-                    machine.agenda.set(id, Some(inputs.now_ms.saturating_add(left_ms)));
+                    coordinator.agenda.set(id, Some(inputs.now_ms.saturating_add(left_ms)));
                 }
             }
         }
-        machine.state = state;
-        machine
+        coordinator.state = state;
+        coordinator
     }
 
     fn handle(
@@ -333,11 +333,11 @@ mod tests {
             let decided = Transaction::new(7, 60_000, 1_000).decided(commit, 0, NO_PRODUCER_ID, 1_500);
             assert!(decided.status.is_prepared() && decided.partitions.is_empty());
             state.put(Arc::from("pay"), decided);
-            let mut machine = Transactions::lead(state, TransactionsConfig::default(), inputs);
-            assert_eq!(machine.next_deadline_ms(), Some(5));
-            assert_eq!(machine.on_time(inputs).batches.len(), 1);
-            assert!(machine.take_markers().is_empty(), "there is nothing to mark");
-            let completed = machine.state().get("pay").expect("it is kept").status;
+            let mut coordinator = Transactions::lead(state, TransactionsConfig::default(), inputs);
+            assert_eq!(coordinator.next_deadline_ms(), Some(5));
+            assert_eq!(coordinator.on_time(inputs).batches.len(), 1);
+            assert!(coordinator.take_markers().is_empty(), "there is nothing to mark");
+            let completed = coordinator.state().get("pay").expect("it is kept").status;
             let expected =
                 if commit { TransactionStatus::CompleteCommit } else { TransactionStatus::CompleteAbort };
             assert_eq!(completed, expected);

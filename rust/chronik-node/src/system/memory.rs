@@ -33,7 +33,7 @@ impl MemoryBudget {
 
 /// What the machine has, or less if a control group of this process allows less. `None` where the system does not say.
 fn limit_bytes(root: &Path) -> Option<u64> {
-    let machine = fs::read_to_string(root.join("proc/meminfo")).ok().and_then(|text| {
+    let physical_bytes = fs::read_to_string(root.join("proc/meminfo")).ok().and_then(|text| {
         let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
         Some(total.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
     });
@@ -42,7 +42,7 @@ fn limit_bytes(root: &Path) -> Option<u64> {
         // "max" where there is no limit; version 1 has a number beyond every machine.
         fs::read_to_string(file).ok()?.trim().parse::<u64>().ok()
     });
-    allowed.chain(machine).min()
+    allowed.chain(physical_bytes).min()
 }
 
 /// The files that limit the members of a control group, as one line of `/proc/self/cgroup` names it: its own and those
@@ -66,7 +66,7 @@ fn limit_files(root: &Path, line: &str) -> Vec<PathBuf> {
 mod tests {
     use super::*;
 
-    const MACHINE: (&str, &str) = ("proc/meminfo", "MemTotal:       16000000 kB\nMemFree: 1 kB\n");
+    const MEMINFO: (&str, &str) = ("proc/meminfo", "MemTotal:       16000000 kB\nMemFree: 1 kB\n");
 
     fn limit_with(files: &[(&str, &str)]) -> Option<u64> {
         let root = tempfile::tempdir().expect("a folder");
@@ -81,20 +81,20 @@ mod tests {
     #[test]
     fn the_smallest_of_all_limits_counts() {
         assert_eq!(limit_with(&[]), None);
-        assert_eq!(limit_with(&[MACHINE]), Some(16_000_000 << 10));
-        let unlimited = [MACHINE, ("proc/self/cgroup", "0::/"), ("sys/fs/cgroup/memory.max", "max\n")];
+        assert_eq!(limit_with(&[MEMINFO]), Some(16_000_000 << 10));
+        let unlimited = [MEMINFO, ("proc/self/cgroup", "0::/"), ("sys/fs/cgroup/memory.max", "max\n")];
         assert_eq!(limit_with(&unlimited), Some(16_000_000 << 10));
-        let container = [MACHINE, ("proc/self/cgroup", "0::/"), ("sys/fs/cgroup/memory.max", "268435456\n")];
+        let container = [MEMINFO, ("proc/self/cgroup", "0::/"), ("sys/fs/cgroup/memory.max", "268435456\n")];
         assert_eq!(limit_with(&container), Some(256 << 20));
         let service = [
-            MACHINE,
+            MEMINFO,
             ("proc/self/cgroup", "0::/system.slice/chronik.service\n"),
             ("sys/fs/cgroup/system.slice/chronik.service/memory.max", "max\n"),
             ("sys/fs/cgroup/system.slice/memory.max", "1073741824\n"),
         ];
         assert_eq!(limit_with(&service), Some(1 << 30));
         let version_1 = [
-            MACHINE,
+            MEMINFO,
             ("proc/self/cgroup", "5:cpu,cpuacct:/docker/ab\n4:memory:/docker/ab\n"),
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "536870912\n"),
         ];

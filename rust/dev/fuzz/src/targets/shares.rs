@@ -70,7 +70,7 @@ fn key() -> ShareKey {
     ShareKey { group: Arc::from("g"), topic: TopicId(5), partition: PartitionIndex(0) }
 }
 
-fn machine(state: ShareStates) -> ShareCoordinator {
+fn activate_coordinator(state: ShareStates) -> ShareCoordinator {
     let config = ShareConfig {
         topics: Arc::new(MetaImage::default()),
         updates_per_snapshot: 3,
@@ -86,7 +86,7 @@ fn put(machine: &mut ShareCoordinator, call: ShareCall) -> Output<ShareReply> {
 /// Asks whatever the bytes say, and has a leader go on with the answer.
 fn run_requests(state: ShareStates, data: &[u8]) {
     let mut log = state.clone();
-    let mut machine = machine(state);
+    let mut machine = activate_coordinator(state);
     let mut input = Input::new(data);
     for _ in 0..EVENTS_MAX {
         if input.is_empty() {
@@ -165,7 +165,7 @@ fn go_on(mut share: SharePartition) {
 
 /// What a coordinator writes for a state that is begun, read, written, written whole and deleted; and a snapshot of it.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let mut machine = machine(ShareStates::default());
+    let mut machine = activate_coordinator(ShareStates::default());
     let done = |first: i64, last: i64| StateBatch {
         first: Offset(first),
         last: Offset(last),
