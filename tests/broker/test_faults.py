@@ -169,7 +169,7 @@ def test_a_new_leader_accepts_writes_after_a_leaders_death(chronik_cluster, topi
         wait_for(lambda: is_written(chronik_cluster, topic), 30)
         assert chronik_cluster.leader(topic) != leader
         leader.restart()
-        chronik_cluster.wait_for(lambda: all_in_sync(chronik_cluster, topic), 30)
+        chronik_cluster.wait_for(lambda: has_full_isr(chronik_cluster, topic), 30)
 
 
 def is_written(cluster: chronik.Cluster, topic: str) -> bool:
@@ -177,7 +177,7 @@ def is_written(cluster: chronik.Cluster, topic: str) -> bool:
         return connection.produce(topic, [b"next"]).error_code == 0
 
 
-def all_in_sync(cluster: chronik.Cluster, topic: str) -> bool:
+def has_full_isr(cluster: chronik.Cluster, topic: str) -> bool:
     with Connection(cluster.leader(topic).bootstrap_servers) as connection:
         return len(connection.metadata([topic]).topics[0].partitions[0].in_sync) == 3
 

@@ -15,13 +15,13 @@ pub(crate) struct Partition<'a> {
     pub(crate) assignment: &'a Assignment,
     pub(crate) leader: Option<NodeId>,
     pub(crate) epoch: Option<i32>,
-    pub(crate) in_sync: Vec<NodeId>,
+    pub(crate) isr: Vec<NodeId>,
 }
 
 impl Partition<'_> {
     /// As in Kafka a replica that is being added is not missed, unless it fills a vacancy.
     pub(crate) fn is_under_replicated(&self) -> bool {
-        self.leader.is_some() && self.in_sync.len() < self.assignment.replication_factor()
+        self.leader.is_some() && self.isr.len() < self.assignment.replication_factor()
     }
 }
 
@@ -31,8 +31,8 @@ pub(crate) fn of<'a>(visit: &Visit<'_>, topic: &'a Topic) -> Vec<Partition<'a>> 
     let status_of = |(key, assignment)| {
         visit.state().view(|view| {
             let (known, leader) = (view.leadership(key), effective_leader(view, key, assignment));
-            let in_sync = leader.and(known).map(|known| known.isr.clone()).unwrap_or_default();
-            Partition { key, assignment, leader, epoch: known.map(|known| known.epoch.0), in_sync }
+            let isr = leader.and(known).map(|known| known.isr.clone()).unwrap_or_default();
+            Partition { key, assignment, leader, epoch: known.map(|known| known.epoch.0), isr }
         })
     };
     topic.keyed_partitions().map(status_of).collect()

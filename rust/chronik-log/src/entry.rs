@@ -137,7 +137,7 @@ pub(crate) struct EntryHeader {
     pub(crate) max_timestamp: i64,
     pub(crate) synced_through: Index,
     /// Whether the log syncs, so that `synced_through` speaks of syncs and not of mere writes.
-    pub(crate) by_sync: bool,
+    pub(crate) written_with_fsync: bool,
     pub(crate) data_length: u32,
     data_crc: u32,
 }
@@ -176,7 +176,7 @@ impl EntryHeader {
             offset_count,
             max_timestamp,
             synced_through,
-            by_sync: true,
+            written_with_fsync: true,
             data_length: u32::try_from(entry.data.len())
                 .map_err(|_| "payload exceeds the maximum entry size")?,
             data_crc: data_crc(entry.kind, &entry.data),
@@ -197,7 +197,7 @@ impl EntryHeader {
         if header.next_offset() != original.next_offset() {
             return Err("compacted batch covers different offsets than the original batch");
         }
-        Ok(EntryHeader { by_sync: false, ..header })
+        Ok(EntryHeader { written_with_fsync: false, ..header })
     }
 
     /// The log end after this entry.
@@ -224,7 +224,7 @@ impl EntryHeader {
         out.put_u64(self.synced_through.0);
         out.put_u32(self.offset_count);
         out.put_u8(self.kind as u8);
-        out.put_u8(u8::from(self.by_sync));
+        out.put_u8(u8::from(self.written_with_fsync));
         out.put_slice(&[0; 2]);
         debug_assert_eq!(out.len() - start, ENTRY_HEADER_BYTES);
         let crc = location.crc(&out[start + FIELDS_START..]);
@@ -250,7 +250,7 @@ impl EntryHeader {
             offset_count: u32::from_be_bytes(array(raw, 56)),
             max_timestamp: i64::from_be_bytes(array(raw, 40)),
             synced_through: Index(u64::from_be_bytes(array(raw, 48))),
-            by_sync: raw[61] != 0,
+            written_with_fsync: raw[61] != 0,
             data_length: u32::from_be_bytes(array(raw, 12)),
             data_crc: u32::from_be_bytes(array(raw, 8)),
         };

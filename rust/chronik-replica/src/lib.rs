@@ -25,7 +25,7 @@ mod error;
 mod gate;
 mod host;
 mod ids;
-mod insync;
+mod isr;
 pub mod limits;
 mod logging;
 mod members;

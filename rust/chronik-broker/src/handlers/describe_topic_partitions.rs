@@ -135,7 +135,7 @@ impl From<ListedPartition> for DescribeTopicPartitionsResponsePartition {
             leader_id: listed.leader_id,
             leader_epoch: listed.leader_epoch,
             replica_nodes: listed.replicas,
-            isr_nodes: listed.in_sync,
+            isr_nodes: listed.isr,
             eligible_leader_replicas: Some(Vec::new()),
             last_known_elr: Some(Vec::new()),
             offline_replicas: listed.offline,

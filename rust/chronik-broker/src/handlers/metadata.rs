@@ -324,7 +324,7 @@ impl From<ListedPartition> for MetadataResponsePartition {
             leader_id: listed.leader_id,
             leader_epoch: listed.leader_epoch,
             replica_nodes: listed.replicas,
-            isr_nodes: listed.in_sync,
+            isr_nodes: listed.isr,
             offline_replicas: listed.offline,
         }
     }

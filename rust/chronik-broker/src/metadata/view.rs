@@ -43,7 +43,7 @@ pub(crate) struct ListedPartition {
     pub(crate) leader_id: i32,
     pub(crate) leader_epoch: i32,
     pub(crate) replicas: Vec<i32>,
-    pub(crate) in_sync: Vec<i32>,
+    pub(crate) isr: Vec<i32>,
     pub(crate) offline: Vec<i32>,
 }
 
@@ -142,7 +142,7 @@ impl MetadataView {
                     leader_id: if hosted { own.0 } else { NOBODY },
                     leader_epoch,
                     replicas: if hosted { here.clone() } else { Vec::new() },
-                    in_sync: if hosted { here } else { Vec::new() },
+                    isr: if hosted { here } else { Vec::new() },
                     offline: Vec::new(),
                 };
             }
@@ -158,7 +158,7 @@ impl MetadataView {
                 leader_id: leader.map_or(NOBODY, |leader| leader.0),
                 leader_epoch,
                 replicas: assignment.replicas.iter().map(|node| node.0).chain(vacancies()).collect(),
-                in_sync: known.map_or_else(Vec::new, |known| ids(&known.isr)),
+                isr: known.map_or_else(Vec::new, |known| ids(&known.isr)),
                 offline: assignment
                     .replicas
                     .iter()

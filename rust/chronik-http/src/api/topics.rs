@@ -69,7 +69,7 @@ pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Val
             "partition": partition.key.partition.0,
             "leader": partition.leader.map(|leader| leader.0),
             "epoch": partition.epoch,
-            "in_sync": partition.in_sync.iter().map(|node| node.0).collect::<Value>(),
+            "in_sync": partition.isr.iter().map(|node| node.0).collect::<Value>(),
             "start_offset": leader.map(|leader| leader.log_start_offset),
             "end_offset": leader.map(|leader| leader.high_watermark),
             "replicas": replicas.collect::<Value>(),

@@ -68,7 +68,7 @@ impl PartitionLog {
             let persisted_through = if self.config.fsync { synced_through } else { index.prev() };
             let mut header = EntryHeader::describe(entry, end, persisted_through)
                 .map_err(|reason| LogError::InvalidEntry { index, term: entry.term, reason })?;
-            header.by_sync = self.config.fsync;
+            header.written_with_fsync = self.config.fsync;
             end = header.next_offset();
             term = entry.term;
             index = index.next();

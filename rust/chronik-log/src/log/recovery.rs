@@ -402,7 +402,7 @@ impl Recovery {
                     self.last_term = header.term;
                     self.known_synced = self.known_synced.max(header.synced_through);
                     // What was written without fsync was never taken for clean by a failed one.
-                    let clear = if header.by_sync { header.synced_through } else { header.index };
+                    let clear = if header.written_with_fsync { header.synced_through } else { header.index };
                     self.doubtful_from = self.doubtful_from.max(clear.next());
                 }
                 Err(fault) => {

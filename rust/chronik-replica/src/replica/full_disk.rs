@@ -25,13 +25,13 @@ impl Replica {
                 && followers.may_lead(*node, env)
                 // A new leader assumes that all members are in sync, but has a report only from those that responded.
                 && member.matched(*node).0 > 0
-                && followers.in_sync.has_responded_within(*node, queues.unresponsive_timeout_ms(env), env.now_ms)
+                && followers.isr.has_responded_within(*node, queues.unresponsive_timeout_ms(env), env.now_ms)
         };
         if 2 * member.other_voters().filter(has_more_space).count() <= member.members().voters().len() {
             return None;
         }
         let is_eligible = |node: &NodeId| {
-            followers.in_sync.contains(*node, settings.replica_lag_max_ms, env.now_ms)
+            followers.isr.contains(*node, settings.replica_lag_max_ms, env.now_ms)
                 && reassignment.keeps_voter(member.id_of(*node))
         };
         closest(member.other_voters().filter(has_more_space).filter(is_eligible), member)

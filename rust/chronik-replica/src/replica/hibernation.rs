@@ -46,13 +46,13 @@ impl Replica {
     /// shown that everybody is there. Thousands may be elected at a time: a host that ticks them all has time for
     /// nothing else.
     fn has_nothing_to_wait_for(&self, env: &Environment) -> bool {
-        let (hibernation, in_sync) = (&self.member.hibernation, &self.followers.in_sync);
+        let (hibernation, isr) = (&self.member.hibernation, &self.followers.isr);
         let quiet_ms = hibernation.quiet_ms(env.now_ms);
         !hibernation.is_in_use()
             && hibernation.quiet_ticks() > env.config.heartbeat_ticks
-            && in_sync
+            && isr
                 .iter(self.settings.replica_lag_max_ms, env.now_ms)
-                .all(|node| in_sync.has_responded_within(node, quiet_ms, env.now_ms))
+                .all(|node| isr.has_responded_within(node, quiet_ms, env.now_ms))
     }
 
     /// The end of a turn: the word to sleep follows the turn's own messages, else it would be taken back by them.
@@ -63,7 +63,7 @@ impl Replica {
         }
         let Replica { member, followers, settings, .. } = self;
         let (lag_max_ms, now_ms) = (settings.replica_lag_max_ms, shared.env.now_ms);
-        followers.in_sync.freeze(lag_max_ms, now_ms);
+        followers.isr.freeze(lag_max_ms, now_ms);
         let checksum = member.checksum.current().filter(|_| shared.env.level >= Level::V2);
         let message = ReplicaMessage::Hibernate { term: member.term(), index: member.applied(), checksum };
         // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.
@@ -118,12 +118,11 @@ impl Replica {
                     return progress
                         .is_none_or(|progress| !progress.recent_active || progress.matched == last.0);
                 }
-                let in_sync = &followers.in_sync;
-                if env.down.contains(&node)
-                    || !in_sync.has_responded_within(node, contact_timeout_ms, env.now_ms)
+                let isr = &followers.isr;
+                if env.down.contains(&node) || !isr.has_responded_within(node, contact_timeout_ms, env.now_ms)
                 {
                     // One that is only cut off from here would win an election among sleepers.
-                    !in_sync.awaits(node, lag_max_ms, env.now_ms)
+                    !isr.awaits(node, lag_max_ms, env.now_ms)
                 } else {
                     member.matched(node) == last
                 }
@@ -203,9 +202,9 @@ impl Replica {
         }
         if member.leads() {
             if certain {
-                self.followers.in_sync.expel(node);
+                self.followers.isr.expel(node);
             } else {
-                self.followers.in_sync.doubt(node);
+                self.followers.isr.doubt(node);
             }
             // A leader that slept on might be one without a majority.
             return member.wake_up(env, queues);

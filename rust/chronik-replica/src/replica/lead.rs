@@ -11,7 +11,7 @@ use super::learners::Learners;
 use super::raft_member::RaftMember;
 use crate::error::ReplicaError;
 use crate::ids::epoch_of;
-use crate::insync::InSync;
+use crate::isr::IsrTracker;
 use crate::shared::{Environment, LeaderChange, Outbox, WorkQueues};
 
 /// A member as its leader sees it.
@@ -25,7 +25,7 @@ pub struct FollowerProgress {
     pub lag_entries: u64,
     /// Heard within an election timeout and its node is not known to be down.
     pub active: bool,
-    /// Counts for `min.insync.replicas`.
+    /// Counts for `min.isr.replicas`.
     pub in_sync: bool,
     /// How long ago it was heard and how long ago it certainly held everything, in milliseconds, where the leader
     /// keeps account of it.
@@ -36,7 +36,7 @@ pub struct FollowerProgress {
 #[derive(Default)]
 pub(super) struct Followers {
     /// Who is close enough behind to count.
-    pub(super) in_sync: InSync,
+    pub(super) isr: IsrTracker,
     /// Whose answers count for nothing.
     pub(super) learners: Learners,
     /// The in-sync set as last announced; `None` while the term is not confirmed.
@@ -50,8 +50,8 @@ impl Followers {
     pub(super) fn begin_leadership(&mut self, member: &RaftMember, env: &Environment) {
         *self = Followers::default();
         let others: Vec<NodeId> = member.other_voters().collect();
-        self.in_sync.reset(others.into_iter(), member.last_index(), env.now_ms);
-        env.down.iter().for_each(|node| self.in_sync.expel(*node));
+        self.isr.reset(others.into_iter(), member.last_index(), env.now_ms);
+        env.down.iter().for_each(|node| self.isr.expel(*node));
     }
 
     /// Or no longer.
@@ -60,11 +60,11 @@ impl Followers {
     }
 
     /// Members in sync, sorted, the leader among them.
-    pub(super) fn members_in_sync(&self, lag_max_ms: u64, member: &RaftMember, now_ms: u64) -> Vec<NodeId> {
-        let mut in_sync: Vec<NodeId> = self.in_sync.iter(lag_max_ms, now_ms).collect();
-        in_sync.push(member.node());
-        in_sync.sort_unstable();
-        in_sync
+    pub(super) fn isr_members(&self, lag_max_ms: u64, member: &RaftMember, now_ms: u64) -> Vec<NodeId> {
+        let mut isr: Vec<NodeId> = self.isr.iter(lag_max_ms, now_ms).collect();
+        isr.push(member.node());
+        isr.sort_unstable();
+        isr
     }
 
     /// All of them, for inspection.
@@ -79,15 +79,15 @@ impl Followers {
         let progress = |node| {
             let matched = self.learners.holds(node).unwrap_or_else(|| member.matched(node));
             let is_learner_active = self.learners.has_responded_within(node, active_ms, now_ms);
-            let is_active = is_learner_active
-                .unwrap_or_else(|| self.in_sync.has_responded_within(node, active_ms, now_ms));
+            let is_active =
+                is_learner_active.unwrap_or_else(|| self.isr.has_responded_within(node, active_ms, now_ms));
             FollowerProgress {
                 node,
                 matched,
                 lag_entries: last.0.saturating_sub(matched.0),
                 active: is_active && !env.down.contains(&node),
-                in_sync: self.in_sync.contains(node, lag_max_ms, now_ms),
-                last_contact_and_lag_ms: self.in_sync.last_contact_and_lag_ms(node, now_ms),
+                in_sync: self.isr.contains(node, lag_max_ms, now_ms),
+                last_contact_and_lag_ms: self.isr.last_contact_and_lag_ms(node, now_ms),
             }
         };
         member.others().map(progress).collect()
@@ -121,12 +121,12 @@ impl Followers {
             return;
         }
         // This runs in every turn, so the comparison does not allocate.
-        let in_sync = || self.in_sync.iter(lag_max_ms, env.now_ms);
+        let isr_followers = || self.isr.iter(lag_max_ms, env.now_ms);
         let is_current = |isr: &Vec<NodeId>| {
-            isr.len() == 1 + in_sync().count() && in_sync().all(|node| isr.contains(&node))
+            isr.len() == 1 + isr_followers().count() && isr_followers().all(|node| isr.contains(&node))
         };
         if !self.announced.as_ref().is_some_and(is_current) {
-            let isr = self.members_in_sync(lag_max_ms, member, env.now_ms);
+            let isr = self.isr_members(lag_max_ms, member, env.now_ms);
             self.announced = Some(isr.clone());
             report_leader_change(Some(member.node()), isr, member, outbox, queues);
         }
@@ -136,7 +136,7 @@ impl Followers {
     pub(super) fn is_missing(&self, node: NodeId, lag_max_ms: u64, member: &RaftMember, now_ms: u64) -> bool {
         member.is_voter(node)
             && self.learners.holds(node).is_none()
-            && !self.in_sync.contains(node, lag_max_ms, now_ms)
+            && !self.isr.contains(node, lag_max_ms, now_ms)
             && !planted(Mutant::MissingVoterHibernates)
     }
 
@@ -150,7 +150,7 @@ impl Followers {
     ) {
         if member.leads() {
             let matched = member.matched(from);
-            self.in_sync.on_progress(from, matched, member.last_index(), env.now_ms);
+            self.isr.on_progress(from, matched, member.last_index(), env.now_ms);
         }
         self.learners.end_turn_if_level(from, member, queues);
     }
@@ -165,7 +165,7 @@ impl Followers {
         queues: &mut WorkQueues,
     ) {
         if member.leads() && message.term == member.term().0 {
-            self.in_sync.expel(from);
+            self.isr.expel(from);
             self.learners.on_response(from, message, member, env, queues);
         } else if message.term > member.term().0 {
             // Answers of the past are nobody's; a higher term ends this leadership, whoever brings it.

@@ -107,8 +107,8 @@ impl Replica {
         followers.learners.forget(node);
         match change {
             MemberChange::Add(_) => {}
-            MemberChange::Promote(_) => followers.in_sync.admit(node, member.last_index(), shared.env.now_ms),
-            MemberChange::Remove(_) => followers.in_sync.dismiss(node),
+            MemberChange::Promote(_) => followers.isr.admit(node, member.last_index(), shared.env.now_ms),
+            MemberChange::Remove(_) => followers.isr.dismiss(node),
         }
         self.announce_isr(shared);
     }

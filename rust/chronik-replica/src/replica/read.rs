@@ -77,7 +77,7 @@ impl Replica {
         let leads = self.leads();
         let lag_max_ms = self.settings.replica_lag_max_ms;
         let (followers, in_sync) = if leads {
-            let in_sync = self.followers.members_in_sync(lag_max_ms, &self.member, env.now_ms);
+            let in_sync = self.followers.isr_members(lag_max_ms, &self.member, env.now_ms);
             (self.followers.progress(lag_max_ms, &self.member, env), in_sync)
         } else {
             Default::default()

@@ -151,13 +151,12 @@ impl Reassignment {
         let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(queues.unresponsive_timeout_ms(env)));
         let (down, adding_members) = (&env.down, &mut queues.adding_members);
         let is_in_sync = |id: u64| {
-            let in_sync =
-                |node| !down.contains(&node) && followers.in_sync.contains(node, lag_max_ms, now_ms);
+            let in_sync = |node| !down.contains(&node) && followers.isr.contains(node, lag_max_ms, now_ms);
             id == member.id() || node_of(id).is_some_and(in_sync)
         };
         let is_live = |id: u64| {
             let responds =
-                |node| within_ms.is_some_and(|ms| followers.in_sync.has_responded_within(node, ms, now_ms));
+                |node| within_ms.is_some_and(|ms| followers.isr.has_responded_within(node, ms, now_ms));
             id == member.id() || (is_in_sync(id) && node_of(id).is_some_and(responds))
         };
         let is_unchecked = planted(Mutant::RemovalIgnoresMajority);

@@ -72,7 +72,7 @@ impl Replica {
     /// The in-sync set learns the time again, once it is known to be fresh: a sleeping host is not told the time.
     fn thaw(&mut self, env: &Environment) {
         if !self.member.hibernation.is_hibernating() {
-            self.followers.in_sync.thaw(env.now_ms);
+            self.followers.isr.thaw(env.now_ms);
         }
     }
 
@@ -147,8 +147,8 @@ impl Replica {
             shared.env.disk_space.on_rejected(appends.queued_bytes());
             appends.fail_queued(&AppendError::Storage, &state.producers, &shared.env);
         }
-        let in_sync = 1 + followers.in_sync.iter(settings.replica_lag_max_ms, shared.env.now_ms).count();
-        let context = ProposalContext { member, state, in_sync, required, env: &shared.env };
+        let isr_size = 1 + followers.isr.iter(settings.replica_lag_max_ms, shared.env.now_ms).count();
+        let context = ProposalContext { member, state, isr_size, required, env: &shared.env };
         let mut prepared = appends.prepare_proposals(&context);
         let mut entries = std::mem::take(&mut prepared.entries);
         // Even on a full disk: the reserve is for entries like this one, and a move of the log start frees space.

@@ -203,8 +203,7 @@ impl Replica {
     fn held_by_all(&self, env: &Environment) -> Offset {
         let (member, applied) = (&self.member, self.applied());
         let lag_max_ms = self.settings.replica_lag_max_ms;
-        let in_sync =
-            member.others().filter(|node| self.followers.in_sync.awaits(*node, lag_max_ms, env.now_ms));
+        let in_sync = member.others().filter(|node| self.followers.isr.awaits(*node, lag_max_ms, env.now_ms));
         let slowest = in_sync.map(|node| member.matched(node)).min().unwrap_or(applied).min(applied);
         self.log().offset_after_index(slowest).unwrap_or_else(|_| self.log().log_start())
     }

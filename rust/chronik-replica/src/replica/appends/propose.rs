@@ -26,7 +26,7 @@ pub(in crate::replica) struct ProposalContext<'a> {
     pub(in crate::replica) member: &'a RaftMember,
     pub(in crate::replica) state: &'a ReplicatedState,
     /// Members in sync, the leader among them.
-    pub(in crate::replica) in_sync: usize,
+    pub(in crate::replica) isr_size: usize,
     /// How many must be for `acks=all`.
     pub(in crate::replica) required: usize,
     pub(in crate::replica) env: &'a Environment,
@@ -105,10 +105,10 @@ impl Appends {
     ) -> Option<(Entry, Proposal)> {
         let QueuedAppend { mut batch, condition, waiting } = queued;
         let fields = batch::fields(&batch)?;
-        if waiting.acks == Acks::All && by.in_sync < by.required {
+        if waiting.acks == Acks::All && by.isr_size < by.required {
             self.expect_again(&batch, &by.state.producers, by.env.now_ms);
-            let (in_sync, required) = (by.in_sync, by.required);
-            waiting.reject(AppendError::NotEnoughReplicas { in_sync, required }, by.env);
+            let (isr_size, required) = (by.isr_size, by.required);
+            waiting.reject(AppendError::NotEnoughReplicas { in_sync: isr_size, required }, by.env);
             return None;
         }
         let base_offset = self.next_offset;

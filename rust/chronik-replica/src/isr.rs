@@ -41,13 +41,13 @@ impl Member {
 
 /// The members of a group other than the leader itself, which is always in sync.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct InSync {
+pub(crate) struct IsrTracker {
     members: SmallVec<[Member; 2]>,
     /// While the group sleeps nobody is heard, and nobody lags.
     frozen: bool,
 }
 
-impl InSync {
+impl IsrTracker {
     /// A new leader gives everybody a fresh clock.
     pub(crate) fn reset(&mut self, others: impl Iterator<Item = NodeId>, log_end: Index, now_ms: u64) {
         self.frozen = false;
@@ -158,8 +158,8 @@ mod tests {
 
     const PEER: NodeId = NodeId(2);
 
-    fn fresh() -> InSync {
-        let mut set = InSync::default();
+    fn fresh() -> IsrTracker {
+        let mut set = IsrTracker::default();
         set.reset([PEER, NodeId(3)].into_iter(), Index(10), 0);
         set
     }
