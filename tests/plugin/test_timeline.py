@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-EVERY_WAY = """
+ALL_CLUSTER_SOURCES = """
 import chronik, pytest
 
 @pytest.fixture(scope="module")
@@ -65,7 +65,7 @@ def test_fails(chronik_cluster):
 
 @pytest.mark.parametrize("arguments", [(), ("-n", "1")], ids=["alone", "xdist"])
 def test_a_failed_test_leaves_a_timeline_of_each_of_its_clusters(pytester, arguments):
-    pytester.makepyfile(EVERY_WAY)
+    pytester.makepyfile(ALL_CLUSTER_SOURCES)
     result = pytester.runpytest_subprocess("--junitxml=report.xml", *arguments)
     result.assert_outcomes(passed=4, failed=7, errors=2)
     files = {

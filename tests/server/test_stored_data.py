@@ -52,7 +52,7 @@ def offsets_of(producer: Producer, places: list[PartitionId]) -> dict[str, int]:
 
 
 def test_every_format_is_kept_whole():
-    ways = {f"{way}-{end}" for way in WAYS for end in ("stopped", "killed")}
+    ways = {f"{deployment}-{end}" for deployment in WAYS for end in ("stopped", "killed")}
     assert {path.parent for path in SETS} == {path.parent for path in HISTORIES} != set()
     for folder in {path.parent for path in SETS}:
         assert {path.name.partition(".")[0] for path in folder.glob("*.tar.xz")} == ways
@@ -85,12 +85,12 @@ def test_a_snapshot_file_of_version_2_is_all_there_and_is_written_on():
 
 
 @pytest.mark.parametrize("way", ["cluster", pytest.param("servers", marks=pytest.mark.extended(reason="six starts"))])
-def test_data_of_release_0_1_is_all_there_after_the_level_rises(way, tmp_path):
-    expected = unpack(KEPT / "release-0.1" / f"{way}-killed.tar.xz", tmp_path)
-    with WAYS[way](tmp_path, kill=True) as opened:
+def test_data_of_release_0_1_is_all_there_after_the_level_rises(deployment, tmp_path):
+    expected = unpack(KEPT / "release-0.1" / f"{deployment}-killed.tar.xz", tmp_path)
+    with WAYS[deployment](tmp_path, kill=True) as opened:
         raise_level(opened.each[0])
         assert [cluster_level(address) for address in opened.each] == [2, 2, 2]
-    with WAYS[way](tmp_path) as opened:
+    with WAYS[deployment](tmp_path) as opened:
         read_and_write_on(opened, expected | {"level": 2})
 
 

@@ -123,7 +123,7 @@ def test_a_compaction_tells_how_far_it_is():
         web = Web(cluster.http_url)
         with Connection(cluster.bootstrap_servers) as connection:
 
-            def is_half_way():
+            def has_partial_compaction():
                 connection.produce("prices", batch=encode_batch([bytes(500_000)], key=os.urandom(8)))
                 return [
                     one
@@ -131,7 +131,7 @@ def test_a_compaction_tells_how_far_it_is():
                     if one["kind"] == "compacting" and 0 < one["done"] < one["total"]
                 ]
 
-            wait_for(is_half_way, 30)
+            wait_for(has_partial_compaction, 30)
         wait_for(lambda: web.api("progress")["total"] == 0, 30)
 
 

@@ -42,7 +42,7 @@ class EventLog:
         """Creates an empty log."""
         self._lock = threading.Lock()
         self._lines: list[str] = []
-        self._sends_under_way: dict[int, dict[str, Any]] = {}
+        self._sends_in_flight: dict[int, dict[str, Any]] = {}
 
     def __len__(self) -> int:
         return len(self._lines)
@@ -50,7 +50,7 @@ class EventLog:
     def begin_send(self, event: dict[str, Any]) -> None:
         """Tracks a send until it completes."""
         with self._lock:
-            self._sends_under_way[id(event)] = event
+            self._sends_in_flight[id(event)] = event
 
     def extend(self, lines: Iterable[str]) -> None:
         """Appends events that are already encoded as JSON lines."""
@@ -62,7 +62,7 @@ class EventLog:
         with self._lock:
             lines = list(self._lines)
             # A send without an answer may have left its records: whoever reads them is not to be called a liar.
-            under_way = [dict(event) for event in self._sends_under_way.values()]
+            under_way = [dict(event) for event in self._sends_in_flight.values()]
         lines += [
             _encode(event | {"t_ret_ns": None, "status": "info", "i": number})
             for number, event in enumerate(under_way, start=len(lines))
@@ -72,7 +72,7 @@ class EventLog:
     def complete(self, event: dict[str, Any]) -> None:
         """Appends the event of a request that has completed."""
         with self._lock:
-            self._sends_under_way.pop(id(event), None)
+            self._sends_in_flight.pop(id(event), None)
             event["i"] = len(self._lines)
             self._lines.append(_encode(event))
 

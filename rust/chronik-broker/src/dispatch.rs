@@ -21,7 +21,7 @@ use crate::parts::BrokerParts;
 use crate::release::Release;
 use crate::request::{Context, Outcome};
 use crate::runtime::{LocalFuture, until};
-use crate::timeline::UnderWay;
+use crate::timeline::InFlightRequest;
 
 /// One row of the table: a key and what serves it. The versions are those of [`ApiKey::versions`].
 struct Api {
@@ -158,7 +158,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         Box::pin(catch_up(&broker, header.api)).await?;
     }
     let arrived_us = broker.runtime.now_us();
-    let under_way = begin_story(&broker, connection, &header, arrived_us);
+    let in_flight = begin_story(&broker, connection, &header, arrived_us);
     let context = Context {
         permissions: Permissions::of(&broker.node.access, connection, header.api),
         broker: Rc::clone(&broker),
@@ -167,7 +167,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         client_id: header.client_id.clone(),
         arrived_ms,
         frame_bytes,
-        story: under_way.as_ref().map(UnderWay::story),
+        story: in_flight.as_ref().map(InFlightRequest::story),
     };
     let encoded = match check_reachable(&context, api.key) {
         Ok(()) if is_offered => (api.run)(context, header, reader).await,
@@ -184,8 +184,8 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         let error = encoded.as_ref().map(|(_, error)| *error).unwrap_or_default();
         broker.node.counters.request_timings.add(api.key, end_us.saturating_sub(arrived_us), error);
     }
-    if let Some(under_way) = under_way {
-        under_way.end(end_us, encoded.as_ref().map(|(_, error)| *error).map_err(CloseReason::to_string));
+    if let Some(in_flight) = in_flight {
+        in_flight.end(end_us, encoded.as_ref().map(|(_, error)| *error).map_err(CloseReason::to_string));
     }
     let (response, _) = encoded?;
     match response {
@@ -200,21 +200,21 @@ fn begin_story<'a>(
     connection: &Connection,
     header: &RequestHeader,
     at_us: u64,
-) -> Option<UnderWay<'a>> {
+) -> Option<InFlightRequest<'a>> {
     let config = &broker.node.config;
     let timeline = config.timeline.as_ref().filter(|_| !connection.between_nodes)?;
     if !connection.is_client() && is_lookup(header.api) {
         return None;
     }
-    let mut under_way =
-        UnderWay::begin(timeline, &*broker.runtime, at_us, (config.node, connection.id), header);
+    let mut in_flight =
+        InFlightRequest::begin(timeline, &*broker.runtime, at_us, (config.node, connection.id), header);
     if !connection.is_client() {
-        under_way.discard_on_failure();
+        in_flight.discard_on_failure();
     }
     if connection.auth.principal() != ANONYMOUS {
-        under_way.story().note("user", connection.auth.principal());
+        in_flight.story().note("user", connection.auth.principal());
     }
-    Some(under_way)
+    Some(in_flight)
 }
 
 /// Whether the process sends this request only to inspect the cluster or to prepare a write.

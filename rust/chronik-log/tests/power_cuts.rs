@@ -98,9 +98,9 @@ impl Life {
         self.finish_segments()?;
         self.append(13, 2, 1)?;
         // A sync is under way while its entries are replaced: it says nothing about the new ones.
-        let under_way = self.log.take_sync();
+        let in_flight = self.log.take_sync();
         self.append(8, 3, 2)?;
-        if let Some(batch) = under_way {
+        if let Some(batch) = in_flight {
             let done = batch.sync()?;
             self.log.on_synced(done);
         }

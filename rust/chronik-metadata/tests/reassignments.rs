@@ -84,12 +84,12 @@ fn impossible_wishes_are_refused_with_kafkas_codes() {
 fn a_reassignment_ends_when_its_own_target_is_reached() {
     let mut rig = rig(5);
     assert_eq!(alter(&mut rig, "t", Some(&[4, 1, 2]), false), None);
-    let on_its_way = assignment(&rig);
-    assert_eq!(on_its_way.replicas, nodes(&[4, 1, 2, 3]));
+    let in_progress = assignment(&rig);
+    assert_eq!(in_progress.replicas, nodes(&[4, 1, 2, 3]));
     let late = vec![ArrivedPartition {
         topic: T,
         partition: P,
-        members: on_its_way.target_members().map(|member| (member.node, member.generation)).collect(),
+        members: in_progress.target_members().map(|member| (member.node, member.generation)).collect(),
     }];
     // A new target: the report about the former one is out of date.
     assert_eq!(alter(&mut rig, "t", Some(&[5, 1, 2]), false), None);

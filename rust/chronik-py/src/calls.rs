@@ -71,9 +71,9 @@ impl Calls {
 
     /// Waits until no call older than `number` is `meant` any more, `limit` at most.
     fn wait_for_older(&self, number: u64, limit: Duration, meant: impl Fn(bool) -> bool) {
-        let is_in_the_way =
+        let is_blocked =
             |state: &mut State| state.running.range(..number).any(|(_, is_abandoned)| meant(*is_abandoned));
-        let waited = self.ended.wait_timeout_while(self.state(), limit, is_in_the_way);
+        let waited = self.ended.wait_timeout_while(self.state(), limit, is_blocked);
         // Whoever waited in vain goes on, and nobody after it waits again: what hangs must not keep its remedy waiting.
         let mut state = waited.unwrap_or_else(PoisonError::into_inner).0;
         state.running.range_mut(..number).for_each(|(_, is_abandoned)| *is_abandoned = false);

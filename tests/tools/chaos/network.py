@@ -45,7 +45,9 @@ class Network:
             bufsize=1,
         )
         self._ports: dict[str, int] = self._read_response()
-        self._shapes = {(name, way): (False, 0.0) for name in self._names for way in ("forward", "backward")}
+        self._shapes = {
+            (name, direction): (False, 0.0) for name in self._names for direction in ("forward", "backward")
+        }
 
     # Addresses, as the others see them.
 
@@ -74,9 +76,9 @@ class Network:
 
     def cut_clients(self, node: int, ways: Iterable[str]) -> None:
         """Holds what goes from clients to a node ("forward"), from it to clients ("backward"), or both."""
-        for way in ways:
-            self._shape(f"client>{node}", way, held=True)
-            self._shape(f"client>{node}-pinned", way, held=True)
+        for direction in ways:
+            self._shape(f"client>{node}", direction, held=True)
+            self._shape(f"client>{node}-pinned", direction, held=True)
 
     def delay(self, a: int, b: int, ms: float) -> None:
         """What goes from a to b takes that long, and up to twice that."""
@@ -84,9 +86,9 @@ class Network:
 
     def delay_clients(self, node: int, ms: float) -> None:
         """What goes between clients and a node takes that long in each direction, and up to twice that."""
-        for way in ("forward", "backward"):
-            self._shape(f"client>{node}", way, delay_ms=ms)
-            self._shape(f"client>{node}-pinned", way, delay_ms=ms)
+        for direction in ("forward", "backward"):
+            self._shape(f"client>{node}", direction, delay_ms=ms)
+            self._shape(f"client>{node}-pinned", direction, delay_ms=ms)
 
     def reset(self, name: str) -> None:
         """Ends all connections of a link, such as "1>2", "client>1" or "client>1-pinned"."""
@@ -94,9 +96,9 @@ class Network:
 
     def recover(self) -> None:
         """All links are well again; what they held arrives."""
-        for name, way in self._shapes:
-            if self._shapes[name, way] != (False, 0.0):
-                self._shape(name, way)
+        for name, direction in self._shapes:
+            if self._shapes[name, direction] != (False, 0.0):
+                self._shape(name, direction)
 
     def names(self) -> list[str]:
         """All links."""
@@ -106,9 +108,9 @@ class Network:
         self._process.kill()
         self._process.communicate(timeout=10)
 
-    def _shape(self, name: str, way: str, *, held: bool = False, delay_ms: float = 0.0) -> None:
-        self._shapes[name, way] = (held, delay_ms)
-        self._command({"shape": name, "direction": way, "held": held, "delay_ms": delay_ms})
+    def _shape(self, name: str, direction: str, *, held: bool = False, delay_ms: float = 0.0) -> None:
+        self._shapes[name, direction] = (held, delay_ms)
+        self._command({"shape": name, "direction": direction, "held": held, "delay_ms": delay_ms})
 
     def _command(self, command: dict[str, object]) -> None:
         with self._lock:

@@ -95,8 +95,8 @@ class Link:
             break_off(far_writer)
             raise
         finally:
-            for way in ways:
-                way.cancel()
+            for task in ways:
+                task.cancel()
             await asyncio.gather(*ways, return_exceptions=True)
 
 

@@ -38,7 +38,7 @@ pub(crate) struct AuthenticationState {
     mechanism: OnceLock<Mechanism>,
     /// ApiVersions was answered, which it is once before a login.
     knows_versions: AtomicBool,
-    under_way: Mutex<Option<UnderWay>>,
+    pending: Mutex<Option<PendingExchange>>,
     /// When the login has to be repeated; 0 for never.
     expires_at_ms: AtomicU64,
     /// The client was told that it is not let in.
@@ -48,7 +48,7 @@ pub(crate) struct AuthenticationState {
 }
 
 #[derive(Debug)]
-struct UnderWay {
+struct PendingExchange {
     exchange: Exchange,
     /// Tokens come without request headers.
     bare: bool,
@@ -122,7 +122,7 @@ impl AuthenticationState {
         if self.settings.is_none() || api == ApiKey::SaslHandshake {
             return true;
         }
-        if self.under_way.lock().is_some() {
+        if self.pending.lock().is_some() {
             return api == ApiKey::SaslAuthenticate;
         }
         if !self.is_done() {
@@ -146,7 +146,7 @@ impl AuthenticationState {
 
     /// Whether the next frame is a token without a header.
     pub(crate) fn awaits_bare_token(&self) -> bool {
-        self.settings.is_some() && self.under_way.lock().as_ref().is_some_and(|under_way| under_way.bare)
+        self.settings.is_some() && self.pending.lock().as_ref().is_some_and(|pending| pending.bare)
     }
 
     /// Begins a login by a mechanism.
@@ -159,14 +159,14 @@ impl AuthenticationState {
         if self.principal.get().is_some() && self.expires_at_ms.load(Ordering::Relaxed) == 0 {
             return Err(ErrorCode::ILLEGAL_SASL_STATE);
         }
-        if self.under_way.lock().is_some() {
+        if self.pending.lock().is_some() {
             return Err(self.mark_failed(ErrorCode::ILLEGAL_SASL_STATE));
         }
         let mechanism = Mechanism::from_name(mechanism).filter(|known| settings.mechanisms.contains(known));
         let mechanism = mechanism.filter(|chosen| self.mechanism.get_or_init(|| *chosen) == chosen);
         let mechanism = mechanism.ok_or_else(|| self.mark_failed(ErrorCode::UNSUPPORTED_SASL_MECHANISM))?;
         let bare = version < TOKENS_IN_REQUESTS_FROM;
-        *self.under_way.lock() = Some(UnderWay { exchange: Exchange::new(mechanism, nonce), bare });
+        *self.pending.lock() = Some(PendingExchange { exchange: Exchange::new(mechanism, nonce), bare });
         Ok(())
     }
 
@@ -186,8 +186,8 @@ impl AuthenticationState {
         credentials: &dyn Credentials,
         now_ms: u64,
     ) -> Result<(Step, u64), SaslTokenError> {
-        let mut under_way = self.under_way.lock();
-        let exchange = under_way.as_mut().map(|under_way| &mut under_way.exchange);
+        let mut pending = self.pending.lock();
+        let exchange = pending.as_mut().map(|pending| &mut pending.exchange);
         let Some(exchange) = exchange else {
             let error =
                 SaslTokenError::State("received a SASL token before SaslHandshake selected a mechanism");
@@ -197,7 +197,7 @@ impl AuthenticationState {
         self.is_delegated.fetch_or(exchange.is_delegated(), Ordering::Relaxed);
         let left_ms = exchange.expires_at_ms().map(|at_ms| at_ms.saturating_sub(credentials.wall_ms()));
         if !matches!(step, Ok(Step::Challenge(_) | Step::ErrorChallenge(..))) {
-            *under_way = None;
+            *pending = None;
         }
         let step = step.map_err(|error| self.mark_failed(SaslTokenError::AuthenticationFailed(error)))?;
         let Step::Done { user, .. } = &step else { return Ok((step, 0)) };

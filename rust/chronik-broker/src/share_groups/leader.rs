@@ -362,7 +362,7 @@ impl ShareLeader {
             // Another leader, another state, or none any more.
             _ => (false, ErrorCode::NOT_LEADER_OR_FOLLOWER),
         };
-        let number = self.share.write_under_way();
+        let number = self.share.in_flight_write();
         if self.share.on_written(code == ErrorCode::NONE) {
             self.note_change();
         }

@@ -29,7 +29,7 @@ impl ShareRules {
             delivery: DeliveryRules {
                 lock_duration_ms: settings.record_lock_duration_ms,
                 delivery_count_max: settings.delivery_count_limit,
-                records_under_way_max: i64::try_from(settings.partition_max_record_locks).unwrap_or(i64::MAX),
+                in_flight_records_max: i64::try_from(settings.partition_max_record_locks).unwrap_or(i64::MAX),
             },
             committed_only: settings.isolation == Isolation::ReadCommitted,
             beginning: settings.auto_offset_reset,

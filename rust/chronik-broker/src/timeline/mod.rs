@@ -15,4 +15,4 @@ mod topic_names;
 
 pub use self::buffer::Timeline;
 pub use self::event::NodeStatus;
-pub(crate) use self::story::{Story, UnderWay};
+pub(crate) use self::story::{InFlightRequest, Story};

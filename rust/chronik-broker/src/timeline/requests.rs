@@ -28,7 +28,7 @@ pub(super) struct RequestKey {
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     /// With their numbers. Connections bound how many there are.
-    under_way: Vec<(u64, Option<Request>)>,
+    in_flight: Vec<(u64, Option<Request>)>,
     free_slots: Vec<usize>,
     begun: u64,
     ended: [VecDeque<Request>; Class::Others as usize + 1],
@@ -44,15 +44,15 @@ impl Requests {
     pub(super) fn begin(&mut self, request: Request) -> RequestKey {
         self.begun += 1;
         let slot = self.free_slots.pop().unwrap_or_else(|| {
-            self.under_way.push((0, None));
-            self.under_way.len() - 1
+            self.in_flight.push((0, None));
+            self.in_flight.len() - 1
         });
-        self.under_way[slot] = (self.begun, Some(request));
+        self.in_flight[slot] = (self.begun, Some(request));
         RequestKey { slot, number: self.begun }
     }
 
     pub(super) fn get(&mut self, key: RequestKey) -> Option<&mut Request> {
-        self.under_way.get_mut(key.slot).filter(|(number, _)| *number == key.number)?.1.as_mut()
+        self.in_flight.get_mut(key.slot).filter(|(number, _)| *number == key.number)?.1.as_mut()
     }
 
     pub(super) fn end(&mut self, key: RequestKey) {
@@ -62,20 +62,20 @@ impl Requests {
             ended.pop_front();
             self.left_out += 1;
         }
-        ended.extend(self.under_way[key.slot].1.take());
+        ended.extend(self.in_flight[key.slot].1.take());
         self.free_slots.push(key.slot);
     }
 
     /// Removes a request that is in flight without recording it.
     pub(super) fn discard(&mut self, key: RequestKey) {
         if self.get(key).is_some() {
-            self.under_way[key.slot].1 = None;
+            self.in_flight[key.slot].1 = None;
             self.free_slots.push(key.slot);
         }
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Request> {
-        self.ended.iter().flatten().chain(self.under_way.iter().flat_map(|(_, request)| request))
+        self.ended.iter().flatten().chain(self.in_flight.iter().flat_map(|(_, request)| request))
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct Story {
 }
 
 /// Keeps a request among those without an answer, until it is dropped.
-pub(crate) struct UnderWay<'a> {
+pub(crate) struct InFlightRequest<'a> {
     timeline: &'a Arc<Timeline>,
     runtime: &'a dyn Runtime,
     key: RequestKey,
@@ -35,7 +35,7 @@ pub(crate) struct UnderWay<'a> {
     is_discarded_on_failure: bool,
 }
 
-impl<'a> UnderWay<'a> {
+impl<'a> InFlightRequest<'a> {
     /// A request has arrived at a node, over the connection with this id.
     pub(crate) fn begin(
         timeline: &'a Arc<Timeline>,
@@ -43,7 +43,7 @@ impl<'a> UnderWay<'a> {
         at_us: u64,
         (node, connection): (NodeId, u64),
         header: &RequestHeader,
-    ) -> UnderWay<'a> {
+    ) -> InFlightRequest<'a> {
         let key = timeline.requests(|requests| {
             requests.begin(Request {
                 at_us,
@@ -59,7 +59,7 @@ impl<'a> UnderWay<'a> {
                 steps: SmallVec::new(),
             })
         });
-        UnderWay { timeline, runtime, key, end: None, is_discarded_on_failure: false }
+        InFlightRequest { timeline, runtime, key, end: None, is_discarded_on_failure: false }
     }
 
     /// Keeps the request on the timeline only if it succeeds.
@@ -77,7 +77,7 @@ impl<'a> UnderWay<'a> {
     }
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlightRequest<'_> {
     fn drop(&mut self) {
         let no_response =
             || (self.runtime.now_us(), Err("the connection ended or the node stopped".to_owned()));

@@ -90,7 +90,7 @@ impl Transactions {
         inputs: Inputs,
     ) -> TransactionOutput {
         let Some(fresh) = fresh else { return Output::reply(request_id, TransactionReply::ProducerIdNeeded) };
-        let next = present.completed_under(fresh, inputs.wall_ms);
+        let next = present.with_rotated_producer_id(fresh, inputs.wall_ms);
         let reply = ended(&next);
         self.put(id, next, inputs).and(Output::reply(request_id, reply))
     }
@@ -126,10 +126,10 @@ fn validate_with_epoch_bump(
     request: &EndTxnRequest,
 ) -> Result<EndTxnAction, ErrorCode> {
     let claim = (request.producer_id, request.producer_epoch);
-    let under_new_id = request.producer_id == present.previous_producer_id
+    let is_retry_after_id_change = request.producer_id == present.previous_producer_id
         && request.producer_epoch == LAST_EPOCH
         && present.producer_epoch == 0;
-    if present.producer_id != request.producer_id && !under_new_id {
+    if present.producer_id != request.producer_id && !is_retry_after_id_change {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
     let is_present = claim == present.producer();
@@ -138,7 +138,7 @@ fn validate_with_epoch_bump(
     // apart.
     let raised = present.version >= EPOCH_RAISING_VERSION;
     let next_epoch = request.producer_epoch.checked_add(1);
-    let again = under_new_id || raised && next_epoch == Some(present.producer_epoch);
+    let again = is_retry_after_id_change || raised && next_epoch == Some(present.producer_epoch);
     let epoch_fits = match present.status {
         TransactionStatus::Ongoing | TransactionStatus::Empty => is_present,
         TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => again,

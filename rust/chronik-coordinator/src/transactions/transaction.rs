@@ -288,7 +288,7 @@ impl Transaction {
 
     /// The same outcome under another producer id, for a producer that would otherwise be given the epoch kept back for
     /// fencing.
-    pub(crate) fn completed_under(&self, producer_id: i64, wall_ms: i64) -> Transaction {
+    pub(crate) fn with_rotated_producer_id(&self, producer_id: i64, wall_ms: i64) -> Transaction {
         Transaction {
             producer_id,
             previous_producer_id: self.producer_id,

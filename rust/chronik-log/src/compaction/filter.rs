@@ -8,8 +8,8 @@ use chronik_wire::batch::{BatchHeader, BatchView, RecordParts, Retained, emptied
 use chronik_wire::types::Offset;
 
 use super::AbortedRecords;
-use super::give_way::Turns;
 use super::keys::NewestOffsets;
+use super::yielding::Turns;
 
 /// The records of aborted transactions, by producer.
 #[derive(Debug, Default)]

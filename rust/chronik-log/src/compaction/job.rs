@@ -11,11 +11,11 @@ use chronik_wire::types::Offset;
 
 use super::CompactionPlan;
 use super::filter::{Aborted, Filter, note_keys};
-use super::give_way::give_way;
 use super::keys::NewestOffsets;
 use super::manifest::{MANIFEST_FILE, Manifest, PrefixId, file_name, segment_id};
 use super::prefix::PrefixFile;
 use super::writer::PrefixWriter;
+use super::yielding::yield_cpu;
 use crate::disk::Disk;
 use crate::entry::{EntryHeader, EntryKind};
 use crate::error::LogError;
@@ -226,7 +226,7 @@ impl CompactionJob {
         };
         let written = match filter.pass(&batch) {
             Some(left) => {
-                give_way();
+                yield_cpu();
                 writer.write(&header, left.batch, left.removable)?
             }
             None => 0,
@@ -375,9 +375,9 @@ impl Reading {
         if header.next_offset() > up_to {
             return Ok(Next::End);
         }
-        give_way();
+        yield_cpu();
         let data: Bytes = reader.data(position, &header).map_err(fault)?;
-        give_way();
+        yield_cpu();
         self.position = position + header.stored_bytes();
         let batch =
             BatchView::parse(data).map_err(|error| LogError::corrupt(path(), position, error.to_string()))?;

@@ -32,13 +32,13 @@
 
 mod decision;
 mod filter;
-mod give_way;
 mod incoming;
 mod job;
 mod keys;
 mod manifest;
 mod prefix;
 mod writer;
+mod yielding;
 
 #[cfg(test)]
 mod tests;

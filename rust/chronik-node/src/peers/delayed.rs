@@ -21,13 +21,13 @@ pub(crate) struct Travelling {
 #[derive(Default)]
 pub(crate) struct Delayed {
     by_arrival: BTreeMap<(u64, u64), Travelling>,
-    links: BTreeMap<(NodeId, NodeId), Underway>,
+    links: BTreeMap<(NodeId, NodeId), InFlightOnLink>,
     next: u64,
 }
 
 /// One link's messages under way.
 #[derive(Default)]
-struct Underway {
+struct InFlightOnLink {
     count: usize,
     last_arrival: u64,
 }
@@ -39,9 +39,9 @@ impl Delayed {
             return false;
         }
         let link = (travelling.from, travelling.to);
-        let underway = self.links.entry(link).or_default();
-        let arrival = now_ms.saturating_add(delay_ms).max(underway.last_arrival);
-        *underway = Underway { count: underway.count + 1, last_arrival: arrival };
+        let in_flight = self.links.entry(link).or_default();
+        let arrival = now_ms.saturating_add(delay_ms).max(in_flight.last_arrival);
+        *in_flight = InFlightOnLink { count: in_flight.count + 1, last_arrival: arrival };
         self.by_arrival.insert((arrival, self.next), travelling);
         self.next += 1;
         true
@@ -65,9 +65,9 @@ impl Delayed {
         }
         let travelling = first.remove();
         let link = (travelling.from, travelling.to);
-        if let Some(underway) = self.links.get_mut(&link) {
-            underway.count -= 1;
-            if underway.count == 0 {
+        if let Some(in_flight) = self.links.get_mut(&link) {
+            in_flight.count -= 1;
+            if in_flight.count == 0 {
                 self.links.remove(&link);
             }
         }

@@ -130,7 +130,7 @@ impl Work {
 #[derive(Debug, Default)]
 pub(super) struct LogTaskState {
     /// Whose tasks are under way.
-    under_way: BTreeMap<LogTaskKind, (PartitionKey, u64)>,
+    in_progress: BTreeMap<LogTaskKind, (PartitionKey, u64)>,
     started: u64,
     /// Who was last asked for an index file. Logs that grow all the time must not keep the others from theirs.
     indexed_last: Option<PartitionKey>,
@@ -141,13 +141,13 @@ pub(super) struct LogTaskState {
 impl LogTaskState {
     /// A replica is gone: what its tasks bring is nobody's.
     pub(super) fn forget(&mut self, key: PartitionKey) {
-        self.under_way.retain(|_, (running, _)| *running != key);
+        self.in_progress.retain(|_, (running, _)| *running != key);
     }
 
     fn begin(&mut self, key: PartitionKey, work: Work) -> LogTask {
         self.started += 1;
         let task = LogTask { key, id: self.started, work };
-        self.under_way.insert(task.kind(), (key, task.id));
+        self.in_progress.insert(task.kind(), (key, task.id));
         task
     }
 
@@ -160,13 +160,13 @@ impl LogTaskState {
             }
             LogTaskKind::Short => snapshotting.is_empty(),
         };
-        !idle && !self.under_way.contains_key(&kind)
+        !idle && !self.in_progress.contains_key(&kind)
     }
 
     /// The next task of a kind; `None` if there is nothing to do or one is under way.
     pub(super) fn take(&mut self, kind: LogTaskKind, replicas: &mut Replicas) -> Option<LogTask> {
         match kind {
-            _ if self.under_way.contains_key(&kind) => None,
+            _ if self.in_progress.contains_key(&kind) => None,
             LogTaskKind::Long => self.take_long(replicas),
             LogTaskKind::Short => self.take_short(replicas),
         }
@@ -211,7 +211,7 @@ impl LogTaskState {
 
     /// Writes the index files that the logs lack, as far as `goes_on` lets it.
     pub(super) fn index_logs(&self, goes_on: &dyn Fn() -> bool, replicas: &mut Replicas) {
-        let is_busy = |key: &PartitionKey| self.under_way.values().any(|(running, _)| running == key);
+        let is_busy = |key: &PartitionKey| self.in_progress.values().any(|(running, _)| running == key);
         for key in replicas.keys().filter(|key| !is_busy(key)).collect::<Vec<_>>() {
             if !goes_on() {
                 return;
@@ -223,10 +223,10 @@ impl LogTaskState {
     /// A task ended. Reports of those that are not under way any more are ignored.
     pub(super) fn on_done(&mut self, report: LogTaskReport, replicas: &mut Replicas) {
         let LogTaskReport { key, id, kind, result } = report;
-        if self.under_way.get(&kind) != Some(&(key, id)) {
+        if self.in_progress.get(&kind) != Some(&(key, id)) {
             return;
         }
-        self.under_way.remove(&kind);
+        self.in_progress.remove(&kind);
         replicas.with(key, |replica, shared| match result {
             Ok(Done::Compaction(done)) => replica.on_compaction_done(Ok(done), shared),
             Ok(Done::Segment(report)) => replica.on_segment_job_done(report, shared),

@@ -111,7 +111,7 @@ impl SyncReport {
 /// The host's view of its sync job.
 #[derive(Debug, Default)]
 pub(super) struct SyncState {
-    under_way: Option<SyncId>,
+    in_flight: Option<SyncId>,
     started: u64,
     /// Replicas removed since the job started: its report says nothing about a successor of the same name.
     removed: BTreeSet<PartitionKey>,
@@ -119,19 +119,19 @@ pub(super) struct SyncState {
 
 impl SyncState {
     pub(super) fn needs_turn(&self, queues: &WorkQueues) -> bool {
-        self.under_way.is_none() && !queues.unsynced.is_empty()
+        self.in_flight.is_none() && !queues.unsynced.is_empty()
     }
 
     /// A replica is gone.
     pub(super) fn forget(&mut self, key: PartitionKey) {
-        if self.under_way.is_some() {
+        if self.in_flight.is_some() {
             self.removed.insert(key);
         }
     }
 
     /// Takes what was written since the last job, unless one is under way.
     pub(super) fn start(&mut self, replicas: &mut Replicas) -> Option<SyncJob> {
-        if replicas.shared.env.config.sync != SyncMode::Deferred || self.under_way.is_some() {
+        if replicas.shared.env.config.sync != SyncMode::Deferred || self.in_flight.is_some() {
             return None;
         }
         let keys = take_unsynced(replicas);
@@ -148,16 +148,16 @@ impl SyncState {
         }
         self.started += 1;
         let id = SyncId(self.started);
-        self.under_way = Some(id);
+        self.in_flight = Some(id);
         Some(SyncJob { id, logs })
     }
 
     /// A job ended. Reports of jobs that are not under way are ignored.
     pub(super) fn on_synced(&mut self, report: SyncReport, replicas: &mut Replicas) {
-        if self.under_way != Some(report.id) {
+        if self.in_flight != Some(report.id) {
             return;
         }
-        self.under_way = None;
+        self.in_flight = None;
         let removed = std::mem::take(&mut self.removed);
         for LogSynced { key, result } in report.logs.into_iter().filter(|log| !removed.contains(&log.key)) {
             replicas.with(key, |replica, shared| replica.on_synced(result, shared));

@@ -119,7 +119,7 @@ impl Records for Uncompressed<'_> {
     fn next(&mut self, index: i32) -> Result<Skimmed, BatchError> {
         let (record, last) = match skim(self.plain, self.next) {
             Some((record, layout)) => (record, Some((self.next, layout))),
-            None => (long_way(self.plain, self.next, index)?, None),
+            None => (scan_record_slow(self.plain, self.next, index)?, None),
         };
         self.last = last;
         self.next = record.end;
@@ -137,7 +137,7 @@ impl Records for Uncompressed<'_> {
 
 /// Out of line: what is done for every record stays in registers.
 #[inline(never)]
-fn long_way(plain: &[u8], at: usize, index: i32) -> Result<Skimmed, BatchError> {
+fn scan_record_slow(plain: &[u8], at: usize, index: i32) -> Result<Skimmed, BatchError> {
     let record = walk_record(&mut Cursor::new(plain, at));
     record
         .map(|record| record.skimmed())

@@ -179,9 +179,9 @@ impl Switchboard {
         Sleep { board: Rc::clone(self), at_us: self.now_us() + for_us, entered: false }
     }
 
-    /// Something slows a node down, for as long as it is `under_way`.
-    pub(crate) fn disturb(&self, node: NodeId, under_way: bool) {
-        let until_us = if under_way { u64::MAX } else { self.now_us() };
+    /// Something slows a node down, for as long as it is `is_impaired`.
+    pub(crate) fn disturb(&self, node: NodeId, is_impaired: bool) {
+        let until_us = if is_impaired { u64::MAX } else { self.now_us() };
         self.disturbed_us.borrow_mut().insert(node, until_us);
     }
 

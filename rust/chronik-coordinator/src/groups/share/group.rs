@@ -31,8 +31,8 @@ impl ShareGroup {
             .collect()
     }
 
-    /// The partitions that members want and that have no state yet, but for those in `under_way`.
-    pub(crate) fn uninitialized(&self, image: &MetaImage, under_way: &NamedPartitions) -> NamedPartitions {
+    /// The partitions that members want and that have no state yet, but for those in `in_progress`.
+    pub(crate) fn uninitialized(&self, image: &MetaImage, in_progress: &NamedPartitions) -> NamedPartitions {
         let known = |all: &NamedPartitions, topic: TopicId, partition: i32| {
             all.get(&topic).is_some_and(|(_, partitions)| partitions.contains(&partition))
         };
@@ -41,7 +41,8 @@ impl ShareGroup {
             let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
             let partitions: BTreeSet<i32> = (0..count)
                 .filter(|partition| {
-                    !known(&self.initialized, topic.id, *partition) && !known(under_way, topic.id, *partition)
+                    !known(&self.initialized, topic.id, *partition)
+                        && !known(in_progress, topic.id, *partition)
                 })
                 .collect();
             if !partitions.is_empty() {

@@ -28,11 +28,11 @@ pub(super) fn begin(ctx: &mut Context<'_>, group: &Arc<str>) -> Option<ShareBegi
     let retry_ms = ctx.config.share.initialize_retry_ms;
     let is_fresh = |requested_ms: &i64| ctx.inputs.now_ms.saturating_sub(*requested_ms) < retry_ms;
     let nothing = NamedPartitions::new();
-    let under_way = match ctx.initializing_since_ms.get(group) {
+    let in_progress = match ctx.initializing_since_ms.get(group) {
         Some(requested_ms) if is_fresh(requested_ms) => &share.initializing,
         _ => &nothing,
     };
-    let missing = share.uninitialized(&ctx.config.topics, under_way);
+    let missing = share.uninitialized(&ctx.config.topics, in_progress);
     if missing.is_empty() {
         return None;
     }

@@ -69,7 +69,7 @@ fn in_flight_capacity(window: &Window, rules: &DeliveryRules) -> i64 {
     if window.run_count() >= limits::RUNS_BEFORE_NEW_RECORDS_MAX {
         return 0;
     }
-    rules.records_under_way_max.saturating_sub(window.open_records())
+    rules.in_flight_records_max.saturating_sub(window.open_records())
 }
 
 /// The member was never given what it acquired.

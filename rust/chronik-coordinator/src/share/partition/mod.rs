@@ -33,7 +33,7 @@ pub struct DeliveryRules {
     /// `share.delivery.count.limit`: how often a record is delivered before it is given up.
     pub delivery_count_max: i16,
     /// `share.partition.max.record.locks`: records of one partition that are not done.
-    pub records_under_way_max: i64,
+    pub in_flight_records_max: i64,
 }
 
 /// The deliveries of one partition to one group.
@@ -68,7 +68,7 @@ impl SharePartition {
     }
 
     /// Records that were handed out and are not done, those that may be had again included.
-    pub fn records_under_way(&self) -> i64 {
+    pub fn in_flight_records(&self) -> i64 {
         self.window.open_records()
     }
 
@@ -161,8 +161,8 @@ impl SharePartition {
     }
 
     /// The number of the write under way.
-    pub fn write_under_way(&self) -> Option<u64> {
-        self.writes.under_way()
+    pub fn in_flight_write(&self) -> Option<u64> {
+        self.writes.in_flight_number()
     }
 
     /// Whether there is anything the coordinator does not know and no write under way tells it.

@@ -13,7 +13,7 @@ use crate::share::delivery::DeliveryState;
 use crate::share::limits;
 
 const RULES: DeliveryRules =
-    DeliveryRules { lock_duration_ms: 30_000, delivery_count_max: 5, records_under_way_max: 100 };
+    DeliveryRules { lock_duration_ms: 30_000, delivery_count_max: 5, in_flight_records_max: 100 };
 
 fn request(member: &str, records_max: i64) -> AcquireRequest {
     AcquireRequest {
@@ -76,7 +76,7 @@ fn members_get_different_records_and_batches_stay_whole() {
     let log = [read(30, 39)];
     assert_eq!(share.acquire(&strict, Offset(30), &log, &RULES, 0), [acquired(30, 32, 1)]);
     assert_eq!(share.acquire(&strict, Offset(33), &log, &RULES, 0), [acquired(33, 35, 1)]);
-    assert_eq!((share.start(), share.end(), share.records_under_way()), (Offset(0), Offset(36), 36));
+    assert_eq!((share.start(), share.end(), share.in_flight_records()), (Offset(0), Offset(36), 36));
     // Handing out is not written down.
     assert_eq!(share.take_write(), None);
 }
@@ -140,7 +140,7 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
         share.ack("two", all(0, 1, AcknowledgeType::Release), 0).expect("its own");
         share.write();
     }
-    assert_eq!((share.start(), share.records_under_way()), (Offset(10), 0), "delivered five times: given up");
+    assert_eq!((share.start(), share.in_flight_records()), (Offset(10), 0), "delivered five times: given up");
 }
 
 #[test]
@@ -251,7 +251,7 @@ fn no_more_records_are_under_way_than_allowed() {
 
 #[test]
 fn memory_goes_with_what_differs_and_has_a_bound() {
-    let rules = DeliveryRules { records_under_way_max: i64::MAX, ..RULES };
+    let rules = DeliveryRules { in_flight_records_max: i64::MAX, ..RULES };
     let mut share = SharePartition::load(Offset(0), &[]);
     let runs = limits::RUNS_BEFORE_NEW_RECORDS_MAX as i64;
     share.acquire(&request("one", i64::MAX), Offset(0), &[read(0, runs * 10)], &rules, 0);
@@ -343,7 +343,7 @@ const KINDS: [AcknowledgeType; 5] = [
     AcknowledgeType::Renew,
 ];
 const FEW: DeliveryRules =
-    DeliveryRules { lock_duration_ms: 30_000, delivery_count_max: 3, records_under_way_max: 20 };
+    DeliveryRules { lock_duration_ms: 30_000, delivery_count_max: 3, in_flight_records_max: 20 };
 
 /// What a table of records says: who has each, and which are done for sure.
 #[derive(Debug, Default)]
@@ -361,7 +361,7 @@ struct Play {
     share: SharePartition,
     /// The coordinator's state.
     persisted: (Offset, Vec<StateBatch>),
-    under_way: Option<StateWrite>,
+    in_flight_write: Option<StateWrite>,
     table: Table,
     now_ms: i64,
 }
@@ -377,8 +377,8 @@ impl Play {
             }
             Event::Write => {
                 let taken = self.share.take_write();
-                assert!(taken.is_none() || self.under_way.is_none(), "one write at a time");
-                self.under_way = taken.or(self.under_way.take());
+                assert!(taken.is_none() || self.in_flight_write.is_none(), "one write at a time");
+                self.in_flight_write = taken.or(self.in_flight_write.take());
             }
             Event::Written(written) => self.written(written, written),
             Event::WrittenInVain => self.written(true, false),
@@ -399,7 +399,7 @@ impl Play {
             }
             Event::Crash => {
                 self.share = SharePartition::load(self.persisted.0, &self.persisted.1);
-                self.under_way = None;
+                self.in_flight_write = None;
                 self.table.held.clear();
                 self.table.settling.clear();
                 self.table.counts.clear();
@@ -422,7 +422,7 @@ impl Play {
         assert!(
             total > 0
                 || read.iter().all(|batch| !batch.deliverable || self.share.start() > batch.last)
-                || before.records_under_way() > 0,
+                || before.in_flight_records() > 0,
             "something was to be had"
         );
         for range in ranges {
@@ -465,7 +465,7 @@ impl Play {
     }
 
     fn written(&mut self, written: bool, success_reported: bool) {
-        let Some(write) = self.under_way.take() else { return };
+        let Some(write) = self.in_flight_write.take() else { return };
         if written {
             let start = self.persisted.0.max(write.start);
             self.persisted = (start, delivery::join(&self.persisted.1, &write.batches, start));
@@ -518,7 +518,7 @@ impl Play {
                 );
             }
             if let (Hold::Free, Saved::Writing(number)) = (&run.hold, run.saved) {
-                assert_eq!(self.under_way.as_ref().map(|write| write.number), Some(number));
+                assert_eq!(self.in_flight_write.as_ref().map(|write| write.number), Some(number));
             }
             previous = Some((range.end, run.clone()));
         }
@@ -548,7 +548,7 @@ proptest! {
     fn a_table_of_records_agrees(log in log(), events in events()) {
         let share = SharePartition::load(Offset(0), &[]);
         let persisted = (Offset(0), Vec::new());
-        let mut play = Play { log, share, persisted, under_way: None, table: Table::default(), now_ms: 0 };
+        let mut play = Play { log, share, persisted, in_flight_write: None, table: Table::default(), now_ms: 0 };
         for event in &events {
             play.step(event);
         }

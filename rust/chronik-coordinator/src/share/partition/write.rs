@@ -29,13 +29,13 @@ pub(super) struct Writes {
     /// The number that the next write will have.
     next: u64,
     /// The write under way, and the start it tells.
-    under_way: Option<(u64, i64)>,
+    in_flight: Option<(u64, i64)>,
 }
 
 impl Writes {
     /// Begins with a start that the coordinator knows.
     pub(super) fn new(saved_start: i64) -> Writes {
-        Writes { saved_start, next: 1, under_way: None }
+        Writes { saved_start, next: 1, in_flight: None }
     }
 
     /// The number that the next write will have.
@@ -45,7 +45,7 @@ impl Writes {
 
     /// What is to be written now; `None` if there is nothing, or a write is under way.
     pub(super) fn take(&mut self, window: &mut Window) -> Option<StateWrite> {
-        if self.under_way.is_some() || !self.has_unwritten(window) {
+        if self.in_flight.is_some() || !self.has_unwritten(window) {
             return None;
         }
         let number = self.next;
@@ -66,14 +66,14 @@ impl Writes {
             let unwritten = matches!(run.hold, Hold::Free | Hold::Done(_)) && run.saved == Saved::No;
             unwritten.then(|| Run { saved: Saved::Writing(number), ..run.clone() })
         });
-        self.under_way = Some((number, start));
+        self.in_flight = Some((number, start));
         Some(StateWrite { number, start: Offset(start), complete_count, batches })
     }
 
     /// The write under way is done, or could not be done. What was to count with it counts, or is with its members
     /// again; their time goes on. Says whether there may be more to be had than before.
     pub(super) fn on_written(&mut self, window: &mut Window, written: bool) -> bool {
-        let Some((number, start)) = self.under_way.take() else { return false };
+        let Some((number, start)) = self.in_flight.take() else { return false };
         let mut free = false;
         window.change(window.start()..window.end(), |run| match (&run.hold, run.saved) {
             (Hold::Settling { to, write, .. }, _) if *write == number && written => {
@@ -97,14 +97,14 @@ impl Writes {
     }
 
     /// The number of the write under way.
-    pub(super) fn under_way(&self) -> Option<u64> {
-        self.under_way.map(|(number, _)| number)
+    pub(super) fn in_flight_number(&self) -> Option<u64> {
+        self.in_flight.map(|(number, _)| number)
     }
 
     /// Whether there is anything the coordinator does not know and no write under way tells it.
     pub(super) fn has_unwritten(&self, window: &Window) -> bool {
         let number = self.next;
-        let sent_start = self.under_way.map_or(self.saved_start, |(_, start)| start);
+        let sent_start = self.in_flight.map_or(self.saved_start, |(_, start)| start);
         sent_start < window.start()
             || window.runs().any(|(_, run)| match &run.hold {
                 Hold::Settling { write, .. } => *write == number,

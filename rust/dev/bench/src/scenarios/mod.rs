@@ -100,7 +100,7 @@ impl Settings {
 
 /// Ratios of paired rounds: of the numerators to the denominators.
 pub(crate) fn ratios(pairs: impl IntoIterator<Item = (f64, f64)>) -> Result<Spread, BenchError> {
-    let spread = Spread::of(pairs.into_iter().map(|(over, under)| over / under));
+    let spread = Spread::of(pairs.into_iter().map(|(over, denominator)| over / denominator));
     spread.ok_or_else(|| BenchError::Unexpected("no round was measured; pass --rounds 1 or more".into()))
 }
 

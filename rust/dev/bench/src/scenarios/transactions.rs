@@ -32,27 +32,32 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The way of a transaction: versions of its requests, and whether the producer names its partitions first.
 #[derive(Clone, Copy)]
-struct Way {
+struct TransactionProtocol {
     name: &'static str,
     names_partitions: bool,
     produce: i16,
     end: i16,
 }
 
-const CLASSIC: Way =
-    Way { name: "AddPartitions, Produce, EndTxn", names_partitions: true, produce: 8, end: 2 };
-const IMPLICIT: Way = Way { name: "Produce, EndTxn (KIP-890)", names_partitions: false, produce: 12, end: 5 };
+const CLASSIC: TransactionProtocol = TransactionProtocol {
+    name: "AddPartitions, Produce, EndTxn",
+    names_partitions: true,
+    produce: 8,
+    end: 2,
+};
+const IMPLICIT: TransactionProtocol =
+    TransactionProtocol { name: "Produce, EndTxn (KIP-890)", names_partitions: false, produce: 12, end: 5 };
 const ADD_VERSION: i16 = 2;
 const INIT_VERSION: i16 = 1;
 
 /// The rows.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let server = settings.serve(&["cluster"])?;
-    [CLASSIC, IMPLICIT].into_iter().map(|way| row(settings, &server, way)).collect()
+    [CLASSIC, IMPLICIT].into_iter().map(|protocol| row(settings, &server, protocol)).collect()
 }
 
-fn row(settings: &Settings, server: &Server, way: Way) -> Result<Row, BenchError> {
-    let mut producer = Producer::new(server, way)?;
+fn row(settings: &Settings, server: &Server, protocol: TransactionProtocol) -> Result<Row, BenchError> {
+    let mut producer = Producer::new(server, protocol)?;
     producer.round(WARM_UP)?;
     let clock = CpuClock::read(Some(server.pid()));
     let mut rounds = Vec::new();
@@ -72,7 +77,7 @@ fn row(settings: &Settings, server: &Server, way: Way) -> Result<Row, BenchError
         cpu: cpu.shares(),
         marks: cpu.marks(),
         ..Row::plain(
-            &format!("transactions of 1 record, 1 producer, RF 3, {}", way.name),
+            &format!("transactions of 1 record, 1 producer, RF 3, {}", protocol.name),
             format!("{:.0}/s ({:.0}-{:.0})", median(rounds)?, spread.low, spread.high),
         )
     })
@@ -80,7 +85,7 @@ fn row(settings: &Settings, server: &Server, way: Way) -> Result<Row, BenchError
 
 /// A transactional producer.
 struct Producer {
-    way: Way,
+    protocol: TransactionProtocol,
     id: String,
     topic: String,
     coordinator: Client,
@@ -92,14 +97,14 @@ struct Producer {
 }
 
 impl Producer {
-    fn new(server: &Server, way: Way) -> Result<Producer, BenchError> {
+    fn new(server: &Server, protocol: TransactionProtocol) -> Result<Producer, BenchError> {
         let mut admin = Client::connect(server.address()?)?;
-        let topic = format!("transactions-{}", way.end);
-        let id = format!("producer-{}", way.end);
+        let topic = format!("transactions-{}", protocol.end);
+        let id = format!("producer-{}", protocol.end);
         let placement = topics::create(&mut admin, &topic, 1, 3, &[])?;
         let coordinator = coordinators::find(&mut admin, &id, TRANSACTION)?;
         let mut producer = Producer {
-            way,
+            protocol,
             id,
             topic,
             coordinator: Client::connect(&coordinator)?,
@@ -139,7 +144,7 @@ impl Producer {
         let mut latencies = Latencies::new();
         for _ in 0..count {
             let begin = Instant::now();
-            if self.way.names_partitions {
+            if self.protocol.names_partitions {
                 self.add_partition()?;
             }
             self.produce()?;
@@ -182,7 +187,7 @@ impl Producer {
                 ..TopicProduceData::default()
             }],
         };
-        let response = self.leader.call(self.way.produce, &request)?;
+        let response = self.leader.call(self.protocol.produce, &request)?;
         let results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         one("Produce", results.map(|partition| partition.error_code))
     }
@@ -194,7 +199,7 @@ impl Producer {
             producer_epoch: self.epoch,
             committed: true,
         };
-        let response = self.coordinator.call(self.way.end, &request)?;
+        let response = self.coordinator.call(self.protocol.end, &request)?;
         one("EndTxn", std::iter::once(response.error_code))?;
         if response.producer_id >= 0 && response.producer_epoch != self.epoch {
             // The next transaction has its own epoch, and its sequence begins anew.

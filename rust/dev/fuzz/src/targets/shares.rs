@@ -22,7 +22,7 @@ use crate::input::Input;
 const EVENTS_MAX: usize = 64;
 const HAS_VALUE: u8 = 1;
 const RULES: DeliveryRules =
-    DeliveryRules { lock_duration_ms: 1_000, delivery_count_max: 3, records_under_way_max: 100 };
+    DeliveryRules { lock_duration_ms: 1_000, delivery_count_max: 3, in_flight_records_max: 100 };
 
 /// `data` is a log of records; those that cannot be read change nothing. Then the same bytes are questions to its
 /// coordinator, and a snapshot.

@@ -95,10 +95,10 @@ async fn deliver(
     while !batches.is_empty() {
         let node = leader.of(client, partition).await;
         // All leave before the first answer is waited for.
-        let mut under_way: Vec<_> =
+        let mut in_flight: Vec<_> =
             batches.iter().map(|batch| Box::pin(batch.send(client, partition, node, false))).collect();
-        let results = join_all(&mut under_way).await;
-        drop(under_way);
+        let results = join_all(&mut in_flight).await;
+        drop(in_flight);
         let mut kept = VecDeque::new();
         for (batch, result) in batches.into_iter().zip(results) {
             match result {

@@ -64,7 +64,7 @@ impl ChangeGoal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Attempt {
     None,
-    UnderWay { until_us: u64 },
+    InFlight { until_us: u64 },
     Accepted,
     Rejected,
 }
@@ -81,7 +81,7 @@ struct Change {
 
 /// The changes under way.
 pub(super) struct Changes {
-    under_way: Vec<Change>,
+    in_progress: Vec<Change>,
     board: Rc<Switchboard>,
     random: SharedRandom,
     coverage: CoverageCounters,
@@ -94,7 +94,7 @@ impl Changes {
         coverage: &CoverageCounters,
     ) -> Changes {
         Changes {
-            under_way: Vec::new(),
+            in_progress: Vec::new(),
             board: Rc::clone(board),
             random: random.clone(),
             coverage: coverage.clone(),
@@ -103,7 +103,7 @@ impl Changes {
 
     /// What is wanted and not so yet, for a report; `None` if there is nothing.
     pub(super) fn unsettled(&self, servers: &Servers) -> Option<String> {
-        let change = self.under_way.first()?;
+        let change = self.in_progress.first()?;
         let initial_members: Vec<NodeId> = (1..=servers.plan().nodes).map(NodeId).collect();
         let target = servers.newest_image().map(|image| image.target_quorum(&initial_members));
         let key = if let ChangeGoal::Moved(key, _) = &change.goal { *key } else { PartitionKey::META };
@@ -126,14 +126,14 @@ impl Changes {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.under_way.is_empty()
+        self.in_progress.is_empty()
     }
 
     fn start_change(&mut self, goal: ChangeGoal) -> bool {
-        if self.under_way.is_empty() {
+        if self.in_progress.is_empty() {
             self.board.after(POLL_INTERVAL_US, Event::Membership);
         }
-        self.under_way.push(Change { goal, attempt: Rc::new(Cell::new(Attempt::None)), empty: false });
+        self.in_progress.push(Change { goal, attempt: Rc::new(Cell::new(Attempt::None)), empty: false });
         true
     }
 
@@ -162,7 +162,7 @@ impl Changes {
         if !enough
             || !is_there
             || !known
-            || self.under_way.iter().any(leaving)
+            || self.in_progress.iter().any(leaving)
             || servers.is_any_disk_corrupt()
         {
             return false;
@@ -178,7 +178,7 @@ impl Changes {
     pub(super) fn reassign(&mut self, servers: &Servers, partition_index: usize, without: NodeId) -> bool {
         let Some(key) = servers.partition(partition_index) else { return false };
         let Some(image) = servers.newest_image() else { return false };
-        let leaves = |id: &NodeId| self.under_way.iter().any(|change| change.goal == ChangeGoal::Left(*id));
+        let leaves = |id: &NodeId| self.in_progress.iter().any(|change| change.goal == ChangeGoal::Left(*id));
         let mut target: Vec<NodeId> =
             image.brokers.keys().copied().filter(|id| !servers.has_left(*id) && !leaves(id)).collect();
         let factor = image.assignment(key).map_or(0, |assignment| assignment.replication_factor());
@@ -196,7 +196,7 @@ impl Changes {
     /// The disk that a node has now shall count.
     pub(super) fn readmit(&mut self, id: NodeId) {
         // An older wish was about a disk that is gone by now.
-        self.under_way.retain(|change| change.goal != ChangeGoal::Readmitted(id));
+        self.in_progress.retain(|change| change.goal != ChangeGoal::Readmitted(id));
         self.start_change(ChangeGoal::Readmitted(id));
     }
 
@@ -223,11 +223,11 @@ impl Changes {
             self.board.after(POLL_INTERVAL_US, Event::Membership);
             return;
         };
-        let mut changes = std::mem::take(&mut self.under_way);
+        let mut changes = std::mem::take(&mut self.in_progress);
         changes.retain_mut(|change| self.advance(change, servers, &image));
-        self.under_way = changes;
-        self.board.note(9, self.under_way.len() as u64, 0);
-        if !self.under_way.is_empty() {
+        self.in_progress = changes;
+        self.board.note(9, self.in_progress.len() as u64, 0);
+        if !self.in_progress.is_empty() {
             self.board.after(POLL_INTERVAL_US, Event::Membership);
         }
     }
@@ -403,7 +403,7 @@ impl Changes {
         call: impl FnOnce(Rc<Broker>, u64) -> F,
     ) {
         let now_us = self.board.now_us();
-        if matches!(attempt.get(), Attempt::UnderWay { until_us } if until_us > now_us) {
+        if matches!(attempt.get(), Attempt::InFlight { until_us } if until_us > now_us) {
             return;
         }
         let able: Vec<NodeId> =
@@ -411,7 +411,7 @@ impl Changes {
         let Some(id) = self.random.pick(&able).copied() else { return };
         let Some(node) = servers.node(id) else { return };
         let until_us = now_us + 2 * node.clock.span_us(ATTEMPT_MS);
-        attempt.set(Attempt::UnderWay { until_us });
+        attempt.set(Attempt::InFlight { until_us });
         let call = call(Rc::clone(&node.broker), node.clock.now_ms(now_us) + ATTEMPT_MS);
         let outcome = Rc::clone(attempt);
         self.board.tasks.borrow().spawn(Owner::Node(id), Box::pin(async move { outcome.set(call.await) }));

@@ -51,7 +51,7 @@ struct Waiting {
 pub(super) struct Cluster {
     now_ms: u64,
     nodes: Vec<Node>,
-    under_way: VecDeque<Flight>,
+    in_flight: VecDeque<Flight>,
     cut_off: BTreeSet<usize>,
     log: Arc<LogConfig>,
     planted: Faults,
@@ -68,7 +68,7 @@ impl Cluster {
         let mut cluster = Cluster {
             now_ms: 1_000,
             nodes: (0..count).map(node).collect(),
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             cut_off: BTreeSet::new(),
             log: Arc::new(LogConfig { segment_bytes, tail_bytes: 2_000, ..LogConfig::default() }),
             planted,
@@ -139,14 +139,14 @@ impl Cluster {
 
     /// What is under way is lost.
     pub(super) fn lose_messages(&mut self) {
-        self.under_way.clear();
+        self.in_flight.clear();
     }
 
     /// What is under way arrives twice.
     pub(super) fn double_messages(&mut self) {
         let again = |flight: &Flight| Flight { message: flight.message.clone(), ..*flight };
-        let doubled: Vec<Flight> = self.under_way.iter().map(again).collect();
-        self.under_way.extend(doubled);
+        let doubled: Vec<Flight> = self.in_flight.iter().map(again).collect();
+        self.in_flight.extend(doubled);
     }
 
     /// The node's syncs stay under way from now on, or no longer.
@@ -258,7 +258,7 @@ impl Cluster {
             self.turn(node);
         });
         for _ in 0..deliveries {
-            let Some(flight) = self.under_way.pop_front() else { break };
+            let Some(flight) = self.in_flight.pop_front() else { break };
             self.deliver(flight);
         }
     }
@@ -270,7 +270,7 @@ impl Cluster {
             for node in 0..self.nodes.len() {
                 moved |= self.turn(node);
             }
-            while let Some(flight) = self.under_way.pop_front() {
+            while let Some(flight) = self.in_flight.pop_front() {
                 self.deliver(flight);
                 moved = true;
             }
@@ -305,7 +305,7 @@ impl Cluster {
             for (to, _, message) in output.messages {
                 let to = (to.0 - 1) as usize;
                 if !self.cut_off.contains(&node) && !self.cut_off.contains(&to) {
-                    self.under_way.push_back(Flight { from: node, to, message });
+                    self.in_flight.push_back(Flight { from: node, to, message });
                 }
             }
         }

@@ -6,7 +6,7 @@
 const RECORDS_PER_TURN: u32 = 64;
 
 /// Lets whoever waits for this processor run now.
-pub(super) fn give_way() {
+pub(super) fn yield_cpu() {
     std::thread::yield_now();
 }
 
@@ -21,7 +21,7 @@ impl Turns {
     pub(super) fn pass(&mut self) {
         self.records += 1;
         if self.records.is_multiple_of(RECORDS_PER_TURN) {
-            give_way();
+            yield_cpu();
         }
     }
 }
