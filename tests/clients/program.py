@@ -87,7 +87,7 @@ class Program:
             if holds():
                 return
             if time.monotonic() > deadline:
-                diagnostics = "\n".join(program._story() for program in programs)
+                diagnostics = "\n".join(program._diagnostics() for program in programs)
                 raise AssertionError(f"waited {seconds:.0f} s for {what}\n{diagnostics}")
             time.sleep(0.005)
 
@@ -99,10 +99,10 @@ class Program:
             status = self._process.wait(seconds)
         except subprocess.TimeoutExpired:
             self._take()
-            raise AssertionError(f"not done after {seconds:.0f} s\n{self._story()}") from None
+            raise AssertionError(f"not done after {seconds:.0f} s\n{self._diagnostics()}") from None
         self._listener.join()
         self._take()
-        assert status == 0, f"status {status}\n{self._story()}"
+        assert status == 0, f"status {status}\n{self._diagnostics()}"
         return self.events
 
     def named(self, event: str) -> list[Event]:
@@ -136,7 +136,7 @@ class Program:
         self._stderr.seek(0)
         return self._stderr.read().decode(errors="replace")[-4000:]
 
-    def _story(self) -> str:
+    def _diagnostics(self) -> str:
         errors = self._read_errors() if self._errors is None else self._errors
         return f"{self._name} said {self.events[-40:]}\n{errors}"
 

@@ -152,7 +152,7 @@ def test_a_common_name_with_special_characters_keeps_its_acls():
 @uses_openssl
 @needs_openssl
 def test_names_of_release_0_1_keep_working_with_a_warning_but_allow_no_impersonation(tmp_path):
-    def visit(subject):
+    def principal_and_metrics_status(subject):
         context = ssl.create_default_context(cafile=authority.certificate)
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         context.load_cert_chain(authority.store("client", subject=subject))
@@ -168,10 +168,10 @@ def test_names_of_release_0_1_keep_working_with_a_warning_but_allow_no_impersona
         "super.users": "User:admin;User:SERIALNUMBER=42,CN=ops;User:ops@example.org",
     }
     with server(tmp_path, "SSL", config) as node:
-        assert visit("/OU=CN=admin/CN=alice") == (r"CN=alice,OU=CN\=admin", 403)
-        assert visit("/CN=ops/serialNumber=43") == ("2.5.4.5=#13023433,CN=ops", 403)
-        assert visit("/CN=ops/serialNumber=42")[1] == 200
-        assert visit("/CN=ops/emailAddress=ops@example.org") == ("ops@example.org", 200)
+        assert principal_and_metrics_status("/OU=CN=admin/CN=alice") == (r"CN=alice,OU=CN\=admin", 403)
+        assert principal_and_metrics_status("/CN=ops/serialNumber=43") == ("2.5.4.5=#13023433,CN=ops", 403)
+        assert principal_and_metrics_status("/CN=ops/serialNumber=42")[1] == 200
+        assert principal_and_metrics_status("/CN=ops/emailAddress=ops@example.org") == ("ops@example.org", 200)
         wait_for(lambda: node.lines("rewrite it for 1.2.840.113549.1.9.1=#160f"), TIMEOUT)
         assert len(node.lines("replace it with User:2.5.4.5=#13023432,CN=ops")) == 1
         assert len(node.lines("release 0.1 mapped it to User:admin")) == 1

@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.extended(reason="needs Chromium"), pytest.mark.chronik
 MARKUP = '<img src=x onerror="alert(1)"> & ?#/%+'
 
 
-def visit(page: Page, cluster: chronik.Cluster, view: str = "") -> None:
+def open_view(page: Page, cluster: chronik.Cluster, view: str = "") -> None:
     page.goto(f"{cluster.http_url}#/{view}")
 
 
@@ -39,7 +39,7 @@ def write(cluster: chronik.Cluster, topic: str, *values: bytes) -> None:
 
 def test_nodes_and_partitions_show_a_failure_without_a_reload(chronik_cluster, topic, page):
     chronik_cluster.transfer_leader(topic, 0, chronik_cluster.node(2))
-    visit(page, chronik_cluster)
+    open_view(page, chronik_cluster)
     expect(page.locator(".cards dd")).to_contain_text(["3 of 3", "0", "0"])
     expect(cell(page, f"Node {chronik_cluster.controller().id}", "State")).to_contain_text("controller")
     expect(cell(page, "Node 3", "Address")).to_have_text(chronik_cluster.node(3).bootstrap_servers)
@@ -63,7 +63,7 @@ def test_user_topics_are_counted_apart_and_listed_with_records_and_size(chronik_
     write(chronik_cluster, "orders", b"a" * 1000, b"b" * 1000)
     with Connection(chronik_cluster.bootstrap_servers) as connection:
         connection.ask("FindCoordinator", 1, key="billing")
-    visit(page, chronik_cluster)
+    open_view(page, chronik_cluster)
     expect(page.locator(".cards dd").nth(1)).to_have_text("1 + 1 internal")
     expect(page.locator(".cards dd").nth(2)).to_have_text(re.compile(r"^3 \+ \d+ internal$"))
     follow(page, "Topics")
@@ -83,7 +83,7 @@ def test_a_replica_that_moves_has_a_progress_bar(chronik_cluster, page):
         chronik_cluster.wait_for(
             lambda: connection.ask("AlterPartitionReassignments", 0, topics=move)["error_code"] == 0, 30
         )
-    visit(page, chronik_cluster)
+    open_view(page, chronik_cluster)
     expect(cell(page, "Reassigning orders-0", "Progress").get_by_role("progressbar")).to_be_visible()
     chronik_cluster.node(3).restart()
     expect(page.get_by_text("No background tasks")).to_be_visible()
@@ -95,7 +95,7 @@ def test_a_group_shows_members_and_lag_and_leads_to_its_next_record(chronik_clus
     with Consumer({"bootstrap.servers": chronik_cluster.bootstrap_servers} | settings) as consumer:
         consumer.subscribe([topic])
         consumer.commit(consumer.poll(30), asynchronous=False)
-        visit(page, chronik_cluster, "groups")
+        open_view(page, chronik_cluster, "groups")
         expect(page.get_by_role("cell")).to_contain_text([MARKUP, "Stable", "1", "2"])
         follow(page, MARKUP)
         expect(page.get_by_label("members").get_by_role("cell")).to_contain_text([MARKUP, "127.0.0.1", f"{topic} 0"])
@@ -114,9 +114,9 @@ def test_settings_have_their_sources_and_quotas_their_entities(chronik_cluster, 
     }
     with Connection(chronik_cluster.bootstrap_servers) as connection:
         connection.ask("AlterClientQuotas", 1, entries=[quota])
-    visit(page, chronik_cluster, "configs")
+    open_view(page, chronik_cluster, "configs")
     expect(cell(page, "log.retention.ms", "Source")).to_contain_text("set at startup")
-    visit(page, chronik_cluster, "configs?kind=topic&name=orders")
+    open_view(page, chronik_cluster, "configs?kind=topic&name=orders")
     expect(cell(page, "retention.ms", "Value")).to_have_text("60000")
     expect(cell(page, "retention.ms", "Source")).to_contain_text("set for this topic")
     expect(cell(page, "retention.ms", "Source")).to_contain_text(
@@ -132,7 +132,7 @@ def test_settings_have_their_sources_and_quotas_their_entities(chronik_cluster, 
 def test_a_long_list_has_pages_and_the_keyboard_finds_its_way(chronik_cluster, page):
     for number in range(120):
         chronik_cluster.create_topic(f"t{number:03}", replication_factor=1)
-    visit(page, chronik_cluster, "topics")
+    open_view(page, chronik_cluster, "topics")
     expect(page.get_by_text("1\N{EN DASH}100 of 120")).to_be_visible()
     follow(page, "Next")
     expect(page.locator("tbody tr")).to_have_count(20)
@@ -148,7 +148,7 @@ def test_a_long_list_has_pages_and_the_keyboard_finds_its_way(chronik_cluster, p
 
 def test_a_refresh_keeps_focus_and_selection(chronik_cluster, page):
     chronik_cluster.create_topic("orders")
-    visit(page, chronik_cluster, "topics")
+    open_view(page, chronik_cluster, "topics")
     orders = page.get_by_role("link", name="orders")
     orders.focus()
     chronik_cluster.create_topic("audit")
@@ -164,9 +164,9 @@ def test_a_refresh_keeps_focus_and_selection(chronik_cluster, page):
 
 def test_errors_are_told_and_old_figures_are_marked(chronik_cluster_factory, new_page):
     cluster, page = chronik_cluster_factory(1, http=True), new_page(expected="Failed to load resource")
-    visit(page, cluster, "topic?name=nowhere")
+    open_view(page, cluster, "topic?name=nowhere")
     expect(page.get_by_role("alert")).to_contain_text("nowhere")
-    visit(page, cluster, "constructor")
+    open_view(page, cluster, "constructor")
     expect(page.get_by_role("alert")).to_contain_text("page not found")
     follow(page, "Overview")
     expect(page.get_by_role("alert")).to_be_hidden()
@@ -188,7 +188,7 @@ def test_the_views_fit_a_phone_in_dark_and_light(chronik_cluster, new_page):
         "configs": "num.partitions",
     }
     for view, text in views.items():
-        visit(page, chronik_cluster, view)
+        open_view(page, chronik_cluster, view)
         expect(page.locator("main")).to_contain_text(text)
         assert page.evaluate("document.documentElement.scrollWidth") <= 340, view
     expect(page.locator("header")).not_to_have_css("background-color", "rgb(255, 255, 255)")
@@ -214,7 +214,7 @@ def test_a_user_sees_what_the_acls_allow(chronik_cluster_factory, new_page):
     assert cluster.http_url.startswith("https://")
     assert page_with("wrong").goto(f"{cluster.http_url}/api/topics").status == 401
     page = page_with("secret")
-    visit(page, cluster)
+    open_view(page, cluster)
     expect(page.locator("main")).to_contain_text("alice")
     follow(page, "Topics")
     expect(page.locator("td:first-child a")).to_have_text(["orders", "plans"])

@@ -90,7 +90,7 @@ def producer(chronik_cluster):
 def show(chronik_cluster, producer, new_page):
     """Writes values and gives a page that shows them."""
 
-    def write_and_visit(*values: bytes | str | None, expected: str | None = None, query: str = "") -> Page:
+    def produce_and_open(*values: bytes | str | None, expected: str | None = None, query: str = "") -> Page:
         for value in values:
             producer.produce("orders", value, partition=0)
         assert producer.flush(30) == 0
@@ -98,7 +98,7 @@ def show(chronik_cluster, producer, new_page):
         page.goto(f"{chronik_cluster.http_url}#/records?name=orders{query}")
         return page
 
-    return write_and_visit
+    return produce_and_open
 
 
 def test_text_stays_text_and_the_rest_is_hex(producer, show):

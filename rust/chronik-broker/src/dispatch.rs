@@ -158,7 +158,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         Box::pin(catch_up(&broker, header.api)).await?;
     }
     let arrived_us = broker.runtime.now_us();
-    let in_flight = begin_story(&broker, connection, &header, arrived_us);
+    let in_flight = begin_trace(&broker, connection, &header, arrived_us);
     let context = Context {
         permissions: Permissions::of(&broker.node.access, connection, header.api),
         broker: Rc::clone(&broker),
@@ -167,7 +167,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         client_id: header.client_id.clone(),
         arrived_ms,
         frame_bytes,
-        story: in_flight.as_ref().map(InFlightRequest::story),
+        trace: in_flight.as_ref().map(InFlightRequest::trace),
     };
     let encoded = match check_reachable(&context, api.key) {
         Ok(()) if is_offered => (api.run)(context, header, reader).await,
@@ -195,7 +195,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
 }
 
 /// Puts a request on the timeline, where there is one. Of the process's own requests, only successful changes appear.
-fn begin_story<'a>(
+fn begin_trace<'a>(
     broker: &'a BrokerParts,
     connection: &Connection,
     header: &RequestHeader,
@@ -212,7 +212,7 @@ fn begin_story<'a>(
         in_flight.discard_on_failure();
     }
     if connection.auth.principal() != ANONYMOUS {
-        in_flight.story().note("user", connection.auth.principal());
+        in_flight.trace().note("user", connection.auth.principal());
     }
     Some(in_flight)
 }

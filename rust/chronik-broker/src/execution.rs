@@ -17,7 +17,7 @@ use crate::connection::CloseReason;
 use crate::counters::{BrokerCounters, count};
 use crate::interception::Interceptor;
 use crate::request::{Context, HandlerResult};
-use crate::timeline::Story;
+use crate::timeline::RequestTrace;
 
 /// The pieces of an answer, if there is one, and the first error that it tells of.
 pub(crate) type Encoded = Result<(Option<Vec<Bytes>>, ErrorCode), CloseReason>;
@@ -94,19 +94,19 @@ pub(crate) fn malformed(counters: &BrokerCounters, error: &dyn std::fmt::Display
 }
 
 /// Shows a request and its response to the timeline, where there is one, with the metadata that names their topics.
-struct Observer(Option<(Story, Arc<MetaImage>)>);
+struct Observer(Option<(RequestTrace, Arc<MetaImage>)>);
 
 impl Observer {
     #[inline(never)]
     fn of(context: &Context, request: &dyn Any, named: &dyn Fn() -> Named) -> Observer {
-        let observing = context.story.clone().map(|story| (story, context.broker.node.image()));
-        Observer(observing.inspect(|(story, image)| story.note_request(image, request, named)))
+        let observing = context.trace.clone().map(|trace| (trace, context.broker.node.image()));
+        Observer(observing.inspect(|(trace, image)| trace.note_request(image, request, named)))
     }
 
     #[inline(never)]
     fn note_response(self, response: &dyn Any) {
-        if let Some((story, image)) = self.0 {
-            story.note_response(&image, response);
+        if let Some((trace, image)) = self.0 {
+            trace.note_response(&image, response);
         }
     }
 }

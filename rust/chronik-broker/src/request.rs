@@ -9,7 +9,7 @@ use crate::connection::{CloseReason, Connection};
 use crate::limits;
 use crate::parts::BrokerParts;
 use crate::release::Release;
-use crate::timeline::Story;
+use crate::timeline::RequestTrace;
 
 /// What a handler gets beside the request.
 #[derive(Clone)]
@@ -29,7 +29,7 @@ pub(crate) struct Context {
     /// The request's size, its header included.
     pub(crate) frame_bytes: usize,
     /// Its place on the timeline, where there is one.
-    pub(crate) story: Option<Story>,
+    pub(crate) trace: Option<RequestTrace>,
 }
 
 /// What comes back for a frame: the pieces of the answer, if there is one.
@@ -46,8 +46,8 @@ impl Context {
 
     /// Tells the timeline what the request does or waits for from now on.
     pub(crate) fn step(&self, text: &'static str) {
-        if let Some(story) = &self.story {
-            story.step(self.broker.runtime.now_us(), text);
+        if let Some(trace) = &self.trace {
+            trace.step(self.broker.runtime.now_us(), text);
         }
     }
 

@@ -75,7 +75,7 @@ fn every_node_tells_the_same_story_in_every_version() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 3, &[]);
     for version in 0..=13 {
-        let mut stories = BTreeSet::new();
+        let mut distinct_responses = BTreeSet::new();
         for node in 1..=3 {
             let response = cluster.call(NodeId(node), version, &named(&["t"], false));
             assert_eq!(broker_ids(&response), [1, 2, 3], "v{version}");
@@ -86,7 +86,7 @@ fn every_node_tells_the_same_story_in_every_version() {
                 assert!((1..=3).contains(&response.controller_id), "v{version}");
             }
             assert_eq!(response.cluster_id.is_some(), version >= 2);
-            stories.insert(format!("{response:?}"));
+            distinct_responses.insert(format!("{response:?}"));
             let topic = only(response);
             assert_eq!((topic.error_code, topic.name.as_deref()), (ErrorCode::NONE, Some("t")));
             assert_eq!(topic.topic_id != TopicId::ZERO, version >= 10);
@@ -98,7 +98,7 @@ fn every_node_tells_the_same_story_in_every_version() {
                 assert_eq!(partition.leader_epoch > 0, version >= 7);
             }
         }
-        assert_eq!(stories.len(), 1, "v{version}: nodes differ: {stories:#?}");
+        assert_eq!(distinct_responses.len(), 1, "v{version}: nodes differ: {distinct_responses:#?}");
     }
 }
 

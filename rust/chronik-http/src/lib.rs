@@ -2,13 +2,14 @@
 //!
 //! A [`Site`] serves one `request` on each connection: `origin` turns other sites away, `authentication` finds out who asks,
 //! and `assets`, `api`, `metrics` or `health` answers. What the metadata does not know they learn by Kafka requests in
-//! the name of who asks (`visit`), so rights are judged where those of every client are.
+//! the name of who asks (`context`), so rights are judged where those of every client are.
 //!
 //! Must not: change anything, or open a socket or a thread. The I/O layer brings streams and [`LocalNodes`].
 
 mod api;
 mod assets;
 mod authentication;
+mod context;
 mod groups;
 mod health;
 mod leaders;
@@ -20,7 +21,6 @@ mod partitions;
 mod request;
 mod response;
 mod site;
-mod visit;
 
 pub use node::{BrokerWork, LocalNode, LocalNodes};
 pub use site::{Offer, Site, Stream};

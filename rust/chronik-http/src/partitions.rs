@@ -6,8 +6,8 @@ use chronik_metadata::{Assignment, Topic};
 use chronik_wire::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsPartition};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
+use crate::context::RequestContext;
 use crate::leaders::effective_leader;
-use crate::visit::Visit;
 
 /// A partition, as the node believes it to be.
 pub(crate) struct Partition<'a> {
@@ -26,10 +26,10 @@ impl Partition<'_> {
 }
 
 /// The partitions of a topic.
-pub(crate) fn of<'a>(visit: &Visit<'_>, topic: &'a Topic) -> Vec<Partition<'a>> {
+pub(crate) fn of<'a>(context: &RequestContext<'_>, topic: &'a Topic) -> Vec<Partition<'a>> {
     // The shards need the view too, so it is held for one partition at a time.
     let status_of = |(key, assignment)| {
-        visit.state().view(|view| {
+        context.state().view(|view| {
             let (known, leader) = (view.leadership(key), effective_leader(view, key, assignment));
             let isr = leader.and(known).map(|known| known.isr.clone()).unwrap_or_default();
             Partition { key, assignment, leader, epoch: known.map(|known| known.epoch.0), isr }
@@ -43,7 +43,7 @@ pub(crate) type ReplicaKey = (NodeId, PartitionKey);
 
 /// What replicas say of themselves; those that cannot be asked are missing. Unlike ListOffsets this wakes none.
 pub(crate) async fn replicas(
-    visit: &Visit<'_>,
+    context: &RequestContext<'_>,
     mut keys: Vec<ReplicaKey>,
 ) -> BTreeMap<ReplicaKey, DescribeLogDirsPartition> {
     keys.sort_unstable();
@@ -52,15 +52,15 @@ pub(crate) async fn replicas(
     for of_node in keys.chunk_by(|one, other| one.0 == other.0) {
         let node = of_node[0].0;
         let topics = of_node.chunk_by(|one, other| one.1.topic == other.1.topic).filter_map(|of_topic| {
-            let topic = visit.image.topic_by_id(of_topic[0].1.topic)?.name.to_string();
+            let topic = context.image.topic_by_id(of_topic[0].1.topic)?.name.to_string();
             Some(DescribableLogDirTopic {
                 topic,
                 partitions: of_topic.iter().map(|(_, key)| key.partition.0).collect(),
             })
         });
-        let Some(response) = visit.log_dirs(node, topics.collect()).await else { continue };
+        let Some(response) = context.log_dirs(node, topics.collect()).await else { continue };
         for described in response.results.into_iter().flat_map(|directory| directory.topics) {
-            let Some(topic) = visit.image.topic(&described.name) else { continue };
+            let Some(topic) = context.image.topic(&described.name) else { continue };
             for replica in described.partitions {
                 found.insert(
                     (node, PartitionKey::new(topic.id, PartitionIndex(replica.partition_index))),
@@ -73,7 +73,7 @@ pub(crate) async fn replicas(
 }
 
 /// The replica that leads a partition.
-pub(crate) fn leader(visit: &Visit<'_>, topic: &str, partition: i32) -> Option<ReplicaKey> {
-    let key = PartitionKey::new(visit.image.topic(topic)?.id, PartitionIndex(partition));
-    Some((visit.state().view(|view| view.leader(key))?.0, key))
+pub(crate) fn leader(context: &RequestContext<'_>, topic: &str, partition: i32) -> Option<ReplicaKey> {
+    let key = PartitionKey::new(context.image.topic(topic)?.id, PartitionIndex(partition));
+    Some((context.state().view(|view| view.leader(key))?.0, key))
 }

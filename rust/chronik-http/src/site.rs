@@ -11,10 +11,10 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use crate::context::RequestContext;
 use crate::node::LocalNodes;
 use crate::request::Request;
 use crate::response::{HttpError, Response, Status};
-use crate::visit::Visit;
 use crate::{api, assets, authentication, health, limits, metrics, origin};
 
 /// A client's connection.
@@ -109,12 +109,12 @@ impl Site {
         if let Some(file) = assets::at(&request.path) {
             return Ok(file);
         }
-        let visit = Visit::of(node, ForwardedClient { principal, address })?;
+        let context = RequestContext::of(node, ForwardedClient { principal, address })?;
         match request.path.as_str() {
-            "/metrics" => metrics::scrape(&visit, &nodes).await,
-            _ => {
-                api::handle_request(&visit, request, &self.reading).await.map(|value| Response::json(&value))
-            }
+            "/metrics" => metrics::scrape(&context, &nodes).await,
+            _ => api::handle_request(&context, request, &self.reading)
+                .await
+                .map(|value| Response::json(&value)),
         }
     }
 }

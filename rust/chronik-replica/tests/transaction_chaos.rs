@@ -56,7 +56,7 @@ struct Producer {
 
 /// All transactions, and what comes too late.
 #[derive(Default)]
-struct Story {
+struct Workload {
     transactions: Vec<Transaction>,
     late_writes: Vec<(i64, Write)>,
     late_markers: Vec<(u64, EndMarker)>,
@@ -111,51 +111,51 @@ impl Write {
 }
 
 impl Producer {
-    fn new(id: i64, story: &mut Story) -> Producer {
-        story.transactions.push(Transaction::default());
+    fn new(id: i64, workload: &mut Workload) -> Producer {
+        workload.transactions.push(Transaction::default());
         Producer {
             id,
             epoch: 0,
             next_sequence: 0,
             bumps_epoch: id % 2 == 0,
             coordinator_epoch: 1,
-            transaction: story.transactions.len() - 1,
+            transaction: workload.transactions.len() - 1,
             write: None,
             marker: None,
         }
     }
 
-    fn step(&mut self, world: &mut World, story: &mut Story, seed: u64) {
+    fn step(&mut self, world: &mut World, workload: &mut Workload, seed: u64) {
         if self.marker.is_some() {
-            return self.end(world, story, seed);
+            return self.end(world, workload, seed);
         }
         let Some(write) = &mut self.write else {
-            return self.go_on(world, story);
+            return self.go_on(world, workload);
         };
         match write.step(world, self.id) {
-            None if world.random(40) == 0 && !story.quiet => {
+            None if world.random(40) == 0 && !workload.quiet => {
                 // The client gives up, or is timed out; the batch goes on without it.
                 let write = self.write.take().unwrap();
-                story.late_writes.push((self.id, Write { late: true, ..write }));
-                self.decide(world, story, false);
+                workload.late_writes.push((self.id, Write { late: true, ..write }));
+                self.decide(world, workload, false);
             }
             None => {}
             Some(Ok(offset)) => {
                 let value = self.write.take().unwrap().value;
-                story.transactions[self.transaction].records.push((offset, value));
+                workload.transactions[self.transaction].records.push((offset, value));
                 self.next_sequence += 1;
             }
             Some(Err(error)) => panic!("seed {seed}: producer {} is refused: {error}", self.id),
         }
     }
 
-    fn go_on(&mut self, world: &mut World, story: &mut Story) {
-        let written = story.transactions[self.transaction].records.len();
-        if written >= 5 || (written > 0 && (story.quiet || world.random(4) == 0)) {
+    fn go_on(&mut self, world: &mut World, workload: &mut Workload) {
+        let written = workload.transactions[self.transaction].records.len();
+        if written >= 5 || (written > 0 && (workload.quiet || world.random(4) == 0)) {
             let commit = world.random(2) == 0;
-            return self.decide(world, story, commit);
+            return self.decide(world, workload, commit);
         }
-        if !story.quiet {
+        if !workload.quiet {
             let value = format!("{}-{}-{}", self.id, self.transaction, written);
             let (epoch, sequence) = (self.epoch, self.next_sequence);
             self.write =
@@ -163,11 +163,11 @@ impl Producer {
         }
     }
 
-    fn decide(&mut self, world: &mut World, story: &mut Story, commit: bool) {
-        story.transactions[self.transaction].commit = Some(commit);
+    fn decide(&mut self, world: &mut World, workload: &mut Workload, commit: bool) {
+        workload.transactions[self.transaction].commit = Some(commit);
         // With an unknown batch left behind, the next transaction has an epoch of its own in any case.
         let given_up = !commit
-            && story.late_writes.iter().any(|(id, write)| (*id, write.epoch) == (self.id, self.epoch));
+            && workload.late_writes.iter().any(|(id, write)| (*id, write.epoch) == (self.id, self.epoch));
         let marker_epoch = self.epoch + i16::from(self.bumps_epoch);
         if self.bumps_epoch || given_up {
             self.epoch += 1;
@@ -184,7 +184,7 @@ impl Producer {
         self.marker = Some((marker, None));
     }
 
-    fn end(&mut self, world: &mut World, story: &mut Story, seed: u64) {
+    fn end(&mut self, world: &mut World, workload: &mut Workload, seed: u64) {
         let (marker, response) = self.marker.as_mut().unwrap();
         match response.as_mut().map(AppendReceiver::try_recv) {
             Some(Ok(Ok(_))) => {
@@ -192,12 +192,12 @@ impl Producer {
                 self.marker = None;
                 // Known by its epoch, a repetition may come at any time; else only from a coordinator that is replaced.
                 if self.bumps_epoch && world.random(3) == 0 {
-                    story.late_markers.push((1 + world.random(60), marker));
+                    workload.late_markers.push((1 + world.random(60), marker));
                 }
-                story.transactions[self.transaction].ended = true;
-                story.transactions.push(Transaction::default());
-                story.ended += 1;
-                self.transaction = story.transactions.len() - 1;
+                workload.transactions[self.transaction].ended = true;
+                workload.transactions.push(Transaction::default());
+                workload.ended += 1;
+                self.transaction = workload.transactions.len() - 1;
                 return;
             }
             Some(Ok(Err(
@@ -206,7 +206,7 @@ impl Producer {
             Some(Ok(Err(_)) | Err(TryRecvError::Closed)) => *response = None,
             Some(Err(TryRecvError::Empty)) if world.random(30) == 0 => {
                 // Another coordinator takes over and writes the marker again. The first one's may still be under way.
-                story.late_markers.push((1 + world.random(60), *marker));
+                workload.late_markers.push((1 + world.random(60), *marker));
                 self.coordinator_epoch += 1;
                 marker.coordinator_epoch = self.coordinator_epoch;
                 *response = None;
@@ -221,7 +221,7 @@ impl Producer {
     }
 }
 
-impl Story {
+impl Workload {
     /// What comes too late goes on; whatever becomes of it, nobody is told.
     fn step(&mut self, world: &mut World) {
         self.late_writes.retain_mut(|(producer, write)| {
@@ -282,13 +282,13 @@ struct Readers {
 }
 
 impl Readers {
-    fn step(&mut self, world: &mut World, story: &Story, seed: u64) {
+    fn step(&mut self, world: &mut World, workload: &Workload, seed: u64) {
         let node = 1 + world.random(3) as i32;
         let deadline_ms = world.now_ms + 300;
         if world.node(node).host.is_some() {
             let gate = world.enter_until(node, deadline_ms);
             let incarnation = world.node(node).config.incarnation;
-            self.open.push((node, incarnation, self.stable, story.committed(), gate));
+            self.open.push((node, incarnation, self.stable, workload.committed(), gate));
         }
         for (node, incarnation, stable, floor, mut gate) in std::mem::take(&mut self.open) {
             match gate.try_recv() {
@@ -298,7 +298,7 @@ impl Readers {
                         let shown = world.view(node).last_stable_offset.0;
                         assert!(shown >= stable, "seed {seed}: node {node} shows {shown} after {stable}");
                         self.stable = self.stable.max(shown);
-                        story.check(world, node, &floor, seed);
+                        workload.check(world, node, &floor, seed);
                         self.passes += 1;
                     }
                 }
@@ -314,51 +314,51 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
     world.log = Arc::new(LogConfig { segment_bytes: 2 * 1024, ..LogConfig::default() });
     world.create_all(KEY, TopicSettings { replica_lag_max_ms: 200, ..TopicSettings::default() });
     world.seed(seed);
-    let (mut story, mut readers) = (Story::default(), Readers::default());
-    let mut producers: Vec<Producer> = (0..4).map(|id| Producer::new(id, &mut story)).collect();
+    let (mut workload, mut readers) = (Workload::default(), Readers::default());
+    let mut producers: Vec<Producer> = (0..4).map(|id| Producer::new(id, &mut workload)).collect();
     for step in 0..600 {
         if step % 40 == 39 {
             faults::new(&mut world);
         }
         for producer in &mut producers {
-            producer.step(&mut world, &mut story, seed);
+            producer.step(&mut world, &mut workload, seed);
         }
-        story.step(&mut world);
-        readers.step(&mut world, &story, seed);
+        workload.step(&mut world);
+        readers.step(&mut world, &workload, seed);
         world.tick();
     }
-    get_well(&mut world, &mut story, &mut producers, seed);
-    (readers.passes, story.ended)
+    get_well(&mut world, &mut workload, &mut producers, seed);
+    (readers.passes, workload.ended)
 }
 
-fn get_well(world: &mut World, story: &mut Story, producers: &mut [Producer], seed: u64) {
+fn get_well(world: &mut World, workload: &mut Workload, producers: &mut [Producer], seed: u64) {
     faults::heal(world);
-    story.quiet = true;
-    let is_idle = |producer: &Producer, story: &Story| {
+    workload.quiet = true;
+    let is_idle = |producer: &Producer, workload: &Workload| {
         producer.write.is_none()
             && producer.marker.is_none()
-            && story.transactions[producer.transaction].records.is_empty()
+            && workload.transactions[producer.transaction].records.is_empty()
     };
     for _ in 0..1_000 {
         for producer in producers.iter_mut() {
-            producer.step(world, story, seed);
+            producer.step(world, workload, seed);
         }
-        story.step(world);
+        workload.step(world);
         world.tick();
-        let is_done = story.late_writes.is_empty() && story.late_markers.is_empty();
-        if is_done && producers.iter().all(|producer| is_idle(producer, story)) {
+        let is_done = workload.late_writes.is_empty() && workload.late_markers.is_empty();
+        if is_done && producers.iter().all(|producer| is_idle(producer, workload)) {
             break;
         }
     }
-    assert!(producers.iter().all(|producer| is_idle(producer, story)), "seed {seed}: not finished");
+    assert!(producers.iter().all(|producer| is_idle(producer, workload)), "seed {seed}: not finished");
     world.ticks(50);
-    let floor = story.committed();
+    let floor = workload.committed();
     for node in 1..=3 {
         world.pass(node).unwrap_or_else(|error| panic!("seed {seed}: node {node} is not well: {error}"));
         let view = world.view(node);
         assert!(!view.stopped, "seed {seed}");
         assert_eq!(view.last_stable_offset, view.high_watermark, "seed {seed}: something stays open");
-        story.check(world, node, &floor, seed);
+        workload.check(world, node, &floor, seed);
         let known = world.host(node).producers(KEY).unwrap();
         assert!(known.iter().all(|producer| producer.open_since.is_none()), "seed {seed}");
         let aborted = |world: &mut World, node| {

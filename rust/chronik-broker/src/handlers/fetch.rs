@@ -425,12 +425,12 @@ impl Fetch {
     }
 
     fn update_timeline(&self) {
-        if let Some(story) = &self.context.story {
+        if let Some(trace) = &self.context.trace {
             let partitions =
                 self.partitions.iter().map(|PartitionFetch { topic, request, result, .. }| {
                     (topic, request.partition, request.fetch_offset, result)
                 });
-            story.note_fetch(&self.context.broker.node.image(), partitions);
+            trace.note_fetch(&self.context.broker.node.image(), partitions);
         }
     }
 

@@ -8,11 +8,11 @@ mod buffer;
 mod event;
 mod json;
 mod messages;
+mod request_trace;
 mod requests;
-mod story;
 mod topic_errors;
 mod topic_names;
 
 pub use self::buffer::Timeline;
 pub use self::event::NodeStatus;
-pub(crate) use self::story::{InFlightRequest, Story};
+pub(crate) use self::request_trace::{InFlightRequest, RequestTrace};

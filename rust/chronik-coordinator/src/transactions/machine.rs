@@ -15,11 +15,11 @@ use std::sync::Arc;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::PartitionIndex;
 
-use super::agenda::Agenda;
 use super::config::TransactionsConfig;
 use super::markers::Markers;
 use super::request::{TransactionReply, TransactionRequest, end_error_reply, ended};
 use super::state::{TransactionsState, stored_bytes};
+use super::timer_queue::TimerQueue;
 use super::transaction::{NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
 use super::{limits, query, record};
 use crate::capacity::{Growth, StateFull};
@@ -32,7 +32,7 @@ use crate::coordinator::{
 pub struct Transactions {
     state: TransactionsState,
     config: TransactionsConfig,
-    agenda: Agenda,
+    timers: TimerQueue,
     markers: Markers,
     /// See [`Coordinator::take_rejection`].
     rejection: Option<StateFull>,
@@ -65,10 +65,10 @@ impl Transactions {
         match next.status {
             TransactionStatus::Ongoing if was_open => {}
             TransactionStatus::Ongoing => {
-                self.agenda.set(id, Some(inputs.now_ms.saturating_add(next.timeout_ms.into())));
+                self.timers.set(id, Some(inputs.now_ms.saturating_add(next.timeout_ms.into())));
             }
-            TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => self.agenda.set(id, None),
-            _ => self.agenda.set(id, Some(inputs.now_ms.saturating_add(self.config.id_expiration_ms))),
+            TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => self.timers.set(id, None),
+            _ => self.timers.set(id, Some(inputs.now_ms.saturating_add(self.config.id_expiration_ms))),
         }
         let record = record::encode(id, &next);
         self.state.put(id.clone(), next);
@@ -90,7 +90,7 @@ impl Transactions {
         self.markers.order(id, &decided, waiter);
         let output = self.put(id, decided, inputs);
         if waiter.is_some() {
-            self.agenda.set(id, Some(inputs.now_ms.saturating_add(self.config.end_wait_ms_max)));
+            self.timers.set(id, Some(inputs.now_ms.saturating_add(self.config.end_wait_ms_max)));
         }
         output
     }
@@ -168,7 +168,7 @@ impl Coordinator for Transactions {
         let mut coordinator = Transactions {
             state: TransactionsState::default(),
             config,
-            agenda: Agenda::default(),
+            timers: TimerQueue::default(),
             markers: Markers::default(),
             rejection: None,
         };
@@ -176,11 +176,11 @@ impl Coordinator for Transactions {
             match transaction.status {
                 TransactionStatus::Ongoing => {
                     let deadline_ms = inputs.now_ms.saturating_add(transaction.timeout_ms.into());
-                    coordinator.agenda.set(id, Some(deadline_ms));
+                    coordinator.timers.set(id, Some(deadline_ms));
                 }
                 // No coordinator writes such a decision; whose log has one gets it completed by the clock.
                 _ if transaction.status.is_prepared() && transaction.partitions.is_empty() => {
-                    coordinator.agenda.set(id, Some(inputs.now_ms));
+                    coordinator.timers.set(id, Some(inputs.now_ms));
                 }
                 TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => {
                     coordinator.markers.order(id, transaction, None);
@@ -190,7 +190,7 @@ impl Coordinator for Transactions {
                     let idle_ms = inputs.wall_ms.saturating_sub(since_ms);
                     let left_ms =
                         config.id_expiration_ms.saturating_sub(idle_ms).clamp(0, config.id_expiration_ms);
-                    coordinator.agenda.set(id, Some(inputs.now_ms.saturating_add(left_ms)));
+                    coordinator.timers.set(id, Some(inputs.now_ms.saturating_add(left_ms)));
                 }
             }
         }
@@ -244,7 +244,7 @@ impl Coordinator for Transactions {
         let mut output = Output::default();
         let mut expired = Vec::new();
         for _ in 0..limits::DEADLINES_PER_CALL_MAX {
-            let Some(id) = self.agenda.take_due(inputs.now_ms) else { break };
+            let Some(id) = self.timers.take_due(inputs.now_ms) else { break };
             if self.on_deadline(&id, inputs, &mut output) {
                 expired.push(id);
             }
@@ -254,7 +254,7 @@ impl Coordinator for Transactions {
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
-        self.agenda.next_ms()
+        self.timers.next_ms()
     }
 
     /// Nothing: no record of this log waits for a marker.
@@ -284,8 +284,8 @@ impl Coordinator for Transactions {
         }
         for (id, transaction) in self.state.iter() {
             let idle = transaction.status != TransactionStatus::Ongoing && !transaction.status.is_prepared();
-            if let Some(deadline_ms) = self.agenda.get(id).filter(|_| idle) {
-                self.agenda.set(id, Some(deadline_ms.saturating_add(moved_ms)));
+            if let Some(deadline_ms) = self.timers.get(id).filter(|_| idle) {
+                self.timers.set(id, Some(deadline_ms.saturating_add(moved_ms)));
             }
         }
     }

@@ -17,7 +17,6 @@
 //! request that needs it).
 
 mod add;
-mod agenda;
 mod config;
 mod end;
 mod init;
@@ -28,6 +27,7 @@ mod query;
 pub(crate) mod record;
 mod request;
 mod state;
+mod timer_queue;
 mod transaction;
 
 pub use crate::coordinator::partition_for;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::floors::Floors;
 use super::subjects::{EventId, KeyEvents, Subjects};
 use crate::event::{Event, Status};
@@ -56,7 +56,7 @@ pub(super) fn check_codes_and_latency(findings: &mut Findings<'_, '_>, subjects:
 
 fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event) {
     if event.error != 0 && !allowed(&event.operation).contains(&event.error) {
-        findings.accuse(Rule::WrongCode, &event.key, &[id], || Story {
+        findings.accuse(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: format!("A {} request returned error {}", event.operation.name(), event.error),
             expected: format!("one of {:?}, which clients can handle", allowed(&event.operation)),
         });
@@ -67,7 +67,7 @@ fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event)
         Operation::List(Call { args, result: Some(result) })
             if event.is_ok() && [LATEST, EARLIEST].contains(&args.timestamp) && result.offset < 0 =>
         {
-            findings.accuse(Rule::WrongCode, &event.key, &[id], || Story {
+            findings.accuse(Rule::WrongCode, &event.key, &[id], || Explanation {
                 what: format!("A request for the log start or end offset succeeded with {}", result.offset),
                 expected: "an offset, or an error".to_owned(),
             });
@@ -79,7 +79,7 @@ fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event)
 fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, result: &FetchResult) {
     let given = [result.hw, result.lso, result.log_start].into_iter().flatten().any(|offset| offset != -1);
     if event.error != 0 && (given || !result.records.is_empty()) {
-        findings.accuse(Rule::WrongCode, &event.key, &[id], || Story {
+        findings.accuse(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: format!("Error {} was returned with watermarks or records", event.error),
             expected: "HW, LSO and log start of -1 and no records: some clients use them despite the error"
                 .to_owned(),
@@ -87,7 +87,7 @@ fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event,
     }
     let is_redirect = result.records.is_empty() && result.preferred.is_some_and(|node| node >= 0);
     if event.is_ok() && !is_redirect && result.hw.is_some_and(|hw| hw < 0) {
-        findings.accuse(Rule::WrongCode, &event.key, &[id], || Story {
+        findings.accuse(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: "A fetch succeeded without a HW and without naming another replica".to_owned(),
             expected: "an error, or a response from a snapshot with its HW".to_owned(),
         });
@@ -126,7 +126,7 @@ fn check_latency(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, pa
     if took_ns <= bound_ns.saturating_add(stood_still_ns) {
         return;
     }
-    findings.accuse(Rule::LateAnswer, &event.key, &[id], || Story {
+    findings.accuse(Rule::LateAnswer, &event.key, &[id], || Explanation {
         what: format!("A {} request returned after {} ms", event.operation.name(), took_ns / 1_000_000),
         expected: format!("a response or an error within {bound_ms} ms plus a grace period of 1000 ms"),
     });
@@ -152,7 +152,7 @@ pub(super) fn check_partition_errors(
         let event = subjects.event(id);
         let is_certain = served_ns < event.invoked_ns && subjects.returned_ns(id) < deleted_ns;
         if UNKNOWN_TOPIC.contains(&event.error) && is_certain {
-            findings.accuse(Rule::WrongCode, &key.key, &[served_by, id], || Story {
+            findings.accuse(Rule::WrongCode, &key.key, &[served_by, id], || Explanation {
                 what: format!(
                     "Error {} reports that the partition does not exist, but it had been served before",
                     event.error
@@ -178,7 +178,7 @@ fn check_out_of_range_error(
     let Some(start) = floors.readable.after(returned_ns).filter(|start| start.number <= offset) else {
         return;
     };
-    findings.accuse(Rule::WrongCode, &key.key, &[end.event, id, start.event], || Story {
+    findings.accuse(Rule::WrongCode, &key.key, &[end.event, id, start.event], || Explanation {
         what: format!(
             "Offset {offset} was reported as out of range, but end offset {} was confirmed and the log start was {} \
              or lower even after the request",

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::subjects::{EventId, Subjects, SuccessfulFetch};
 use super::transactions::{TransactionId, Transactions};
 use super::values::{Fate, Value, Values, fate};
@@ -255,7 +255,7 @@ impl Graph {
             pending = Some((span, false));
         }
         events.pop();
-        findings.accuse(Rule::G1c, &Text::default(), &events, || Story {
+        findings.accuse(Rule::G1c, &Text::default(), &events, || Explanation {
             what: format!("Transactions form a dependency cycle: {}", sentences.join("; ")),
             expected: "one order in which every transaction reads only from earlier ones".to_owned(),
         });

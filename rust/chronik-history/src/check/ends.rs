@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::floors::{Floors, listed};
 use super::registers::{MinAfter, Proof};
 use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
@@ -101,7 +101,7 @@ impl ResponseChecker<'_, '_, '_> {
         };
         if let Some(proof) = acknowledged.before(invoked_ns).filter(|proof| proof.number > end) {
             let number = proof.number;
-            self.findings.accuse(Rule::StaleRead, &self.key.key, &[proof.event, self.id], || Story {
+            self.findings.accuse(Rule::StaleRead, &self.key.key, &[proof.event, self.id], || Explanation {
                 what: format!(
                     "The {name} was reported as {end}, but {number} was confirmed before the request"
                 ),
@@ -122,7 +122,7 @@ impl ResponseChecker<'_, '_, '_> {
 
     fn went_back(&mut self, name: &str, end: i64, proof: Proof) {
         let number = proof.number;
-        self.findings.accuse(Rule::EndWentBack, &self.key.key, &[proof.event, self.id], || Story {
+        self.findings.accuse(Rule::EndWentBack, &self.key.key, &[proof.event, self.id], || Explanation {
             what: format!("The {name} was reported as {end}, but a client saw {number} before the request"),
             expected: format!("{name} {number} or more, or a retriable error"),
         });
@@ -137,7 +137,7 @@ impl ResponseChecker<'_, '_, '_> {
         if proof.number <= from || all_deleted {
             return;
         }
-        self.findings.accuse(Rule::FalseEmpty, &self.key.key, &[proof.event, self.id], || Story {
+        self.findings.accuse(Rule::FalseEmpty, &self.key.key, &[proof.event, self.id], || Explanation {
             what: format!(
                 "A fetch from {from} succeeded with no records, but end offset {} was confirmed before it was sent",
                 proof.number
@@ -149,7 +149,7 @@ impl ResponseChecker<'_, '_, '_> {
     /// No end above an offset whose record was sent only later.
     fn not_beyond_births(&mut self, end: i64, returned_ns: u64) {
         let Some(birth) = self.births.after(returned_ns).filter(|birth| birth.number < end) else { return };
-        self.findings.accuse(Rule::Phantom, &self.key.key, &[self.id, birth.event], || Story {
+        self.findings.accuse(Rule::Phantom, &self.key.key, &[self.id, birth.event], || Explanation {
             what: format!(
                 "The end offset was reported as {end}, but the record at offset {} was sent only later",
                 birth.number
@@ -184,7 +184,7 @@ impl ResponseChecker<'_, '_, '_> {
             return;
         };
         let expected = expected.to_owned();
-        self.findings.accuse(Rule::Phantom, &self.key.key, &[self.id], || Story { what, expected });
+        self.findings.accuse(Rule::Phantom, &self.key.key, &[self.id], || Explanation { what, expected });
     }
 }
 
@@ -221,7 +221,7 @@ fn check_epoch_end_offsets(findings: &mut Findings<'_, '_>, subjects: &Subjects<
         }
         let Some((known_epoch, (known, by))) = seen.range(..=epoch).next_back() else { continue };
         if *known > offset {
-            findings.accuse(Rule::EndWentBack, &key.key, &[*by, id], || Story {
+            findings.accuse(Rule::EndWentBack, &key.key, &[*by, id], || Explanation {
                 what: format!(
                     "Epoch {epoch} was reported to end at {offset}, but epoch {known_epoch} had already reached {known}"
                 ),

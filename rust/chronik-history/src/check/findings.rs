@@ -10,7 +10,7 @@ use crate::text::Text;
 
 /// What happened and what should have been, in sentences without a full stop at the end.
 #[derive(Debug)]
-pub(super) struct Story {
+pub(super) struct Explanation {
     pub(super) what: String,
     pub(super) expected: String,
 }
@@ -34,7 +34,7 @@ impl<'s, 'a> Findings<'s, 'a> {
         rule: Rule,
         key: &Text,
         events: &[EventId],
-        story: impl FnOnce() -> Story,
+        explain: impl FnOnce() -> Explanation,
     ) {
         *self.counts.entry(rule).or_insert(0) += 1;
         let kept = self.kept.entry(rule).or_default();
@@ -44,7 +44,7 @@ impl<'s, 'a> Findings<'s, 'a> {
         let mut events = events.to_vec();
         events.dedup();
         events.truncate(EVENTS_PER_ANOMALY_MAX);
-        let Story { what, expected } = story();
+        let Explanation { what, expected } = explain();
         let mut explanation = what;
         explanation.push('.');
         for id in &events {

@@ -5,7 +5,7 @@
 //! those of compacted topics may be missing. So may those below a log start that somebody saw, but only at the
 //! beginning of an answer: a log is cut off at its start and nowhere else.
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::floors::Floors;
 use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::transactions::Transactions;
@@ -144,7 +144,7 @@ fn accuse_torn(
     let events: Vec<EventId> =
         [Some(value.send), transaction.shown, Some(by)].into_iter().flatten().collect();
     let (text, name) = (value.text, &transaction.name);
-    findings.accuse(Rule::TornTxn, &gaps.key.key, &events, || Story {
+    findings.accuse(Rule::TornTxn, &gaps.key.key, &events, || Explanation {
         what: format!(
             "A read_committed consumer skipped {text:?} at offset {offset}, although another record of transaction \
              {name:?} was returned"
@@ -161,7 +161,7 @@ fn accuse_lost(
     by: EventId,
 ) {
     let text = value.text;
-    findings.accuse(Rule::LostWrite, &gaps.key.key, &[value.offset_by, by], || Story {
+    findings.accuse(Rule::LostWrite, &gaps.key.key, &[value.offset_by, by], || Explanation {
         what: format!(
             "{text:?} was acknowledged at offset {offset}, but a consumer read past that offset without receiving it"
         ),
@@ -178,7 +178,7 @@ fn accuse_skip(
 ) {
     let text = value.text;
     let events: Vec<EventId> = [Some(value.offset_by), value.read, Some(by)].into_iter().flatten().collect();
-    findings.accuse(Rule::PollSkip, &gaps.key.key, &events, || Story {
+    findings.accuse(Rule::PollSkip, &gaps.key.key, &events, || Explanation {
         what: format!("A consumer skipped {text:?} at offset {offset}, which other consumers read"),
         expected: format!("{text:?} among the records"),
     });
@@ -215,7 +215,7 @@ fn check_final_phase(
         } else {
             (Rule::Unseen, "was not read by any consumer by the end of the final phase".to_owned())
         };
-        findings.accuse(rule, &gaps.key.key, &[acknowledged], || Story {
+        findings.accuse(rule, &gaps.key.key, &[acknowledged], || Explanation {
             what: format!("{text:?}, acknowledged at offset {offset}, {what}"),
             expected: "delivered to every consumer that reads the whole log".to_owned(),
         });

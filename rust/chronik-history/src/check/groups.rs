@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::registers::{MaxRegister, Proof};
 use super::subjects::{EventId, KeyEvents, Subjects};
 use super::transactions::Transactions;
@@ -131,7 +131,7 @@ fn check_generations(
         let Some(newer) = newest.before(event.invoked_ns).filter(|newer| newer.number > *generation) else {
             continue;
         };
-        findings.accuse(Rule::Fencing, &key.key, &[newer.event, *id], || Story {
+        findings.accuse(Rule::Fencing, &key.key, &[newer.event, *id], || Explanation {
             what: format!(
                 "Group {name:?} accepted a commit of generation {generation}, though the partition belonged to generation \
                  {} before",
@@ -201,7 +201,7 @@ fn check_offset_fetches(
                 .into_iter()
                 .flatten()
                 .collect();
-        findings.accuse(Rule::OffsetRegress, &key.key, &events, || Story {
+        findings.accuse(Rule::OffsetRegress, &key.key, &events, || Explanation {
             what,
             expected:
                 "the last commit that was acknowledged before the request, or one whose outcome is still unknown"

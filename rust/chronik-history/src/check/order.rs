@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::floors::Floors;
 use super::subjects::{EventId, KeyEvents, Subjects};
 use super::values::{Value, Values};
@@ -41,7 +41,7 @@ fn check_real_time_order(
             continue;
         };
         let (text, number) = (value.text, proof.number);
-        findings.accuse(Rule::NonmonotonicSend, &key.key, &[proof.event, value.send, slot.by], || Story {
+        findings.accuse(Rule::NonmonotonicSend, &key.key, &[proof.event, value.send, slot.by], || Explanation {
             what: format!(
                 "{text:?} is stored at offset {offset}, although all offsets below {number} were acknowledged before it \
                  was sent"
@@ -77,7 +77,7 @@ fn check_batch_contiguity(
             continue;
         }
         findings.accuse(Rule::NonmonotonicSend, &key.key, &[id, first.offset_by, other.offset_by], || {
-            Story {
+            Explanation {
                 what: format!(
                     "{:?} and {:?} were sent in one batch but are stored at offsets {} and {}",
                     first.text, other.text, first.offset, other.offset
@@ -145,7 +145,7 @@ fn accuse_order(
     let mut events: Vec<EventId> = vec![earlier.send, later.send, earlier.offset_by, later.offset_by];
     events.sort_unstable();
     events.dedup();
-    findings.accuse(Rule::NonmonotonicSend, &key.key, &events, || Story {
+    findings.accuse(Rule::NonmonotonicSend, &key.key, &events, || Explanation {
         what: format!(
             "Producer {producer} sent {:?} before {:?}, but they are stored at offsets {} and {}",
             earlier.text, later.text, earlier.offset, later.offset

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::gaps::Gaps;
 use super::subjects::{EventId, Subjects, SuccessfulFetch};
 use super::values::Values;
@@ -27,7 +27,7 @@ fn check_offsets_ascend(findings: &mut Findings<'_, '_>, gaps: &Gaps<'_>, fetch:
     let mut least = fetch.args.offset;
     for record in &fetch.result.records {
         if record.offset < least {
-            findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[fetch.id], || Story {
+            findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[fetch.id], || Explanation {
                 what: format!(
                     "A response contains offset {}, but the next offset must be at least {least}",
                     record.offset
@@ -98,7 +98,7 @@ fn check_fetch_offset(
 ) {
     let (expected, requested) = (position.offset, fetch.args.offset);
     if requested < expected {
-        findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[position.by, fetch.id], || Story {
+        findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[position.by, fetch.id], || Explanation {
             what: format!("A consumer at position {expected} moved back to {requested}"),
             expected: format!("a fetch from {expected}, or a new assignment"),
         });
@@ -106,7 +106,7 @@ fn check_fetch_offset(
         gaps.visible_from_start(values, fetch.args.isolation, expected, requested).next()
     {
         let text = values.get(id).text;
-        findings.accuse(Rule::PollSkip, &gaps.key.key, &[position.by, fetch.id], || Story {
+        findings.accuse(Rule::PollSkip, &gaps.key.key, &[position.by, fetch.id], || Explanation {
             what: format!(
                 "A consumer at position {expected} continued at {requested} and skipped {text:?} at offset {offset}"
             ),

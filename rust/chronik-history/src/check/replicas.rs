@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::gaps::Gaps;
 use super::subjects::{EventId, KeyEvents, Subjects};
 use super::values::{Values, accuse_garbage};
@@ -61,7 +61,7 @@ fn compare_dumps(findings: &mut Findings<'_, '_>, key: &KeyEvents, dumps: &[(Eve
         let (common, rest) = dump.records.split_at(count);
         if let Some((known, found)) = first_difference(known, common) {
             let by = known.map(|(_, by)| by).or(agreed.by).unwrap_or(*id);
-            findings.accuse(Rule::ReplicaDivergence, &key.key, &[by, *id], || Story {
+            findings.accuse(Rule::ReplicaDivergence, &key.key, &[by, *id], || Explanation {
                 what: format!(
                     "One replica holds {}, another {}",
                     show(known.map(|(record, _)| record)),
@@ -111,7 +111,7 @@ fn compare_dump_with_clients(
         let Some(slot) = values.at(record.offset).filter(|slot| !slot.contested) else { continue };
         let client_value = values.get(slot.value).text;
         if *client_value != record.value {
-            findings.accuse(Rule::InconsistentOffset, &gaps.key.key, &[slot.by, id], || Story {
+            findings.accuse(Rule::InconsistentOffset, &gaps.key.key, &[slot.by, id], || Explanation {
                 what: format!(
                     "A replica holds {:?} at offset {}, but clients saw {client_value:?}",
                     record.value, record.offset
@@ -125,12 +125,12 @@ fn compare_dump_with_clients(
         let value = values.get_mut(value);
         let text = value.text;
         if value.read.is_some() {
-            findings.accuse(Rule::ReplicaDivergence, &gaps.key.key, &[value.offset_by, id], || Story {
+            findings.accuse(Rule::ReplicaDivergence, &gaps.key.key, &[value.offset_by, id], || Explanation {
                 what: format!("A replica holds nothing at offset {offset}, but clients saw {text:?}"),
                 expected: format!("{text:?} at offset {offset} on every replica"),
             });
         } else if !std::mem::replace(&mut value.lost, true) {
-            findings.accuse(Rule::LostWrite, &gaps.key.key, &[value.offset_by, id], || Story {
+            findings.accuse(Rule::LostWrite, &gaps.key.key, &[value.offset_by, id], || Explanation {
                 what: format!(
                     "{text:?} was acknowledged at offset {offset}, but a replica past that offset does not have it"
                 ),
@@ -148,7 +148,7 @@ fn compare_state_hashes(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>
         };
         let (hash, by) = *hashes.entry(result.applied).or_insert((result.hash, id));
         if hash != result.hash {
-            findings.accuse(Rule::ReplicaDivergence, &key.key, &[by, id], || Story {
+            findings.accuse(Rule::ReplicaDivergence, &key.key, &[by, id], || Explanation {
                 what: format!("Two replicas that applied index {} have different states", result.applied),
                 expected: "equal states at the same applied index: the state depends only on the log"
                     .to_owned(),

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::codes::no_key;
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::subjects::{EventId, Subjects};
 use crate::operation::{Call, Operation};
 use crate::report::Rule;
@@ -117,7 +117,7 @@ fn check_topic_listing(
     let is_shown = listing.shows(topic);
     if let (true, Some((gone_ns, by))) = (is_shown, life.gone) {
         if gone_ns < listing.invoked_ns {
-            findings.accuse(Rule::MetaRegress, &no_key(), &[by, listing.id], || Story {
+            findings.accuse(Rule::MetaRegress, &no_key(), &[by, listing.id], || Explanation {
                 what: format!("Topic {topic} is listed, although it was deleted before the request"),
                 expected: "a deleted topic stays deleted; a recreated topic has a new id".to_owned(),
             });
@@ -129,7 +129,7 @@ fn check_topic_listing(
     let must_be_shown =
         life.alive_ns < listing.invoked_ns && listing.returned_ns < deleted_ns && listing.covers(topic);
     if must_be_shown && !is_shown {
-        findings.accuse(Rule::MetaRegress, &no_key(), &[life.alive_by, listing.id], || Story {
+        findings.accuse(Rule::MetaRegress, &no_key(), &[life.alive_by, listing.id], || Explanation {
             what: format!(
                 "Topic {topic} is not listed, although it existed before the request and was not deleted"
             ),

@@ -4,7 +4,7 @@
 //! then. It is over for everybody once its EndTxn was acknowledged, or a later InitProducerId of the same
 //! transactional id was.
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::hash::QuickMap;
 use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::values::Value;
@@ -161,7 +161,7 @@ impl Transactions {
         if transaction.is_aborted() {
             let events: Vec<EventId> =
                 [Some(value.send), transaction.abort, Some(fetch.id)].into_iter().flatten().collect();
-            findings.accuse(Rule::G1a, &key.key, &events, || Story {
+            findings.accuse(Rule::G1a, &key.key, &events, || Explanation {
                 what: format!(
                     "A read_committed fetch returned {:?} at offset {}, though transaction {:?} was aborted",
                     record.value, record.offset, transaction.name
@@ -174,7 +174,7 @@ impl Transactions {
         if commit_invoked_ns.is_none_or(|commit_invoked_ns| commit_invoked_ns > fetch.returned_ns) {
             let events: Vec<EventId> =
                 [Some(value.send), Some(fetch.id), transaction.commit].into_iter().flatten().collect();
-            findings.accuse(Rule::Precommitted, &key.key, &events, || Story {
+            findings.accuse(Rule::Precommitted, &key.key, &events, || Explanation {
                 what: format!(
                     "A read_committed fetch returned {:?} at offset {} while transaction {:?} was still open",
                     record.value, record.offset, transaction.name

@@ -4,7 +4,7 @@
 //! what can be found record by record: two values at one offset, one value at two, values nobody sent or whose send
 //! had failed, records read before they were sent, and what `read_committed` must hide.
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::hash::QuickMap;
 use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
 use super::transactions::{TransactionId, Transactions};
@@ -235,7 +235,7 @@ impl<'a> Values<'a> {
             slot.contested = true;
             let slot = *slot;
             let (first, second) = (self.get(slot.value).text, self.get(id).text);
-            findings.accuse(Rule::InconsistentOffset, &key.key, &[slot.by, by], || Story {
+            findings.accuse(Rule::InconsistentOffset, &key.key, &[slot.by, by], || Explanation {
                 what: format!("Offset {offset} held {first:?} in one operation and {second:?} in another"),
                 expected: "one value per offset, permanently and on every replica".to_owned(),
             });
@@ -247,7 +247,7 @@ impl<'a> Values<'a> {
         } else if value.offset != offset && !value.repeatable && !value.duplicated {
             value.duplicated = true;
             let (text, first, send, first_by) = (value.text, value.offset, value.send, value.offset_by);
-            findings.accuse(Rule::Duplicate, &key.key, &[send, first_by, by], || Story {
+            findings.accuse(Rule::Duplicate, &key.key, &[send, first_by, by], || Explanation {
                 what: format!(
                     "{text:?} was sent once but is stored at offset {first} and at offset {offset}"
                 ),
@@ -276,7 +276,7 @@ impl<'a> Values<'a> {
         value.read.get_or_insert(fetch.id);
         if value.born_ns > fetch.returned_ns {
             let send = value.send;
-            findings.accuse(Rule::Phantom, &key.key, &[fetch.id, send], || Story {
+            findings.accuse(Rule::Phantom, &key.key, &[fetch.id, send], || Explanation {
                 what: format!("{:?} was read at offset {} before it was sent", record.value, record.offset),
                 expected: "only records that a client had already sent".to_owned(),
             });
@@ -292,7 +292,7 @@ impl<'a> Values<'a> {
 
 /// A value that nobody sent.
 pub(super) fn accuse_garbage(findings: &mut Findings<'_, '_>, key: &KeyEvents, by: EventId, record: &Record) {
-    findings.accuse(Rule::Garbage, &key.key, &[by], || Story {
+    findings.accuse(Rule::Garbage, &key.key, &[by], || Explanation {
         what: format!(
             "Offset {} holds {:?}, which no client sent to this partition",
             record.offset, record.value
@@ -315,7 +315,7 @@ fn accuse_wrong_failure(
         accuse_garbage(findings, key, fetch.id, record);
         return;
     }
-    findings.accuse(Rule::WrongCode, &key.key, &[value.send, fetch.id], || Story {
+    findings.accuse(Rule::WrongCode, &key.key, &[value.send, fetch.id], || Explanation {
         what: format!(
             "The send of {:?} returned error {error}, which means that nothing was stored, but the record is stored \
              at offset {}",

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::findings::{Findings, Story};
+use super::findings::{Explanation, Findings};
 use super::hash::QuickMap;
 use super::subjects::{EventId, Subjects};
 use super::values::{Fate, fate};
@@ -124,7 +124,7 @@ fn succeeded_in(event: &Event) -> Option<&Text> {
 }
 
 fn accuse(findings: &mut Findings<'_, '_>, event: &Event, events: &[EventId], transactional_id: &str) {
-    findings.accuse(Rule::Zombie, &event.key, events, || Story {
+    findings.accuse(Rule::Zombie, &event.key, events, || Explanation {
         what: format!(
             "A {} request with transactional id {transactional_id:?} succeeded after its producer was replaced",
             event.operation.name()
@@ -143,7 +143,7 @@ fn check_epochs_are_unique(findings: &mut Findings<'_, '_>, subjects: &Subjects<
             continue;
         }
         let Some(before) = given.insert((result.id, result.epoch), id) else { continue };
-        findings.accuse(Rule::Zombie, &Text::default(), &[before, id], || Story {
+        findings.accuse(Rule::Zombie, &Text::default(), &[before, id], || Explanation {
             what: format!(
                 "Producer id {} with epoch {} was assigned to two producers",
                 result.id, result.epoch

@@ -4,16 +4,16 @@ use chronik_broker::security::{ANONYMOUS, USER};
 use serde_json::{Value, json};
 
 use super::topics::is_internal;
+use crate::context::RequestContext;
 use crate::leaders::controller;
 use crate::partitions;
 use crate::request::Request;
 use crate::response::HttpError;
-use crate::visit::Visit;
 
-pub(super) fn overview(visit: &Visit<'_>) -> Value {
-    let all: Vec<_> = visit.topics().flat_map(|topic| partitions::of(visit, topic)).collect();
-    let live = visit.live_nodes();
-    let nodes = visit.image.brokers.values().map(|broker| {
+pub(super) fn overview(context: &RequestContext<'_>) -> Value {
+    let all: Vec<_> = context.topics().flat_map(|topic| partitions::of(context, topic)).collect();
+    let live = context.live_nodes();
+    let nodes = context.image.brokers.values().map(|broker| {
         json!({
             "id": broker.id.0,
             "host": broker.endpoint.host,
@@ -24,16 +24,16 @@ pub(super) fn overview(visit: &Visit<'_>) -> Value {
             "replicas": all.iter().filter(|partition| partition.assignment.replicas.contains(&broker.id)).count(),
         })
     });
-    let internal = || visit.topics().filter(|topic| is_internal(topic));
-    let principal = &visit.client.principal;
+    let internal = || context.topics().filter(|topic| is_internal(topic));
+    let principal = &context.client.principal;
     json!({
         "version": env!("CARGO_PKG_VERSION"),
-        "cluster_id": visit.image.cluster_id,
-        "node": visit.id().0,
-        "controller": controller(visit.state()).map(|node| node.0),
+        "cluster_id": context.image.cluster_id,
+        "node": context.id().0,
+        "controller": controller(context.state()).map(|node| node.0),
         "user": principal.strip_prefix(USER).filter(|_| principal != ANONYMOUS),
         "nodes": nodes.collect::<Value>(),
-        "topics": visit.topics().count(),
+        "topics": context.topics().count(),
         "partitions": all.len(),
         "internal_topics": internal().count(),
         "internal_partitions": internal().map(|topic| topic.partitions.len()).sum::<usize>(),
@@ -42,17 +42,19 @@ pub(super) fn overview(visit: &Visit<'_>) -> Value {
     })
 }
 
-pub(super) async fn progress(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
+pub(super) async fn progress(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let mut all = Vec::new();
-    for node in visit.live_nodes() {
-        match visit.log_dirs(node, Vec::new()).await {
+    for node in context.live_nodes() {
+        match context.log_dirs(node, Vec::new()).await {
             Some(response) => all.extend(response.progress),
             // Its shards answer nobody while they open logs.
-            None if node == visit.id() => all.extend(visit.state().long_work.progress(node, &visit.image)),
+            None if node == context.id() => {
+                all.extend(context.state().long_work.progress(node, &context.image))
+            }
             None => {}
         }
     }
-    all.retain(|work| work.topic.is_empty() || visit.visibility.of_topic(&work.topic));
+    all.retain(|work| work.topic.is_empty() || context.visibility.of_topic(&work.topic));
     let work = request.part_of(&all)?.iter().map(|work| {
         json!({
             "node": work.node,

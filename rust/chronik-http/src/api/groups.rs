@@ -5,19 +5,19 @@ use std::collections::BTreeSet;
 use chronik_wire::error_code::ErrorCode;
 use serde_json::{Value, json};
 
+use crate::context::RequestContext;
 use crate::groups::{self, Committed, Group, Member};
 use crate::request::Request;
 use crate::response::{HttpError, Status};
-use crate::visit::Visit;
 use crate::{limits, partitions};
 
 /// The leaders of its partitions are the coordinators.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
-    let (all, note) = all_groups(visit, &request.search()).await;
+pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
+    let (all, note) = all_groups(context, &request.search()).await;
     let mut shown = request.part_of(&all)?.to_vec();
-    groups::describe(visit, &mut shown).await;
+    groups::describe(context, &mut shown).await;
     let groups = shown.iter().map(|group| {
         let members = group.members.as_ref().map(Vec::len);
         json!({ "name": group.name, "type": group.kind, "state": group.state, "members": members, "lag": group.lag() })
@@ -25,16 +25,16 @@ pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, 
     Ok(json!({ "total": all.len(), "groups": groups.collect::<Value>(), "note": note }))
 }
 
-pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
+pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let name = request.required("name")?;
-    let (mut found, note) = all_groups(visit, &|other| other == name).await;
+    let (mut found, note) = all_groups(context, &|other| other == name).await;
     if let Some(note) = note.filter(|_| found.is_empty()) {
         return Err(Status::UNAVAILABLE.because(note));
     }
-    groups::describe(visit, &mut found).await;
+    groups::describe(context, &mut found).await;
     let group = found
         .first()
-        .ok_or_else(|| visit.http_error(ErrorCode::GROUP_ID_NOT_FOUND, &format!("group {name}")))?;
+        .ok_or_else(|| context.http_error(ErrorCode::GROUP_ID_NOT_FOUND, &format!("group {name}")))?;
     let (Some(members), Some(offsets)) = (&group.members, &group.offsets) else {
         let text =
             format!("the coordinator did not describe group {name}; check your ACLs for the group, or retry");
@@ -54,16 +54,19 @@ pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Val
 }
 
 /// The groups of all coordinators whose names fit, by name, and why some may be missing.
-async fn all_groups(visit: &Visit<'_>, fits: &dyn Fn(&str) -> bool) -> (Vec<Group>, Option<String>) {
+async fn all_groups(
+    context: &RequestContext<'_>,
+    fits: &dyn Fn(&str) -> bool,
+) -> (Vec<Group>, Option<String>) {
     let coordinators =
-        visit.image.topic(OFFSETS_TOPIC).map(|topic| partitions::of(visit, topic)).unwrap_or_default();
+        context.image.topic(OFFSETS_TOPIC).map(|topic| partitions::of(context, topic)).unwrap_or_default();
     let leaders: BTreeSet<_> = coordinators.iter().map(|partition| partition.leader).collect();
     let mut cause = leaders.contains(&None).then(|| {
         format!("a partition of {OFFSETS_TOPIC} is offline; start the nodes that host its replicas")
     });
     let mut all = Vec::new();
     for node in leaders.into_iter().flatten() {
-        match groups::list(visit, node).await {
+        match groups::list(context, node).await {
             Ok(groups) => all.extend(groups.into_iter().filter(|group| fits(&group.name))),
             Err(error) => cause = Some(error.text),
         }

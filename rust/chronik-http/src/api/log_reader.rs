@@ -10,8 +10,8 @@ use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use chronik_wire::types::NodeId;
 
+use crate::context::RequestContext;
 use crate::response::HttpError;
-use crate::visit::Visit;
 use crate::{limits, partitions};
 
 /// The last version that names topics.
@@ -24,7 +24,7 @@ pub(super) const EARLIEST: i64 = -2;
 type Take<'a> = &'a mut dyn FnMut(&Record, bool) -> ControlFlow<()>;
 
 pub(super) struct LogReader<'a> {
-    visit: &'a Visit<'a>,
+    context: &'a RequestContext<'a>,
     topic: &'a str,
     partition: i32,
     pub(super) leader: NodeId,
@@ -40,22 +40,27 @@ pub(super) struct Reached {
 
 impl<'a> LogReader<'a> {
     pub(super) fn of(
-        visit: &'a Visit<'a>,
+        context: &'a RequestContext<'a>,
         topic: &'a str,
         partition: i64,
     ) -> Result<LogReader<'a>, HttpError> {
-        let count = visit.topic(topic)?.partitions.len();
-        let error_for = |code| visit.http_error(code, &format!("partition {partition} of topic {topic}"));
+        let count = context.topic(topic)?.partitions.len();
+        let error_for = |code| context.http_error(code, &format!("partition {partition} of topic {topic}"));
         let partition = i32::try_from(partition).ok().filter(|partition| (*partition as usize) < count);
         let partition = partition.ok_or_else(|| error_for(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))?;
-        let (leader, _) = partitions::leader(visit, topic, partition)
+        let (leader, _) = partitions::leader(context, topic, partition)
             .ok_or_else(|| error_for(ErrorCode::LEADER_NOT_AVAILABLE))?;
-        Ok(LogReader { visit, topic, partition, leader })
+        Ok(LogReader { context, topic, partition, leader })
     }
 
     /// For a partition whose leader the caller has already looked up.
-    pub(super) fn at(visit: &'a Visit<'a>, topic: &'a str, partition: i32, leader: NodeId) -> LogReader<'a> {
-        LogReader { visit, topic, partition, leader }
+    pub(super) fn at(
+        context: &'a RequestContext<'a>,
+        topic: &'a str,
+        partition: i32,
+        leader: NodeId,
+    ) -> LogReader<'a> {
+        LogReader { context, topic, partition, leader }
     }
 
     /// The offsets that there are.
@@ -66,7 +71,7 @@ impl<'a> LogReader<'a> {
     /// The first offset at or after a time; negative if there is none.
     pub(super) async fn offset_at(&self, timestamp: i64) -> Result<i64, HttpError> {
         let mut results =
-            list_offsets(self.visit, self.leader, self.topic, &[self.partition], timestamp).await?;
+            list_offsets(self.context, self.leader, self.topic, &[self.partition], timestamp).await?;
         let result = results.remove(&self.partition).unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR));
         result.or_else(|code| self.check(code).map(|()| -1))
     }
@@ -90,7 +95,7 @@ impl<'a> LogReader<'a> {
             vec![FetchPartition { partition, fetch_offset, partition_max_bytes, ..Default::default() }];
         let topics = vec![FetchTopic { topic: self.topic.to_owned(), partitions, ..FetchTopic::default() }];
         let mut response = self
-            .visit
+            .context
             .send_request(self.leader, FETCH_VERSION, &FetchRequest { topics, ..FetchRequest::default() })
             .await?;
         self.check(response.error_code)?;
@@ -100,13 +105,13 @@ impl<'a> LogReader<'a> {
     }
 
     fn check(&self, code: ErrorCode) -> Result<(), HttpError> {
-        self.visit.check(code, &format!("records of topic {}", self.topic))
+        self.context.check(code, &format!("records of topic {}", self.topic))
     }
 }
 
 /// Sends one ListOffsets request, and returns the offset or the error of each partition.
 pub(super) async fn list_offsets(
-    visit: &Visit<'_>,
+    context: &RequestContext<'_>,
     leader: NodeId,
     topic: &str,
     partitions: &[i32],
@@ -119,7 +124,7 @@ pub(super) async fn list_offsets(
         partitions: partitions.iter().map(partition).collect(),
     }];
     let request = ListOffsetsRequest { topics, ..ListOffsetsRequest::default() };
-    let response = visit.send_request(leader, LIST_OFFSETS_VERSION, &request).await?;
+    let response = context.send_request(leader, LIST_OFFSETS_VERSION, &request).await?;
     let results = response.topics.into_iter().flat_map(|topic| topic.partitions).map(|result| {
         let offset = if result.error_code.is_error() { Err(result.error_code) } else { Ok(result.offset) };
         (result.partition_index, offset)

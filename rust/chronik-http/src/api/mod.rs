@@ -11,35 +11,35 @@ mod topics;
 use serde_json::Value;
 use tokio::sync::Mutex;
 
+use crate::context::RequestContext;
 use crate::request::Request;
 use crate::response::{HttpError, Status};
-use crate::visit::Visit;
 
 pub(crate) async fn handle_request(
-    visit: &Visit<'_>,
+    context: &RequestContext<'_>,
     request: &Request,
     reading: &Mutex<()>,
 ) -> Result<Value, HttpError> {
     match request.path.as_str() {
-        "/api/cluster" => Ok(cluster::overview(visit)),
-        "/api/progress" => cluster::progress(visit, request).await,
-        "/api/topics" => topics::list(visit, request).await,
-        "/api/topic" => topics::describe(visit, request).await,
-        "/api/groups" => groups::list(visit, request).await,
-        "/api/group" => groups::describe(visit, request).await,
-        "/api/quotas" => settings::quotas(visit, request).await,
-        "/api/configs" => settings::configs(visit, request).await,
+        "/api/cluster" => Ok(cluster::overview(context)),
+        "/api/progress" => cluster::progress(context, request).await,
+        "/api/topics" => topics::list(context, request).await,
+        "/api/topic" => topics::describe(context, request).await,
+        "/api/groups" => groups::list(context, request).await,
+        "/api/group" => groups::describe(context, request).await,
+        "/api/quotas" => settings::quotas(context, request).await,
+        "/api/configs" => settings::configs(context, request).await,
         "/api/records" => {
             let _alone = reading.lock().await;
-            records::list(visit, request).await
+            records::list(context, request).await
         }
         "/api/scan" => {
             let _alone = reading.lock().await;
-            scan::page(visit, request).await
+            scan::page(context, request).await
         }
         "/api/schema" => {
             let _alone = reading.lock().await;
-            records::schema(visit, request).await
+            records::schema(context, request).await
         }
         path => Err(Status::NOT_FOUND.because(format!("unknown path {path}; the web UI is at /"))),
     }

@@ -5,9 +5,9 @@ use chronik_wire::messages::{DescribeClientQuotasRequest, DescribeConfigsRequest
 use chronik_wire::types::NodeId;
 use serde_json::{Value, json};
 
+use crate::context::RequestContext;
 use crate::request::Request;
 use crate::response::{HttpError, Status};
-use crate::visit::Visit;
 
 const QUOTAS_VERSION: i16 = 1;
 const CONFIGS_VERSION: i16 = 4;
@@ -16,10 +16,10 @@ const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const GROUP: i8 = 32;
 
-pub(super) async fn quotas(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
+pub(super) async fn quotas(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let response =
-        visit.send_request(visit.id(), QUOTAS_VERSION, &DescribeClientQuotasRequest::default()).await?;
-    visit.check(response.error_code, "client quotas")?;
+        context.send_request(context.id(), QUOTAS_VERSION, &DescribeClientQuotasRequest::default()).await?;
+    context.check(response.error_code, "client quotas")?;
     let all = response.entries.unwrap_or_default();
     let quotas = request.part_of(&all)?.iter().map(|entry| {
         let mut quota = json!({ "entity": {}, "values": {} });
@@ -30,11 +30,11 @@ pub(super) async fn quotas(visit: &Visit<'_>, request: &Request) -> Result<Value
     Ok(json!({ "total": all.len(), "quotas": quotas.collect::<Value>() }))
 }
 
-pub(super) async fn configs(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
+pub(super) async fn configs(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let (kind, name) = (request.required("kind")?, request.required("name")?);
     let (resource_type, node) = match (kind.as_str(), name.parse()) {
-        ("topic", _) => (TOPIC, visit.id()),
-        ("group", _) => (GROUP, visit.id()),
+        ("topic", _) => (TOPIC, context.id()),
+        ("group", _) => (GROUP, context.id()),
         // Only a broker itself knows what it was started with.
         ("broker", Ok(id)) => (BROKER, NodeId(id)),
         _ => {
@@ -48,8 +48,9 @@ pub(super) async fn configs(visit: &Visit<'_>, request: &Request) -> Result<Valu
     let resources =
         vec![DescribeConfigsResource { resource_type, resource_name: name, configuration_keys: None }];
     let request = DescribeConfigsRequest { resources, include_synonyms: true, include_documentation: false };
-    let result = visit.send_request(node, CONFIGS_VERSION, &request).await?.results.pop().unwrap_or_default();
-    visit.check(result.error_code, &what)?;
+    let result =
+        context.send_request(node, CONFIGS_VERSION, &request).await?.results.pop().unwrap_or_default();
+    context.check(result.error_code, &what)?;
     let configs = result.configs.iter().map(|config| {
         let synonyms = config.synonyms.iter();
         let synonyms =

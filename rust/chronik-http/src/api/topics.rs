@@ -4,26 +4,29 @@ use chronik_metadata::{INTERNAL_TOPICS, Topic};
 use chronik_wire::messages::describe_log_dirs::DescribeLogDirsPartition;
 use serde_json::{Value, json};
 
+use crate::context::RequestContext;
 use crate::request::Request;
 use crate::response::HttpError;
-use crate::visit::Visit;
 use crate::{limits, partitions};
 
 pub(super) fn is_internal(topic: &Topic) -> bool {
     INTERNAL_TOPICS.contains(&&*topic.name)
 }
 
-pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
+pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let (fits, with_internal) = (request.search(), request.text("internal").as_deref() == Some("true"));
-    let all: Vec<&Topic> =
-        visit.topics().filter(|topic| fits(&topic.name) && (with_internal || !is_internal(topic))).collect();
+    let all: Vec<&Topic> = context
+        .topics()
+        .filter(|topic| fits(&topic.name) && (with_internal || !is_internal(topic)))
+        .collect();
     let shown: Vec<_> =
-        request.part_of(&all)?.iter().map(|topic| (topic, partitions::of(visit, topic))).collect();
+        request.part_of(&all)?.iter().map(|topic| (topic, partitions::of(context, topic))).collect();
     let leader = |partition: &partitions::Partition<'_>| Some((partition.leader?, partition.key));
     let leaders = shown.iter().flat_map(|(_, partitions)| partitions).filter_map(leader);
-    let replicas = partitions::replicas(visit, leaders.take(limits::COUNTED_PARTITIONS_MAX).collect()).await;
+    let replicas =
+        partitions::replicas(context, leaders.take(limits::COUNTED_PARTITIONS_MAX).collect()).await;
     // As with DescribeLogDirs.
-    let shows_sizes = visit.visibility.of_cluster();
+    let shows_sizes = context.visibility.of_cluster();
     let topics = shown.iter().map(|(topic, partitions)| {
         // A total is null if any partition is missing: a partial sum would look like lost records.
         let total = |amount: fn(&DescribeLogDirsPartition) -> i64| {
@@ -44,15 +47,15 @@ pub(super) async fn list(visit: &Visit<'_>, request: &Request) -> Result<Value, 
     Ok(json!({ "total": all.len(), "topics": topics.collect::<Value>() }))
 }
 
-pub(super) async fn describe(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
-    let topic = visit.topic(&request.required("name")?)?;
-    let all = partitions::of(visit, topic);
+pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
+    let topic = context.topic(&request.required("name")?)?;
+    let all = partitions::of(context, topic);
     let shown = request.part_of(&all)?;
     let replica_keys =
         shown.iter().flat_map(|one| one.assignment.replicas.iter().map(|node| (*node, one.key)));
-    let replicas = partitions::replicas(visit, replica_keys.collect()).await;
+    let replicas = partitions::replicas(context, replica_keys.collect()).await;
     // As with DescribeLogDirs.
-    let shows_sizes = visit.visibility.of_cluster();
+    let shows_sizes = context.visibility.of_cluster();
     let partitions = shown.iter().map(|partition| {
         // A node of an earlier release tells no offsets.
         let replica = |node| replicas.get(&(node, partition.key)).filter(|replica| replica.high_watermark >= 0);

@@ -10,8 +10,8 @@ use chronik_wire::messages::{
 use chronik_wire::types::NodeId;
 
 use super::group::Member;
+use crate::context::RequestContext;
 use crate::response::HttpError;
-use crate::visit::Visit;
 
 /// The four responses are alike but for how they say what a member was assigned.
 macro_rules! members_by_group {
@@ -32,7 +32,7 @@ macro_rules! members_by_group {
 
 /// The members of groups of one type at one coordinator, by group.
 pub(super) async fn of(
-    visit: &Visit<'_>,
+    context: &RequestContext<'_>,
     node: NodeId,
     kind: &str,
     group_ids: Vec<String>,
@@ -41,7 +41,7 @@ pub(super) async fn of(
     Ok(match kind {
         "consumer" => {
             let request = ConsumerGroupDescribeRequest { group_ids, include_authorized_operations };
-            members_by_group!(visit.send_request(node, 1, &request).await?, |group, member| {
+            members_by_group!(context.send_request(node, 1, &request).await?, |group, member| {
                 member
                     .assignment
                     .topic_partitions
@@ -51,7 +51,7 @@ pub(super) async fn of(
         }
         "share" => {
             let request = ShareGroupDescribeRequest { group_ids, include_authorized_operations };
-            members_by_group!(visit.send_request(node, 1, &request).await?, |group, member| {
+            members_by_group!(context.send_request(node, 1, &request).await?, |group, member| {
                 member
                     .assignment
                     .topic_partitions
@@ -61,7 +61,7 @@ pub(super) async fn of(
         }
         "streams" => {
             let request = StreamsGroupDescribeRequest { group_ids, include_authorized_operations };
-            members_by_group!(visit.send_request(node, 0, &request).await?, |group, member| {
+            members_by_group!(context.send_request(node, 0, &request).await?, |group, member| {
                 // A task reads one partition of each source of its subtopology.
                 member.assignment.active_tasks.iter().flat_map(|tasks| {
                     let all =
@@ -78,7 +78,7 @@ pub(super) async fn of(
         }
         _ => {
             let request = DescribeGroupsRequest { groups: group_ids, include_authorized_operations };
-            members_by_group!(visit.send_request(node, 5, &request).await?, |group, member| {
+            members_by_group!(context.send_request(node, 5, &request).await?, |group, member| {
                 // Groups of other programs than consumers put anything there.
                 let read = read_versioned(member.member_assignment)
                     .ok()

@@ -8,16 +8,16 @@ use chronik_wire::messages::ListGroupsRequest;
 use chronik_wire::types::NodeId;
 
 pub(crate) use self::group::{Committed, Group, Member, total_lag};
+use crate::context::RequestContext;
 use crate::partitions;
 use crate::response::HttpError;
-use crate::visit::Visit;
 
 const LIST_VERSION: i16 = 5;
 
 /// The groups that a node coordinates, by name, without members and offsets.
-pub(crate) async fn list(visit: &Visit<'_>, coordinator: NodeId) -> Result<Vec<Group>, HttpError> {
-    let response = visit.send_request(coordinator, LIST_VERSION, &ListGroupsRequest::default()).await?;
-    visit.check(response.error_code, "the group list")?;
+pub(crate) async fn list(context: &RequestContext<'_>, coordinator: NodeId) -> Result<Vec<Group>, HttpError> {
+    let response = context.send_request(coordinator, LIST_VERSION, &ListGroupsRequest::default()).await?;
+    context.check(response.error_code, "the group list")?;
     let groups = response.groups.into_iter().map(|listed| Group {
         name: listed.group_id,
         kind: listed.group_type.to_lowercase(),
@@ -30,23 +30,23 @@ pub(crate) async fn list(visit: &Visit<'_>, coordinator: NodeId) -> Result<Vec<G
 }
 
 /// Fills in members and offsets, as far as they can be had.
-pub(crate) async fn describe(visit: &Visit<'_>, groups: &mut [Group]) {
+pub(crate) async fn describe(context: &RequestContext<'_>, groups: &mut [Group]) {
     let mut left: Vec<&mut Group> = groups.iter_mut().collect();
     // One request serves all groups of one type at one coordinator.
     while let Some((node, kind)) = left.first().map(|first| (first.coordinator, first.kind.clone())) {
         let alike: Vec<&mut Group> =
             left.extract_if(.., |group| group.coordinator == node && group.kind == kind).collect();
         let names: Vec<String> = alike.iter().map(|group| group.name.clone()).collect();
-        let mut members = members::of(visit, node, &kind, names.clone()).await.unwrap_or_default();
-        let mut offsets = offsets::of(visit, node, &kind, names).await.unwrap_or_default();
+        let mut members = members::of(context, node, &kind, names.clone()).await.unwrap_or_default();
+        let mut offsets = offsets::of(context, node, &kind, names).await.unwrap_or_default();
         for group in alike {
             (group.members, group.offsets) = (members.remove(&group.name), offsets.remove(&group.name));
         }
     }
     let all = groups.iter_mut().flat_map(|group| group.offsets.iter_mut().flatten());
     let led: Vec<_> =
-        all.filter_map(|one| Some((partitions::leader(visit, &one.topic, one.partition)?, one))).collect();
-    let leaders = partitions::replicas(visit, led.iter().map(|(leader, _)| *leader).collect()).await;
+        all.filter_map(|one| Some((partitions::leader(context, &one.topic, one.partition)?, one))).collect();
+    let leaders = partitions::replicas(context, led.iter().map(|(leader, _)| *leader).collect()).await;
     for (leader, committed) in led {
         committed.end = leaders.get(&leader).map(|leader| leader.high_watermark).filter(|end| *end >= 0);
         committed.lag = committed.lag.or(committed.end.map(|end| (end - committed.offset).max(0)));

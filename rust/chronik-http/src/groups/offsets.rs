@@ -9,8 +9,8 @@ use chronik_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchReques
 use chronik_wire::types::NodeId;
 
 use super::group::Committed;
+use crate::context::RequestContext;
 use crate::response::HttpError;
-use crate::visit::Visit;
 
 /// The last version that names topics.
 const OFFSET_FETCH_VERSION: i16 = 9;
@@ -19,7 +19,7 @@ const SHARE_OFFSETS_VERSION: i16 = 1;
 
 /// The offsets of groups of one type at one coordinator, by group.
 pub(super) async fn of(
-    visit: &Visit<'_>,
+    context: &RequestContext<'_>,
     node: NodeId,
     kind: &str,
     names: Vec<String>,
@@ -34,7 +34,7 @@ pub(super) async fn of(
             .into_iter()
             .map(|group_id| DescribeShareGroupOffsetsRequestGroup { group_id, topics: None });
         let request = DescribeShareGroupOffsetsRequest { groups: groups.collect() };
-        let response = visit.send_request(node, SHARE_OFFSETS_VERSION, &request).await?;
+        let response = context.send_request(node, SHARE_OFFSETS_VERSION, &request).await?;
         for group in response.groups.into_iter().filter(|group| !group.error_code.is_error()) {
             let offsets = found.entry(group.group_id).or_default();
             for topic in &group.topics {
@@ -52,7 +52,7 @@ pub(super) async fn of(
     }
     let groups = names.into_iter().map(|group_id| OffsetFetchRequestGroup { group_id, ..Default::default() });
     let request = OffsetFetchRequest { groups: groups.collect(), ..OffsetFetchRequest::default() };
-    let response = visit.send_request(node, OFFSET_FETCH_VERSION, &request).await?;
+    let response = context.send_request(node, OFFSET_FETCH_VERSION, &request).await?;
     for group in response.groups.into_iter().filter(|group| !group.error_code.is_error()) {
         let offsets = found.entry(group.group_id).or_default();
         for topic in &group.topics {

@@ -1,9 +1,9 @@
 //! Members and lag of the groups that a node coordinates.
 
 use super::exposition::{Exposition, Metric};
+use crate::context::RequestContext;
 use crate::groups::{self, total_lag};
 use crate::limits;
-use crate::visit::Visit;
 
 const MEMBERS: Metric = ("kafka_consumergroup_members", "Number of members in a group.");
 const GROUP_LAG: Metric =
@@ -14,14 +14,14 @@ const LAG: Metric = ("kafka_consumergroup_lag", "Lag of a group in records for o
 const OFFSET: Metric =
     ("kafka_consumergroup_current_offset", "Committed offset of a group for one partition.");
 
-pub(super) async fn write(out: &mut Exposition, visit: &Visit<'_>) {
+pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
     // Between two coordinators there is a gap in the series, and the rest of the scrape is still good.
-    let Ok(mut groups) = groups::list(visit, visit.id()).await else { return };
+    let Ok(mut groups) = groups::list(context, context.id()).await else { return };
     let all = groups.len();
     groups.retain(|group| group.name.len() <= limits::LABEL_BYTES_MAX);
     groups.truncate(limits::GROUP_SERIES_MAX);
     out.left_out("groups", all - groups.len());
-    groups::describe(visit, &mut groups).await;
+    groups::describe(context, &mut groups).await;
     let (mut topics, mut offsets) = (0, 0);
     for group in &groups {
         let name = ("consumergroup", group.name.as_str());

@@ -11,25 +11,28 @@ use chronik_wire::error_code::ErrorCode;
 use tokio::time::timeout;
 
 use self::exposition::Exposition;
+use crate::context::RequestContext;
 use crate::limits;
 use crate::node::LocalNode;
 use crate::response::{HttpError, Response};
-use crate::visit::Visit;
 
-pub(crate) async fn scrape(visit: &Visit<'_>, nodes: &[Box<dyn LocalNode>]) -> Result<Response, HttpError> {
-    if !visit.visibility.authorize_cluster() {
-        return Err(visit.http_error(
+pub(crate) async fn scrape(
+    context: &RequestContext<'_>,
+    nodes: &[Box<dyn LocalNode>],
+) -> Result<Response, HttpError> {
+    if !context.visibility.authorize_cluster() {
+        return Err(context.http_error(
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
             "metrics, which require DESCRIBE on the cluster",
         ));
     }
     let mut out = Exposition::default();
-    for visit in nodes.iter().filter_map(|node| Visit::of(&**node, visit.client.clone()).ok()) {
-        out.node = visit.id().0;
-        counters::write(&mut out, visit.node);
-        replicas::write(&mut out, &visit).await;
+    for context in nodes.iter().filter_map(|node| RequestContext::of(&**node, context.client.clone()).ok()) {
+        out.node = context.id().0;
+        counters::write(&mut out, context.node);
+        replicas::write(&mut out, &context).await;
         // Lag needs other nodes, and one that is silent must not cost the whole scrape.
-        let _ = timeout(limits::LAG_TIMEOUT, groups::write(&mut out, &visit)).await;
+        let _ = timeout(limits::LAG_TIMEOUT, groups::write(&mut out, &context)).await;
     }
     Ok(Response::of("text/plain; version=0.0.4", out.finish()))
 }

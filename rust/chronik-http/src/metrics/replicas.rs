@@ -4,9 +4,9 @@ use chronik_broker::WorkKind;
 use chronik_broker::inspection::Inventory;
 
 use super::exposition::{Exposition, Metric};
+use crate::context::RequestContext;
 use crate::leaders::controller;
 use crate::node::on_shard;
-use crate::visit::Visit;
 use crate::{limits, partitions};
 
 const CONTROLLER: Metric = (
@@ -64,16 +64,18 @@ const WORK: Metric = (
 const WORK_DONE: Metric =
     ("chronik_work_done_ratio", "Completed fraction of the running background tasks; 1 if there are none.");
 
-pub(super) async fn write(out: &mut Exposition, visit: &Visit<'_>) {
-    write_leaders(out, visit);
-    let work = match on_shard(visit.node, async |broker| (broker.inventory().await, broker.progress().await))
-        .await
+pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
+    write_leaders(out, context);
+    let work = match on_shard(context.node, async |broker| {
+        (broker.inventory().await, broker.progress().await)
+    })
+    .await
     {
         Some((inventory, work)) => {
-            write_inventory(out, visit, &inventory);
+            write_inventory(out, context, &inventory);
             work
         }
-        None => visit.state().long_work.progress(visit.id(), &visit.image),
+        None => context.state().long_work.progress(context.id(), &context.image),
     };
     for kind in WorkKind::ALL {
         let (count, done, total) = kind.sums(&work);
@@ -86,26 +88,26 @@ pub(super) async fn write(out: &mut Exposition, visit: &Visit<'_>) {
     }
 }
 
-fn write_leaders(out: &mut Exposition, visit: &Visit<'_>) {
-    let all: Vec<_> = visit.image.topics().flat_map(|topic| partitions::of(visit, topic)).collect();
-    let led = || all.iter().filter(|partition| partition.leader == Some(visit.id()));
+fn write_leaders(out: &mut Exposition, context: &RequestContext<'_>) {
+    let all: Vec<_> = context.image.topics().flat_map(|topic| partitions::of(context, topic)).collect();
+    let led = || all.iter().filter(|partition| partition.leader == Some(context.id()));
     out.add(LEADERS, led().count());
     out.add(UNDER_REPLICATED, led().filter(|partition| partition.is_under_replicated()).count());
     out.add(REASSIGNING, led().filter(|partition| partition.assignment.is_moving()).count());
-    let is_controller = controller(visit.state()) == Some(visit.id());
+    let is_controller = controller(context.state()) == Some(context.id());
     out.add(CONTROLLER, u8::from(is_controller));
     if is_controller {
-        let (live, registered) = (visit.live_nodes(), &visit.image.brokers);
+        let (live, registered) = (context.live_nodes(), &context.image.brokers);
         let down = registered.keys().filter(|node| !live.contains(node)).count();
         out.add(BROKERS, registered.len() - down);
         out.add(DOWN, down);
-        out.add(TOPICS, visit.image.topic_count());
+        out.add(TOPICS, context.image.topic_count());
         out.add(PARTITIONS, all.len());
         out.add(OFFLINE, all.iter().filter(|partition| partition.leader.is_none()).count());
     }
 }
 
-fn write_inventory(out: &mut Exposition, visit: &Visit<'_>, inventory: &Inventory) {
+fn write_inventory(out: &mut Exposition, context: &RequestContext<'_>, inventory: &Inventory) {
     let Inventory { replicas, volume, .. } = inventory;
     out.add(REPLICAS, replicas.len());
     out.add(STOPPED, replicas.iter().filter(|replica| replica.is_stopped).count());
@@ -118,8 +120,8 @@ fn write_inventory(out: &mut Exposition, visit: &Visit<'_>, inventory: &Inventor
     }
     let named = replicas
         .iter()
-        .filter_map(|replica| Some((&*visit.image.topic_by_id(replica.key.topic)?.name, replica)));
-    let mut named: Vec<_> = named.filter(|(topic, _)| visit.visibility.of_topic(topic)).collect();
+        .filter_map(|replica| Some((&*context.image.topic_by_id(replica.key.topic)?.name, replica)));
+    let mut named: Vec<_> = named.filter(|(topic, _)| context.visibility.of_topic(topic)).collect();
     // The same ones in every scrape, and those of users before the cluster's own.
     named.sort_unstable_by_key(|(topic, replica)| (topic.starts_with("__"), *topic, replica.key.partition));
     out.left_out("partitions", named.len().saturating_sub(limits::PARTITION_SERIES_MAX));

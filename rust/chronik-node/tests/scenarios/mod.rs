@@ -74,7 +74,7 @@ fn stat(cluster: &Cluster, node: NodeId, name: &str) -> u64 {
 }
 
 /// What the nodes have logged, for the report of a failure.
-fn story(cluster: &Cluster) -> String {
+fn format_node_logs(cluster: &Cluster) -> String {
     let lines = cluster.node_ids().into_iter().flat_map(|node| {
         let lines = cluster.node_logs(node).unwrap();
         lines.into_iter().map(move |line| format!("\n  node {node}: {line}"))
@@ -98,7 +98,7 @@ pub fn every_replica_shows_what_was_acknowledged(carried: Carried, rounds: i64) 
             let latest = reader.latest("t").unwrap();
             assert_eq!(latest, Ok(round + 1), "end at node {node}");
             let fetched = reader.fetch("t", round, 0).unwrap();
-            assert_eq!(fetched.error_code, ErrorCode::NONE, "at node {node}, {}", story(&cluster));
+            assert_eq!(fetched.error_code, ErrorCode::NONE, "at node {node}, {}", format_node_logs(&cluster));
             assert_eq!(fetched.high_watermark, round + 1, "at node {node}");
             assert!(!fetched.records.is_empty(), "false empty at node {node}, round {round}");
         }
@@ -278,7 +278,7 @@ pub fn a_cluster_outlives_its_initial_members(carried: Carried) {
     assert_eq!(produce_acked(&cluster, "t", b"of their second incarnation"), 2);
     cluster.wipe(heirs[0]).unwrap();
     let restarted = cluster.restart(heirs[0]);
-    assert!(restarted.is_ok(), "{restarted:?}: {}", story(&cluster));
+    assert!(restarted.is_ok(), "{restarted:?}: {}", format_node_logs(&cluster));
     cluster.readmit(heirs[0]).unwrap();
     readable_everywhere(&cluster, 3);
 }

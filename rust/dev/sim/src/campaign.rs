@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::plan::Plan;
-use crate::schedule::{Outcome, Story, run};
+use crate::schedule::{Outcome, OutputMode, run};
 
 /// What to run.
 #[derive(Clone, Copy, Debug)]
@@ -86,7 +86,7 @@ impl Campaign {
                         {
                             return;
                         }
-                        let outcome = run(&Plan::draw(seed, self.duration_ms), Story::Quiet);
+                        let outcome = run(&Plan::draw(seed, self.duration_ms), OutputMode::Quiet);
                         let mut totals = totals.lock();
                         after(&outcome, &totals);
                         totals.add(outcome);

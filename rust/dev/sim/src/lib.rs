@@ -30,4 +30,4 @@ pub use plan::{
     Unsynced, WorkloadPlan,
 };
 pub use random::Random;
-pub use schedule::{Finding, Outcome, Story, run};
+pub use schedule::{Finding, Outcome, OutputMode, run};

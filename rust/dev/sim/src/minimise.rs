@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::plan::{Fault, Plan};
-use crate::schedule::{Outcome, Story, run};
+use crate::schedule::{Outcome, OutputMode, run};
 
 /// Schedules tried at most.
 const TRIES_MAX: usize = 150;
@@ -36,7 +36,7 @@ impl Minimiser {
             return false;
         }
         self.tries += 1;
-        let fails = run(&plan, Story::Quiet).findings.iter().any(|finding| finding.rule == self.rule);
+        let fails = run(&plan, OutputMode::Quiet).findings.iter().any(|finding| finding.rule == self.rule);
         if fails {
             self.best = plan;
         }

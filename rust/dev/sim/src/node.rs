@@ -151,7 +151,7 @@ impl Future for NodeSleep {
         if !self.entered {
             self.entered = true;
             let at_us = self.clock.instant_us(self.at_ms).max(now_us + 1);
-            self.board.agenda.borrow_mut().enter(at_us, Event::Wake(context.waker().clone()));
+            self.board.event_queue.borrow_mut().enter(at_us, Event::Wake(context.waker().clone()));
         }
         Poll::Pending
     }

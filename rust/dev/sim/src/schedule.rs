@@ -49,13 +49,13 @@ pub struct Outcome {
     pub stops: BTreeMap<String, u64>,
     /// What clients saw.
     pub history: History,
-    /// The page that [`Story::AsTimeline`] asks for; none of a run that panics.
+    /// The page that [`OutputMode::AsTimeline`] asks for; none of a run that panics.
     pub timeline: Option<String>,
 }
 
 /// How much of a run is told on standard output while it runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Story {
+pub enum OutputMode {
     /// Nothing.
     Quiet,
     /// Starts, faults, elections, and what was found.
@@ -82,8 +82,8 @@ impl Finding {
 }
 
 /// Runs a plan.
-pub fn run(plan: &Plan, story: Story) -> Outcome {
-    match catch_unwind(AssertUnwindSafe(|| Schedule::new(plan, story).run())) {
+pub fn run(plan: &Plan, output_mode: OutputMode) -> Outcome {
+    match catch_unwind(AssertUnwindSafe(|| Schedule::new(plan, output_mode).run())) {
         Ok(outcome) => outcome,
         Err(panic) => {
             let text = panic.downcast_ref::<String>().cloned();
@@ -119,8 +119,8 @@ struct Schedule {
 }
 
 impl Schedule {
-    fn new(plan: &Plan, story: Story) -> Schedule {
-        let simulation = Simulation::new(plan.clone(), story);
+    fn new(plan: &Plan, output_mode: OutputMode) -> Schedule {
+        let simulation = Simulation::new(plan.clone(), output_mode);
         let slowest = plan.cluster.clock_per_mille.iter().copied().min().unwrap_or(1_000).min(1_000);
         let crowd = Crowd::new(&simulation.board, simulation.servers.ids(), plan.workload.clone(), slowest);
         Schedule {

@@ -33,7 +33,7 @@ use crate::network::{Link, Network};
 use crate::node::Timers;
 use crate::plan::Plan;
 use crate::random::{Random, SharedRandom};
-use crate::schedule::Story;
+use crate::schedule::OutputMode;
 use crate::switchboard::{CallError, Event, Incarnation, Switchboard, SyncEnd, TimerKind};
 use faults::Faults;
 use links::Links;
@@ -66,9 +66,9 @@ pub(crate) struct Simulation {
 
 impl Simulation {
     /// A cluster whose nodes start now.
-    pub(crate) fn new(plan: Plan, story: Story) -> Simulation {
+    pub(crate) fn new(plan: Plan, output_mode: OutputMode) -> Simulation {
         let mut random = Random::new(plan.seed ^ 0x7369_6d75_6c61_7465);
-        let board = Switchboard::new(random.fork(1), story);
+        let board = Switchboard::new(random.fork(1), output_mode);
         let network = Network::new(plan.network.clone(), random.fork(2));
         let (random, coverage) = (SharedRandom::new(random), CoverageCounters::default());
         let mut servers = Servers::new(&plan.cluster, &board, &random);
@@ -180,7 +180,7 @@ impl Simulation {
     pub(crate) fn run_until(&mut self, until_us: u64, done: impl Fn(&Simulation) -> bool) -> bool {
         self.settle();
         while !done(self) {
-            let next = self.board.agenda.borrow_mut().next(until_us).filter(|_| !self.is_storm());
+            let next = self.board.event_queue.borrow_mut().next(until_us).filter(|_| !self.is_storm());
             let Some((at_us, event)) = next else {
                 self.board.set_now_us(until_us);
                 return false;
@@ -427,8 +427,8 @@ impl Drop for Simulation {
     fn drop(&mut self) {
         self.servers.clear();
         let tasks = self.board.tasks.take();
-        let agenda = self.board.agenda.take();
-        drop((tasks, agenda));
+        let event_queue = self.board.event_queue.take();
+        drop((tasks, event_queue));
         self.board.calls.take();
     }
 }

@@ -15,10 +15,10 @@ use chronik_broker::NodeStatus;
 use chronik_replica::{ColdRead, LogTaskKind, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
 
-use crate::engine::{Agenda, Owner, Tasks, Trace};
+use crate::engine::{EventQueue, Owner, Tasks, Trace};
 use crate::network::Link;
 use crate::random::Random;
-use crate::schedule::Story;
+use crate::schedule::OutputMode;
 use crate::timeline::Recording;
 
 /// Which start of a node: the first is 1.
@@ -103,7 +103,7 @@ pub(crate) struct Call {
 /// The shared side of a simulation.
 pub(crate) struct Switchboard {
     now_us: Cell<u64>,
-    pub(crate) agenda: RefCell<Agenda<Event>>,
+    pub(crate) event_queue: RefCell<EventQueue<Event>>,
     pub(crate) tasks: RefCell<Tasks>,
     pub(crate) calls: RefCell<BTreeMap<u64, Call>>,
     /// Connections to listeners that ask for a login, and the incarnation of the node that has accepted each.
@@ -124,15 +124,15 @@ pub(crate) struct Switchboard {
 const CLIENT_LATENCY_US: u64 = 80;
 
 impl Switchboard {
-    pub(crate) fn new(random: Random, story: Story) -> Rc<Switchboard> {
+    pub(crate) fn new(random: Random, output_mode: OutputMode) -> Rc<Switchboard> {
         Rc::new(Switchboard {
             now_us: Cell::new(0),
-            agenda: RefCell::default(),
+            event_queue: RefCell::default(),
             tasks: RefCell::default(),
             calls: RefCell::default(),
             sasl_connections: RefCell::default(),
-            trace: RefCell::new(Trace::new(story)),
-            recording: (story == Story::AsTimeline).then(Recording::default),
+            trace: RefCell::new(Trace::new(output_mode)),
+            recording: (output_mode == OutputMode::AsTimeline).then(Recording::default),
             random: RefCell::new(random),
             next_call: Cell::new(1),
             last_stamp_ns: Cell::new(0),
@@ -160,7 +160,7 @@ impl Switchboard {
 
     /// Enters an event that happens `after_us` from now.
     pub(crate) fn after(&self, after_us: u64, event: Event) {
-        self.agenda.borrow_mut().enter(self.now_us() + after_us, event);
+        self.event_queue.borrow_mut().enter(self.now_us() + after_us, event);
     }
 
     /// Runs a client's future.
@@ -244,7 +244,7 @@ impl Switchboard {
         let last_us = connections.entry(connection).or_default();
         let at_us = (self.now_us() + self.client_latency_us()).max(*last_us);
         *last_us = at_us;
-        self.agenda.borrow_mut().enter(at_us, Event::Request(number));
+        self.event_queue.borrow_mut().enter(at_us, Event::Request(number));
         CallFuture { board: Rc::clone(self), number, timeout: self.sleep(timeout_us) }
     }
 
@@ -314,7 +314,7 @@ impl Future for Sleep {
         if !self.entered {
             // A future here stays with its task, so the first waker is the only one.
             self.entered = true;
-            self.board.agenda.borrow_mut().enter(self.at_us, Event::Wake(context.waker().clone()));
+            self.board.event_queue.borrow_mut().enter(self.at_us, Event::Wake(context.waker().clone()));
         }
         Poll::Pending
     }

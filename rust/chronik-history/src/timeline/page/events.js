@@ -52,7 +52,7 @@ const ROUTINE_ERRORS = [
 const ROUTINE_READS = /Fetch|Metadata|FindCoordinator|Telemetry/;
 /** A node drops its requests just before it is known to be down. */
 const STOPPING_US = 50_000;
-/** What `timeline/story.rs` records for an abandoned request. Any other reason means that the broker closed it. */
+/** What `timeline/request_trace.rs` records for an abandoned request. Any other reason means that the broker closed it. */
 const ABANDONED = "the connection ended or the node stopped";
 const TITLE_TOPICS_MAX = 3;
 

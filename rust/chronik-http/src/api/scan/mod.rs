@@ -22,9 +22,9 @@ use self::filter::Filter;
 use self::merge::{Merge, Order};
 use super::log_reader::{EARLIEST, LATEST, LogReader, list_offsets};
 use super::records;
+use crate::context::RequestContext;
 use crate::request::Request;
 use crate::response::{HttpError, Status};
-use crate::visit::Visit;
 use crate::{limits, partitions};
 
 /// A partition that can be read.
@@ -35,15 +35,15 @@ struct Log {
     at_time: Option<i64>,
 }
 
-pub(super) async fn page(visit: &Visit<'_>, request: &Request) -> Result<Value, HttpError> {
-    let topic = visit.topic(&request.required("topic")?)?;
+pub(super) async fn page(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
+    let topic = context.topic(&request.required("topic")?)?;
     let (order, filter) = (order(request)?, Filter::of(request)?);
     let resumed = request.text("cursor").filter(|text| !text.is_empty());
     let resumed = resumed.map(|text| cursor::decode(&text)).transpose()?;
     let (offset, timestamp) = (request.number("offset")?, request.number("timestamp")?);
-    let selected = selected_partitions(visit, topic, request)?;
+    let selected = selected_partitions(context, topic, request)?;
     let mut failures = BTreeMap::new();
-    let logs = locate(visit, topic, selected.clone(), timestamp, &mut failures).await;
+    let logs = locate(context, topic, selected.clone(), timestamp, &mut failures).await;
 
     // A position is a boundary between offsets: the scan reads what is below it, or what is at and above it.
     let positions: BTreeMap<i32, i64> = selected
@@ -65,7 +65,7 @@ pub(super) async fn page(visit: &Visit<'_>, request: &Request) -> Result<Value, 
     let mut merge = Merge::new(order, filter, ranges);
     let deadline = Instant::now() + limits::SCAN_TIMEOUT;
     while let Some((partition, offset)) = merge.next_fetch() {
-        match LogReader::at(visit, &topic.name, partition, logs[&partition].leader).fetch(offset).await {
+        match LogReader::at(context, &topic.name, partition, logs[&partition].leader).fetch(offset).await {
             Ok(bytes) => {
                 merge.on_fetch(partition, offset, split_batches(bytes).map_while(Result::ok).collect())
             }
@@ -127,7 +127,11 @@ fn order(request: &Request) -> Result<Order, HttpError> {
 }
 
 /// The one partition that the request names, or as many as one scan may read, beginning with `start`.
-fn selected_partitions(visit: &Visit<'_>, topic: &Topic, request: &Request) -> Result<Range<i32>, HttpError> {
+fn selected_partitions(
+    context: &RequestContext<'_>,
+    topic: &Topic,
+    request: &Request,
+) -> Result<Range<i32>, HttpError> {
     let (first, count) = match request.number("partition")? {
         Some(partition) => (partition, 1),
         None => (request.number("start")?.unwrap_or(0), limits::SCAN_PARTITIONS_MAX as i32),
@@ -137,22 +141,22 @@ fn selected_partitions(visit: &Visit<'_>, topic: &Topic, request: &Request) -> R
         Ok(first) if first < total => Ok(first..total.min(first + count)),
         _ => {
             let what = format!("partition {first} of topic {}", topic.name);
-            Err(visit.http_error(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, &what))
+            Err(context.http_error(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, &what))
         }
     }
 }
 
 /// Finds the leader and the offsets of each partition. Partitions for which that fails are added to `failures`.
 async fn locate(
-    visit: &Visit<'_>,
+    context: &RequestContext<'_>,
     topic: &Topic,
     selected: Range<i32>,
     timestamp: Option<i64>,
     failures: &mut BTreeMap<i32, HttpError>,
 ) -> BTreeMap<i32, Log> {
-    let error = |code| visit.http_error(code, &format!("records of topic {}", topic.name));
+    let error = |code| context.http_error(code, &format!("records of topic {}", topic.name));
     let mut by_leader = BTreeMap::<NodeId, Vec<i32>>::new();
-    for partition in partitions::of(visit, topic) {
+    for partition in partitions::of(context, topic) {
         let index = partition.key.partition.0;
         match partition.leader {
             _ if !selected.contains(&index) => {}
@@ -167,7 +171,7 @@ async fn locate(
             if led.is_empty() {
                 break;
             }
-            let response = list_offsets(visit, leader, &topic.name, &led, timestamp).await;
+            let response = list_offsets(context, leader, &topic.name, &led, timestamp).await;
             led.retain(|partition| {
                 let result = response.as_ref().map_err(HttpError::clone).and_then(|results| {
                     results

@@ -1,6 +1,6 @@
 //! `meta`: one seed decides everything.
 
-use chronik_sim::{Plan, Story, run};
+use chronik_sim::{OutputMode, Plan, run};
 
 use super::silence_panics;
 
@@ -24,7 +24,7 @@ impl Meta {
         let mut different = 0;
         for seed in self.from..self.from + self.seeds {
             let plan = Plan::draw(seed, self.seconds * 1_000);
-            let (one, other) = (run(&plan, Story::Quiet), run(&plan, Story::Quiet));
+            let (one, other) = (run(&plan, OutputMode::Quiet), run(&plan, OutputMode::Quiet));
             if (one.trace_hash, one.trace_events) != (other.trace_hash, other.trace_events) {
                 println!(
                     "seed {seed} DIFFERS: trace {:016x} over {} events, then {:016x} over {}",

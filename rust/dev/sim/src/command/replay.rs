@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use chronik_sim::{Plan, Story, run};
+use chronik_sim::{OutputMode, Plan, run};
 
 use super::report::{keep_history, keep_timeline, read_plan};
 
@@ -47,8 +47,8 @@ impl Replay {
         }
         #[cfg(feature = "mutants")]
         let _planted = super::mutants::named(self.mutant.as_deref())?.map(chronik_mutants::plant);
-        let story = if self.operations { Story::WithOperations } else { Story::Events };
-        let outcome = run(&plan, story);
+        let output_mode = if self.operations { OutputMode::WithOperations } else { OutputMode::Events };
+        let outcome = run(&plan, output_mode);
         if let Some(path) = &self.history {
             keep_history(&outcome, path)?;
         }

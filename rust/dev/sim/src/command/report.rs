@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use chronik_sim::{Outcome, Plan, Story, Totals, run};
+use chronik_sim::{Outcome, OutputMode, Plan, Totals, run};
 
 /// Findings shown of one schedule.
 const FINDINGS_SHOWN: usize = 3;
@@ -79,7 +79,7 @@ pub(super) fn keep_history(outcome: &Outcome, path: &Path) -> Result<(), String>
 
 /// Runs a plan once more, and keeps the page of its timeline.
 pub(super) fn keep_timeline(plan: &Plan, path: &Path) -> Result<(), String> {
-    let Some(page) = run(plan, Story::AsTimeline).timeline else {
+    let Some(page) = run(plan, OutputMode::AsTimeline).timeline else {
         println!("seed {}: a run that panics leaves no timeline", plan.seed);
         return Ok(());
     };

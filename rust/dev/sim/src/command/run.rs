@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use chronik_sim::{Campaign, Story, minimise};
+use chronik_sim::{Campaign, OutputMode, minimise};
 
 use super::report::{
     keep, keep_history, keep_timeline, print_coverage, print_faults, print_findings, print_totals, read_plan,
@@ -119,7 +119,7 @@ impl Run {
         paths.sort();
         let mut passed = true;
         for path in &paths {
-            let outcome = chronik_sim::run(&read_plan(path)?, Story::Quiet);
+            let outcome = chronik_sim::run(&read_plan(path)?, OutputMode::Quiet);
             if !outcome.findings.is_empty() {
                 println!("{} FAILED again:", path.display());
                 print_findings(&outcome);

@@ -1,9 +1,9 @@
 //! What runs a simulation and knows nothing of brokers: time, the agenda of what happens when, tasks, the trace.
 
-mod agenda;
+mod event_queue;
 mod tasks;
 mod trace;
 
-pub(crate) use agenda::Agenda;
+pub(crate) use event_queue::EventQueue;
 pub(crate) use tasks::{Owner, Tasks};
 pub(crate) use trace::Trace;

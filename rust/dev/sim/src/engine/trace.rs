@@ -2,20 +2,20 @@
 
 use chronik_splitmix::mix;
 
-use crate::schedule::Story;
+use crate::schedule::OutputMode;
 
 /// Folds every event into one number: two runs that did the same have the same one.
 #[derive(Debug)]
 pub(crate) struct Trace {
     hash: u64,
     events: u64,
-    story: Story,
+    output_mode: OutputMode,
 }
 
 impl Trace {
     /// An empty trace; the story goes to standard output.
-    pub(crate) fn new(story: Story) -> Trace {
-        Trace { hash: 0, events: 0, story }
+    pub(crate) fn new(output_mode: OutputMode) -> Trace {
+        Trace { hash: 0, events: 0, output_mode }
     }
 
     /// Something happened: when, and what it was.
@@ -40,14 +40,14 @@ impl Trace {
     /// A line of the story.
     #[allow(clippy::print_stdout, reason = "the story is the output of `replay`")]
     pub(crate) fn print_event(&self, now_us: u64, line: impl FnOnce() -> String) {
-        if matches!(self.story, Story::Events | Story::WithOperations) {
+        if matches!(self.output_mode, OutputMode::Events | OutputMode::WithOperations) {
             println!("{:>10.3} ms  {}", now_us as f64 / 1_000.0, line());
         }
     }
 
     /// A line about an operation of a client.
     pub(crate) fn print_operation(&self, now_us: u64, line: impl FnOnce() -> String) {
-        if self.story == Story::WithOperations {
+        if self.output_mode == OutputMode::WithOperations {
             self.print_event(now_us, line);
         }
     }
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn order_time_and_content_matter() {
         let run = |notes: &[(u64, &[u8])]| {
-            let mut trace = Trace::new(Story::Quiet);
+            let mut trace = Trace::new(OutputMode::Quiet);
             notes.iter().for_each(|(at, bytes)| trace.note(*at, &[Trace::digest(bytes)]));
             trace.hash()
         };

@@ -46,7 +46,7 @@ impl Links {
         let frame = Bytes::from(message.encode().concat());
         for at_us in arrivals {
             let event = Event::Deliver { link, sent_us, receiver, frame: frame.clone() };
-            self.board.agenda.borrow_mut().enter(at_us, event);
+            self.board.event_queue.borrow_mut().enter(at_us, event);
         }
     }
 
@@ -105,7 +105,7 @@ impl Links {
         for message in self.held.remove(&fault).unwrap_or_default() {
             self.coverage.record_path("messages_after_silence");
             let at_us = self.network.release_us(now_us);
-            self.board.agenda.borrow_mut().enter(at_us, message);
+            self.board.event_queue.borrow_mut().enter(at_us, message);
         }
     }
 

@@ -1,6 +1,6 @@
 //! A slice of the gate: schedules that must pass, schedules that failed once, and schedules that must fail.
 
-use chronik_sim::{Campaign, Outcome, Plan, Story, Totals, run};
+use chronik_sim::{Campaign, Outcome, OutputMode, Plan, Totals, run};
 
 /// Length of the phase with faults, in simulated milliseconds.
 const DURATION_MS: u64 = 8_000;
@@ -64,7 +64,7 @@ fn schedules_that_failed_once_pass() {
             threads.spawn(move || {
                 let plan: Plan =
                     toml::from_str(&std::fs::read_to_string(path).expect("a text")).expect("a plan");
-                let outcome = run(&plan, Story::Quiet);
+                let outcome = run(&plan, OutputMode::Quiet);
                 assert!(outcome.findings.is_empty(), "{}: {}", path.display(), describe(&outcome));
             });
         }
@@ -77,7 +77,7 @@ fn with_the_read_gate_switched_off_the_checker_sees_stale_reads() {
         .filter_map(|seed| {
             let mut plan = Plan::draw(seed, DURATION_MS);
             plan.cluster.gate_off = true;
-            run(&plan, Story::Quiet).findings.first().map(|finding| finding.rule.clone())
+            run(&plan, OutputMode::Quiet).findings.first().map(|finding| finding.rule.clone())
         })
         .collect();
     assert!(rules.len() >= 8, "most schedules notice: {rules:?}");

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 /// Future events by simulated time, in microseconds.
-pub(crate) struct Agenda<E> {
+pub(crate) struct EventQueue<E> {
     entries: BinaryHeap<Entry<E>>,
     entered: u64,
 }
@@ -36,13 +36,13 @@ impl<E> PartialEq for Entry<E> {
 
 impl<E> Eq for Entry<E> {}
 
-impl<E> Default for Agenda<E> {
+impl<E> Default for EventQueue<E> {
     fn default() -> Self {
-        Agenda { entries: BinaryHeap::new(), entered: 0 }
+        EventQueue { entries: BinaryHeap::new(), entered: 0 }
     }
 }
 
-impl<E> Agenda<E> {
+impl<E> EventQueue<E> {
     /// Enters an event.
     pub(crate) fn enter(&mut self, at_us: u64, event: E) {
         self.entered += 1;
@@ -64,12 +64,12 @@ mod tests {
 
     #[test]
     fn events_come_in_order_of_time_and_then_of_entry() {
-        let mut agenda = Agenda::default();
-        agenda.enter(5, 'b');
-        agenda.enter(1, 'a');
-        agenda.enter(5, 'c');
-        agenda.enter(9, 'd');
-        let order: Vec<_> = std::iter::from_fn(|| agenda.next(5)).collect();
+        let mut queue = EventQueue::default();
+        queue.enter(5, 'b');
+        queue.enter(1, 'a');
+        queue.enter(5, 'c');
+        queue.enter(9, 'd');
+        let order: Vec<_> = std::iter::from_fn(|| queue.next(5)).collect();
         assert_eq!(order, [(1, 'a'), (5, 'b'), (5, 'c')]);
     }
 }

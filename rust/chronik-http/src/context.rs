@@ -23,7 +23,7 @@ const CLIENT_ID: Option<&str> = Some("chronik-http");
 const FRAME_LENGTH_BYTES: usize = 4;
 const LOG_DIRS_VERSION: i16 = 4;
 
-pub(crate) struct Visit<'a> {
+pub(crate) struct RequestContext<'a> {
     pub(crate) node: &'a dyn LocalNode,
     pub(crate) client: ForwardedClient,
     pub(crate) visibility: Visibility,
@@ -31,11 +31,14 @@ pub(crate) struct Visit<'a> {
     pub(crate) image: Arc<MetaImage>,
 }
 
-impl<'a> Visit<'a> {
-    pub(crate) fn of(node: &'a dyn LocalNode, client: ForwardedClient) -> Result<Visit<'a>, HttpError> {
+impl<'a> RequestContext<'a> {
+    pub(crate) fn of(
+        node: &'a dyn LocalNode,
+        client: ForwardedClient,
+    ) -> Result<RequestContext<'a>, HttpError> {
         let state = node.state();
         let visibility = Visibility::of(state, &client).ok_or_else(|| health::unavailable(state))?;
-        Ok(Visit { node, client, visibility, image: state.image() })
+        Ok(RequestContext { node, client, visibility, image: state.image() })
     }
 
     pub(crate) fn state(&self) -> &NodeState {

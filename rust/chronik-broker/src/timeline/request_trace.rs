@@ -20,7 +20,7 @@ use crate::runtime::Runtime;
 
 /// Where a handler tells what becomes of its request. Clones are the same story.
 #[derive(Clone)]
-pub(crate) struct Story {
+pub(crate) struct RequestTrace {
     timeline: Arc<Timeline>,
     key: RequestKey,
 }
@@ -67,8 +67,8 @@ impl<'a> InFlightRequest<'a> {
         self.is_discarded_on_failure = true;
     }
 
-    pub(crate) fn story(&self) -> Story {
-        Story { timeline: Arc::clone(self.timeline), key: self.key }
+    pub(crate) fn trace(&self) -> RequestTrace {
+        RequestTrace { timeline: Arc::clone(self.timeline), key: self.key }
     }
 
     /// It was answered, with this as its first error, or its connection is closed for this reason.
@@ -97,7 +97,7 @@ impl Drop for InFlightRequest<'_> {
     }
 }
 
-impl Story {
+impl RequestTrace {
     /// Nothing is added once the request has ended.
     fn add(&self, add: impl FnOnce(&mut Request)) {
         self.timeline.requests(|requests| requests.get(self.key).map(add));

@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 /// Deadlines on the broker clock, in milliseconds.
 #[derive(Debug, Default)]
-pub(crate) struct Agenda {
+pub(crate) struct TimerQueue {
     by_time: BTreeSet<(i64, Arc<str>)>,
     by_id: BTreeMap<Arc<str>, i64>,
 }
 
-impl Agenda {
+impl TimerQueue {
     /// Sets or, with `None`, clears the deadline of a transactional id.
     pub(crate) fn set(&mut self, id: &Arc<str>, deadline_ms: Option<i64>) {
         if let Some(before) = self.by_id.remove(id) {
