@@ -38,13 +38,13 @@ def test_a_topic_is_created_described_grown_and_deleted(chronik_cluster):
         ("--group billing", "consumer.session.timeout.ms", "DYNAMIC_GROUP_CONFIG"),
     ],
 )
-def test_a_setting_is_set_shown_with_its_source_and_unset(chronik_cluster, whose, name, source):
+def test_a_setting_is_set_shown_with_its_source_and_unset(chronik_cluster, resource, name, source):
     chronik_cluster.create_topic("orders")
-    assert b"50000" not in run(chronik_cluster, f"configs set {whose} {name}=50000").output
-    assert f"{name} 50000 {whose.split()[0].lstrip('-')}" in run(chronik_cluster, f"configs {whose}").lines
-    assert source in [row["source"] for row in data(chronik_cluster, f"configs list {name} {whose}")]
-    run(chronik_cluster, f"configs {whose} unset {name}")
-    assert name not in [row["name"] for row in data(chronik_cluster, f"configs {whose}")]
+    assert b"50000" not in run(chronik_cluster, f"configs set {resource} {name}=50000").output
+    assert f"{name} 50000 {resource.split()[0].lstrip('-')}" in run(chronik_cluster, f"configs {resource}").lines
+    assert source in [row["source"] for row in data(chronik_cluster, f"configs list {name} {resource}")]
+    run(chronik_cluster, f"configs {resource} unset {name}")
+    assert name not in [row["name"] for row in data(chronik_cluster, f"configs {resource}")]
 
 
 def test_a_group_goes_on_where_it_stopped_and_is_reset(chronik_cluster):

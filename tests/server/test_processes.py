@@ -228,8 +228,8 @@ def write_at_a_new_leader(processes: Processes, dead_leader: int) -> None:
 
 def test_a_signal_during_a_start_is_heard(tmp_path):
     log = tmp_path / "log"
-    (nobody,) = free_ports(1)
-    ports = ["--kafka-port", "0", "--raft-addr", "127.0.0.1:0", "--join", f"127.0.0.1:{nobody}"]
+    (unused_port,) = free_ports(1)
+    ports = ["--kafka-port", "0", "--raft-addr", "127.0.0.1:0", "--join", f"127.0.0.1:{unused_port}"]
     command = [SERVER, "--node-id", "4", "--data-dir", tmp_path / "data", *ports]
     with log.open("wb") as output:
         process = subprocess.Popen(command, stdout=output, stderr=output)

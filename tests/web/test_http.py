@@ -196,12 +196,12 @@ def test_users_and_rights_are_those_of_the_kafka_listener():
         for topic in ("orders", "prices", "plans"):
             cluster.create_topic(topic)
             cluster.transfer_leader(topic, 0, 3)
-        nobody = Web(cluster.http_url, cluster.client_config("alice", "aiokafka")["ssl_context"])
-        alice, watcher = nobody.of_user("alice", "sec:ret"), nobody.of_user("watcher", "other")
-        assert [nobody.status(path) for path in ("/", "/api/cluster", "/metrics", "/readyz")] == [401, 401, 401, 200]
-        assert nobody.of_user("alice", "guess").status("/api/cluster") == 401
-        assert nobody.status("/api/cluster", Authorization=f"Bearer {cluster.token('alice')}") == 200
-        assert nobody.status("/api/cluster", Authorization=f"Bearer {cluster.token('alice', -3600)}") == 401
+        anonymous = Web(cluster.http_url, cluster.client_config("alice", "aiokafka")["ssl_context"])
+        alice, watcher = anonymous.of_user("alice", "sec:ret"), anonymous.of_user("watcher", "other")
+        assert [anonymous.status(path) for path in ("/", "/api/cluster", "/metrics", "/readyz")] == [401, 401, 401, 200]
+        assert anonymous.of_user("alice", "guess").status("/api/cluster") == 401
+        assert anonymous.status("/api/cluster", Authorization=f"Bearer {cluster.token('alice')}") == 200
+        assert anonymous.status("/api/cluster", Authorization=f"Bearer {cluster.token('alice', -3600)}") == 401
 
         assert [topic["name"] for topic in alice.api("topics")["topics"]] == ["orders", "prices"]
         assert alice.api("records", topic="orders")["records"] == []

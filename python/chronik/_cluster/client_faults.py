@@ -158,16 +158,16 @@ class ClientFaults(ClusterBase):
                 outage.wait(timeout=30)  # the producer has tried to reconnect
             future.get(timeout=30)
         """
-        who = _describe_clients(client_id)
+        clients = _describe_clients(client_id)
         # New requests are blocked first, so that no client can reconnect between the two steps.
         handle = self._runtime.running_engine().block_client(client_id)
         try:
-            with self._runtime.disturb(f"disconnection of {who}") as engine:
+            with self._runtime.disturb(f"disconnection of {clients}") as engine:
                 closed = engine.disconnect(client_id)
         except BaseException:
             handle.remove()
             raise
-        span = self._runtime.steps.begin_span(f"cluster unreachable for {who}")
+        span = self._runtime.steps.begin_span(f"cluster unreachable for {clients}")
         filters = Filters(client_id=client_id)
         return Interception(handle, filters, self._client_id_reader(), span=span, requires_client=closed == 0)
 

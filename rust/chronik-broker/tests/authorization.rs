@@ -411,8 +411,8 @@ fn a_topic_that_a_node_does_not_know_yet_is_deleted_by_nobody_without_the_right(
 
 #[test]
 fn settings_of_the_authorizer_count() {
-    let everybody = [("allow.everyone.if.no.acl.found", "true")];
-    let mut open = cluster(&everybody);
+    let allow_everyone = [("allow.everyone.if.no.acl.found", "true")];
+    let mut open = cluster(&allow_everyone);
     let reads = |cluster: &mut TestCluster| {
         let mut request = fetch_request("orders", 0, 0);
         (request.topics[0].topic_id, request.max_wait_ms) = (cluster.key("orders", 0).topic, 0);

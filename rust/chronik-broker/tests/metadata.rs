@@ -241,10 +241,10 @@ fn a_dead_node_is_dropped_and_its_replicas_are_offline() {
     let fenced =
         |include_fenced_brokers| DescribeClusterRequest { include_fenced_brokers, ..Default::default() };
     assert_eq!(cluster.call(NodeId(1), 2, &fenced(false)).brokers.len(), 2);
-    let everybody = cluster.call(NodeId(1), 2, &fenced(true)).brokers;
+    let all_brokers = cluster.call(NodeId(1), 2, &fenced(true)).brokers;
     let dead: Vec<_> =
-        everybody.iter().filter(|broker| broker.is_fenced).map(|broker| broker.broker_id).collect();
-    assert_eq!((everybody.len(), dead), (3, vec![3]));
+        all_brokers.iter().filter(|broker| broker.is_fenced).map(|broker| broker.broker_id).collect();
+    assert_eq!((all_brokers.len(), dead), (3, vec![3]));
 
     cluster.thaw(NodeId(3));
     cluster.wait_for("node 3 to be back", |cluster| {

@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::limits;
 use crate::network::connection::{PerConnectionLimits, RequestBudget, Service, serve};
 use crate::peers::tcp::admin::AdminRequest;
-use crate::peers::tcp::{ANYBODY, Hello, HelloError};
+use crate::peers::tcp::{ANY_NODE, Hello, HelloError};
 use crate::telemetry::stats::{IoCounters, NodeCounters};
 
 /// A request being executed: it ends with the pieces of its answer, with no answer at all, or with a reason to close.
@@ -58,7 +58,7 @@ where
 {
     let received = async {
         let hello = Hello::receive(&mut stream).await?;
-        if hello.to == ANYBODY {
+        if hello.to == ANY_NODE {
             AdminRequest::receive(&mut stream).await?;
         }
         Ok(())

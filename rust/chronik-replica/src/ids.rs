@@ -114,8 +114,8 @@ mod tests {
             }
             assert_eq!(raft_id(MemberId::initial(node)), node.0 as u64 + 1);
         }
-        for nobody in [raft::INVALID_ID, 1 << 32, u64::MAX] {
-            assert_eq!(node_of(nobody), None);
+        for invalid_id in [raft::INVALID_ID, 1 << 32, u64::MAX] {
+            assert_eq!(node_of(invalid_id), None);
         }
         assert_eq!(raft_id(MemberId::initial(NodeId(-1))), raft::INVALID_ID);
     }

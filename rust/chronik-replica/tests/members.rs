@@ -32,7 +32,7 @@ fn arrives(world: &mut World) {
     world.until("the group consists of who is wanted", World::has_arrived);
 }
 
-fn nobody_stopped(world: &World) {
+fn assert_no_replica_stopped(world: &World) {
     assert_eq!(world.sum(|counters| &counters.replicas_stopped), 0);
 }
 
@@ -59,7 +59,7 @@ fn swap_a_member() {
     world.restart(4);
     world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
     produce_some(&mut world, 1);
-    nobody_stopped(&world);
+    assert_no_replica_stopped(&world);
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn a_leader_that_leaves_hands_over_and_is_removed_by_its_heir() {
     assert_ne!(leader, 1);
     assert_eq!(world.voters(leader), [2, 3, 4]);
     produce_some(&mut world, 5);
-    nobody_stopped(&world);
+    assert_no_replica_stopped(&world);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_group_moves_to_other_nodes_altogether_while_it_is_written_to() {
         assert_eq!(world.values(node), world.values(leader));
     }
     assert!(acknowledged > 300, "{acknowledged}: writing goes on meanwhile");
-    nobody_stopped(&world);
+    assert_no_replica_stopped(&world);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn a_new_member_far_behind_starts_from_a_snapshot_older_than_itself() {
     assert_eq!(world.voters(4), [1, 2, 4]);
     world.host(1).transfer_leader(KEY, NodeId(4)).unwrap();
     world.until("node 4 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(4)));
-    nobody_stopped(&world);
+    assert_no_replica_stopped(&world);
 }
 
 /// Every node in turn crashes at every tick of a change that moves two of three members.
@@ -204,7 +204,7 @@ fn a_crash_at_any_step_delays_the_change_and_loses_nothing() {
                 world.until(&what, |world| world.view(node).high_watermark == Offset(9));
                 assert_eq!(world.values(node), world.values(leader));
             }
-            nobody_stopped(&world);
+            assert_no_replica_stopped(&world);
         }
     }
 }
@@ -268,7 +268,7 @@ fn a_change_of_mind_ends_where_it_began() {
         produce_some(&mut world, 1);
     }
     world.until("node 3 has it all", |world| world.view(3).high_watermark == Offset(9));
-    nobody_stopped(&world);
+    assert_no_replica_stopped(&world);
 }
 
 #[test]
@@ -319,7 +319,7 @@ fn a_lost_disk_is_admitted_again_and_then_another_node_may_die() {
     produce_some(&mut world, 1);
     world.until("node 3 has it all", |world| world.view(3).high_watermark == Offset(22));
     assert_eq!(world.values(3).len(), 22);
-    nobody_stopped(&world);
+    assert_no_replica_stopped(&world);
 }
 
 /// The metadata group's way: the replica stays where it is and becomes the member that its disk is.
@@ -350,7 +350,7 @@ fn a_stand_in_becomes_the_member_that_its_group_calls() {
         world.confirmed_leader(KEY).is_some_and(|node| node.0 != 1)
     });
     produce_some(&mut world, 1);
-    nobody_stopped(&world);
+    assert_no_replica_stopped(&world);
 }
 
 #[test]
@@ -377,7 +377,7 @@ fn what_was_meant_for_an_earlier_member_reaches_no_other() {
     arrives(&mut world);
     world.until("node 3 has it all", |world| world.view(3).high_watermark == Offset(5));
     assert_eq!(world.values(3), world.values(1));
-    nobody_stopped(&world);
+    assert_no_replica_stopped(&world);
 }
 
 #[test]
@@ -435,7 +435,7 @@ fn a_live_voter_stays_while_the_majority_needs_it() {
     world.restart(3);
     arrives(&mut world);
     produce_some(&mut world, 1);
-    nobody_stopped(&world);
+    assert_no_replica_stopped(&world);
 }
 
 #[test]

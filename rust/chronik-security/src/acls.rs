@@ -194,17 +194,17 @@ fn rules_for<'a>(
     by_principal: &'a ByPrincipal,
     requester: AclRequester<'_>,
 ) -> impl Iterator<Item = &'a Rule> {
-    const EVERYBODY: &str = "User:*";
-    debug_assert!(EVERYBODY.starts_with(USER));
+    const WILDCARD_PRINCIPAL: &str = "User:*";
+    debug_assert!(WILDCARD_PRINCIPAL.starts_with(USER));
     let named = by_principal.get(requester.principal);
-    let everybody = by_principal.get(EVERYBODY).filter(|_| requester.principal != EVERYBODY);
+    let wildcard = by_principal.get(WILDCARD_PRINCIPAL).filter(|_| requester.principal != WILDCARD_PRINCIPAL);
     let legacy = requester.legacy.into_iter().flat_map(|legacy| {
         let rules = by_principal.get(&legacy.name).into_iter().flatten();
         rules.filter(|rule| legacy.grants || rule.acl.permission == DENY)
     });
     let address = requester.host.to_canonical();
     let here = move |rule: &&Rule| rule.acl.host == WILDCARD || rule.address == Some(address);
-    named.into_iter().chain(everybody).flatten().chain(legacy).filter(here)
+    named.into_iter().chain(wildcard).flatten().chain(legacy).filter(here)
 }
 
 /// Whether an entry is about an operation. Only what allows implies more than it says.

@@ -155,8 +155,8 @@ class Faults:
         a, b = self._pair()
         ms = self._random.randint(*DELAY_MS)
         of_clients = self._random.random() < CLIENTS_SHARE
-        who = f"between clients and node {a}" if of_clients else f"from node {a} to node {b}"
-        with self._fault("delay", f"{ms} ms {who}"):
+        link = f"between clients and node {a}" if of_clients else f"from node {a} to node {b}"
+        with self._fault("delay", f"{ms} ms {link}"):
             if of_clients:
                 self._network.delay_clients(a, ms)
             else:

@@ -190,10 +190,10 @@ class Requests:
         ]
 
     def _cluster(self) -> list[Request]:
-        nobody, trial = f"{self._stem}-nobody", {"validate_only": True}
-        entry = acl(Operation.READ, Resource.TOPIC, nobody, principal=f"User:{nobody}")
-        acl_filter = entry | {"resource_type_filter": Resource.GROUP, "resource_name_filter": nobody}
-        entity = {"entity_type": "user", "entity_name": nobody, "match": nobody}
+        unused_name, trial = f"{self._stem}-nobody", {"validate_only": True}
+        entry = acl(Operation.READ, Resource.TOPIC, unused_name, principal=f"User:{unused_name}")
+        acl_filter = entry | {"resource_type_filter": Resource.GROUP, "resource_name_filter": unused_name}
+        entity = {"entity_type": "user", "entity_name": unused_name, "match": unused_name}
         quota = {"entity": [entity], "ops": [{"key": "producer_byte_rate", "value": 1000.0}]}
         feature = {"feature": "transaction.version", "max_version_level": 2}
         return [
@@ -209,8 +209,8 @@ class Requests:
             Request(admin.DeleteAclsRequest, {"filters": [acl_filter]}),
             Request(admin.DescribeClientQuotasRequest, {"components": [entity]}),
             Request(admin.AlterClientQuotasRequest, trial | {"entries": [quota]}),
-            Request(admin.DescribeUserScramCredentialsRequest, {"users": [{"name": nobody}]}),
-            Request(admin.AlterUserScramCredentialsRequest, {"upsertions": [credential(nobody)]}),
+            Request(admin.DescribeUserScramCredentialsRequest, {"users": [{"name": unused_name}]}),
+            Request(admin.AlterUserScramCredentialsRequest, {"upsertions": [credential(unused_name)]}),
             Request(admin.ListConfigResourcesRequest, {"resource_types": [configs.BROKER]}),
             *_settings("of a broker", configs.BROKER, ["1"], "log.retention.ms"),
         ]

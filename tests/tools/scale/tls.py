@@ -87,9 +87,9 @@ def _throughput(broker: Broker, process: int) -> Iterator[tuple[str, str]]:
         rates = (f"{GIGABYTES * 1e3 / median(one.seconds for one in side):,.0f}" for side in sides)
         yield f"{what} with TLS, as a ratio to plain", f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
         yield f"{what}: with TLS and plain", f"{' and '.join(rates)} MB/s"
-        for who in ("broker", "client"):
-            cpu = (f"{sum(getattr(one, who) for one in side) / ROUNDS / GIGABYTES:.2f}" for side in sides)
-            yield f"{what}: the {who}'s processor time for 1 GB, with TLS and plain", f"{' and '.join(cpu)} s"
+        for party in ("broker", "client"):
+            cpu = (f"{sum(getattr(one, party) for one in side) / ROUNDS / GIGABYTES:.2f}" for side in sides)
+            yield f"{what}: the {party}'s processor time for 1 GB, with TLS and plain", f"{' and '.join(cpu)} s"
 
 
 def _stopwatch(process: int) -> Callable[[], Cost]:

@@ -88,9 +88,9 @@ impl Context {
                 let reply = self.broker.coordinators.call_verified::<K>(key, request, verified);
                 reply.await.unwrap_or(error_reply)
             }
-            Err(nobody) => {
+            Err(error) => {
                 count(&self.broker.node.counters.coordinator_refusals);
-                K::error_reply(&request, nobody.code())
+                K::error_reply(&request, error.code())
             }
         }
     }

@@ -19,7 +19,7 @@ use crate::coordinators::InternalTopic;
 use crate::limits;
 
 const SEVERAL_KEYS_FROM: i16 = 4;
-const NOBODY: i32 = -1;
+const NO_NODE: i32 = -1;
 
 pub(crate) async fn handle(
     context: Context,
@@ -51,7 +51,7 @@ async fn find(context: &Context, key_type: i8, key: String) -> Coordinator {
         GROUP => InternalTopic::ConsumerOffsets,
         TRANSACTION => InternalTopic::TransactionState,
         SHARE if ShareKey::from_name(&key).is_none() => {
-            return nobody(
+            return error_result(
                 key,
                 ErrorCode::INVALID_REQUEST,
                 "Invalid key format: expected - groupId:topicId:partition",
@@ -60,7 +60,7 @@ async fn find(context: &Context, key_type: i8, key: String) -> Coordinator {
         SHARE => InternalTopic::ShareGroupState,
         _ => {
             let message = "Unknown key type. Expected 0 (group), 1 (transaction) or 2 (share).";
-            return nobody(key, ErrorCode::INVALID_REQUEST, message);
+            return error_result(key, ErrorCode::INVALID_REQUEST, message);
         }
     };
     let deadline_ms = context.arrived_ms + limits::COORDINATOR_SEARCH_MS;
@@ -68,7 +68,7 @@ async fn find(context: &Context, key_type: i8, key: String) -> Coordinator {
         Ok(_) if context.connection.pinned => context.broker.node.config.node,
         Ok(node) => node,
         Err(code) => {
-            return nobody(
+            return error_result(
                 key,
                 code,
                 "The coordinator is not available. Its partition has no leader; retry the request.",
@@ -76,7 +76,7 @@ async fn find(context: &Context, key_type: i8, key: String) -> Coordinator {
         }
     };
     let Some(Endpoint { host, port }) = context.address_of(node) else {
-        return nobody(
+        return error_result(
             key,
             ErrorCode::COORDINATOR_NOT_AVAILABLE,
             "The coordinator is not available. Its address is not known.",
@@ -92,12 +92,12 @@ async fn find(context: &Context, key_type: i8, key: String) -> Coordinator {
     }
 }
 
-fn nobody(key: String, error_code: ErrorCode, message: &str) -> Coordinator {
+fn error_result(key: String, error_code: ErrorCode, message: &str) -> Coordinator {
     Coordinator {
         key,
-        node_id: NOBODY,
+        node_id: NO_NODE,
         host: String::new(),
-        port: NOBODY,
+        port: NO_NODE,
         error_code,
         error_message: Some(message.to_owned()),
     }

@@ -26,8 +26,8 @@ pub(crate) async fn handle(
 ) -> HandlerResult<ShareAcknowledgeResponse> {
     let error_response =
         |code| Ok(Some(ShareAcknowledgeResponse { error_code: code, ..ShareAcknowledgeResponse::default() }));
-    let who = match ShareMember::named(request.group_id.as_ref(), request.member_id.as_ref()) {
-        Ok(who) => who,
+    let member = match ShareMember::named(request.group_id.as_ref(), request.member_id.as_ref()) {
+        Ok(member) => member,
         Err(code) => return error_response(code),
     };
     if request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
@@ -35,7 +35,7 @@ pub(crate) async fn handle(
     {
         return Err(CloseReason::CannotRespond("too many partitions in ShareAcknowledge request"));
     }
-    let plan = match context.broker.node.share.begin_acknowledge(&who, request.share_session_epoch) {
+    let plan = match context.broker.node.share.begin_acknowledge(&member, request.share_session_epoch) {
         Ok(plan) => plan,
         Err(code) => return error_response(code),
     };
@@ -46,9 +46,9 @@ pub(crate) async fn handle(
     let acknowledgements: Vec<PartitionAcknowledgements> =
         partitions.map(|(topic, one)| ((topic, one.partition_index), one.acknowledgement_batches)).collect();
     let named: Vec<_> = acknowledgements.iter().map(|(partition, _)| *partition).collect();
-    let codes = acknowledge(&context, who.clone(), acknowledgements, renews).await;
+    let codes = acknowledge(&context, member.clone(), acknowledgements, renews).await;
     if plan.closes {
-        context.broker.node.share.close_session(&who, None);
+        context.broker.node.share.close_session(&member, None);
     }
     let image = context.broker.node.image();
     // Who held records of a topic that is gone has nothing left to say about them.
@@ -59,7 +59,7 @@ pub(crate) async fn handle(
     let results: Vec<_> = named.into_iter().zip(codes).map(check_topic_exists).collect();
     let (hints, node_endpoints) = share_hints(&context, results.iter().copied());
     let node = &context.broker.node;
-    let lock_ms = ShareRules::of(&node.config, &node.image(), &who.group).delivery.lock_duration_ms;
+    let lock_ms = ShareRules::of(&node.config, &node.image(), &member.group).delivery.lock_duration_ms;
     let mut response = ShareAcknowledgeResponse {
         error_code: ErrorCode::NONE,
         acquisition_lock_timeout_ms: i32::try_from(lock_ms).unwrap_or(i32::MAX),
@@ -82,7 +82,7 @@ pub(crate) async fn handle(
 /// Tells the leaders what a member says of records, as far as it may read their topics.
 pub(super) async fn acknowledge(
     context: &Context,
-    who: ShareMember,
+    member: ShareMember,
     acknowledgements: Vec<PartitionAcknowledgements>,
     renews: bool,
 ) -> Vec<ErrorCode> {
@@ -91,7 +91,7 @@ pub(super) async fn acknowledge(
     let denials: Vec<Option<ErrorCode>> = acknowledgements.iter().map(|one| may_read(one).err()).collect();
     let allowed =
         acknowledgements.into_iter().zip(&denials).filter(|(_, denial)| denial.is_none()).map(|(one, _)| one);
-    let codes = context.broker.share_leaders.acknowledge(who, allowed.collect(), renews).await;
+    let codes = context.broker.share_leaders.acknowledge(member, allowed.collect(), renews).await;
     let mut codes = codes.into_iter();
     let code = |denial: Option<ErrorCode>| {
         denial.or_else(|| codes.next()).unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR)

@@ -52,8 +52,8 @@ pub(crate) async fn handle(
 ) -> HandlerResult<ShareFetchResponse> {
     let error_response =
         |code| Ok(Some(ShareFetchResponse { error_code: code, ..ShareFetchResponse::default() }));
-    let who = match ShareMember::named(request.group_id.as_ref(), request.member_id.as_ref()) {
-        Ok(who) => who,
+    let member = match ShareMember::named(request.group_id.as_ref(), request.member_id.as_ref()) {
+        Ok(member) => member,
         Err(code) => return error_response(code),
     };
     let renews = context.version >= RENEWALS_FROM && request.is_renew_ack;
@@ -66,7 +66,7 @@ pub(crate) async fn handle(
     {
         return Err(CloseReason::CannotRespond("too many partitions in ShareFetch request"));
     }
-    let plan = match begin(&context, &who, &request) {
+    let plan = match begin(&context, &member, &request) {
         Ok(plan) => plan,
         Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED) => {
             // A client that is refused at once asks again at once.
@@ -79,14 +79,14 @@ pub(crate) async fn handle(
     let fetches = !plan.closes && !renews && request.max_records > 0 && request.max_bytes > 0;
     let partitions = if fetches { plan.partitions } else { Vec::new() };
     let named: Vec<SharedPartition> = acknowledgements.iter().map(|(partition, _)| *partition).collect();
-    let acknowledging = acknowledge(&context, who.clone(), acknowledgements, renews);
-    let fetching = Fetching::new(&context, &who, &request).run(partitions);
+    let acknowledging = acknowledge(&context, member.clone(), acknowledgements, renews);
+    let fetching = Fetching::new(&context, &member, &request).run(partitions);
     let (codes, parts) = tokio::join!(acknowledging, fetching);
     if plan.closes {
-        context.broker.node.share.close_session(&who, None);
+        context.broker.node.share.close_session(&member, None);
     }
     let acknowledgements = named.into_iter().zip(codes).collect();
-    Ok(Some(respond(&context, &who, parts, acknowledgements, plan.opened.is_some())))
+    Ok(Some(respond(&context, &member, parts, acknowledgements, plan.opened.is_some())))
 }
 
 fn park_deadline_ms(context: &Context, request: &ShareFetchRequest) -> u64 {
@@ -116,7 +116,7 @@ struct Part {
 
 struct Fetching {
     context: Context,
-    who: ShareMember,
+    member: ShareMember,
     mode: AcquireMode,
     records_max: i64,
     batch_records: i64,
@@ -133,7 +133,7 @@ struct Fetched {
 }
 
 impl Fetching {
-    fn new(context: &Context, who: &ShareMember, request: &ShareFetchRequest) -> Fetching {
+    fn new(context: &Context, member: &ShareMember, request: &ShareFetchRequest) -> Fetching {
         let quota = quota_of(context, Direction::Fetch);
         let quota_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::burst_bytes);
         let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0);
@@ -143,7 +143,7 @@ impl Fetching {
         let gate_ms = (park_deadline_ms - context.arrived_ms).max(limits::GATE_WAIT_MS_MIN).min(gate_cap_ms);
         Fetching {
             context: context.clone(),
-            who: who.clone(),
+            member: member.clone(),
             mode: if strict { AcquireMode::RecordLimit } else { AcquireMode::BatchOptimized },
             records_max: request.max_records.into(),
             batch_records: request.batch_size.max(1).into(),
@@ -161,7 +161,7 @@ impl Fetching {
             let allowed = self.context.permissions.topic_named(&TopicName::Id(partition.0));
             let leader = allowed
                 .and(led)
-                .map(|(key, epoch)| (key, broker.share_leaders.leader(&self.who.group, key, epoch)));
+                .map(|(key, epoch)| (key, broker.share_leaders.leader(&self.member.group, key, epoch)));
             let (leader, error) = match leader {
                 Ok(leader) => (Some(leader), ErrorCode::NONE),
                 Err(code) => (None, code),
@@ -188,7 +188,7 @@ impl Fetching {
             }
             handle.changes.borrow_and_update();
             let acquire = AcquireRequest {
-                member: Arc::clone(&self.who.member),
+                member: Arc::clone(&self.member.member),
                 records_max: self.records_max - records,
                 batch_records: self.batch_records,
                 mode: self.mode,
@@ -268,7 +268,7 @@ fn range_records(range: &AcquiredRange) -> i64 {
 /// The answer; the first of a session names every partition, later ones only those that something is said of.
 fn respond(
     context: &Context,
-    who: &ShareMember,
+    member: &ShareMember,
     fetched: Fetched,
     acknowledgements: Vec<(SharedPartition, ErrorCode)>,
     is_first: bool,
@@ -299,7 +299,7 @@ fn respond(
     let codes = results.iter().map(|(partition, data)| (*partition, worst(data)));
     let (hints, node_endpoints) = share_hints(context, codes);
     let node = &context.broker.node;
-    let lock_ms = ShareRules::of(&node.config, &node.image(), &who.group).delivery.lock_duration_ms;
+    let lock_ms = ShareRules::of(&node.config, &node.image(), &member.group).delivery.lock_duration_ms;
     let mut responses: Vec<ShareFetchableTopicResponse> = Vec::new();
     for (((topic_id, _), mut data), current_leader) in results.into_iter().zip(hints) {
         data.current_leader = current_leader;
@@ -342,14 +342,14 @@ fn worst(data: &PartitionData) -> ErrorCode {
 
 fn begin(
     context: &Context,
-    who: &ShareMember,
+    member: &ShareMember,
     request: &ShareFetchRequest,
 ) -> Result<SessionPlan, ErrorCode> {
     let node = &context.broker.node;
-    let plan = node.share.begin_fetch(who, request, sessions_max(&node.config, &node.image()))?;
+    let plan = node.share.begin_fetch(member, request, sessions_max(&node.config, &node.image()))?;
     if let Some(number) = plan.opened {
         count(&node.counters.share_sessions_opened);
-        context.connection.share_sessions.tie(&node.share, who, number);
+        context.connection.share_sessions.tie(&node.share, member, number);
     }
     Ok(plan)
 }

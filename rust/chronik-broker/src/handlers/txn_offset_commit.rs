@@ -92,7 +92,7 @@ async fn commit(
 /// It is not, or nobody could tell.
 async fn verify(context: &Context, request: &TxnOffsetCommitRequest) -> Result<Option<Verified>, ErrorCode> {
     let broker = &context.broker;
-    let key = context.coordinator_here::<Groups>(&request.group_id).await.map_err(|nobody| nobody.code())?;
+    let key = context.coordinator_here::<Groups>(&request.group_id).await.map_err(|error| error.code())?;
     let adds = context.version >= ADDS_FROM;
     if !adds && !broker.transactions.is_enabled() {
         return Ok(None);

@@ -47,7 +47,7 @@ pub(crate) struct ListedPartition {
     pub(crate) offline: Vec<i32>,
 }
 
-const NOBODY: i32 = -1;
+const UNKNOWN: i32 = -1;
 
 impl MetadataView {
     /// The view for a request, taken after the gate.
@@ -104,7 +104,7 @@ impl MetadataView {
         }
         match controller.leader().await {
             Some(node) if self.confirmed && view.with(|view| view.is_alive(node)) => node.0,
-            _ => NOBODY,
+            _ => UNKNOWN,
         }
     }
 
@@ -131,7 +131,7 @@ impl MetadataView {
         let own = self.node;
         view.with(|view| {
             let known = view.leadership(key);
-            let leader_epoch = known.map_or(NOBODY, |known| known.epoch.0);
+            let leader_epoch = known.map_or(UNKNOWN, |known| known.epoch.0);
             let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
             if self.pinned {
                 let here: Vec<i32> = ids(&[own]);
@@ -139,7 +139,7 @@ impl MetadataView {
                 return ListedPartition {
                     error_code: if hosted { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
                     index,
-                    leader_id: if hosted { own.0 } else { NOBODY },
+                    leader_id: if hosted { own.0 } else { UNKNOWN },
                     leader_epoch,
                     replicas: if hosted { here.clone() } else { Vec::new() },
                     isr: if hosted { here } else { Vec::new() },
@@ -155,7 +155,7 @@ impl MetadataView {
             ListedPartition {
                 error_code: if leader.is_some() { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
                 index,
-                leader_id: leader.map_or(NOBODY, |leader| leader.0),
+                leader_id: leader.map_or(UNKNOWN, |leader| leader.0),
                 leader_epoch,
                 replicas: assignment.replicas.iter().map(|node| node.0).chain(vacancies()).collect(),
                 isr: known.map_or_else(Vec::new, |known| ids(&known.isr)),

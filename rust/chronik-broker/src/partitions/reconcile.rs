@@ -166,7 +166,7 @@ impl Partitions {
             self.set_metadata_group_target(image);
         }
         let node = self.config.node;
-        let overrides = [None, Some(node)].map(|whose| image.broker_overrides(whose).clone());
+        let overrides = [None, Some(node)].map(|scope| image.broker_overrides(scope).clone());
         if done.overrides != overrides {
             changed.extend(done.topics.keys());
         }

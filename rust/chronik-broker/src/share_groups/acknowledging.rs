@@ -21,14 +21,14 @@ impl ShareLeaders {
     /// partitions; everything is under way before anything is waited for.
     pub(crate) async fn acknowledge(
         &self,
-        who: ShareMember,
+        member: ShareMember,
         acknowledgements: Vec<PartitionAcknowledgements>,
         may_renew: bool,
     ) -> Vec<ErrorCode> {
         let mut pending_replies = Vec::with_capacity(acknowledgements.len());
         for (partition, batches) in acknowledgements {
             pending_replies.push(match understood(&batches, may_renew) {
-                Ok(acknowledgements) => self.send_to_leader(&who, partition, acknowledgements).await,
+                Ok(acknowledgements) => self.send_to_leader(&member, partition, acknowledgements).await,
                 Err(code) => Err(code),
             });
         }
@@ -51,15 +51,15 @@ impl ShareLeaders {
 
     async fn send_to_leader(
         &self,
-        who: &ShareMember,
+        share_member: &ShareMember,
         (topic, partition): SharedPartition,
         acknowledgements: Vec<Acknowledgement>,
     ) -> Result<oneshot::Receiver<ErrorCode>, ErrorCode> {
         let key = PartitionKey::new(topic, PartitionIndex(partition));
         let absent = || self.absent_leader(key);
-        let handle = self.share.handle(&who.group, key).ok_or_else(absent)?;
+        let handle = self.share.handle(&share_member.group, key).ok_or_else(absent)?;
         let (reply, pending_reply) = oneshot::channel();
-        let member = Arc::clone(&who.member);
+        let member = Arc::clone(&share_member.member);
         let request = ShareLeaderRequest::Acknowledge { member, acknowledgements, reply };
         handle.inbox.send(request).await.map_err(|_| absent())?;
         Ok(pending_reply)

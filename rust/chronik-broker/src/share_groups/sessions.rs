@@ -79,11 +79,11 @@ impl ShareSessions {
     /// as many sessions as there may be.
     pub(super) fn fetch(
         &mut self,
-        who: &ShareMember,
+        share_member: &ShareMember,
         request: &ShareFetchRequest,
         sessions_max: usize,
     ) -> Result<SessionPlan, ErrorCode> {
-        let key = (who.group.clone(), who.member.clone());
+        let key = (share_member.group.clone(), share_member.member.clone());
         let named = request.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index))
         });
@@ -119,8 +119,8 @@ impl ShareSessions {
     }
 
     /// The partitions in the session of a member; none if it has no session.
-    pub(super) fn partitions(&self, who: &ShareMember) -> Vec<SharedPartition> {
-        let session = self.sessions.get(&(who.group.clone(), who.member.clone()));
+    pub(super) fn partitions(&self, share_member: &ShareMember) -> Vec<SharedPartition> {
+        let session = self.sessions.get(&(share_member.group.clone(), share_member.member.clone()));
         session.map_or_else(Vec::new, |session| session.partitions.iter().copied().collect())
     }
 
@@ -128,11 +128,15 @@ impl ShareSessions {
     ///
     /// # Errors
     /// SHARE_SESSION_NOT_FOUND, 123: as for a fetch; also when it wants to open a session.
-    pub(super) fn acknowledge(&mut self, who: &ShareMember, epoch: i32) -> Result<SessionPlan, ErrorCode> {
+    pub(super) fn acknowledge(
+        &mut self,
+        share_member: &ShareMember,
+        epoch: i32,
+    ) -> Result<SessionPlan, ErrorCode> {
         if epoch == EPOCH_OPEN {
             return Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
         }
-        self.expected(&(who.group.clone(), who.member.clone()), epoch)?;
+        self.expected(&(share_member.group.clone(), share_member.member.clone()), epoch)?;
         Ok(SessionPlan { partitions: Vec::new(), closes: epoch == EPOCH_CLOSE, opened: None })
     }
 
@@ -150,16 +154,16 @@ impl ShareSessions {
     }
 
     /// Ends a session, or only that of a number. Says whether it was the last of its group; `None` if there is none.
-    pub(super) fn close(&mut self, who: &ShareMember, number: Option<u64>) -> Option<bool> {
-        let key = (who.group.clone(), who.member.clone());
+    pub(super) fn close(&mut self, share_member: &ShareMember, number: Option<u64>) -> Option<bool> {
+        let key = (share_member.group.clone(), share_member.member.clone());
         let session = self.sessions.get(&key)?;
         if number.is_some_and(|number| number != session.number) {
             return None;
         }
         self.sessions.remove(&key);
-        let first = (who.group.clone(), Arc::from(""));
+        let first = (share_member.group.clone(), Arc::from(""));
         let next = self.sessions.range(first..).next();
-        Some(next.is_none_or(|((group, _), _)| *group != who.group))
+        Some(next.is_none_or(|((group, _), _)| *group != share_member.group))
     }
 }
 
@@ -184,7 +188,7 @@ mod tests {
         AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic,
     };
 
-    fn who(member: &str) -> ShareMember {
+    fn share_member(member: &str) -> ShareMember {
         ShareMember { group: Arc::from("g"), member: Arc::from(member) }
     }
 
@@ -202,49 +206,52 @@ mod tests {
     #[test]
     fn a_session_remembers_its_partitions_and_begins_with_another_each_time() {
         let mut sessions = ShareSessions::default();
-        let plan = sessions.fetch(&who("a"), &request(0, &[0, 1, 2]), 10).expect("opens");
+        let plan = sessions.fetch(&share_member("a"), &request(0, &[0, 1, 2]), 10).expect("opens");
         assert_eq!((indexes(&plan), plan.opened), (vec![0, 1, 2], Some(1)));
-        let plan = sessions.fetch(&who("a"), &request(1, &[]), 10).expect("the next");
+        let plan = sessions.fetch(&share_member("a"), &request(1, &[]), 10).expect("the next");
         assert_eq!((indexes(&plan), plan.opened), (vec![1, 2, 0], None));
         let forgotten = ForgottenTopic { topic_id: TopicId(7), partitions: vec![0] };
         let next = ShareFetchRequest { forgotten_topics_data: vec![forgotten], ..request(2, &[3]) };
-        assert_eq!(indexes(&sessions.fetch(&who("a"), &next, 10).expect("the next")), [3, 1, 2]);
-        sessions.acknowledge(&who("a"), 3).expect("the next");
-        assert!(sessions.fetch(&who("a"), &request(-1, &[]), 10).expect("closes").closes);
+        assert_eq!(indexes(&sessions.fetch(&share_member("a"), &next, 10).expect("the next")), [3, 1, 2]);
+        sessions.acknowledge(&share_member("a"), 3).expect("the next");
+        assert!(sessions.fetch(&share_member("a"), &request(-1, &[]), 10).expect("closes").closes);
     }
 
     #[test]
     fn epochs_that_do_not_fit_are_refused() {
         let mut sessions = ShareSessions::default();
         let absent = Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
-        assert_eq!(sessions.fetch(&who("a"), &request(1, &[]), 10), absent);
-        assert_eq!(sessions.fetch(&who("a"), &request(-1, &[]), 10), absent);
-        assert_eq!(sessions.acknowledge(&who("a"), 1), absent);
-        sessions.fetch(&who("a"), &request(0, &[0]), 10).expect("opens");
+        assert_eq!(sessions.fetch(&share_member("a"), &request(1, &[]), 10), absent);
+        assert_eq!(sessions.fetch(&share_member("a"), &request(-1, &[]), 10), absent);
+        assert_eq!(sessions.acknowledge(&share_member("a"), 1), absent);
+        sessions.fetch(&share_member("a"), &request(0, &[0]), 10).expect("opens");
         let wrong = Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
-        assert_eq!(sessions.fetch(&who("a"), &request(2, &[]), 10), wrong);
-        assert_eq!(sessions.acknowledge(&who("a"), 0), wrong);
+        assert_eq!(sessions.fetch(&share_member("a"), &request(2, &[]), 10), wrong);
+        assert_eq!(sessions.acknowledge(&share_member("a"), 0), wrong);
         let mut speaking = request(0, &[0]);
         speaking.topics[0].partitions[0].acknowledgement_batches.push(AcknowledgementBatch::default());
-        assert_eq!(sessions.fetch(&who("a"), &speaking, 10), Err(ErrorCode::INVALID_REQUEST));
-        sessions.fetch(&who("a"), &request(1, &[]), 10).expect("it goes on");
+        assert_eq!(sessions.fetch(&share_member("a"), &speaking, 10), Err(ErrorCode::INVALID_REQUEST));
+        sessions.fetch(&share_member("a"), &request(1, &[]), 10).expect("it goes on");
     }
 
     #[test]
     fn there_are_no_more_sessions_than_allowed_and_the_last_of_a_group_is_known() {
         let mut sessions = ShareSessions::default();
-        sessions.fetch(&who("a"), &request(0, &[0]), 2).expect("opens");
-        let plan = sessions.fetch(&who("b"), &request(0, &[0]), 2).expect("opens");
+        sessions.fetch(&share_member("a"), &request(0, &[0]), 2).expect("opens");
+        let plan = sessions.fetch(&share_member("b"), &request(0, &[0]), 2).expect("opens");
         let full = Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
-        assert_eq!(sessions.fetch(&who("c"), &request(0, &[0]), 2), full);
-        let again = sessions.fetch(&who("b"), &request(0, &[0]), 2).expect("in place of its own");
+        assert_eq!(sessions.fetch(&share_member("c"), &request(0, &[0]), 2), full);
+        let again = sessions.fetch(&share_member("b"), &request(0, &[0]), 2).expect("in place of its own");
         // The connection of the first one ends: the member's new session stays.
-        assert_eq!(sessions.close(&who("b"), plan.opened), None);
-        assert_eq!(sessions.close(&who("b"), again.opened), Some(false));
-        assert_eq!(sessions.close(&who("a"), None), Some(true));
+        assert_eq!(sessions.close(&share_member("b"), plan.opened), None);
+        assert_eq!(sessions.close(&share_member("b"), again.opened), Some(false));
+        assert_eq!(sessions.close(&share_member("a"), None), Some(true));
         let many: Vec<i32> = (0..=limits::SHARE_SESSION_PARTITIONS_MAX as i32).collect();
-        assert_eq!(sessions.fetch(&who("a"), &request(0, &many), 2), Err(ErrorCode::INVALID_REQUEST));
-        sessions.fetch(&who("a"), &request(0, &many[1..]), 2).expect("as many as may be");
+        assert_eq!(
+            sessions.fetch(&share_member("a"), &request(0, &many), 2),
+            Err(ErrorCode::INVALID_REQUEST)
+        );
+        sessions.fetch(&share_member("a"), &request(0, &many[1..]), 2).expect("as many as may be");
     }
 
     #[test]

@@ -44,31 +44,35 @@ impl ShareTable {
     /// What is wrong with the session, for the whole request.
     pub(crate) fn begin_fetch(
         &self,
-        who: &ShareMember,
+        share_member: &ShareMember,
         request: &ShareFetchRequest,
         sessions_max: usize,
     ) -> Result<SessionPlan, ErrorCode> {
-        self.sessions.lock().fetch(who, request, sessions_max)
+        self.sessions.lock().fetch(share_member, request, sessions_max)
     }
 
     /// What a ShareAcknowledge is to do in its session.
     ///
     /// # Errors
     /// What is wrong with the session, for the whole request.
-    pub(crate) fn begin_acknowledge(&self, who: &ShareMember, epoch: i32) -> Result<SessionPlan, ErrorCode> {
-        self.sessions.lock().acknowledge(who, epoch)
+    pub(crate) fn begin_acknowledge(
+        &self,
+        share_member: &ShareMember,
+        epoch: i32,
+    ) -> Result<SessionPlan, ErrorCode> {
+        self.sessions.lock().acknowledge(share_member, epoch)
     }
 
     /// The partitions in the session of a member; none if it has no session.
-    pub(crate) fn session_partitions(&self, who: &ShareMember) -> Vec<SharedPartition> {
-        self.sessions.lock().partitions(who)
+    pub(crate) fn session_partitions(&self, share_member: &ShareMember) -> Vec<SharedPartition> {
+        self.sessions.lock().partitions(share_member)
     }
 
     /// Ends a member's session: what it has may be had by others.
-    pub(crate) fn close_session(&self, who: &ShareMember, number: Option<u64>) {
-        let closed = self.sessions.lock().close(who, number);
+    pub(crate) fn close_session(&self, share_member: &ShareMember, number: Option<u64>) {
+        let closed = self.sessions.lock().close(share_member, number);
         if let Some(was_last) = closed {
-            self.release(&who.group, &who.member, was_last);
+            self.release(&share_member.group, &share_member.member, was_last);
         }
     }
 

@@ -14,26 +14,26 @@ pub(crate) struct SessionTies(Mutex<Vec<Tie>>);
 
 struct Tie {
     table: Weak<ShareTable>,
-    who: ShareMember,
+    share_member: ShareMember,
     number: u64,
 }
 
 impl SessionTies {
     /// Ties a session to the connection. A member has one session at a time.
-    pub(crate) fn tie(&self, table: &Arc<ShareTable>, who: &ShareMember, number: u64) {
+    pub(crate) fn tie(&self, table: &Arc<ShareTable>, share_member: &ShareMember, number: u64) {
         let mut ties = self.0.lock();
-        ties.retain(|tie| tie.who != *who);
+        ties.retain(|tie| tie.share_member != *share_member);
         if ties.len() >= limits::SHARE_SESSIONS_PER_CONNECTION_MAX {
             ties.remove(0).cut();
         }
-        ties.push(Tie { table: Arc::downgrade(table), who: who.clone(), number });
+        ties.push(Tie { table: Arc::downgrade(table), share_member: share_member.clone(), number });
     }
 }
 
 impl Tie {
     fn cut(self) {
         if let Some(table) = self.table.upgrade() {
-            table.close_session(&self.who, Some(self.number));
+            table.close_session(&self.share_member, Some(self.number));
         }
     }
 }

@@ -87,7 +87,7 @@ fn the_cluster_level_is_a_feature_that_only_rises() {
 }
 
 #[test]
-fn nobody_has_credentials() {
+fn describe_scram_credentials_reports_unknown_and_duplicate_users() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let mut describe = |users: Option<&[&str]>| {
         let user = |name: &&str| UserName { name: (*name).to_owned() };

@@ -86,9 +86,9 @@ impl TestCluster {
     /// Starts `count` nodes and waits until each knows all.
     pub fn start(count: i32, options: &Options) -> TestCluster {
         let mut cluster = TestCluster::boot(count, options, &[]);
-        let everybody = cluster.nodes.len();
+        let node_count = cluster.nodes.len();
         cluster.wait_for("every node to know all nodes", |cluster| {
-            cluster.nodes.values().all(|node| node.broker.node().image().brokers.len() == everybody)
+            cluster.nodes.values().all(|node| node.broker.node().image().brokers.len() == node_count)
         });
         cluster
     }

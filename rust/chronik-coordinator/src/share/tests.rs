@@ -206,9 +206,9 @@ fn invalid_requests_are_rejected() {
     let too_many = (0..=limits::RUNS_MAX as i64).map(|run| done(2 * run, 2 * run)).collect();
     assert_eq!(broker.write(0, 1, 0, too_many), Err(ErrorCode::INVALID_REQUEST));
     let name = "x".repeat(limits::GROUP_BYTES_MAX + 1);
-    let of_nobody = ShareKey { group: Arc::from(name), ..key() };
+    let oversized_key = ShareKey { group: Arc::from(name), ..key() };
     let call = ShareCall::Initialize { state_epoch: 0, start: Offset(0) };
-    let output = broker.machine.handle(RequestId(99), ShareRequest { key: of_nobody, call }, inputs(0));
+    let output = broker.machine.handle(RequestId(99), ShareRequest { key: oversized_key, call }, inputs(0));
     assert_eq!(output.replies, [(RequestId(99), Err(ErrorCode::INVALID_REQUEST))]);
 }
 

@@ -165,9 +165,9 @@ pub(crate) fn circle<'a>(state: &'a State, live: &[NodeId]) -> Placement<'a> {
     let racks = candidates.map(|broker| (broker.id, broker.rack.as_deref()));
     // A broker on a disk that nobody has admitted is not trusted to lead.
     let votes = |id: &NodeId| state.image.has_vote(*id);
-    let everybody = state.image.brokers.keys().copied();
+    let all_brokers = state.image.brokers.keys().copied();
     let live: Vec<NodeId> = if live.is_empty() {
-        everybody.filter(votes).collect()
+        all_brokers.filter(votes).collect()
     } else {
         live.iter().copied().filter(votes).collect()
     };

@@ -42,10 +42,12 @@ fn page() -> String {
     table(&mut page, "Groups", group_keys(), descriptions::of_group_key, false);
     table(&mut page, "Brokers", broker_keys(), descriptions::of_broker_key, true);
     page.push_str(WITHOUT_EFFECT);
-    for (whose, keys) in [("Topics", topic_keys()), ("Groups", group_keys()), ("Brokers", broker_keys())] {
+    for (resource_type, keys) in
+        [("Topics", topic_keys()), ("Groups", group_keys()), ("Brokers", broker_keys())]
+    {
         let names: Vec<_> =
             keys.iter().filter(|key| key.effect == Effect::None && !key.is_internal()).collect();
-        let _ = write!(page, "\n{whose}:\n");
+        let _ = write!(page, "\n{resource_type}:\n");
         let mut line = String::new();
         for (index, key) in names.iter().enumerate() {
             let end = if index + 1 == names.len() { "." } else { "," };

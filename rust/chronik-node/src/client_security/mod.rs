@@ -54,7 +54,7 @@ impl ListenerSecurity {
     }
 
     /// Whether clients get in who do not.
-    pub(crate) fn admits_anybody(&self) -> bool {
+    pub(crate) fn allows_anonymous_clients(&self) -> bool {
         self.sasl.is_none() && !self.tls.as_ref().is_some_and(Tls::requires_certificates)
     }
 

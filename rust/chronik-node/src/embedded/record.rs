@@ -17,7 +17,7 @@ use crate::client_security::ClientSecurity;
 use crate::error::NodeError;
 use crate::launch::{BoundListeners, NodeSetup};
 use crate::network::address::HostPort;
-use crate::network::kafka_listeners::{advertised_alone, kafka_listeners, reaches_nobody};
+use crate::network::kafka_listeners::{advertised_alone, is_unroutable, kafka_listeners};
 use crate::network::ports::BoundPort;
 use crate::system::clock::Clock;
 use crate::system::data_dir::Durability;
@@ -292,7 +292,7 @@ fn further_listeners(
     let (mut ports, mut endpoints) = (Vec::new(), BTreeMap::new());
     for listener in kafka_listeners(config).map_err(ClusterError::InvalidOption)? {
         let port = bind(&listener.bind.host, of_node(listener.bind.port))?;
-        let reached = if reaches_nobody(&listener.bind.host) { host } else { &listener.bind.host };
+        let reached = if is_unroutable(&listener.bind.host) { host } else { &listener.bind.host };
         let advertised =
             listener.advertised.unwrap_or_else(|| HostPort { host: reached.to_owned(), port: 0 });
         let advertised_port =

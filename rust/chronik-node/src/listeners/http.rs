@@ -131,7 +131,7 @@ fn warn_of_exposure(url: &str, offer: Offer, security: &ListenerSecurity) {
             "passwords are sent to {url} unencrypted; enable TLS on the Kafka listener, or bind HTTP to \
              loopback"
         );
-    } else if offer == Offer::Everything && security.admits_anybody() {
+    } else if offer == Offer::Everything && security.allows_anonymous_clients() {
         tracing::warn!(
             "{url} shows records without authentication; secure the Kafka listener, or bind HTTP to loopback"
         );

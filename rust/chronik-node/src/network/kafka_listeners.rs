@@ -139,14 +139,14 @@ pub fn advertised_alone(config: &BTreeMap<String, String>) -> Result<Option<Host
 }
 
 /// Whether a host is no address that a client can use.
-pub(crate) fn reaches_nobody(host: &str) -> bool {
+pub(crate) fn is_unroutable(host: &str) -> bool {
     host.is_empty() || host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
 /// What clients are told, by listener; port 0 where none is named.
 fn advertised_listeners(config: &BTreeMap<String, String>) -> Result<Vec<(String, HostPort)>, String> {
     let to_advertised = |Entry { name, host, port }: Entry| {
-        if reaches_nobody(&host) {
+        if is_unroutable(&host) {
             return Err(format!(
                 "advertised.listeners: {name}://{host} is not a routable address; use a host that clients \
                  can reach"

@@ -16,7 +16,7 @@ use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
-use crate::peers::tcp::{ANYBODY, Hello, PeerSecurity, key_of};
+use crate::peers::tcp::{ANY_NODE, Hello, PeerSecurity, key_of};
 use crate::system::random::os_random_u64;
 
 /// Whom a node begins with.
@@ -110,7 +110,7 @@ pub(super) fn hello(from: NodeId, cluster_name: &str, address: String) -> Hello 
         cluster_key: key_of(cluster_name),
         cluster_id: 0,
         from,
-        to: ANYBODY,
+        to: ANY_NODE,
         incarnation: 0,
         address,
         removed: false,

@@ -11,7 +11,7 @@ use super::joining::{hello, runtime};
 use crate::error::NodeError;
 use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
-use crate::peers::tcp::{ANYBODY, Hello, PeerSecurity};
+use crate::peers::tcp::{ANY_NODE, Hello, PeerSecurity};
 
 /// One node of a cluster, as an operator's machine sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl LevelClient {
     ) -> Result<LevelClient, NodeError> {
         Ok(LevelClient {
             addresses: addresses.iter().map(HostPort::to_string).collect(),
-            hello: hello(ANYBODY, cluster_name, String::new()),
+            hello: hello(ANY_NODE, cluster_name, String::new()),
             security: PeerSecurity::read(config).map_err(NodeError::InvalidOption)?,
             runtime: runtime()?,
         })

@@ -10,7 +10,7 @@ use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
-use crate::peers::tcp::{ANYBODY, PeerSecurity};
+use crate::peers::tcp::{ANY_NODE, PeerSecurity};
 
 const UNEXPECTED: &str = "the cluster sent an unexpected response";
 
@@ -135,7 +135,7 @@ impl<'a> RemovalClient<'a> {
     }
 
     fn send(&self, address: &str, request: AdminRequest) -> Result<(NodeId, AdminResponse), String> {
-        let own = hello(ANYBODY, self.cluster_name, String::new());
+        let own = hello(ANY_NODE, self.cluster_name, String::new());
         let response = self.runtime.block_on(admin::send_request(address, own, &self.security, &request));
         response.map_err(|error| error.to_string())
     }

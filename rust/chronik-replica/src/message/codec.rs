@@ -527,8 +527,8 @@ mod tests {
         round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: Some(7) });
         round_trip(ReplicaMessage::Diverged { member: 1 << 32 | 4 });
         let ok = ReadIndexOutcome::Ok { index: Index(5), term: Term(6), checkpoint: None };
-        let somebody = ReadIndexOutcome::NotLeader { hint: Some(NodeId(0)) };
-        for outcome in [ok, somebody, ReadIndexOutcome::NotLeader { hint: None }, ReadIndexOutcome::NotReady]
+        let with_hint = ReadIndexOutcome::NotLeader { hint: Some(NodeId(0)) };
+        for outcome in [ok, with_hint, ReadIndexOutcome::NotLeader { hint: None }, ReadIndexOutcome::NotReady]
         {
             round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
         }

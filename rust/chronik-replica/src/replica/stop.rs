@@ -82,7 +82,7 @@ impl Replica {
         read_index.fail_all(GateErrorKind::Removed, member, env);
         if member.leads() {
             // Somebody who was elected with its own removal in the log. The others elect again.
-            member.follow_nobody(env);
+            member.forget_leader(env);
         }
         self.wake_parked();
     }

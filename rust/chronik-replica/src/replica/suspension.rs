@@ -20,7 +20,7 @@ impl Replica {
         }
         member.set_suspended(true);
         if member.other_leader().is_none() {
-            member.follow_nobody(env);
+            member.forget_leader(env);
         }
         member.wake_up(env, queues);
         member.mark_dirty(queues);

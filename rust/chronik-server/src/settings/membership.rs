@@ -290,8 +290,8 @@ fn addresses(text: &str) -> Result<Vec<HostPort>, String> {
     let addresses: Vec<HostPort> =
         parts.map(HostPort::parse).collect::<Result<_, _>>().map_err(|error| error.to_string())?;
     match addresses.iter().find(|address| address.port == 0 || address.is_unspecified()) {
-        Some(nobody) => {
-            Err(format!("{nobody} is not a routable address; specify the Raft listener of a node"))
+        Some(unroutable) => {
+            Err(format!("{unroutable} is not a routable address; specify the Raft listener of a node"))
         }
         None if addresses.is_empty() => {
             Err("no address given; specify the Raft listener of a node".to_owned())

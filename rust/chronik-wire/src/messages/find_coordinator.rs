@@ -61,11 +61,11 @@ message! {
 
 impl ErrorResponse for FindCoordinatorRequest {
     fn error_response(self, version: i16, error_code: ErrorCode) -> Self::Response {
-        let nobody = (-1, -1);
+        let no_coordinator = (-1, -1);
         let coordinator = |key| Coordinator {
             key,
-            node_id: nobody.0,
-            port: nobody.1,
+            node_id: no_coordinator.0,
+            port: no_coordinator.1,
             error_code,
             ..Coordinator::default()
         };
@@ -75,8 +75,8 @@ impl ErrorResponse for FindCoordinatorRequest {
         }
         FindCoordinatorResponse {
             error_code,
-            node_id: nobody.0,
-            port: nobody.1,
+            node_id: no_coordinator.0,
+            port: no_coordinator.1,
             ..FindCoordinatorResponse::default()
         }
     }

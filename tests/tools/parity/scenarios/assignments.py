@@ -71,23 +71,23 @@ def _assigned(broker: Broker, assignor: str, *, topics: int, partitions: int, me
     names = sorted(broker.topic(partitions=partitions) for _ in range(topics))
     ids = {broker.topic_id(name): number for number, name in enumerate(names)}
     group = broker.name()
-    everybody = []
+    group_members = []
     for letter in "abcd"[:members]:
         member = Member(broker, group)
         member.id = letter
         member.join(*names, server_assignor=assignor)
-        everybody.append(member)
+        group_members.append(member)
 
         def is_settled() -> bool:
-            for one in everybody:
+            for one in group_members:
                 one.beat(topic_partitions=one.owned())
-            held = [sum(map(len, one.partitions.values())) for one in everybody]
+            held = [sum(map(len, one.partitions.values())) for one in group_members]
             return sum(held) == topics * partitions and len(held) - held.count(0) == min(len(held), partitions)
 
-        wait_for(is_settled, READY_SECONDS, f"an assignment to {len(everybody)}")
+        wait_for(is_settled, READY_SECONDS, f"an assignment to {len(group_members)}")
     return {
         one.id: sorted(f"{ids[topic]}:{number}" for topic, numbers in one.partitions.items() for number in numbers)
-        for one in everybody
+        for one in group_members
     }
 
 

@@ -100,7 +100,9 @@ def _errors_with_permission(broker: Broker, operation: Operation, *resources: Re
 def _authorized_by_request(answers: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
     """By request, the users who got past the authorizer."""
     return {
-        request: " ".join(who for who, errors in answers.items() if "AUTHORIZATION_FAILED" not in errors[request])
+        request: " ".join(
+            permission for permission, errors in answers.items() if "AUTHORIZATION_FAILED" not in errors[request]
+        )
         for request in next(iter(answers.values()))
     }
 

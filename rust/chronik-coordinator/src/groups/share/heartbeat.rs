@@ -98,8 +98,8 @@ fn join_or_stay(
 ) -> Result<(ShareGroupHeartbeatResponse, Option<ShareBeginning>), ShareHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
-    let nobody = ShareGroup::default();
-    let share = find_group(ctx, classics, &group, request.member_epoch == JOIN)?.unwrap_or(&nobody);
+    let empty_group = ShareGroup::default();
+    let share = find_group(ctx, classics, &group, request.member_epoch == JOIN)?.unwrap_or(&empty_group);
     let known = share.members.get(&id);
     if known.is_none() && share.members.len() >= ctx.config.share.members_max {
         let message = messages::group_full("share", ctx.config.share.members_max);

@@ -89,8 +89,8 @@ fn join_or_stay(
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
     let joins = request.member_epoch == JOIN;
-    let nobody = StreamsGroup::default();
-    let streams = find_group(ctx, classics, &group, joins)?.unwrap_or(&nobody);
+    let empty_group = StreamsGroup::default();
+    let streams = find_group(ctx, classics, &group, joins)?.unwrap_or(&empty_group);
     let known = streams.members.get(&id);
     let owned = owned(request);
     validate_member(ctx, &group, streams, &id, known, request.member_epoch, owned.as_ref())?;
@@ -354,9 +354,9 @@ fn status(
         }
         add_status(status_code, status_detail);
     }
-    if let Some(who) = ctx.streams.get(group).and_then(|soft| soft.shutdown_requested_by.as_ref()) {
+    if let Some(requester) = ctx.streams.get(group).and_then(|soft| soft.shutdown_requested_by.as_ref()) {
         let message = format!(
-            "Streams group member {who} encountered a fatal error and requested a shutdown for the entire application."
+            "Streams group member {requester} encountered a fatal error and requested a shutdown for the entire application."
         );
         add_status(status::SHUTDOWN_APPLICATION, message);
     }

@@ -32,8 +32,8 @@ impl Anarchy {
         ["g", "g", "g", "h", ""][usize::from(choice) % 5].to_owned()
     }
 
-    fn call(&self, (kind, who, number, what): Choice) -> GroupCall {
-        let (member_id, group_id) = (self.id(who), Self::group(what));
+    fn call(&self, (kind, member, number, what): Choice) -> GroupCall {
+        let (member_id, group_id) = (self.id(member), Self::group(what));
         let group_instance_id = Self::instance(what / 5);
         match kind % 14 {
             0..3 => GroupCall::Join(JoinGroupRequest {
@@ -138,14 +138,14 @@ impl Anarchy {
     }
 
     fn act(&mut self, choice: Choice) {
-        let (kind, who, number, what) = choice;
+        let (kind, member, number, what) = choice;
         match kind {
             240.. => self.broker.fail_over(),
-            225.. => self.broker.marker(i64::from(what % 3), 0, who.is_multiple_of(2)),
+            225.. => self.broker.marker(i64::from(what % 3), 0, member.is_multiple_of(2)),
             200.. => self.broker.advance(i64::from(what) * 100),
             _ => {
-                let version = i16::from(who % 10);
-                let request_id = self.broker.send(self.call((kind, who, number, what)), version);
+                let version = i16::from(member % 10);
+                let request_id = self.broker.send(self.call((kind, member, number, what)), version);
                 match self.broker.take(request_id) {
                     Some(GroupReply::Join(joined)) => self.learn(joined.member_id),
                     Some(GroupReply::ConsumerHeartbeat(response)) => {

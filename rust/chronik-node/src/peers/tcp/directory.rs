@@ -13,7 +13,7 @@ use chronik_wire::types::NodeId;
 
 use super::addresses::Source;
 use super::admin::{self, AdminRequest, AdminResponse};
-use super::{ANYBODY, Peers, key_of};
+use super::{ANY_NODE, Peers, key_of};
 use crate::limits;
 use crate::network::address::HostPort;
 use crate::shard::task_scope::TaskScope;
@@ -73,9 +73,13 @@ async fn discover_peers(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskS
     let mut addresses = peers.plan.joins.clone();
     while !state.membership.is_registered() {
         for address in &addresses {
-            let response =
-                admin::send_request(address, peers.hello(ANYBODY), &peers.plan.security, &AdminRequest::Join)
-                    .await;
+            let response = admin::send_request(
+                address,
+                peers.hello(ANY_NODE),
+                &peers.plan.security,
+                &AdminRequest::Join,
+            )
+            .await;
             if let Ok((_, AdminResponse::Members { nodes, .. })) = response {
                 for (node, address) in nodes.iter().filter(|(node, _)| **node != peers.plan.node) {
                     peers.meet(*node, Source::Others, address, &scope);

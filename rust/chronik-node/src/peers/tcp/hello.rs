@@ -20,7 +20,7 @@ const PROTOCOL_VERSION: u16 = 2;
 const HELLO_BYTES_MIN: usize = 4 + 2 + 1 + 16 + 16 + 4 + 4 + 8 + 2 + LevelSupport::BYTES_MIN + 4;
 
 /// Whom a caller names who does not know yet who lives at the address: it has a question instead of messages.
-pub(crate) const ANYBODY: NodeId = NodeId(-1);
+pub(crate) const ANY_NODE: NodeId = NodeId(-1);
 
 /// What one side says of itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -248,14 +248,14 @@ impl Hello {
         if theirs.removed {
             return Err(HelloError::Removed);
         }
-        if theirs.to != self.from && theirs.to != ANYBODY {
+        if theirs.to != self.from && theirs.to != ANY_NODE {
             return Err(HelloError::WrongNode { expected: theirs.to, theirs: self.from });
         }
         if theirs.levels.required > self.support.max {
             return Err(HelloError::Outdated { support: self.support, required: theirs.levels.required });
         }
         // An admin request is rejected in its response instead, where release 0.1 shows the reason to the operator.
-        if theirs.to == ANYBODY { Ok(()) } else { self.check_support(theirs) }
+        if theirs.to == ANY_NODE { Ok(()) } else { self.check_support(theirs) }
     }
 
     /// Whether the other side supports the level that this one requires.

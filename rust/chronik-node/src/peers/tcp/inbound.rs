@@ -15,7 +15,7 @@ use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
 use super::secret::Caller;
 use super::stream::PeerStream;
-use super::{ANYBODY, Hello, HelloError, Peers, dial};
+use super::{ANY_NODE, Hello, HelloError, Peers, dial};
 use crate::limits;
 use crate::network::connection::input::Input;
 use crate::network::ports::OpenPort;
@@ -83,7 +83,7 @@ impl Peers {
             }
             Err(_) => return Err(io::Error::from(io::ErrorKind::TimedOut).into()),
         };
-        if hello.to == ANYBODY {
+        if hello.to == ANY_NODE {
             return self.handle_admin_request(&mut stream, &hello, shard).await;
         }
         let from = hello.from;
@@ -180,7 +180,7 @@ impl Peers {
         if removed {
             return Err(HelloError::CallerRemoved { from: theirs.from });
         }
-        if theirs.to != ANYBODY {
+        if theirs.to != ANY_NODE {
             self.admit(&theirs, shard, scope)?;
         }
         Ok((stream, theirs))
@@ -248,7 +248,7 @@ mod tests {
             assert!(is_closed(&mut stream).await);
             let (_, mut stream) = node.meet(old.clone()).await;
             assert!(is_closed(&mut stream).await);
-            let (_, mut stream) = node.meet(Hello { to: ANYBODY, ..old }).await;
+            let (_, mut stream) = node.meet(Hello { to: ANY_NODE, ..old }).await;
             AdminRequest::Join.send(&mut stream).await.unwrap();
             let response = AdminResponse::receive(&mut stream).await.unwrap();
             assert!(
@@ -308,7 +308,7 @@ mod tests {
             let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
             node.peers.dismiss(PEER);
             // Who asks to join has no incarnation yet.
-            let (theirs, _stream) = node.meet(Hello { to: ANYBODY, ..hello(0) }).await;
+            let (theirs, _stream) = node.meet(Hello { to: ANY_NODE, ..hello(0) }).await;
             assert!(!theirs.removed);
             let (theirs, _stream) = node.meet(hello(6)).await;
             assert!(!theirs.removed);

@@ -14,7 +14,7 @@ use chronik_wire::types::NodeId;
 use super::addresses::Source;
 use super::admin::{AdminRequest, AdminResponse};
 use super::stream::PeerStream;
-use super::{ANYBODY, Hello, HelloError, Peers};
+use super::{ANY_NODE, Hello, HelloError, Peers};
 use crate::limits;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
@@ -58,7 +58,7 @@ impl Peers {
         // Two processes cannot listen at one address. A peer that is called through a configured address may know another
         // one for itself; only who asks to join is doubted then.
         let known = self.known.borrow().get(&from).map(|known| Rc::clone(&known.outbound));
-        let configured = theirs.to != ANYBODY && self.plan.addresses.contains_key(&from);
+        let configured = theirs.to != ANY_NODE && self.plan.addresses.contains_key(&from);
         let elsewhere = known.filter(|known| !known.may_be_at(&theirs.address) && !configured);
         let hosted = shard.upgrade().and_then(|shard| shard.hosted(self.plan.node));
         let alive = hosted.is_some_and(|hosted| hosted.state.view(|view| view.is_alive(from)));
@@ -80,7 +80,7 @@ impl Peers {
         let request = request?;
         if let Err(error) = self.hello(requester.from).check_support(requester) {
             let reason = match requester.from {
-                ANYBODY => format!("the cluster does not accept admin commands from {}", requester.support),
+                ANY_NODE => format!("the cluster does not accept admin commands from {}", requester.support),
                 _ => error.to_string(),
             };
             tracing::warn!(error = reason, "peer connection rejected");

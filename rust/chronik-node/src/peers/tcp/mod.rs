@@ -24,7 +24,7 @@ mod stream;
 #[cfg(test)]
 mod testing;
 
-pub(crate) use hello::{ANYBODY, Hello, HelloError, key_of};
+pub(crate) use hello::{ANY_NODE, Hello, HelloError, key_of};
 pub(crate) use security::PeerSecurity;
 
 use std::cell::{Cell, RefCell};

@@ -180,7 +180,7 @@ impl RaftMember {
         let raft = &mut self.raw.raft;
         raft.election_elapsed += 1;
         if raft.leader_id != INVALID_ID && raft.election_elapsed >= raft.randomized_election_timeout() {
-            self.follow_nobody(env);
+            self.forget_leader(env);
             self.mark_dirty(queues);
         }
     }
@@ -200,7 +200,7 @@ impl RaftMember {
     }
 
     /// Believes in no leader until the next election.
-    pub(in crate::replica) fn follow_nobody(&mut self, env: &Environment) {
+    pub(in crate::replica) fn forget_leader(&mut self, env: &Environment) {
         let term = self.raw.raft.term;
         self.raw.raft.become_follower(term, INVALID_ID);
         self.fix_election_timeout(env);
@@ -209,7 +209,7 @@ impl RaftMember {
     /// The leader has certainly gone: the first live voter campaigns at once and the others soon after, because a voter
     /// that has not heard the news yet refuses.
     pub(in crate::replica) fn elect_in_turn(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        self.follow_nobody(env);
+        self.forget_leader(env);
         self.mark_dirty(queues);
         if !self.may_campaign(env) {
             return;

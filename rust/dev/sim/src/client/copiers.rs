@@ -142,15 +142,15 @@ async fn commit_position(
         return Step::Failed;
     }
     let version = if worker.raising { COMMIT_VERSIONS.1 } else { COMMIT_VERSIONS.0 };
-    let who = member.identity().clone();
+    let identity_in_group = member.identity().clone();
     let producer = (&*worker.transactional_id, identity.id, identity.epoch);
-    let request = transactional_commit(producer, &who, topic_partition, offset);
+    let request = transactional_commit(producer, &identity_in_group, topic_partition, offset);
     for _ in 0..ATTEMPTS {
         let node = member.coordinator().await;
         let args = TxnOffsetCommitArgs {
             transaction: name.clone(),
-            group: Text::from(&*who.group),
-            generation: who.generation,
+            group: Text::from(&*identity_in_group.group),
+            generation: identity_in_group.generation,
             offset,
             bound_ms: None,
         };

@@ -34,12 +34,12 @@ pub(super) struct Identity {
     pub(super) generation: i32,
 }
 
-pub(super) fn join(who: &Identity, partitions: &[TopicPartition]) -> JoinGroupRequest {
+pub(super) fn join(identity: &Identity, partitions: &[TopicPartition]) -> JoinGroupRequest {
     JoinGroupRequest {
-        group_id: who.group.clone(),
+        group_id: identity.group.clone(),
         session_timeout_ms: SESSION_MS,
         rebalance_timeout_ms: REBALANCE_MS,
-        member_id: who.member_id.clone(),
+        member_id: identity.member_id.clone(),
         protocol_type: PROTOCOL_TYPE.to_owned(),
         protocols: vec![JoinGroupRequestProtocol {
             name: PROTOCOL.to_owned(),
@@ -74,7 +74,7 @@ fn topics_of(partitions: &[TopicPartition]) -> Vec<String> {
 /// The leader's assignment: every partition to one of the members, in turn. Only members read it, so it is a list of
 /// numbers of partitions.
 pub(super) fn sync(
-    who: &Identity,
+    identity: &Identity,
     members: &[JoinGroupResponseMember],
     partition_count: usize,
 ) -> SyncGroupRequest {
@@ -83,9 +83,9 @@ pub(super) fn sync(
         SyncGroupRequestAssignment { member_id: member.member_id.clone(), assignment: own.collect() }
     });
     SyncGroupRequest {
-        group_id: who.group.clone(),
-        generation_id: who.generation,
-        member_id: who.member_id.clone(),
+        group_id: identity.group.clone(),
+        generation_id: identity.generation,
+        member_id: identity.member_id.clone(),
         protocol_type: Some(PROTOCOL_TYPE.to_owned()),
         protocol_name: Some(PROTOCOL.to_owned()),
         assignments: assignments.collect(),
@@ -100,15 +100,15 @@ pub(super) fn assigned(assignment: &Bytes, partitions: &[TopicPartition]) -> Vec
 
 /// A heartbeat of the newer protocol. Who joins says all it wants, who stays what it has.
 pub(super) fn newer_heartbeat(
-    who: &Identity,
+    identity: &Identity,
     partitions: &[TopicPartition],
     owned: &[TopicPartition],
 ) -> ConsumerGroupHeartbeatRequest {
-    let joins = who.generation == 0;
+    let joins = identity.generation == 0;
     ConsumerGroupHeartbeatRequest {
-        group_id: who.group.clone(),
-        member_id: who.member_id.clone(),
-        member_epoch: who.generation,
+        group_id: identity.group.clone(),
+        member_id: identity.member_id.clone(),
+        member_epoch: identity.generation,
         rebalance_timeout_ms: if joins { REBALANCE_MS } else { -1 },
         subscribed_topic_names: joins.then(|| topics_of(partitions)),
         topic_partitions: Some(lists_of(owned)),
@@ -124,7 +124,11 @@ fn lists_of(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {
     partitions.iter().map(list).collect()
 }
 
-pub(super) fn commit(who: &Identity, topic_partition: &TopicPartition, offset: i64) -> OffsetCommitRequest {
+pub(super) fn commit(
+    identity: &Identity,
+    topic_partition: &TopicPartition,
+    offset: i64,
+) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition {
         partition_index: topic_partition.partition,
         committed_offset: offset,
@@ -137,9 +141,9 @@ pub(super) fn commit(who: &Identity, topic_partition: &TopicPartition, offset: i
         partitions: vec![partition],
     };
     OffsetCommitRequest {
-        group_id: who.group.clone(),
-        generation_id_or_member_epoch: who.generation,
-        member_id: who.member_id.clone(),
+        group_id: identity.group.clone(),
+        generation_id_or_member_epoch: identity.generation,
+        member_id: identity.member_id.clone(),
         topics: vec![topic],
         ..OffsetCommitRequest::default()
     }
@@ -147,7 +151,7 @@ pub(super) fn commit(who: &Identity, topic_partition: &TopicPartition, offset: i
 
 pub(super) fn transactional_commit(
     (transactional_id, producer_id, producer_epoch): (&str, i64, i16),
-    who: &Identity,
+    identity: &Identity,
     topic_partition: &TopicPartition,
     offset: i64,
 ) -> TxnOffsetCommitRequest {
@@ -161,11 +165,11 @@ pub(super) fn transactional_commit(
         TxnOffsetCommitRequestTopic { name: topic_partition.topic.to_string(), partitions: vec![partition] };
     TxnOffsetCommitRequest {
         transactional_id: transactional_id.to_owned(),
-        group_id: who.group.clone(),
+        group_id: identity.group.clone(),
         producer_id,
         producer_epoch,
-        generation_id: who.generation,
-        member_id: who.member_id.clone(),
+        generation_id: identity.generation,
+        member_id: identity.member_id.clone(),
         topics: vec![topic],
         ..TxnOffsetCommitRequest::default()
     }

@@ -42,7 +42,7 @@ pub(super) enum Tended {
 /// A member, or a client that tries to become one.
 pub(super) struct Member {
     pub(super) client: Client,
-    who: Identity,
+    identity: Identity,
     newer: bool,
     /// All that the group reads.
     partitions: Rc<[TopicPartition]>,
@@ -54,10 +54,10 @@ pub(super) struct Member {
 
 impl Member {
     pub(super) fn new(client: Client, group: &str, newer: bool, partitions: Rc<[TopicPartition]>) -> Member {
-        let who = Identity { group: group.to_owned(), member_id: String::new(), generation: -1 };
+        let identity = Identity { group: group.to_owned(), member_id: String::new(), generation: -1 };
         let mut member = Member {
             client,
-            who,
+            identity,
             newer,
             partitions,
             coordinator: None,
@@ -76,7 +76,7 @@ impl Member {
 
     /// Who it is in its group.
     pub(super) fn identity(&self) -> &Identity {
-        &self.who
+        &self.identity
     }
 
     /// It vanishes without leaving the group, and begins again as a new member.
@@ -86,8 +86,8 @@ impl Member {
         self.owned.clear();
         let own_id =
             if self.newer { format!("{}/{}", self.client.name, self.incarnations) } else { String::new() };
-        self.who = Identity {
-            group: std::mem::take(&mut self.who.group),
+        self.identity = Identity {
+            group: std::mem::take(&mut self.identity.group),
             member_id: own_id,
             generation: if self.newer { 0 } else { -1 },
         };
@@ -114,7 +114,7 @@ impl Member {
         }
         let request = FindCoordinatorRequest {
             key_type: GROUP,
-            coordinator_keys: vec![self.who.group.clone()],
+            coordinator_keys: vec![self.identity.group.clone()],
             ..FindCoordinatorRequest::default()
         };
         let queried = self.client.some_node();
@@ -153,9 +153,9 @@ impl Member {
 
     async fn heartbeat(&mut self) -> bool {
         let request = HeartbeatRequest {
-            group_id: self.who.group.clone(),
-            generation_id: self.who.generation,
-            member_id: self.who.member_id.clone(),
+            group_id: self.identity.group.clone(),
+            generation_id: self.identity.generation,
+            member_id: self.identity.member_id.clone(),
             ..HeartbeatRequest::default()
         };
         let node = self.coordinator().await;
@@ -170,23 +170,23 @@ impl Member {
     /// One attempt to join the next generation.
     async fn join(&mut self) -> bool {
         let node = self.coordinator().await;
-        let request = join(&self.who, &self.partitions);
+        let request = join(&self.identity, &self.partitions);
         let response = self.client.send_request(node, false, JOIN_VERSION, &request).await.ok().flatten();
         let Some(response) = response else {
             self.heed(ErrorCode::NETWORK_EXCEPTION);
             return false;
         };
         if response.error_code == ErrorCode::MEMBER_ID_REQUIRED {
-            self.who.member_id = response.member_id;
+            self.identity.member_id = response.member_id;
             return false;
         }
         if response.error_code.is_error() {
             self.heed(response.error_code);
             return false;
         }
-        self.who.member_id = response.member_id;
-        self.who.generation = response.generation_id;
-        let request = sync(&self.who, &response.members, self.partitions.len());
+        self.identity.member_id = response.member_id;
+        self.identity.generation = response.generation_id;
+        let request = sync(&self.identity, &response.members, self.partitions.len());
         let response = self.client.send_request(node, false, SYNC_VERSION, &request).await.ok().flatten();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.heed(code);
@@ -200,7 +200,7 @@ impl Member {
     /// A heartbeat of the newer protocol, by which a member joins, stays and hears what to read.
     async fn heartbeat_newer(&mut self) -> Tended {
         let node = self.coordinator().await;
-        let request = newer_heartbeat(&self.who, &self.partitions, &self.owned);
+        let request = newer_heartbeat(&self.identity, &self.partitions, &self.owned);
         let response =
             self.client.send_request(node, false, NEWER_HEARTBEAT_VERSION, &request).await.ok().flatten();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
@@ -209,8 +209,8 @@ impl Member {
             return if self.is_in { Tended::Stays } else { Tended::Lost };
         };
         self.is_in = true;
-        let moved = self.who.generation != response.member_epoch;
-        self.who.generation = response.member_epoch;
+        let moved = self.identity.generation != response.member_epoch;
+        self.identity.generation = response.member_epoch;
         let Some(assignment) = response.assignment else {
             if moved {
                 self.note_owned(node);
@@ -231,11 +231,11 @@ impl Member {
     /// Writes down what the member was told.
     fn note_owned(&self, node: NodeId) {
         for partition in &self.owned {
-            let args = JoinArgs { group: Text::from(&*self.who.group), bound_ms: None };
+            let args = JoinArgs { group: Text::from(&*self.identity.group), bound_ms: None };
             let pending = self.client.invoked(node, &partition.key, Operation::Join(Call::new(args)));
             self.client.returned(&pending, 0, Status::Ok, |operation| {
                 if let Operation::Join(call) = operation {
-                    call.result = Some(JoinResult { generation: self.who.generation });
+                    call.result = Some(JoinResult { generation: self.identity.generation });
                 }
             });
         }
@@ -246,13 +246,13 @@ impl Member {
         let node = self.coordinator().await;
         // If the request is lost, the membership ends with the session.
         if self.newer {
-            let who = Identity { generation: LEAVES, ..self.who.clone() };
-            let request = newer_heartbeat(&who, &self.partitions, &[]);
+            let identity = Identity { generation: LEAVES, ..self.identity.clone() };
+            let request = newer_heartbeat(&identity, &self.partitions, &[]);
             let _ = self.client.send_request(node, false, NEWER_HEARTBEAT_VERSION, &request).await;
         } else {
-            let member = MemberIdentity { member_id: self.who.member_id.clone(), ..Default::default() };
+            let member = MemberIdentity { member_id: self.identity.member_id.clone(), ..Default::default() };
             let request = LeaveGroupRequest {
-                group_id: self.who.group.clone(),
+                group_id: self.identity.group.clone(),
                 members: vec![member],
                 ..LeaveGroupRequest::default()
             };
@@ -269,13 +269,13 @@ impl Member {
     ) -> Result<(), ErrorCode> {
         let node = self.coordinator().await;
         let args = CommitArgs {
-            group: Text::from(&*self.who.group),
-            generation: self.who.generation,
+            group: Text::from(&*self.identity.group),
+            generation: self.identity.generation,
             offset,
             bound_ms: None,
         };
         let pending = self.client.invoked(node, &topic_partition.key, Operation::Commit(Call::new(args)));
-        let request = commit(&self.who, topic_partition, offset);
+        let request = commit(&self.identity, topic_partition, offset);
         let version = *self.client.random.pick(COMMIT_VERSIONS).unwrap_or(&9);
         let response = self.client.send_request(node, false, version, &request).await.ok().flatten();
         let code = response
@@ -299,7 +299,7 @@ impl Member {
         let anywhere = self.client.random.chance(400);
         let node = if anywhere { self.client.some_node() } else { self.coordinator().await };
         let code =
-            committed_offset(&self.client, &self.who.group, partition, (node, anywhere), require_stable)
+            committed_offset(&self.client, &self.identity.group, partition, (node, anywhere), require_stable)
                 .await;
         match code {
             Ok(offset) => Some(offset),

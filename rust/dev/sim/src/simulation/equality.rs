@@ -4,7 +4,7 @@ use chronik_log::Index;
 use chronik_replica::Replica;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::report::{everybody_at, what_is_known_at};
+use super::report::{describe_replicas, what_is_known_at};
 use super::servers::Servers;
 
 /// Bytes of entries compared at a time.
@@ -53,7 +53,7 @@ fn difference_of_ends(servers: &Servers, key: PartitionKey) -> Option<String> {
         first.1,
         other.0,
         other.1,
-        everybody_at(servers, key)
+        describe_replicas(servers, key)
     ))
 }
 

@@ -2,7 +2,7 @@
 
 use chronik_wire::types::PartitionKey;
 
-use super::report::everybody_at;
+use super::report::describe_replicas;
 use super::servers::Servers;
 
 /// The first piece of work that has not finished; `None` if there is none.
@@ -16,7 +16,7 @@ pub(super) fn unfinished_work(servers: &Servers, now_us: u64) -> Option<String> 
             incomplete_isr(servers, key).or_else(|| compaction_backlog(servers, key, now_us))
         };
         if let Some(text) = unfinished {
-            return Some(format!("{key:?}: {text}; {}", everybody_at(servers, key)));
+            return Some(format!("{key:?}: {text}; {}", describe_replicas(servers, key)));
         }
     }
     None

@@ -8,8 +8,9 @@ use super::servers::Servers;
 pub(super) fn unrest(servers: &Servers) -> Vec<String> {
     let keys = servers.partitions().into_iter().chain([PartitionKey::META]);
     let leaderless = keys.filter(|key| servers.leader(*key).is_none());
-    let mut descriptions: Vec<String> =
-        leaderless.map(|key| format!("; nobody leads {key:?}: {}", everybody_at(servers, key))).collect();
+    let mut descriptions: Vec<String> = leaderless
+        .map(|key| format!("; nobody leads {key:?}: {}", describe_replicas(servers, key)))
+        .collect();
     let newest = servers.newest_image().map(|image| image.offset);
     let behind = servers.running().filter(|(_, node)| Some(node.broker.node().image().offset) < newest);
     descriptions.extend(
@@ -20,7 +21,7 @@ pub(super) fn unrest(servers: &Servers) -> Vec<String> {
 
 /// What every node that runs has of a partition: its term, whether it leads, whether its disk counts, whom it takes
 /// for members.
-pub(super) fn everybody_at(servers: &Servers, key: PartitionKey) -> String {
+pub(super) fn describe_replicas(servers: &Servers, key: PartitionKey) -> String {
     let running = servers.iter().filter_map(|(id, server)| Some((id, server, server.node()?)));
     let descriptions = running.map(|(id, server, node)| {
         let host = node.host.borrow();
@@ -49,6 +50,6 @@ pub(super) fn what_is_known_at(servers: &Servers, id: NodeId, key: PartitionKey)
         node.membership.is_registered(),
         image.offset,
         image.assignment(key),
-        everybody_at(servers, key)
+        describe_replicas(servers, key)
     )
 }
