@@ -81,11 +81,11 @@ fn nothing_but_the_login_is_served_before_it() {
 #[test]
 fn a_refusal_is_slow_says_so_and_ends_the_connection() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    let stranger = client(settings());
-    choose(&mut cluster, &stranger, "PLAIN").unwrap();
+    let unauthenticated = client(settings());
+    choose(&mut cluster, &unauthenticated, "PLAIN").unwrap();
     let began_ms = cluster.now_ms();
     let Err(CloseReason::AuthenticationFailed { response }) =
-        sasl_authenticate(&mut cluster, &stranger, b"\0alice\0lion")
+        sasl_authenticate(&mut cluster, &unauthenticated, b"\0alice\0lion")
     else {
         panic!()
     };

@@ -417,9 +417,9 @@ fn requests_of_the_wrong_epoch_do_nothing() {
         let result = cluster.share_acknowledge(leader, &mut one, epoch, &[(0, 0, vec![ACCEPT])]);
         assert_eq!((result.error_code, result.responses.len()), (code, 0));
     }
-    let mut stranger = Member { name: "other".to_owned(), connection: connection(false), epoch: 3 };
-    let request = cluster.share_request(&mut stranger, &[], 0);
-    let pending = cluster.start_share_fetch(leader, &stranger, &request);
+    let mut unknown_member = Member { name: "other".to_owned(), connection: connection(false), epoch: 3 };
+    let request = cluster.share_request(&mut unknown_member, &[], 0);
+    let pending = cluster.start_share_fetch(leader, &unknown_member, &request);
     assert_eq!(cluster.run(pending).error_code, ErrorCode::SHARE_SESSION_NOT_FOUND);
     for (group, member) in
         [(None, Some("m")), (Some(""), Some("m")), (Some("g"), None), (Some("g"), Some(""))]

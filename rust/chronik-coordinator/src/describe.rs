@@ -44,7 +44,7 @@ mod tests {
         let forgotten = transaction_record::encode_tombstone("till");
         assert_eq!(describe_record("__transaction_state", &forgotten).unwrap().unwrap(), "\"till\": None");
         assert_eq!(describe_record("orders", &offset.encode()), Ok(None));
-        let stranger = CoordinatorRecord { key: Bytes::from_static(b"?"), value: None };
-        assert!(describe_record("__consumer_offsets", &stranger).is_err());
+        let invalid = CoordinatorRecord { key: Bytes::from_static(b"?"), value: None };
+        assert!(describe_record("__consumer_offsets", &invalid).is_err());
     }
 }

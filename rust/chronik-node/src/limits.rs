@@ -88,7 +88,7 @@ const _: () = {
     assert!(chronik_broker::limits::FETCH_RESPONSE_BYTES_MAX < PEER_FRAME_BYTES_MAX);
 };
 /// Bytes of the first frame in either direction, before the other side is known.
-pub const PEER_HELLO_BYTES_MAX: usize = 1 << 10;
+pub const PEER_HANDSHAKE_BYTES_MAX: usize = 1 << 10;
 /// Bytes queued towards one peer. What does not fit is dropped: Raft repeats what matters.
 pub const PEER_QUEUE_BYTES_MAX: usize = 64 << 20;
 /// Bytes given to a peer's connection at a time: what urgent messages wait for.
@@ -104,7 +104,7 @@ pub const PEER_APPEND_PAUSE: Duration = Duration::from_millis(1);
 /// Time for a connection to one address of a peer.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time for exchanging hellos over a connection that is there.
-pub const PEER_HELLO_TIMEOUT: Duration = Duration::from_secs(3);
+pub const PEER_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Addresses of one name that are tried, and different ones at which a peer may be called.
 pub const PEER_ADDRESSES_MAX: usize = 8;
 /// Time for looking up a name. The system asks a second name server after 5 seconds.
@@ -124,7 +124,7 @@ pub const PEER_RECONNECT_PAUSE: (Duration, Duration) =
 /// Inbound peer connections of one node, those still saying hello included.
 pub const PEER_CONNECTIONS_MAX: usize = 256;
 /// Nodes that have called and are not registered yet. Further ones are refused until one of them is, or leaves.
-pub const PEER_NEWCOMERS_MAX: usize = 64;
+pub const PEERS_JOINING_MAX: usize = 64;
 /// Nodes that are remembered after they were removed, so that they can be told.
 pub const PEERS_REMOVED_MAX: usize = 1_024;
 /// Bytes of one question to a node of a running cluster, and of its answer.

@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::limits;
 use crate::network::connection::{PerConnectionLimits, RequestBudget, Service, serve};
 use crate::peers::tcp::admin::AdminRequest;
-use crate::peers::tcp::{ANY_NODE, Hello, HelloError};
+use crate::peers::tcp::{ANY_NODE, Handshake, HandshakeError};
 use crate::telemetry::stats::{IoCounters, NodeCounters};
 
 /// A request being executed: it ends with the pieces of its answer, with no answer at all, or with a reason to close.
@@ -57,13 +57,13 @@ where
     T: AsyncRead + Unpin,
 {
     let received = async {
-        let hello = Hello::receive(&mut stream).await?;
-        if hello.to == ANY_NODE {
+        let handshake = Handshake::receive(&mut stream).await?;
+        if handshake.to == ANY_NODE {
             AdminRequest::receive(&mut stream).await?;
         }
         Ok(())
     };
-    received.await.map_err(|error: HelloError| error.to_string())
+    received.await.map_err(|error: HandshakeError| error.to_string())
 }
 
 /// The `stats()` of a node that has counted nothing yet.

@@ -87,9 +87,9 @@ fn advancing_the_clock_expires_old_records() {
 fn invalid_calls_fail_with_descriptive_errors() {
     let cluster = support::with_topic(|_| {});
     let error_message = |result: Result<(), chronik_node::ClusterError>| result.unwrap_err().to_string();
-    let (stranger, node) = (chronik_node::NodeId(9), cluster.followers("t", 0).unwrap()[0]);
+    let (unknown_node, node) = (chronik_node::NodeId(9), cluster.followers("t", 0).unwrap()[0]);
     assert!(
-        error_message(cluster.kill(stranger))
+        error_message(cluster.kill(unknown_node))
             .contains("node 9 does not exist; the cluster has nodes 1, 2, 3")
     );
     assert!(error_message(cluster.restart(node)).contains("is already running"));
@@ -126,8 +126,8 @@ fn a_node_that_the_controller_has_forgotten_can_still_be_removed() {
     assert_eq!(admin.call(&unregister, 0).unwrap().error_code, ErrorCode::NONE);
     cluster.remove_node(joined).unwrap();
     assert_eq!(cluster.node_ids().len(), 3);
-    let stranger = cluster.remove_node(joined).unwrap_err().to_string();
-    assert!(stranger.contains("node 4 does not exist"), "{stranger}");
+    let error = cluster.remove_node(joined).unwrap_err().to_string();
+    assert!(error.contains("node 4 does not exist"), "{error}");
 }
 
 #[test]

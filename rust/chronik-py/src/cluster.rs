@@ -494,8 +494,8 @@ impl Cluster {
 
     /// A new node joins; its id.
     fn add_node(&self, py: Python<'_>, rack: Option<String>, port: Option<u16>) -> PyResult<i32> {
-        let newcomer = NewNode { rack, port };
-        self.call(py, move |cluster| cluster.add_node(&newcomer)).map(|node| node.0)
+        let new_node = NewNode { rack, port };
+        self.call(py, move |cluster| cluster.add_node(&new_node)).map(|node| node.0)
     }
 
     /// A node leaves for good, its replicas first. Returns warnings.

@@ -101,8 +101,8 @@ fn a_follower_refuses_and_names_the_leader() {
     let mut world = World::elected();
     let rejected = world.produce(2, batch(&["x"]));
     assert_eq!(rejected, Err(AppendError::NotLeader { hint: Some(NodeId(1)) }));
-    let stranger = world.host(2).append(key(9), batch(&["x"]), Acks::All, LATE).try_recv().unwrap();
-    assert_eq!(stranger, Err(AppendError::NotHosted(key(9))));
+    let not_hosted = world.host(2).append(key(9), batch(&["x"]), Acks::All, LATE).try_recv().unwrap();
+    assert_eq!(not_hosted, Err(AppendError::NotHosted(key(9))));
     let garbage = bytes::BytesMut::from(&b"no batch"[..]);
     assert_eq!(world.produce(1, garbage), Err(AppendError::InvalidBatch));
 }

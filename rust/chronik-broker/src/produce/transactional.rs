@@ -41,10 +41,10 @@ pub(crate) async fn verify(
     let of_one = |waiting: &Waiting| {
         (waiting.unverified.producer, waiting.unverified.epoch) == (first.producer, first.epoch)
     };
-    let (to_verify, strangers): (Vec<_>, Vec<_>) = waiting.into_iter().partition(of_one);
-    for stranger in strangers {
+    let (to_verify, other_producers): (Vec<_>, Vec<_>) = waiting.into_iter().partition(of_one);
+    for mismatched in other_producers {
         // A transaction has one producer.
-        reject_batch(pending, stranger.index, ErrorCode::INVALID_PRODUCER_ID_MAPPING, None);
+        reject_batch(pending, mismatched.index, ErrorCode::INVALID_PRODUCER_ID_MAPPING, None);
     }
     let check = TransactionCheck {
         transactional_id: transaction.id.clone(),

@@ -131,15 +131,15 @@ fn an_end_that_raised_the_epoch_is_answered_again() {
 #[test]
 fn a_producer_of_another_id_or_epoch_is_refused_in_every_status() {
     for row in TABLE {
-        let stranger = (6_999, 3);
+        let wrong_id = (6_999, 3);
         let stale = (7_001, 2);
         let ahead = (7_001, 4);
         for (request, expected) in [
-            (add(ID, stranger, &[("t", 0)], 3), 49),
-            (verify(ID, stranger, &[("t", 0)]), 49),
-            (add_offsets(ID, stranger, 3), 49),
-            (end(ID, stranger, true, KEEPING), 49),
-            (end(ID, stranger, true, RAISING), 49),
+            (add(ID, wrong_id, &[("t", 0)], 3), 49),
+            (verify(ID, wrong_id, &[("t", 0)]), 49),
+            (add_offsets(ID, wrong_id, 3), 49),
+            (end(ID, wrong_id, true, KEEPING), 49),
+            (end(ID, wrong_id, true, RAISING), 49),
             (add(ID, stale, &[("t", 0)], 3), 90),
             (add(ID, ahead, &[("t", 0)], 3), 90),
             (verify(ID, stale, &[("t", 0)]), 90),

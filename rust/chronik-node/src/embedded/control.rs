@@ -88,7 +88,7 @@ impl Cluster {
 
     /// A new node, with an id that no other had, joins the cluster. Returns when every node knows it, it has its vote
     /// among the controllers, and it accepts clients. It holds no replica until a topic is created or moved there.
-    pub fn add_node(&self, newcomer: &NewNode) -> Result<NodeId, ClusterError> {
+    pub fn add_node(&self, new_node: &NewNode) -> Result<NodeId, ClusterError> {
         if self.nodes.all().len() >= limits::NODES_MAX {
             let text = format!(
                 "the cluster already has the maximum of {} nodes; remove one first",
@@ -97,7 +97,7 @@ impl Cluster {
             return Err(ClusterError::InvalidOption(text));
         }
         let node = self.nodes.new_id();
-        let (record, held) = record::prepare_node(node, newcomer, &self.options, &self.common)?;
+        let (record, held) = record::prepare_node(node, new_node, &self.options, &self.common)?;
         membership::join(&self.runner, Arc::new(record), held)?;
         Ok(node)
     }

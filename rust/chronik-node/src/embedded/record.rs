@@ -160,8 +160,8 @@ pub(crate) fn prepare(
     for (index, node) in nodes.iter().enumerate() {
         let port = options.ports.as_ref().and_then(|ports| ports.get(index)).copied();
         let rack = options.racks.as_ref().and_then(|racks| racks.get(index)).cloned();
-        let newcomer = NewNode { rack, port };
-        let (record, held) = prepare_node(*node, &newcomer, options, common)?;
+        let new_node = NewNode { rack, port };
+        let (record, held) = prepare_node(*node, &new_node, options, common)?;
         records.push(record);
         bound.push(held);
     }
@@ -171,7 +171,7 @@ pub(crate) fn prepare(
 /// Everything about one node that can be known before it runs.
 pub(crate) fn prepare_node(
     node: NodeId,
-    newcomer: &NewNode,
+    new_node: &NewNode,
     options: &ClusterOptions,
     common: &Common,
 ) -> Result<(NodeRecord, HeldPorts), ClusterError> {
@@ -181,8 +181,8 @@ pub(crate) fn prepare_node(
     let advertised = advertised_alone(config).map_err(ClusterError::InvalidOption)?;
     let advertised_port = advertised.as_ref().map_or(0, |address| address.port);
     let port = match options.ports {
-        Some(_) => newcomer.port.unwrap_or(0),
-        None => newcomer.port.unwrap_or_else(|| port_of_node(advertised_port, index)),
+        Some(_) => new_node.port.unwrap_or(0),
+        None => new_node.port.unwrap_or_else(|| port_of_node(advertised_port, index)),
     };
     let (named, listeners) = further_listeners(config, &options.host, index)?;
     let held = HeldPorts {
@@ -215,7 +215,7 @@ pub(crate) fn prepare_node(
         (Durability::Fsync, NodeDisk::Memory(_)) => SyncMode::Inline,
         (Durability::Fsync, NodeDisk::Files { .. }) => SyncMode::Deferred,
     };
-    let rack = newcomer.rack.clone().unwrap_or_else(|| format!("rack-{}", index + 1));
+    let rack = new_node.rack.clone().unwrap_or_else(|| format!("rack-{}", index + 1));
     let endpoint = |address: SocketAddr| Endpoint { host: options.host.clone(), port: address.port() };
     let mut default_endpoint = endpoint(addresses.ordinary);
     if let Some(address) = advertised {

@@ -16,7 +16,7 @@ use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
-use crate::peers::tcp::{ANY_NODE, Hello, PeerSecurity, key_of};
+use crate::peers::tcp::{ANY_NODE, Handshake, PeerSecurity, key_of};
 use crate::system::random::os_random_u64;
 
 /// Whom a node begins with.
@@ -74,7 +74,7 @@ fn discover_cluster(
     security: &PeerSecurity,
 ) -> Result<(Members, BTreeMap<NodeId, String>), NodeError> {
     let runtime = runtime()?;
-    let own = hello(options.node, &options.cluster_name, own_address);
+    let own = admin_handshake(options.node, &options.cluster_name, own_address);
     let begun = Instant::now();
     let mut last = String::new();
     loop {
@@ -105,8 +105,8 @@ fn discover_cluster(
 }
 
 /// What somebody says of itself who is not a peer yet. Its incarnation is that of no node.
-pub(super) fn hello(from: NodeId, cluster_name: &str, address: String) -> Hello {
-    Hello {
+pub(super) fn admin_handshake(from: NodeId, cluster_name: &str, address: String) -> Handshake {
+    Handshake {
         cluster_key: key_of(cluster_name),
         cluster_id: 0,
         from,

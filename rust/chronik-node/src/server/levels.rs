@@ -7,11 +7,11 @@ use chronik_log::StoredLevels;
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::NodeId;
 
-use super::joining::{hello, runtime};
+use super::joining::{admin_handshake, runtime};
 use crate::error::NodeError;
 use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
-use crate::peers::tcp::{ANY_NODE, Hello, PeerSecurity};
+use crate::peers::tcp::{ANY_NODE, Handshake, PeerSecurity};
 
 /// One node of a cluster, as an operator's machine sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct NodeRelease {
 /// Connects to the Raft listeners of a running cluster.
 pub struct LevelClient {
     addresses: Vec<String>,
-    hello: Hello,
+    handshake: Handshake,
     security: PeerSecurity,
     runtime: tokio::runtime::Runtime,
 }
@@ -44,7 +44,7 @@ impl LevelClient {
     ) -> Result<LevelClient, NodeError> {
         Ok(LevelClient {
             addresses: addresses.iter().map(HostPort::to_string).collect(),
-            hello: hello(ANY_NODE, cluster_name, String::new()),
+            handshake: admin_handshake(ANY_NODE, cluster_name, String::new()),
             security: PeerSecurity::read(config).map_err(NodeError::InvalidOption)?,
             runtime: runtime()?,
         })
@@ -56,7 +56,8 @@ impl LevelClient {
     /// No node responds.
     pub fn nodes(&self) -> Result<Vec<NodeRelease>, NodeError> {
         let greet = |(node, address): (NodeId, String)| {
-            let greeted = self.runtime.block_on(admin::greet(&address, self.hello.clone(), &self.security));
+            let greeted =
+                self.runtime.block_on(admin::greet(&address, self.handshake.clone(), &self.security));
             let levels = match greeted {
                 Ok(theirs) if theirs.from == node => Ok((theirs.support, theirs.levels)),
                 Ok(theirs) => Err(format!("node {} is at this address", theirs.from)),
@@ -106,7 +107,7 @@ impl LevelClient {
     fn request(&self, address: &str, request: AdminRequest) -> Result<(NodeId, AdminResponse), String> {
         match self.runtime.block_on(admin::send_request(
             address,
-            self.hello.clone(),
+            self.handshake.clone(),
             &self.security,
             &request,
         )) {

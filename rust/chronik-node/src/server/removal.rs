@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use chronik_wire::types::NodeId;
 
-use super::joining::{hello, runtime};
+use super::joining::{admin_handshake, runtime};
 use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
@@ -135,7 +135,7 @@ impl<'a> RemovalClient<'a> {
     }
 
     fn send(&self, address: &str, request: AdminRequest) -> Result<(NodeId, AdminResponse), String> {
-        let own = hello(ANY_NODE, self.cluster_name, String::new());
+        let own = admin_handshake(ANY_NODE, self.cluster_name, String::new());
         let response = self.runtime.block_on(admin::send_request(address, own, &self.security, &request));
         response.map_err(|error| error.to_string())
     }

@@ -54,15 +54,15 @@ mod tests {
             assert_eq!(end, Some(expected));
         }
         let key = ControlMarker::Commit.key();
-        let strangers = [
+        let non_markers = [
             BatchBuilder::new().producer(7, 3, 0).transactional().record(5, Some(&key), Some(&[0; 6])),
             BatchBuilder::new().producer(7, 3, -1).control().record(5, Some(&[0, 0, 0, 2]), Some(&[0; 6])),
             BatchBuilder::new().producer(7, 3, -1).control().record(5, Some(&key), Some(&[0; 5])),
             BatchBuilder::new().producer(7, 3, -1).control().record(5, Some(&key), None),
             BatchBuilder::new().control().record(5, Some(&key), Some(&[0; 6])),
         ];
-        for stranger in strangers {
-            let view = BatchView::parse(stranger.build().unwrap()).unwrap();
+        for non_marker in non_markers {
+            let view = BatchView::parse(non_marker.build().unwrap()).unwrap();
             assert_eq!(EndTransaction::read(&view), None);
         }
     }

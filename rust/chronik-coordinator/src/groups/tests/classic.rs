@@ -57,10 +57,10 @@ fn the_protocol_is_the_one_most_members_like_best_of_those_all_support() {
     assert_eq!(leader.protocol_name.as_deref(), Some("range"), "two votes to one");
     assert_eq!(&leader.members[0].metadata[..], b"range", "metadata of the protocol chosen");
     assert_eq!((broker.joined(b).generation_id, broker.joined(c).generation_id), (2, 2));
-    let stranger = broker.join(offer(&["cooperative"]));
-    assert_eq!(stranger.error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-    let stranger = broker.join(JoinGroupRequest { protocol_type: "connect".to_owned(), ..join() });
-    assert_eq!(stranger.error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    let incompatible = broker.join(offer(&["cooperative"]));
+    assert_eq!(incompatible.error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    let incompatible = broker.join(JoinGroupRequest { protocol_type: "connect".to_owned(), ..join() });
+    assert_eq!(incompatible.error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
 }
 
 #[test]

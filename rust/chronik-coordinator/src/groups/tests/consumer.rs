@@ -270,8 +270,11 @@ fn a_static_member_comes_back_to_what_it_had_and_is_fenced_if_it_never_went() {
         member_epoch: epoch,
         ..client.heartbeat()
     };
-    let stranger = Consumer { id: "x".to_owned(), ..a.clone() };
-    assert_eq!(broker.consumer_heartbeat(leave(-2, &stranger)).error_code, ErrorCode::FENCED_INSTANCE_ID);
+    let wrong_member_id = Consumer { id: "x".to_owned(), ..a.clone() };
+    assert_eq!(
+        broker.consumer_heartbeat(leave(-2, &wrong_member_id)).error_code,
+        ErrorCode::FENCED_INSTANCE_ID
+    );
     let response = broker.consumer_heartbeat(leave(-2, &a));
     assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, -2));
     b.send_heartbeat(&mut broker);

@@ -15,9 +15,9 @@ use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
-use super::hello::read_text;
+use super::handshake::read_text;
 use super::stream::send;
-use super::{Hello, HelloError, PeerSecurity, dial};
+use super::{Handshake, HandshakeError, PeerSecurity, dial};
 use crate::limits;
 
 /// What is asked.
@@ -107,7 +107,9 @@ impl AdminRequest {
     }
 
     /// Hears it.
-    pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<AdminRequest, HelloError> {
+    pub(crate) async fn receive(
+        stream: &mut (impl AsyncRead + Unpin),
+    ) -> Result<AdminRequest, HandshakeError> {
         let mut reader = Reader::new(receive_frame(stream).await?);
         match reader.read_u8()? {
             KIND_RAISE_LEVEL => Ok(AdminRequest::RaiseLevel(Level(reader.read_u16()?))),
@@ -116,7 +118,7 @@ impl AdminRequest {
             KIND_START_REMOVAL => Ok(AdminRequest::StartRemoval(NodeId(reader.read_i32()?))),
             KIND_FINISH_REMOVAL => Ok(AdminRequest::FinishRemoval(NodeId(reader.read_i32()?))),
             KIND_CANCEL_REMOVAL => Ok(AdminRequest::CancelRemoval(NodeId(reader.read_i32()?))),
-            _ => Err(HelloError::NotAPeer),
+            _ => Err(HandshakeError::NotAPeer),
         }
     }
 }
@@ -159,7 +161,9 @@ impl AdminResponse {
     }
 
     /// Hears it.
-    pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<AdminResponse, HelloError> {
+    pub(crate) async fn receive(
+        stream: &mut (impl AsyncRead + Unpin),
+    ) -> Result<AdminResponse, HandshakeError> {
         decode(receive_frame(stream).await?)
     }
 }
@@ -167,22 +171,26 @@ impl AdminResponse {
 /// Asks whoever lives at `address`; who answered, and what. `own` says who asks, and names nobody.
 pub(crate) async fn send_request(
     address: &str,
-    own: Hello,
+    own: Handshake,
     security: &PeerSecurity,
     request: &AdminRequest,
-) -> Result<(NodeId, AdminResponse), HelloError> {
+) -> Result<(NodeId, AdminResponse), HandshakeError> {
     let (mut stream, theirs) = dial::call(address, &own, security).await?;
     let exchange = async {
         request.send(&mut stream).await?;
         AdminResponse::receive(&mut stream).await
     };
-    let late = |_| Err(HelloError::Socket(io::ErrorKind::TimedOut.into()));
+    let late = |_| Err(HandshakeError::Socket(io::ErrorKind::TimedOut.into()));
     let response = tokio::time::timeout(request.timeout(), exchange).await.unwrap_or_else(late)?;
     Ok((theirs.from, response))
 }
 
 /// Exchanges only hellos with the node at `address`, and returns that node's.
-pub(crate) async fn greet(address: &str, own: Hello, security: &PeerSecurity) -> Result<Hello, HelloError> {
+pub(crate) async fn greet(
+    address: &str,
+    own: Handshake,
+    security: &PeerSecurity,
+) -> Result<Handshake, HandshakeError> {
     Ok(dial::call(address, &own, security).await?.1)
 }
 
@@ -193,16 +201,16 @@ async fn send_frame(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io:
     send(stream, &frame).await
 }
 
-async fn receive_frame(stream: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, HelloError> {
+async fn receive_frame(stream: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, HandshakeError> {
     let length = stream.read_u32().await? as usize;
     if length > limits::PEER_ADMIN_FRAME_BYTES_MAX {
-        return Err(HelloError::NotAPeer);
+        return Err(HandshakeError::NotAPeer);
     }
     // Grows as bytes arrive, never ahead of them.
     let mut frame = Vec::new();
     stream.take(length as u64).read_to_end(&mut frame).await?;
     if frame.len() < length {
-        return Err(HelloError::Socket(io::ErrorKind::UnexpectedEof.into()));
+        return Err(HandshakeError::Socket(io::ErrorKind::UnexpectedEof.into()));
     }
     Ok(frame.into())
 }
@@ -216,7 +224,7 @@ fn put_text(bytes: &mut BytesMut, text: &str) {
     bytes.put_slice(&text.as_bytes()[..end]);
 }
 
-fn decode(bytes: Bytes) -> Result<AdminResponse, HelloError> {
+fn decode(bytes: Bytes) -> Result<AdminResponse, HandshakeError> {
     let mut reader = Reader::new(bytes);
     match reader.read_u8()? {
         KIND_MEMBERS => {
@@ -229,7 +237,7 @@ fn decode(bytes: Bytes) -> Result<AdminResponse, HelloError> {
                 nodes.insert(NodeId(reader.read_i32()?), read_text(&mut reader)?);
             }
             if initial_members.len() > IDENTITY_MEMBERS_MAX {
-                return Err(HelloError::NotAPeer);
+                return Err(HandshakeError::NotAPeer);
             }
             Ok(AdminResponse::Members { initial_members, nodes })
         }
@@ -244,7 +252,7 @@ fn decode(bytes: Bytes) -> Result<AdminResponse, HelloError> {
         KIND_PENDING => Ok(AdminResponse::Pending(read_text(&mut reader)?)),
         KIND_LEVEL_RAISED => Ok(AdminResponse::LevelRaised),
         KIND_NO => Ok(AdminResponse::No(read_text(&mut reader)?)),
-        _ => Err(HelloError::NotAPeer),
+        _ => Err(HandshakeError::NotAPeer),
     }
 }
 
@@ -315,6 +323,6 @@ mod tests {
     #[test]
     fn an_absurd_length_is_refused() {
         let result = run(AdminResponse::receive(&mut &u32::MAX.to_be_bytes()[..]));
-        assert!(matches!(result, Err(HelloError::NotAPeer)), "{result:?}");
+        assert!(matches!(result, Err(HandshakeError::NotAPeer)), "{result:?}");
     }
 }

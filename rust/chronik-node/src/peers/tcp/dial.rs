@@ -12,26 +12,26 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::PeerSecurity;
-use super::hello::{Hello, HelloError};
+use super::handshake::{Handshake, HandshakeError};
 use super::stream::PeerStream;
 use crate::limits;
 
 /// Connects to whoever answers at `address` and exchanges hellos.
 pub(super) async fn call(
     address: &str,
-    own: &Hello,
+    own: &Handshake,
     security: &PeerSecurity,
-) -> Result<(PeerStream, Hello), HelloError> {
+) -> Result<(PeerStream, Handshake), HandshakeError> {
     call_one_of(address, resolve(address).await?, own, security).await
 }
 
 async fn call_one_of(
     address: &str,
     socket_addresses: impl IntoIterator<Item = SocketAddr>,
-    own: &Hello,
+    own: &Handshake,
     security: &PeerSecurity,
-) -> Result<(PeerStream, Hello), HelloError> {
-    let mut failure = HelloError::from(io::Error::from(io::ErrorKind::AddrNotAvailable));
+) -> Result<(PeerStream, Handshake), HandshakeError> {
+    let mut failure = HandshakeError::from(io::Error::from(io::ErrorKind::AddrNotAvailable));
     for socket_address in socket_addresses.into_iter().take(limits::PEER_ADDRESSES_MAX) {
         match greet(address, socket_address, own, security).await {
             Err(error) => failure = failure.or_later(error),
@@ -44,15 +44,16 @@ async fn call_one_of(
 async fn greet(
     address: &str,
     socket_address: SocketAddr,
-    own: &Hello,
+    own: &Handshake,
     security: &PeerSecurity,
-) -> Result<(PeerStream, Hello), HelloError> {
+) -> Result<(PeerStream, Handshake), HandshakeError> {
     let mut stream = open(address, socket_address, security).await?;
     if let Some(secret) = &security.secret {
-        let proved = timeout(limits::PEER_HELLO_TIMEOUT, secret.prove(&mut stream)).await.map_err(late)?;
+        let proved =
+            timeout(limits::PEER_HANDSHAKE_TIMEOUT, secret.prove(&mut stream)).await.map_err(late)?;
         match proved {
             // Somebody who has no secret yet hangs up on a proof.
-            Err(HelloError::Socket(_)) if !secret.is_required => {
+            Err(HandshakeError::Socket(_)) if !secret.is_required => {
                 stream = open(address, socket_address, security).await?
             }
             proved => proved?,
@@ -60,11 +61,11 @@ async fn greet(
     }
     let hellos = async {
         own.send(&mut stream).await?;
-        let theirs = Hello::receive(&mut stream).await?;
+        let theirs = Handshake::receive(&mut stream).await?;
         own.check(&theirs)?;
-        Ok::<_, HelloError>(theirs)
+        Ok::<_, HandshakeError>(theirs)
     };
-    let theirs = timeout(limits::PEER_HELLO_TIMEOUT, hellos).await.map_err(late)??;
+    let theirs = timeout(limits::PEER_HANDSHAKE_TIMEOUT, hellos).await.map_err(late)??;
     Ok((stream, theirs))
 }
 
@@ -72,12 +73,12 @@ async fn open(
     address: &str,
     socket_address: SocketAddr,
     security: &PeerSecurity,
-) -> Result<PeerStream, HelloError> {
+) -> Result<PeerStream, HandshakeError> {
     if let Some(tls) = &security.tls {
         let handshake = tls.connect(address, connect(socket_address).await?);
-        match timeout(limits::PEER_HELLO_TIMEOUT, handshake).await.map_err(late)? {
+        match timeout(limits::PEER_HANDSHAKE_TIMEOUT, handshake).await.map_err(late)? {
             // Somebody who has no certificate yet hangs up on a handshake.
-            Err(HelloError::Socket(_)) if !tls.is_required => {}
+            Err(HandshakeError::Socket(_)) if !tls.is_required => {}
             opened => return opened,
         }
     }
@@ -168,10 +169,10 @@ mod tests {
     use socket2::{Domain, Socket, Type};
     use tokio::net::TcpListener;
 
-    use super::super::testing::{PEER, TEST_TIMEOUT, accept_as_peer, hello, run};
+    use super::super::testing::{PEER, TEST_TIMEOUT, accept_as_peer, peer_handshake, run};
 
-    fn own() -> Hello {
-        Hello { from: super::super::testing::ME, to: PEER, ..hello(1) }
+    fn own() -> Handshake {
+        Handshake { from: super::super::testing::ME, to: PEER, ..peer_handshake(1) }
     }
 
     /// An address that swallows what is sent there: its queue is full, and nobody takes anything out.
@@ -214,12 +215,12 @@ mod tests {
             // What somebody said tells more than that nobody is there.
             let foreign = async {
                 let (mut stream, _) = there.accept().await.unwrap();
-                Hello { cluster_key: 8, ..hello(5) }.send(&mut stream).await.unwrap();
+                Handshake { cluster_key: 8, ..peer_handshake(5) }.send(&mut stream).await.unwrap();
                 stream
             };
             let (result, _stream) =
                 tokio::join!(call_one_of("", [socket_addresses[3], closed_port], &own, &UNSECURED), foreign);
-            assert!(matches!(result, Err(HelloError::ForeignCluster { .. })), "{result:?}");
+            assert!(matches!(result, Err(HandshakeError::ForeignCluster { .. })), "{result:?}");
         });
     }
 

@@ -43,7 +43,7 @@ impl Peers {
         self.cluster_id.set(image.cluster_id.as_deref().map_or(0, key_of));
         *self.initial_members.borrow_mut() = state.membership.initial_members();
         for (node, broker) in image.brokers.iter().filter(|(node, _)| **node != self.plan.node) {
-            self.newcomers.borrow_mut().remove(node);
+            self.joining.borrow_mut().remove(node);
             self.removed.borrow_mut().remove(node);
             if let Some(peer) = &broker.peer {
                 let address = HostPort { host: peer.host.clone(), port: peer.port };
@@ -56,7 +56,7 @@ impl Peers {
         *registered = image.brokers.keys().copied().filter(|node| *node != self.plan.node).collect();
         // Initial members that left before this node was started are still in its configuration.
         let members = state.membership.other_nodes(image);
-        let obsolete = |node: &&NodeId| !members.contains(node) && !self.newcomers.borrow().contains(node);
+        let obsolete = |node: &&NodeId| !members.contains(node) && !self.joining.borrow().contains(node);
         let obsolete: Vec<NodeId> = self.known.borrow().keys().filter(obsolete).copied().collect();
         for node in obsolete {
             self.part(node);
@@ -75,7 +75,7 @@ async fn discover_peers(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskS
         for address in &addresses {
             let response = admin::send_request(
                 address,
-                peers.hello(ANY_NODE),
+                peers.handshake_for(ANY_NODE),
                 &peers.plan.security,
                 &AdminRequest::Join,
             )

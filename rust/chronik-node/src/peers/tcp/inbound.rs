@@ -13,9 +13,9 @@ use tokio::net::TcpStream;
 
 use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
-use super::secret::Caller;
+use super::secret::DialerAuthentication;
 use super::stream::PeerStream;
-use super::{ANY_NODE, Hello, HelloError, Peers, dial};
+use super::{ANY_NODE, Handshake, HandshakeError, Peers, dial};
 use crate::limits;
 use crate::network::connection::input::Input;
 use crate::network::ports::OpenPort;
@@ -71,27 +71,27 @@ impl Peers {
         address: SocketAddr,
         shard: &Weak<Shard>,
         scope: &Rc<TaskScope>,
-    ) -> Result<(), HelloError> {
+    ) -> Result<(), HandshakeError> {
         let greeting =
-            tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, self.greet_caller(socket, shard, scope));
-        let (mut stream, hello) = match greeting.await {
+            tokio::time::timeout(limits::PEER_HANDSHAKE_TIMEOUT, self.accept_handshake(socket, shard, scope));
+        let (mut stream, theirs) = match greeting.await {
             Ok(Ok(greeted)) => greeted,
-            Ok(Err(HelloError::Socket(error))) => return Err(error.into()),
+            Ok(Err(HandshakeError::Socket(error))) => return Err(error.into()),
             Ok(Err(error)) => {
                 tracing::warn!(%address, %error, "peer connection rejected");
                 return Ok(());
             }
             Err(_) => return Err(io::Error::from(io::ErrorKind::TimedOut).into()),
         };
-        if hello.to == ANY_NODE {
-            return self.handle_admin_request(&mut stream, &hello, shard).await;
+        if theirs.to == ANY_NODE {
+            return self.handle_admin_request(&mut stream, &theirs, shard).await;
         }
-        let from = hello.from;
+        let from = theirs.from;
         let number = self.next_number();
         let newest = self.known.borrow().get(&from).map(|known| {
-            known.incarnation.set(Some(hello.incarnation));
+            known.incarnation.set(Some(theirs.incarnation));
             known.newest_inbound.send_replace(number);
-            known.outbound.on_call(hello.incarnation);
+            known.outbound.on_call(theirs.incarnation);
             (known.newest_inbound.subscribe(), Rc::clone(&known.outbound))
         });
         let Some((mut newest, outbound)) = newest else { return Ok(()) };
@@ -99,7 +99,7 @@ impl Peers {
             tokio::select! {
                 // Also ends when the peer is parted from.
                 _ = newest.wait_for(|newest| *newest != number) => {}
-                () = self.outgrows(&hello) => {}
+                () = self.outgrows(&theirs) => {}
                 () = wait_for_inactivity(self.plan.inactivity_timeout, || outbound.receive_count()) => {
                     tracing::debug!(peer = from.0, "the peer says nothing; ending its connection");
                 }
@@ -108,7 +108,7 @@ impl Peers {
         let ended = ended.await;
         let still_newest =
             self.known.borrow().get(&from).is_some_and(|known| *known.newest_inbound.borrow() == number);
-        if still_newest && self.newcomers.borrow().contains(&from) {
+        if still_newest && self.joining.borrow().contains(&from) {
             self.part(from);
         }
         ended
@@ -121,7 +121,7 @@ impl Peers {
         peer: &Outbound,
         shard: &Weak<Shard>,
         over: impl Future<Output = ()>,
-    ) -> Result<(), HelloError> {
+    ) -> Result<(), HandshakeError> {
         let mut over = pin!(over);
         let mut input = Input::for_peer(FrameLimits { max_frame_bytes: limits::PEER_FRAME_BYTES_MAX });
         let mut bytes_in_a_row = 0;
@@ -152,33 +152,33 @@ impl Peers {
     }
 
     /// Hears who calls, and answers.
-    async fn greet_caller(
+    async fn accept_handshake(
         self: &Rc<Self>,
         socket: TcpStream,
         shard: &Weak<Shard>,
         scope: &Rc<TaskScope>,
-    ) -> Result<(PeerStream, Hello), HelloError> {
+    ) -> Result<(PeerStream, Handshake), HandshakeError> {
         socket.set_nodelay(true)?;
         dial::limit_retries(&socket, self.plan.inactivity_timeout);
         let mut stream = match &self.plan.security.tls {
             Some(tls) => tls.accept(socket).await?,
             None => PeerStream::Plain(socket),
         };
-        let caller = match &self.plan.security.secret {
+        let authentication = match &self.plan.security.secret {
             Some(secret) => secret.check(&mut stream).await?,
-            None => Caller::Proved,
+            None => DialerAuthentication::Proved,
         };
-        let theirs = match caller {
-            Caller::Proved => Hello::receive(&mut stream).await?,
-            Caller::Plain(length) => Hello::receive_rest(length, &mut stream).await?,
+        let theirs = match authentication {
+            DialerAuthentication::Proved => Handshake::receive(&mut stream).await?,
+            DialerAuthentication::Plain(length) => Handshake::receive_rest(length, &mut stream).await?,
         };
         let removed = self.removed.borrow().get(&theirs.from) == Some(&theirs.incarnation);
-        let own = Hello { removed, ..self.hello(theirs.from) };
+        let own = Handshake { removed, ..self.handshake_for(theirs.from) };
         // Our own hello goes out in any case: the caller then sees for itself what does not fit.
         own.send(&mut stream).await?;
         own.check(&theirs)?;
         if removed {
-            return Err(HelloError::CallerRemoved { from: theirs.from });
+            return Err(HandshakeError::PeerRemoved { from: theirs.from });
         }
         if theirs.to != ANY_NODE {
             self.admit(&theirs, shard, scope)?;
@@ -217,16 +217,16 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::super::admin::{AdminRequest, AdminResponse};
-    use super::super::testing::{Listening, ME, NOWHERE, PEER, hello, is_closed, run, settled};
+    use super::super::testing::{Listening, ME, NOWHERE, PEER, is_closed, peer_handshake, run, settled};
 
     #[test]
     fn a_connection_that_was_left_without_a_word_ends_with_the_next_one() {
         run(async {
             // Nobody listens there: the peer only calls.
             let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
-            let (_, mut left) = node.meet(hello(5)).await;
+            let (_, mut left) = node.meet(peer_handshake(5)).await;
             for incarnation in 6..10 {
-                let (_, next) = node.meet(hello(incarnation)).await;
+                let (_, next) = node.meet(peer_handshake(incarnation)).await;
                 assert!(is_closed(&mut left).await, "the older connection ends");
                 left = next;
             }
@@ -241,14 +241,14 @@ mod tests {
     fn release_0_1_is_disconnected_and_stays_out_once_the_node_requires_level_2() {
         run(async {
             let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
-            let old = Hello { support: LevelSupport::RELEASE_0_1, ..hello(5) };
+            let old = Handshake { support: LevelSupport::RELEASE_0_1, ..peer_handshake(5) };
             let (_, mut stream) = node.meet(old.clone()).await;
             settled(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
             node.levels.send_replace(StoredLevels { required: Level::V2, active: Level::V1 });
             assert!(is_closed(&mut stream).await);
             let (_, mut stream) = node.meet(old.clone()).await;
             assert!(is_closed(&mut stream).await);
-            let (_, mut stream) = node.meet(Hello { to: ANY_NODE, ..old }).await;
+            let (_, mut stream) = node.meet(Handshake { to: ANY_NODE, ..old }).await;
             AdminRequest::Join.send(&mut stream).await.unwrap();
             let response = AdminResponse::receive(&mut stream).await.unwrap();
             assert!(
@@ -263,19 +263,22 @@ mod tests {
     fn a_node_that_nobody_knows_is_called_while_it_calls() {
         run(async {
             let node = Listening::start(BTreeMap::new()).await;
-            let (_, mut nowhere) = node.meet(Hello { address: String::new(), ..hello(5) }).await;
+            let (_, mut nowhere) = node.meet(Handshake { address: String::new(), ..peer_handshake(5) }).await;
             assert!(is_closed(&mut nowhere).await, "nobody could answer it");
             let there = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = there.local_addr().unwrap().to_string();
-            let (_, stream) = node.meet(Hello { address: address.clone(), ..hello(5) }).await;
+            let (_, stream) = node.meet(Handshake { address: address.clone(), ..peer_handshake(5) }).await;
             let (mut called, _) = there.accept().await.unwrap();
-            assert_eq!(Hello::receive(&mut called).await.unwrap().to, PEER);
+            assert_eq!(Handshake::receive(&mut called).await.unwrap().to, PEER);
             drop(stream);
             settled(|| !node.peers.known.borrow().contains_key(&PEER)).await;
-            assert!(node.peers.newcomers.borrow().is_empty());
+            assert!(node.peers.joining.borrow().is_empty());
             // A foreign cluster's node and one of this node's own id are not let in.
-            for stranger in [Hello { cluster_key: 8, ..hello(5) }, Hello { from: ME, ..hello(5) }] {
-                let (_, mut rejected) = node.meet(stranger).await;
+            for invalid in [
+                Handshake { cluster_key: 8, ..peer_handshake(5) },
+                Handshake { from: ME, ..peer_handshake(5) },
+            ] {
+                let (_, mut rejected) = node.meet(invalid).await;
                 assert!(is_closed(&mut rejected).await);
             }
             assert!(node.peers.known.borrow().is_empty());
@@ -287,15 +290,15 @@ mod tests {
     fn a_node_that_was_removed_is_told_and_may_come_back_in_another_life() {
         run(async {
             let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
-            let (theirs, mut stream) = node.meet(hello(5)).await;
+            let (theirs, mut stream) = node.meet(peer_handshake(5)).await;
             assert!(!theirs.removed);
             settled(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
             node.peers.dismiss(PEER);
             assert!(is_closed(&mut stream).await, "it is not heard any more");
             assert!(node.peers.known.borrow().is_empty(), "nor called");
-            let (theirs, mut stream) = node.meet(hello(5)).await;
+            let (theirs, mut stream) = node.meet(peer_handshake(5)).await;
             assert!(theirs.removed && is_closed(&mut stream).await);
-            let (theirs, _stream) = node.meet(hello(6)).await;
+            let (theirs, _stream) = node.meet(peer_handshake(6)).await;
             assert!(!theirs.removed);
             settled(|| node.peers.known.borrow().contains_key(&PEER)).await;
             node.scope.end().await;
@@ -308,9 +311,9 @@ mod tests {
             let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
             node.peers.dismiss(PEER);
             // Who asks to join has no incarnation yet.
-            let (theirs, _stream) = node.meet(Hello { to: ANY_NODE, ..hello(0) }).await;
+            let (theirs, _stream) = node.meet(Handshake { to: ANY_NODE, ..peer_handshake(0) }).await;
             assert!(!theirs.removed);
-            let (theirs, _stream) = node.meet(hello(6)).await;
+            let (theirs, _stream) = node.meet(peer_handshake(6)).await;
             assert!(!theirs.removed);
             settled(|| node.peers.known.borrow().contains_key(&PEER)).await;
             node.scope.end().await;

@@ -14,7 +14,7 @@ use chronik_wire::types::NodeId;
 use super::addresses::Source;
 use super::admin::{AdminRequest, AdminResponse};
 use super::stream::PeerStream;
-use super::{ANY_NODE, Hello, HelloError, Peers};
+use super::{ANY_NODE, Handshake, HandshakeError, Peers};
 use crate::limits;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
@@ -23,21 +23,21 @@ impl Peers {
     /// Lets a caller in whose hello fits.
     pub(super) fn admit(
         self: &Rc<Self>,
-        theirs: &Hello,
+        theirs: &Handshake,
         shard: &Weak<Shard>,
         scope: &Rc<TaskScope>,
-    ) -> Result<(), HelloError> {
+    ) -> Result<(), HandshakeError> {
         let from = theirs.from;
         self.check_id(theirs, shard)?;
         if !self.known.borrow().contains_key(&from) {
             if theirs.address.is_empty() {
-                return Err(HelloError::Unknown { from });
+                return Err(HandshakeError::Unknown { from });
             }
-            let mut newcomers = self.newcomers.borrow_mut();
-            if newcomers.len() >= limits::PEER_NEWCOMERS_MAX {
-                return Err(HelloError::TooManyNewcomers(limits::PEER_NEWCOMERS_MAX));
+            let mut joining = self.joining.borrow_mut();
+            if joining.len() >= limits::PEERS_JOINING_MAX {
+                return Err(HandshakeError::TooManyJoiningNodes(limits::PEERS_JOINING_MAX));
             }
-            newcomers.insert(from);
+            joining.insert(from);
             tracing::info!(
                 peer = from.0,
                 address = theirs.address,
@@ -49,9 +49,9 @@ impl Peers {
     }
 
     /// Refuses an id that a living process has, at another address.
-    fn check_id(&self, theirs: &Hello, shard: &Weak<Shard>) -> Result<(), HelloError> {
+    fn check_id(&self, theirs: &Handshake, shard: &Weak<Shard>) -> Result<(), HandshakeError> {
         let from = theirs.from;
-        let in_use = |address: String| Err(HelloError::IdInUse { from, address });
+        let in_use = |address: String| Err(HandshakeError::IdInUse { from, address });
         if from == self.plan.node {
             return in_use(self.plan.own_address.clone());
         }
@@ -72,13 +72,14 @@ impl Peers {
     pub(super) async fn handle_admin_request(
         &self,
         stream: &mut PeerStream,
-        requester: &Hello,
+        requester: &Handshake,
         shard: &Weak<Shard>,
-    ) -> Result<(), HelloError> {
-        let received = tokio::time::timeout(limits::PEER_HELLO_TIMEOUT, AdminRequest::receive(stream)).await;
+    ) -> Result<(), HandshakeError> {
+        let received =
+            tokio::time::timeout(limits::PEER_HANDSHAKE_TIMEOUT, AdminRequest::receive(stream)).await;
         let Ok(request) = received else { return Ok(()) };
         let request = request?;
-        if let Err(error) = self.hello(requester.from).check_support(requester) {
+        if let Err(error) = self.handshake_for(requester.from).check_support(requester) {
             let reason = match requester.from {
                 ANY_NODE => format!("the cluster does not accept admin commands from {}", requester.support),
                 _ => error.to_string(),
@@ -120,8 +121,8 @@ impl Peers {
             return AdminResponse::No(format!("node {} has not joined a cluster yet", self.plan.node));
         }
         let known = self.known.borrow();
-        let newcomers = self.newcomers.borrow();
-        let settled = known.iter().filter(|(node, _)| !newcomers.contains(node));
+        let joining = self.joining.borrow();
+        let settled = known.iter().filter(|(node, _)| !joining.contains(node));
         let nodes: BTreeMap<NodeId, String> =
             settled.map(|(node, known)| (*node, known.outbound.address())).collect();
         AdminResponse::Members { initial_members, nodes }

@@ -9,10 +9,10 @@
 
 mod addresses;
 pub(crate) mod admin;
-mod calling;
 mod dial;
+mod dialer;
 pub(crate) mod directory;
-mod hello;
+mod handshake;
 mod inactivity;
 mod inbound;
 mod inbound_handlers;
@@ -24,7 +24,7 @@ mod stream;
 #[cfg(test)]
 mod testing;
 
-pub(crate) use hello::{ANY_NODE, Hello, HelloError, key_of};
+pub(crate) use handshake::{ANY_NODE, Handshake, HandshakeError, key_of};
 pub(crate) use security::PeerSecurity;
 
 use std::cell::{Cell, RefCell};
@@ -89,7 +89,7 @@ pub(crate) struct Peers {
     counters: Arc<IoCounters>,
     known: RefCell<BTreeMap<NodeId, Known>>,
     /// Nodes that have called and are not registered yet.
-    newcomers: RefCell<BTreeSet<NodeId>>,
+    joining: RefCell<BTreeSet<NodeId>>,
     /// Nodes that were removed, with the incarnation that had called. One that never has may be dead, and
     /// its id somebody else's soon: nobody is told anything then.
     removed: RefCell<BTreeMap<NodeId, u64>>,
@@ -114,7 +114,7 @@ impl Peers {
     ) -> Rc<Peers> {
         let peers = Rc::new(Peers {
             known: RefCell::default(),
-            newcomers: RefCell::default(),
+            joining: RefCell::default(),
             removed: RefCell::default(),
             cluster_id: Cell::new(0),
             initial_members: RefCell::default(),
@@ -148,7 +148,7 @@ impl Peers {
         }
         let outbound = Outbound::new(peer, self.plan.addresses.get(&peer).cloned());
         outbound.record_address(source, address);
-        scope.spawn(calling::run(Rc::clone(&outbound), Rc::clone(self)));
+        scope.spawn(dialer::run(Rc::clone(&outbound), Rc::clone(self)));
         all.insert(
             peer,
             Known { outbound, newest_inbound: watch::Sender::new(0), incarnation: Cell::default() },
@@ -157,7 +157,7 @@ impl Peers {
 
     /// This peer is neither called nor heard any more.
     fn part(&self, peer: NodeId) -> Option<Known> {
-        self.newcomers.borrow_mut().remove(&peer);
+        self.joining.borrow_mut().remove(&peer);
         let known = self.known.borrow_mut().remove(&peer)?;
         known.outbound.end();
         Some(known)
@@ -197,8 +197,8 @@ impl Peers {
     }
 
     /// What this node says of itself to `to`.
-    fn hello(&self, to: NodeId) -> Hello {
-        Hello {
+    fn handshake_for(&self, to: NodeId) -> Handshake {
+        Handshake {
             cluster_key: self.plan.cluster_key,
             cluster_id: self.cluster_id.get(),
             from: self.plan.node,
@@ -212,7 +212,7 @@ impl Peers {
     }
 
     /// Completes when this node begins to require a level that a connected peer does not support.
-    async fn outgrows(&self, theirs: &Hello) {
+    async fn outgrows(&self, theirs: &Handshake) {
         if self.levels.clone().wait_for(|levels| levels.required > theirs.support.max).await.is_err() {
             // The node is stopping, and its connections end with it.
             std::future::pending::<()>().await;

@@ -7,14 +7,14 @@
 use chronik_broker::security::SharedSecret;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
-use super::HelloError;
+use super::HandshakeError;
 use super::stream::send;
 use crate::system::random::secret_random;
 
 /// What a proof begins with; as the length of a hello it is absurd, so that older nodes hang up.
 const MAGIC: u32 = 0x4348_5253;
 const NONCE_BYTES: usize = 32;
-const CALLER: &str = "caller";
+const DIALER_ROLE: &str = "caller";
 const LISTENER: &str = "listener";
 
 /// The secret, and whether nodes without it are borne.
@@ -26,7 +26,7 @@ pub(crate) struct PeerSecret {
 
 /// Who has called.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Caller {
+pub(super) enum DialerAuthentication {
     /// Somebody who knows the secret.
     Proved,
     /// Somebody who began with a hello, of this length.
@@ -38,7 +38,7 @@ impl PeerSecret {
     pub(super) async fn prove(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    ) -> Result<(), HelloError> {
+    ) -> Result<(), HandshakeError> {
         let own = nonce();
         send(stream, &[&MAGIC.to_be_bytes()[..], &own].concat()).await?;
         let (mut theirs, mut proof) = ([0; NONCE_BYTES], [0; SharedSecret::PROOF_BYTES]);
@@ -46,19 +46,23 @@ impl PeerSecret {
         stream.read_exact(&mut proof).await?;
         let nonces = [own, theirs].concat();
         if !self.secret.accepts(LISTENER, &nonces, &proof) {
-            return Err(HelloError::Stranger);
+            return Err(HandshakeError::BadSecret);
         }
-        Ok(send(stream, &self.secret.proof(CALLER, &nonces)).await?)
+        Ok(send(stream, &self.secret.proof(DIALER_ROLE, &nonces)).await?)
     }
 
     /// Has a caller prove that it knows the secret.
     pub(super) async fn check(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    ) -> Result<Caller, HelloError> {
+    ) -> Result<DialerAuthentication, HandshakeError> {
         let first = stream.read_u32().await?;
         if first != MAGIC {
-            return if self.is_required { Err(HelloError::Stranger) } else { Ok(Caller::Plain(first)) };
+            return if self.is_required {
+                Err(HandshakeError::BadSecret)
+            } else {
+                Ok(DialerAuthentication::Plain(first))
+            };
         }
         let (mut theirs, own) = ([0; NONCE_BYTES], nonce());
         stream.read_exact(&mut theirs).await?;
@@ -66,10 +70,10 @@ impl PeerSecret {
         send(stream, &[&own[..], &self.secret.proof(LISTENER, &nonces)].concat()).await?;
         let mut proof = [0; SharedSecret::PROOF_BYTES];
         stream.read_exact(&mut proof).await?;
-        if self.secret.accepts(CALLER, &nonces, &proof) {
-            Ok(Caller::Proved)
+        if self.secret.accepts(DIALER_ROLE, &nonces, &proof) {
+            Ok(DialerAuthentication::Proved)
         } else {
-            Err(HelloError::Stranger)
+            Err(HandshakeError::BadSecret)
         }
     }
 }
@@ -86,8 +90,8 @@ mod tests {
 
     use tokio::io::duplex;
 
-    use super::super::testing::{Listening, PEER, hello, run, settled};
-    use super::super::{Hello, PeerSecurity, dial};
+    use super::super::testing::{Listening, PEER, peer_handshake, run, settled};
+    use super::super::{Handshake, PeerSecurity, dial};
     use super::*;
 
     fn secret(text: &str, is_required: bool) -> PeerSecret {
@@ -99,9 +103,9 @@ mod tests {
         run(async {
             for (theirs, is_known) in [("tiger", true), ("lion", false)] {
                 let (mut near, mut far) = duplex(1_024);
-                let (caller, listener) = (secret(theirs, true), secret("tiger", true));
+                let (dialer, listener) = (secret(theirs, true), secret("tiger", true));
                 // Whoever refuses hangs up.
-                let called = async move { caller.prove(&mut near).await };
+                let called = async move { dialer.prove(&mut near).await };
                 let listener_result = async move { listener.check(&mut far).await };
                 let (called, listener_result) = tokio::join!(called, listener_result);
                 assert_eq!(
@@ -111,16 +115,16 @@ mod tests {
                 );
             }
             let (mut near, mut far) = duplex(1_024);
-            hello(5).send(&mut near).await.unwrap();
+            peer_handshake(5).send(&mut near).await.unwrap();
             let result = secret("tiger", true).check(&mut far).await;
-            assert!(matches!(result, Err(HelloError::Stranger)), "{result:?}");
+            assert!(matches!(result, Err(HandshakeError::BadSecret)), "{result:?}");
         });
     }
 
     #[test]
     fn a_cluster_gets_its_secret_node_by_node() {
         run(async {
-            let own = Hello { from: PEER, ..hello(5) };
+            let own = Handshake { from: PEER, ..peer_handshake(5) };
             let [first, all] = [false, true]
                 .map(|is_required| PeerSecurity { secret: Some(secret("tiger", is_required)), tls: None });
             // A listener that has no secret yet is called as before, and nobody else's is believed.
@@ -131,15 +135,15 @@ mod tests {
             without.scope.end().await;
             // One that has it hears those without, until it is required.
             let bears = Listening::start_guarded(first.clone()).await;
-            let (_, _stream) = bears.meet(hello(6)).await;
+            let (_, _stream) = bears.meet(peer_handshake(6)).await;
             settled(|| bears.peers.known.borrow().contains_key(&PEER)).await;
             assert!(dial::call(&bears.address.to_string(), &own, &all).await.is_ok());
             bears.scope.end().await;
             let demands = Listening::start_guarded(all.clone()).await;
             assert!(dial::call(&demands.address.to_string(), &own, &all).await.is_ok());
-            let mut stranger = tokio::net::TcpStream::connect(demands.address).await.unwrap();
-            hello(7).send(&mut stranger).await.unwrap();
-            let read_result = stranger.read(&mut [0]).await;
+            let mut unauthenticated = tokio::net::TcpStream::connect(demands.address).await.unwrap();
+            peer_handshake(7).send(&mut unauthenticated).await.unwrap();
+            let read_result = unauthenticated.read(&mut [0]).await;
             assert!(matches!(read_result, Ok(0) | Err(_)), "a stranger gets no answer");
             demands.scope.end().await;
         });

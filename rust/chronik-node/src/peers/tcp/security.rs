@@ -11,7 +11,7 @@ use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::hello::HelloError;
+use super::handshake::HandshakeError;
 use super::secret::PeerSecret;
 use super::stream::PeerStream;
 use crate::limits::PEER_SECRET_BYTES_MIN;
@@ -100,21 +100,25 @@ pub(super) struct PeerTls {
 
 impl PeerTls {
     /// Does the handshake with a node that is called at `address`, whose host its certificate has to name.
-    pub(super) async fn connect(&self, address: &str, socket: TcpStream) -> Result<PeerStream, HelloError> {
+    pub(super) async fn connect(
+        &self,
+        address: &str,
+        socket: TcpStream,
+    ) -> Result<PeerStream, HandshakeError> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
         let name =
-            ServerName::try_from(host.to_owned()).map_err(|error| HelloError::Tls(error.to_string()))?;
-        let connector = TlsConnector::from(self.context.client().map_err(HelloError::Tls)?);
+            ServerName::try_from(host.to_owned()).map_err(|error| HandshakeError::Tls(error.to_string()))?;
+        let connector = TlsConnector::from(self.context.client().map_err(HandshakeError::Tls)?);
         let stream = connector.connect(name, socket).await?;
         Ok(PeerStream::Tls(Box::new(stream.into())))
     }
 
     /// Does the handshake with a caller. Of a stranger nothing else is read.
-    pub(super) async fn accept(&self, socket: TcpStream) -> Result<PeerStream, HelloError> {
+    pub(super) async fn accept(&self, socket: TcpStream) -> Result<PeerStream, HandshakeError> {
         let mut first = [HANDSHAKE_RECORD];
         socket.peek(&mut first).await?;
         if first != [HANDSHAKE_RECORD] {
-            return if self.is_required { Err(HelloError::NoTls) } else { Ok(PeerStream::Plain(socket)) };
+            return if self.is_required { Err(HandshakeError::NoTls) } else { Ok(PeerStream::Plain(socket)) };
         }
         let stream = TlsAcceptor::from(self.context.server()).accept(socket).await?;
         Ok(PeerStream::Tls(Box::new(stream.into())))

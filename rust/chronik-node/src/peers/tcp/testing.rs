@@ -11,7 +11,7 @@ use chronik_wire::types::NodeId;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{Hello, PeerPlan, PeerSecurity, Peers};
+use super::{Handshake, PeerPlan, PeerSecurity, Peers};
 use crate::network::ports::BoundPort;
 use crate::shard::task_scope::TaskScope;
 use crate::telemetry::logs::NodeLog;
@@ -27,8 +27,8 @@ pub(super) const NOWHERE: &str = "127.0.0.1:1";
 pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the peer says of itself.
-pub(super) fn hello(incarnation: u64) -> Hello {
-    Hello {
+pub(super) fn peer_handshake(incarnation: u64) -> Handshake {
+    Handshake {
         cluster_key: 7,
         cluster_id: 0,
         from: PEER,
@@ -95,10 +95,10 @@ impl Listening {
     }
 
     /// Calls with this hello; what the listener says of itself, and the connection, which it may end.
-    pub(super) async fn meet(&self, hello: Hello) -> (Hello, TcpStream) {
+    pub(super) async fn meet(&self, handshake: Handshake) -> (Handshake, TcpStream) {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
-        hello.send(&mut stream).await.unwrap();
-        let theirs = Hello::receive(&mut stream).await.unwrap();
+        handshake.send(&mut stream).await.unwrap();
+        let theirs = Handshake::receive(&mut stream).await.unwrap();
         (theirs, stream)
     }
 }
@@ -107,8 +107,8 @@ impl Listening {
 pub(super) async fn accept_as_peer(listener: &TcpListener, incarnation: u64) -> TcpStream {
     let accepted = async {
         let (mut stream, _) = listener.accept().await.unwrap();
-        assert_eq!(Hello::receive(&mut stream).await.unwrap().to, PEER);
-        hello(incarnation).send(&mut stream).await.unwrap();
+        assert_eq!(Handshake::receive(&mut stream).await.unwrap().to, PEER);
+        peer_handshake(incarnation).send(&mut stream).await.unwrap();
         stream
     };
     tokio::time::timeout(TEST_TIMEOUT, accepted).await.expect("the node calls")

@@ -65,9 +65,9 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
                 gone.heartbeat()?;
             }
             converge(&mut members)?;
-            let newcomer = Member::new(&coordinator, MEMBERS)?;
+            let joining = Member::new(&coordinator, MEMBERS)?;
             let begin = Instant::now();
-            members.push(newcomer);
+            members.push(joining);
             heartbeats = converge(&mut members)?;
             best_ms = best_ms.min(begin.elapsed().as_secs_f64() * 1e3);
         }

@@ -28,7 +28,7 @@ const ATTEMPT_MS: u64 = 2_000;
 /// delayed message has arrived by then. Until it has, a leader cannot distinguish that node from a live one.
 const WRONG_REMOVAL_DELAY_US: u64 = LATE_US_MAX + 500_000;
 /// Nodes beyond those that the cluster was bootstrapped with, at most.
-const NEWCOMERS_MAX: usize = 2;
+const ADDED_NODES_MAX: usize = 2;
 
 /// What is wanted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -142,7 +142,7 @@ impl Changes {
         let initial_members = servers.plan().nodes as usize;
         let ids = servers.ids();
         let Some(last) = ids.last() else { return false };
-        if ids.len() >= initial_members + NEWCOMERS_MAX {
+        if ids.len() >= initial_members + ADDED_NODES_MAX {
             return false;
         }
         let id = NodeId(last.0 + 1);

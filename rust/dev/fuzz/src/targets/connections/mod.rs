@@ -204,11 +204,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let pipelined: Vec<u8> = pipelined.iter().flat_map(|body| frame(body)).collect();
     let large = [5, 0x50, 0, b'p', 7];
     let script = |paces: [u8; 4], script: &[u8]| [&[0][..], &paces, script].concat();
-    let hello = |to: [u8; 4]| {
+    let handshake = |to: [u8; 4]| {
         let head = [&[1, 0, 0, 0, 60][..], b"CHRK\0\x02\0", &[7; 16], &[0; 16], &[0, 0, 0, 1]].concat();
         [&head[..], &to, &[3; 8], &[0, 3], b"h:1"].concat()
     };
-    let admin_request = [&hello([0xff; 4])[..], &[0, 0, 0, 5, 1, 0, 0, 0, 4]].concat();
+    let admin_request = [&handshake([0xff; 4])[..], &[0, 0, 0, 5, 1, 0, 0, 0, 4]].concat();
     vec![
         script([0, 0, 0, 0], &pipelined),
         script([1, 3, 2, 5], &pipelined),
@@ -217,7 +217,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         script([0, 0, 0, 0], &[&pipelined[..], &[6, 5], b"GET /"].concat()),
         script([0, 0, 0, 0], &[&pipelined[..], &[7, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff]].concat()),
         script([0, 0, 0, 0], &[&pipelined[..], &[7, 0, 0, 0, 0, 0, 0, 0, 99]].concat()),
-        hello([0, 0, 0, 2]),
+        handshake([0, 0, 0, 2]),
         admin_request,
     ]
 }

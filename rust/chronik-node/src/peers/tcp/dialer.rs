@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::addresses::Move;
-use super::hello::{Hello, HelloError};
+use super::handshake::{Handshake, HandshakeError};
 use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
 use super::stream::PeerStream;
@@ -58,12 +58,12 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
                 }
                 tracing::debug!(peer = outbound.peer.0, %error, "connection to peer lost");
             }
-            Err(HelloError::Removed) => {
+            Err(HandshakeError::Removed) => {
                 if !peers.plan.removed.send_replace(true) {
                     tracing::warn!(peer = outbound.peer.0, "this node has been removed from the cluster");
                 }
             }
-            Err(HelloError::Socket(error)) => {
+            Err(HandshakeError::Socket(error)) => {
                 tracing::debug!(peer = outbound.peer.0, address = %outbound.address(), %error, "peer is not reachable");
             }
             Err(error) if !complained => {
@@ -84,13 +84,13 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
 /// Ends a while after the peer has called: an attempt to reach it that goes on still is on a way that leads nowhere.
 async fn wait_until_attempt_is_stale(outbound: &Outbound) {
     outbound.peer_seen.notified().await;
-    tokio::time::sleep(limits::PEER_HELLO_TIMEOUT).await;
+    tokio::time::sleep(limits::PEER_HANDSHAKE_TIMEOUT).await;
 }
 
 /// Calls the peer wherever it may be, until it answers at one address.
-async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Hello), HelloError> {
-    let own = peers.hello(outbound.peer);
-    let mut failure = HelloError::from(io::Error::from(io::ErrorKind::AddrNotAvailable));
+async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Handshake), HandshakeError> {
+    let own = peers.handshake_for(outbound.peer);
+    let mut failure = HandshakeError::from(io::Error::from(io::ErrorKind::AddrNotAvailable));
     let mut tried: Vec<String> = Vec::new();
     // What is said of the peer meanwhile is tried in the same round.
     while let Some(address) = next_address(outbound, &tried) {
@@ -101,10 +101,10 @@ async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Hell
                 return Ok((stream, theirs));
             }
             Ok((_, theirs)) => {
-                let wrong = HelloError::WrongNode { expected: outbound.peer, theirs: theirs.from };
+                let wrong = HandshakeError::WrongNode { expected: outbound.peer, theirs: theirs.from };
                 failure = failure.or_later(wrong);
             }
-            Err(HelloError::Removed) => return Err(HelloError::Removed),
+            Err(HandshakeError::Removed) => return Err(HandshakeError::Removed),
             Err(error) => failure = failure.or_later(error),
         }
         tried.push(address);
@@ -128,7 +128,7 @@ fn log_address_change(peer: NodeId, moved: &Move, address: &str) {
 }
 
 /// Sends to the peer until the connection ends, or is known to lead nowhere.
-async fn talk(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream, theirs: &Hello) -> io::Error {
+async fn talk(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream, theirs: &Handshake) -> io::Error {
     let incarnation = theirs.incarnation;
     dial::limit_retries(stream.socket(), peers.plan.inactivity_timeout);
     dial::limit_unsent(stream.socket());
@@ -218,7 +218,9 @@ mod tests {
     use chronik_broker::{NodeMessage, PeerMessage};
     use tokio::net::TcpListener;
 
-    use super::super::testing::{Listening, NOWHERE, PEER, accept_as_peer, hello, is_closed, run, settled};
+    use super::super::testing::{
+        Listening, NOWHERE, PEER, accept_as_peer, is_closed, peer_handshake, run, settled,
+    };
 
     const INACTIVITY_TIMEOUT: Duration = Duration::from_millis(200);
 
@@ -234,10 +236,10 @@ mod tests {
             let (there, addresses) = listener().await;
             let node = Listening::start_with(addresses, INACTIVITY_TIMEOUT).await;
             let mut called = accept_as_peer(&there, 5).await;
-            let (_, mut calling) = node.meet(hello(5)).await;
+            let (_, mut inbound) = node.meet(peer_handshake(5)).await;
             // From here on it neither speaks nor hangs up, as if its power was cut.
             let _called_again = accept_as_peer(&there, 5).await;
-            assert!(is_closed(&mut called).await && is_closed(&mut calling).await);
+            assert!(is_closed(&mut called).await && is_closed(&mut inbound).await);
             node.scope.end().await;
         });
     }
@@ -273,7 +275,7 @@ mod tests {
             let node = Listening::start(addresses).await;
             // Its former connections stay open: nobody is there to end them.
             let _vanished = accept_as_peer(&there, 5).await;
-            let (_, _calling) = node.meet(hello(6)).await;
+            let (_, _inbound) = node.meet(peer_handshake(6)).await;
             let _called = accept_as_peer(&there, 6).await;
             node.scope.end().await;
         });
@@ -285,12 +287,14 @@ mod tests {
             let (there, addresses) = listener().await;
             let node = Listening::start(addresses).await;
             let _vanished = accept_as_peer(&there, 5).await;
-            let (_, _calling) =
-                node.meet(Hello { address: there.local_addr().unwrap().to_string(), ..hello(5) }).await;
+            let (_, _inbound) = node
+                .meet(Handshake { address: there.local_addr().unwrap().to_string(), ..peer_handshake(5) })
+                .await;
             let (elsewhere, _) = listener().await;
             let address = elsewhere.local_addr().unwrap().to_string();
             // Its former connections stay open: nobody is there to end them.
-            let (_, _calling_again) = node.meet(Hello { address: address.clone(), ..hello(6) }).await;
+            let (_, _new_inbound) =
+                node.meet(Handshake { address: address.clone(), ..peer_handshake(6) }).await;
             let _called = accept_as_peer(&elsewhere, 6).await;
             let outbound = Rc::clone(&node.peers.known.borrow()[&PEER].outbound);
             settled(|| outbound.address() == address).await;
@@ -304,7 +308,7 @@ mod tests {
             let (there, _) = listener().await;
             let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
             let address = there.local_addr().unwrap().to_string();
-            let (_, _calling) = node.meet(Hello { address, ..hello(5) }).await;
+            let (_, _inbound) = node.meet(Handshake { address, ..peer_handshake(5) }).await;
             let _called = accept_as_peer(&there, 5).await;
             node.scope.end().await;
         });

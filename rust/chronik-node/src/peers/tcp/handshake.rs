@@ -17,14 +17,14 @@ const MAGIC: u32 = 0x4348_524b;
 /// Version of the handshake. Nodes of different versions refuse each other, so releases differ in their levels instead.
 const PROTOCOL_VERSION: u16 = 2;
 /// Everything but the address.
-const HELLO_BYTES_MIN: usize = 4 + 2 + 1 + 16 + 16 + 4 + 4 + 8 + 2 + LevelSupport::BYTES_MIN + 4;
+const HANDSHAKE_BYTES_MIN: usize = 4 + 2 + 1 + 16 + 16 + 4 + 4 + 8 + 2 + LevelSupport::BYTES_MIN + 4;
 
 /// Whom a caller names who does not know yet who lives at the address: it has a question instead of messages.
 pub(crate) const ANY_NODE: NodeId = NodeId(-1);
 
 /// What one side says of itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Hello {
+pub(crate) struct Handshake {
     /// Names the cluster as its configuration does: nodes of another one must not get in.
     pub(crate) cluster_key: u128,
     /// Stands for the id that the cluster gave itself, as [`key_of`] makes it; 0 while the speaker has not heard it.
@@ -55,7 +55,7 @@ pub(crate) fn key_of(text: &str) -> u128 {
 
 /// A peer connection was not established.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum HelloError {
+pub(crate) enum HandshakeError {
     /// The socket failed.
     #[error("{0}")]
     Socket(#[source] io::Error),
@@ -76,7 +76,7 @@ pub(crate) enum HelloError {
         "the remote end does not have the cluster secret; set chronik.raft.secret to the same value on all \
          nodes"
     )]
-    Stranger,
+    BadSecret,
     /// Another version.
     #[error(
         "the peer uses version {theirs} of the peer protocol, but this node uses version \
@@ -120,7 +120,7 @@ pub(crate) enum HelloError {
         "node {from} has been removed from the cluster; stop it, or start it with an empty data directory \
          to rejoin"
     )]
-    CallerRemoved {
+    PeerRemoved {
         /// Who called.
         from: NodeId,
     },
@@ -140,7 +140,7 @@ pub(crate) enum HelloError {
     },
     /// More nodes want to join at a time than a node attends to.
     #[error("too many nodes are joining at the same time (the limit is {0})")]
-    TooManyNewcomers(usize),
+    TooManyJoiningNodes(usize),
     /// Somebody else lives at the address.
     #[error("expected node {expected} at this address, but found node {theirs}; check the peer addresses")]
     WrongNode {
@@ -152,31 +152,31 @@ pub(crate) enum HelloError {
 }
 
 /// A caller hears that its certificate is refused only when it reads, after its part of the handshake.
-impl From<io::Error> for HelloError {
-    fn from(error: io::Error) -> HelloError {
+impl From<io::Error> for HandshakeError {
+    fn from(error: io::Error) -> HandshakeError {
         let is_of_tls = error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
-        if is_of_tls { HelloError::Tls(error.to_string()) } else { HelloError::Socket(error) }
+        if is_of_tls { HandshakeError::Tls(error.to_string()) } else { HandshakeError::Socket(error) }
     }
 }
 
 /// Whatever does not decode comes from somebody else.
-impl From<DecodeError> for HelloError {
-    fn from(_: DecodeError) -> HelloError {
-        HelloError::NotAPeer
+impl From<DecodeError> for HandshakeError {
+    fn from(_: DecodeError) -> HandshakeError {
+        HandshakeError::NotAPeer
     }
 }
 
-impl HelloError {
+impl HandshakeError {
     /// The more telling of two failures: what somebody said, rather than that nobody did.
-    pub(crate) fn or_later(self, later: HelloError) -> HelloError {
-        if matches!(self, HelloError::Socket(_)) { later } else { self }
+    pub(crate) fn or_later(self, later: HandshakeError) -> HandshakeError {
+        if matches!(self, HandshakeError::Socket(_)) { later } else { self }
     }
 }
 
-impl Hello {
+impl Handshake {
     /// Says it.
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        let length = HELLO_BYTES_MIN + self.address.len();
+        let length = HANDSHAKE_BYTES_MIN + self.address.len();
         let mut bytes = Vec::with_capacity(4 + length);
         bytes.put_u32(length as u32);
         bytes.put_u32(MAGIC);
@@ -196,31 +196,31 @@ impl Hello {
     }
 
     /// Hears the other side out. The frame is bounded before anything is known of it.
-    pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Hello, HelloError> {
+    pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Handshake, HandshakeError> {
         let length = stream.read_u32().await?;
-        Hello::receive_rest(length, stream).await
+        Handshake::receive_rest(length, stream).await
     }
 
     /// The same where the length has been read already.
     pub(super) async fn receive_rest(
         length: u32,
         stream: &mut (impl AsyncRead + Unpin),
-    ) -> Result<Hello, HelloError> {
+    ) -> Result<Handshake, HandshakeError> {
         let length = length as usize;
-        if length > limits::PEER_HELLO_BYTES_MAX {
-            return Err(HelloError::NotAPeer);
+        if length > limits::PEER_HANDSHAKE_BYTES_MAX {
+            return Err(HandshakeError::NotAPeer);
         }
         let mut frame = vec![0; length];
         stream.read_exact(&mut frame).await?;
         let mut frame = Reader::new(frame.into());
         if frame.read_u32()? != MAGIC {
-            return Err(HelloError::NotAPeer);
+            return Err(HandshakeError::NotAPeer);
         }
         let theirs = frame.read_u16()?;
         if theirs != PROTOCOL_VERSION {
-            return Err(HelloError::Version { theirs });
+            return Err(HandshakeError::Version { theirs });
         }
-        let mut hello = Hello {
+        let mut handshake = Handshake {
             removed: frame.read_u8()? != 0,
             cluster_key: frame.read_u128()?,
             cluster_id: frame.read_u128()?,
@@ -232,37 +232,41 @@ impl Hello {
             levels: StoredLevels::at(Level::V1),
         };
         if frame.remaining() > 0 {
-            hello.support = LevelSupport::get(&mut frame)?;
-            hello.levels =
+            handshake.support = LevelSupport::get(&mut frame)?;
+            handshake.levels =
                 StoredLevels { required: Level(frame.read_u16()?), active: Level(frame.read_u16()?) };
         }
-        Ok(hello)
+        Ok(handshake)
     }
 
     /// Whether the other side is whom this one expects.
-    pub(crate) fn check(&self, theirs: &Hello) -> Result<(), HelloError> {
+    pub(crate) fn check(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
         let known = self.cluster_id != 0 && theirs.cluster_id != 0;
         if theirs.cluster_key != self.cluster_key || (known && theirs.cluster_id != self.cluster_id) {
-            return Err(HelloError::ForeignCluster { from: theirs.from });
+            return Err(HandshakeError::ForeignCluster { from: theirs.from });
         }
         if theirs.removed {
-            return Err(HelloError::Removed);
+            return Err(HandshakeError::Removed);
         }
         if theirs.to != self.from && theirs.to != ANY_NODE {
-            return Err(HelloError::WrongNode { expected: theirs.to, theirs: self.from });
+            return Err(HandshakeError::WrongNode { expected: theirs.to, theirs: self.from });
         }
         if theirs.levels.required > self.support.max {
-            return Err(HelloError::Outdated { support: self.support, required: theirs.levels.required });
+            return Err(HandshakeError::Outdated { support: self.support, required: theirs.levels.required });
         }
         // An admin request is rejected in its response instead, where release 0.1 shows the reason to the operator.
         if theirs.to == ANY_NODE { Ok(()) } else { self.check_support(theirs) }
     }
 
     /// Whether the other side supports the level that this one requires.
-    pub(super) fn check_support(&self, theirs: &Hello) -> Result<(), HelloError> {
+    pub(super) fn check_support(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
         let required = self.levels.required;
         if theirs.support.max < required {
-            return Err(HelloError::PeerOutdated { from: theirs.from, support: theirs.support, required });
+            return Err(HandshakeError::PeerOutdated {
+                from: theirs.from,
+                support: theirs.support,
+                required,
+            });
         }
         Ok(())
     }
@@ -278,8 +282,8 @@ pub(super) fn read_text(reader: &mut Reader) -> Result<String, DecodeError> {
 mod tests {
     use super::*;
 
-    fn hello(from: i32, to: i32) -> Hello {
-        Hello {
+    fn handshake(from: i32, to: i32) -> Handshake {
+        Handshake {
             cluster_key: 7,
             cluster_id: 0,
             from: NodeId(from),
@@ -292,29 +296,30 @@ mod tests {
         }
     }
 
-    fn received(bytes: &[u8]) -> Result<Hello, HelloError> {
+    fn received(bytes: &[u8]) -> Result<Handshake, HandshakeError> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        runtime.block_on(Hello::receive(&mut &bytes[..]))
+        runtime.block_on(Handshake::receive(&mut &bytes[..]))
     }
 
-    fn encode(hello: &Hello) -> Vec<u8> {
+    fn encode(handshake: &Handshake) -> Vec<u8> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let mut bytes = Vec::new();
-        runtime.block_on(hello.send(&mut bytes)).unwrap();
+        runtime.block_on(handshake.send(&mut bytes)).unwrap();
         bytes
     }
 
     #[test]
-    fn a_hello_is_understood() {
+    fn handshake_round_trips() {
         for address in ["", "host:5001", "[::1]:5001"] {
-            let hello = Hello { address: address.to_owned(), cluster_id: key_of("id"), ..hello(1, 2) };
-            assert_eq!(received(&encode(&hello)).unwrap(), hello);
+            let original =
+                Handshake { address: address.to_owned(), cluster_id: key_of("id"), ..handshake(1, 2) };
+            assert_eq!(received(&encode(&original)).unwrap(), original);
         }
     }
 
     #[test]
     fn a_hello_keeps_its_bytes() {
-        let bytes = encode(&Hello { cluster_id: 8, removed: true, ..hello(1, 2) });
+        let bytes = encode(&Handshake { cluster_id: 8, removed: true, ..handshake(1, 2) });
         assert_eq!(bytes[..11], *b"\0\0\0\x50CHRK\0\x02\x01", "length, magic, version, removed");
         assert_eq!(bytes[11..43], *[7_u128.to_be_bytes(), 8_u128.to_be_bytes()].as_flattened());
         assert_eq!(bytes[43..70], *b"\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\x09host:5001");
@@ -323,48 +328,48 @@ mod tests {
 
     #[test]
     fn a_hello_without_levels_is_from_release_0_1_which_only_level_1_accepts() {
-        let mut bytes = encode(&hello(2, 1))[..70].to_vec();
+        let mut bytes = encode(&handshake(2, 1))[..70].to_vec();
         bytes[3] = 66;
         let old = received(&bytes).unwrap();
-        assert_eq!(old, Hello { support: LevelSupport::RELEASE_0_1, ..hello(2, 1) });
-        assert!(hello(1, 2).check(&old).is_ok());
-        let raised = Hello { levels: StoredLevels::at(Level::V2), ..hello(1, 2) };
-        assert!(matches!(raised.check(&old), Err(HelloError::PeerOutdated { from: NodeId(2), .. })));
-        assert!(matches!(old.check(&raised), Err(HelloError::Outdated { .. })));
-        assert!(raised.check(&hello(2, 1)).is_ok(), "a node with an empty disk learns the level later");
+        assert_eq!(old, Handshake { support: LevelSupport::RELEASE_0_1, ..handshake(2, 1) });
+        assert!(handshake(1, 2).check(&old).is_ok());
+        let raised = Handshake { levels: StoredLevels::at(Level::V2), ..handshake(1, 2) };
+        assert!(matches!(raised.check(&old), Err(HandshakeError::PeerOutdated { from: NodeId(2), .. })));
+        assert!(matches!(old.check(&raised), Err(HandshakeError::Outdated { .. })));
+        assert!(raised.check(&handshake(2, 1)).is_ok(), "a node with an empty disk learns the level later");
     }
 
     #[test]
     fn validation_detects_foreign_cluster_wrong_node_and_removal() {
-        let (me, back) = (hello(1, 2), hello(2, 1));
+        let (me, back) = (handshake(1, 2), handshake(2, 1));
         assert!(me.check(&back).is_ok());
-        let foreign = Hello { cluster_key: 8, ..back.clone() };
-        assert!(matches!(me.check(&foreign), Err(HelloError::ForeignCluster { from: NodeId(2) })));
-        let lost = Hello { to: NodeId(3), ..back.clone() };
-        assert!(matches!(me.check(&lost), Err(HelloError::WrongNode { expected: NodeId(3), .. })));
-        let removed = Hello { removed: true, ..back };
-        assert!(matches!(me.check(&removed), Err(HelloError::Removed)));
+        let foreign = Handshake { cluster_key: 8, ..back.clone() };
+        assert!(matches!(me.check(&foreign), Err(HandshakeError::ForeignCluster { from: NodeId(2) })));
+        let lost = Handshake { to: NodeId(3), ..back.clone() };
+        assert!(matches!(me.check(&lost), Err(HandshakeError::WrongNode { expected: NodeId(3), .. })));
+        let removed = Handshake { removed: true, ..back };
+        assert!(matches!(me.check(&removed), Err(HandshakeError::Removed)));
     }
 
     #[test]
     fn clusters_of_one_name_are_told_apart_by_their_ids_once_they_have_one() {
-        let with = |from, to, id: &str| Hello { cluster_id: key_of(id), ..hello(from, to) };
+        let with = |from, to, id: &str| Handshake { cluster_id: key_of(id), ..handshake(from, to) };
         assert!(with(1, 2, "a").check(&with(2, 1, "a")).is_ok());
-        assert!(with(1, 2, "a").check(&hello(2, 1)).is_ok(), "it has not heard the id yet");
-        assert!(hello(1, 2).check(&with(2, 1, "a")).is_ok());
+        assert!(with(1, 2, "a").check(&handshake(2, 1)).is_ok(), "it has not heard the id yet");
+        assert!(handshake(1, 2).check(&with(2, 1, "a")).is_ok());
         assert!(with(1, 2, "a").check(&with(2, 1, "b")).is_err());
     }
 
     #[test]
     fn other_protocols_and_versions_are_refused() {
-        assert!(matches!(received(b"GET / HTTP/1.1\r\n\r\n"), Err(HelloError::NotAPeer)));
-        assert!(matches!(received(&[0, 0, 0, 40]), Err(HelloError::Socket(_))));
-        let mut newer = encode(&hello(1, 2));
+        assert!(matches!(received(b"GET / HTTP/1.1\r\n\r\n"), Err(HandshakeError::NotAPeer)));
+        assert!(matches!(received(&[0, 0, 0, 40]), Err(HandshakeError::Socket(_))));
+        let mut newer = encode(&handshake(1, 2));
         newer[9] = 9;
-        assert!(matches!(received(&newer), Err(HelloError::Version { theirs: 9 })));
-        let mut longer = encode(&hello(1, 2));
+        assert!(matches!(received(&newer), Err(HandshakeError::Version { theirs: 9 })));
+        let mut longer = encode(&handshake(1, 2));
         let at = 70 - "host:5001".len() - 1;
         longer[at] = 200;
-        assert!(matches!(received(&longer), Err(HelloError::NotAPeer)));
+        assert!(matches!(received(&longer), Err(HandshakeError::NotAPeer)));
     }
 }
