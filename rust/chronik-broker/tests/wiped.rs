@@ -150,11 +150,11 @@ fn two_of_three_new_nodes_found_nothing_and_the_third_completes_them() {
 #[test]
 fn nodes_that_die_during_the_bootstrap_complete_it_when_they_return() {
     // Every instant of the first moments: whoever dies then comes back with what its disk holds.
-    for passes_ms in (0..60).step_by(5) {
+    for kill_after_ms in (0..60).step_by(5) {
         for victim in [1, 2, 3].map(NodeId) {
             let mut cluster = TestCluster::boot(3, &Options::default(), &[]);
             cluster.hold(NodeId(1), NodeId(3));
-            cluster.pass_ms(passes_ms);
+            cluster.pass_ms(kill_after_ms);
             cluster.kill(victim);
             cluster.pass_ms(200);
             cluster.restart(victim);

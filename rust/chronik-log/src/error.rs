@@ -105,7 +105,7 @@ impl LogError {
 
     /// Whether the same call may succeed later although nobody repaired anything: the disk was full, the process had no
     /// descriptor left, or the bytes were not in memory. A failed sync is never such a thing.
-    pub fn is_passing(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         match self {
             LogError::DiskFull { .. } | LogError::Disk(DiskError::NotAtHand { .. }) => true,
             LogError::Disk(DiskError::Io { source, .. }) => lacks_descriptors(source),

@@ -144,7 +144,7 @@ pub(crate) fn load(
     id: SegmentId,
 ) -> Result<Option<Loaded>, LogError> {
     match read(disk, dir, name, id).map_err(LogError::from) {
-        Err(error) if !error.is_passing() => Ok(None),
+        Err(error) if !error.is_transient() => Ok(None),
         loaded => loaded,
     }
 }

@@ -130,7 +130,7 @@ impl LastSegmentUpdate {
         match self.file.write_at(POSITION, &self.record.encode()).map_err(LogError::from) {
             Ok(()) => written.record = self.record,
             // A lack of space or descriptors must not stop the replica. The next sync repeats the update.
-            Err(error) if error.is_passing() => return Ok(()),
+            Err(error) if error.is_transient() => return Ok(()),
             Err(error) => return Err(error),
         }
         drop(written);

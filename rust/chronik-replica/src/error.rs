@@ -107,8 +107,8 @@ pub enum ReplicaError {
 impl ReplicaError {
     /// Whether opening the replica again may succeed although nobody repaired anything: the process ran out of
     /// descriptors, or the disk of space. Nothing was promised in between, and no sync has failed.
-    pub fn is_passing(&self) -> bool {
-        matches!(self, ReplicaError::Log { source, .. } if source.is_passing())
+    pub fn is_transient(&self) -> bool {
+        matches!(self, ReplicaError::Log { source, .. } if source.is_transient())
     }
 
     /// Whether what the replica had written is damaged: it will never open again, and its peers have what it held.

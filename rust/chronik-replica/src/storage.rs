@@ -158,12 +158,12 @@ impl Storage for LogStorage {
         match read {
             Ok(entries) => Ok(entries.into_iter().map(entry::to_raft).collect()),
             // The peer is sent its entries when it is heard of again.
-            Err(error) if error.is_passing() && context.can_async() => {
+            Err(error) if error.is_transient() && context.can_async() => {
                 Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable))
             }
             // Raft asks again for what it has not been given to apply. A replica that finds fewer entries than it asked
             // for does not campaign.
-            Err(error) if error.is_passing() && !planted(Mutant::PassingErrorStops) => {
+            Err(error) if error.is_transient() && !planted(Mutant::TransientErrorStops) => {
                 self.has_to_wait.set(true);
                 Ok(Vec::new())
             }
@@ -191,7 +191,7 @@ impl Storage for LogStorage {
         let unavailable = raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable);
         let stored = match self.log.snapshot() {
             Ok(stored) => stored,
-            Err(error) if error.is_passing() => return Err(unavailable),
+            Err(error) if error.is_transient() => return Err(unavailable),
             Err(error) => {
                 self.note(error);
                 return Err(unavailable);

@@ -661,7 +661,7 @@ fn flip_a_segment(disk: &chronik_log::MemDisk) {
 fn a_partition_whose_log_is_damaged_is_refused_as_stopped_and_the_others_go_on() {
     let (mut world, error) = unopened(flip_a_segment);
     assert!(matches!(error, ReplicaError::Log { source: LogError::Corrupt { .. }, .. }), "{error}");
-    assert!(!error.is_passing(), "damage does not pass");
+    assert!(!error.is_transient(), "damage does not pass");
     world.produce(1, batch(&["b"])).unwrap();
     world.ticks(20);
     let host = world.host(3);
@@ -695,7 +695,7 @@ fn an_opening_that_found_no_descriptor_succeeds_the_next_time() {
         let scope = FileScope::everywhere();
         disk.inject(FaultPlan { fault: DiskFault::Open, scope, skip: 1, times: 1 });
     });
-    assert!(error.is_passing(), "{error}");
+    assert!(error.is_transient(), "{error}");
     assert!(matches!(world.host(3).view(KEY), Err(ReplicaError::Stopped { .. })));
     world.open(NodeId(3), KEY, TopicSettings::default());
     world.produce(1, batch(&["b"])).unwrap();

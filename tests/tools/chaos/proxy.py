@@ -30,21 +30,21 @@ class Direction:
 
     def __init__(self) -> None:
         self.delay_seconds = 0.0
-        self._passes = asyncio.Event()
-        self._passes.set()
+        self._is_open = asyncio.Event()
+        self._is_open.set()
 
     def shape(self, held: bool, delay_ms: float) -> None:
         self.delay_seconds = delay_ms / 1000
         if held:
-            self._passes.clear()
+            self._is_open.clear()
         else:
-            self._passes.set()
+            self._is_open.set()
 
     async def carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while data := await reader.read(CHUNK_BYTES):
             if self.delay_seconds:
                 await asyncio.sleep(self.delay_seconds)
-            await self._passes.wait()
+            await self._is_open.wait()
             writer.write(data)
             await writer.drain()
 

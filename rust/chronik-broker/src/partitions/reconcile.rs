@@ -107,7 +107,7 @@ impl Partitions {
             if done.is_current {
                 self.directories_to_remove.borrow_mut().push(new.spec.dir);
             }
-        } else if self.create_replica(new, log).is_err_and(|error| error.is_passing()) {
+        } else if self.create_replica(new, log).is_err_and(|error| error.is_transient()) {
             done.unopened.insert(topic);
         }
         self.long_work.note_opened(self.shard, 1);
@@ -146,7 +146,7 @@ impl Partitions {
                 done.openings.add(new, &self.hosts.own().borrow());
             } else if !new.is_in(&image, self.config.node) {
                 self.directories_to_remove.borrow_mut().push(new.spec.dir);
-            } else if self.create_replica(new, None).is_err_and(|error| error.is_passing()) {
+            } else if self.create_replica(new, None).is_err_and(|error| error.is_transient()) {
                 done.unopened.insert(topic);
             }
         }

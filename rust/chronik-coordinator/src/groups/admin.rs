@@ -36,7 +36,7 @@ pub(crate) fn list_groups(
     states: &[String],
     types: &[String],
 ) -> Vec<ListedGroup> {
-    let passes = |filter: &[String], value: &str| {
+    let matches_filter = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|one| one.eq_ignore_ascii_case(value))
     };
     // A group in its first rebalance has nothing in the log yet.
@@ -44,7 +44,9 @@ pub(crate) fn list_groups(
     let names = state.groups().map(|(name, _)| name).chain(unrecorded);
     let mut listed: Vec<ListedGroup> = names
         .map(|name| listed(state, classics, name))
-        .filter(|group| passes(states, &group.group_state) && passes(types, &group.group_type))
+        .filter(|group| {
+            matches_filter(states, &group.group_state) && matches_filter(types, &group.group_type)
+        })
         .collect();
     listed.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     listed

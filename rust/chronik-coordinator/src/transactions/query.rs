@@ -48,7 +48,7 @@ pub(super) fn list(
         request.state_filters.iter().filter(|name| !is_state(name)).cloned().collect();
     let transaction_states = state
         .iter()
-        .filter(|(_, transaction)| passes(request, transaction, inputs))
+        .filter(|(_, transaction)| matches_filters(request, transaction, inputs))
         .filter(|(id, _)| pattern.as_ref().is_none_or(|pattern| pattern.matches(id)))
         .map(|(id, transaction)| ListedTransaction {
             transactional_id: id.to_string(),
@@ -67,7 +67,7 @@ fn is_state(name: &str) -> bool {
     UNUSED_KAFKA_STATES.contains(&name) || TransactionStatus::ALL.iter().any(|status| status.name() == name)
 }
 
-fn passes(request: &ListTransactionsRequest, transaction: &Transaction, inputs: Inputs) -> bool {
+fn matches_filters(request: &ListTransactionsRequest, transaction: &Transaction, inputs: Inputs) -> bool {
     let states = &request.state_filters;
     let producers = &request.producer_id_filters;
     let duration_ms = request.duration_filter;

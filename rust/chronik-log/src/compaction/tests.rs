@@ -464,7 +464,7 @@ fn a_missing_descriptor_costs_the_compaction_and_nothing_else() {
     let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
     disk.limit_open_files(Some(0));
     let result = job.step(u64::MAX);
-    assert!(result.as_ref().is_err_and(LogError::is_passing), "{result:?}");
+    assert!(result.as_ref().is_err_and(LogError::is_transient), "{result:?}");
     disk.limit_open_files(None);
     log.set_hard_state(HardState { vote: 2, ..log.hard_state() }, true).unwrap();
     log.sync_now().unwrap();

@@ -11,7 +11,7 @@ impl PartitionLog {
     /// Appends contiguous entries. A suffix of the log that they replace is cut first, as Raft demands.
     ///
     /// Every batch must be one record batch whose base offset is the log end at its place. On
-    /// [`LogError::InvalidEntry`] and what [passes](LogError::is_passing), such as a full disk, nothing was appended;
+    /// [`LogError::InvalidEntry`] and what [passes](LogError::is_transient), such as a full disk, nothing was appended;
     /// any other error poisons the log.
     ///
     /// # Panics
@@ -42,7 +42,7 @@ impl PartitionLog {
         self.segments.check_links(&mut self.dir)?;
         let end_before = self.last_index();
         let written = self.write_entries(&headers, entries);
-        if written.as_ref().is_err_and(LogError::is_passing) && self.last_index() > end_before {
+        if written.as_ref().is_err_and(LogError::is_transient) && self.last_index() > end_before {
             self.truncate_from(end_before.next())?;
         }
         written

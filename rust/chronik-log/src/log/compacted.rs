@@ -196,7 +196,7 @@ impl Compacted {
         if taken.is_err() {
             self.forget_incoming(dir);
         }
-        dir.poisoning_unless_passing(taken).map(drop)
+        dir.poison_unless_transient(taken).map(drop)
     }
 
     /// Stops receiving.
@@ -260,7 +260,7 @@ fn temporary_manifest() -> String {
 /// Writes the manifest of a prefix under a name that does not count yet.
 fn write_manifest_of(manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
     let written = write_manifest(&**dir.disk(), dir.name(), &temporary_manifest(), manifest);
-    dir.poisoning_unless_passing(written)
+    dir.poison_unless_transient(written)
 }
 
 /// From this rename on, the manifest that was written counts.

@@ -62,7 +62,7 @@ impl LogDir {
 
     /// As [`poisoning`](Self::poisoning), for a write before which nothing was changed: it may be tried again when the
     /// process has descriptors, too.
-    pub(super) fn poisoning_unless_passing<T>(
+    pub(super) fn poison_unless_transient<T>(
         &mut self,
         result: Result<T, impl Into<LogError>>,
     ) -> Result<T, LogError> {
@@ -113,7 +113,7 @@ impl LogDir {
 
     pub(super) fn create(&mut self, file: &str) -> Result<Arc<dyn DiskFile>, LogError> {
         let created = self.disk.create(&self.name, file);
-        self.poisoning_unless_passing(created)
+        self.poison_unless_transient(created)
     }
 
     pub(super) fn rename(&mut self, from: &str, to: &str) -> Result<(), LogError> {
@@ -141,6 +141,6 @@ impl LogDir {
 
 /// Whether a write that failed before it changed anything may be tried again.
 fn is_excused(error: &LogError) -> bool {
-    let stops = planted(Mutant::PassingErrorStops) && !matches!(error, LogError::DiskFull { .. });
-    error.is_passing() && !stops
+    let stops = planted(Mutant::TransientErrorStops) && !matches!(error, LogError::DiskFull { .. });
+    error.is_transient() && !stops
 }

@@ -89,7 +89,7 @@ fn recover(
     must_exist: bool,
 ) -> Result<PartitionLog, LogError> {
     let names = match Names::read(&*disk, dir) {
-        Err(error) if error.is_passing() && planted(Mutant::UnlistedLogIsEmpty) => Names::default(),
+        Err(error) if error.is_transient() && planted(Mutant::UnlistedLogIsEmpty) => Names::default(),
         names => names?,
     };
     if names.has_diverged {

@@ -71,7 +71,7 @@ impl SmallState {
     /// Stops requiring a segment after the entry at `last`. Returns true if the file was written and must be synced.
     pub(super) fn lower_last_segment(&self, last: Index, dir: &mut LogDir) -> Result<bool, LogError> {
         let Some(file) = self.file.file() else { return Ok(false) };
-        dir.poisoning_unless_passing(self.last_segment.lower(&**file, self.state.generation, last))
+        dir.poison_unless_transient(self.last_segment.lower(&**file, self.state.generation, last))
     }
 
     /// The log is synced up to `index`. The next write records it.
@@ -85,7 +85,7 @@ impl SmallState {
             let created = dir.disk().create_dir(dir.name());
             dir.poisoning(created)?;
             let created = self.file.create(&**dir.disk(), dir.name());
-            dir.poisoning_unless_passing(created)?;
+            dir.poison_unless_transient(created)?;
             if fsync {
                 dir.mark_dirty();
             }
@@ -97,7 +97,7 @@ impl SmallState {
     pub(super) fn write(&mut self, state: LogState, dir: &mut LogDir, fsync: bool) -> Result<(), LogError> {
         dir.check_writable()?;
         self.ensure_created(dir, fsync)?;
-        dir.poisoning_unless_passing(self.file.write(&state))?;
+        dir.poison_unless_transient(self.file.write(&state))?;
         self.state = state;
         Ok(())
     }
@@ -111,7 +111,7 @@ impl SmallState {
     ) -> Result<(), LogError> {
         dir.check_writable()?;
         self.ensure_created(dir, fsync)?;
-        dir.poisoning_unless_passing(self.file.write_unpromised(&state))?;
+        dir.poison_unless_transient(self.file.write_unpromised(&state))?;
         self.state = state;
         Ok(())
     }

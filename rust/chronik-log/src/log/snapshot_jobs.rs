@@ -73,11 +73,11 @@ impl PartitionLog {
         self.compacted.note_synced(synced_prefix);
         self.leftovers.add(leftovers);
         stored.into_iter().for_each(|mark| self.on_snapshot_stored(mark));
-        match self.dir.poisoning_unless_passing(result) {
+        match self.dir.poison_unless_transient(result) {
             Ok(()) => self.drop_segments_below_log_start().map(drop),
             // What the next job removes may give a full disk the room that it lacked.
             Err(error)
-                if error.is_passing()
+                if error.is_transient()
                     && !self.dir.is_poisoned()
                     && self.drop_segments_below_log_start()? > 0 =>
             {
@@ -208,7 +208,7 @@ mod tests {
         let (boundary, used_bytes) = (log.segments()[0].last_index, disk.used_bytes());
         log.save_snapshot(&state_at(&log, boundary.0)).unwrap();
         disk.set_quota(Some(0));
-        assert!(log.run_snapshot_jobs().unwrap_err().is_passing());
+        assert!(log.run_snapshot_jobs().unwrap_err().is_transient());
         assert!(disk.used_bytes() < used_bytes - 2_000);
         disk.set_quota(None);
         log.run_snapshot_jobs().unwrap();

@@ -85,7 +85,7 @@ pub(super) fn load(index: Index, dir: &LogDir) -> Result<Snapshot, LogError> {
 /// Writes a snapshot, durably.
 pub(super) fn store(snapshot: &Snapshot, dir: &mut LogDir) -> Result<(), LogError> {
     let stored = snapshot::store(&**dir.disk(), dir.name(), snapshot, Writer::Log);
-    dir.poisoning_unless_passing(stored)?;
+    dir.poison_unless_transient(stored)?;
     dir.mark_synced();
     Ok(())
 }

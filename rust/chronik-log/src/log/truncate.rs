@@ -51,7 +51,7 @@ mod tests {
         let mut log = open(&disk).unwrap();
         disk.limit_open_files(Some(0));
         let rejected = log.append(&entries(1..=2, 1));
-        assert!(rejected.as_ref().is_err_and(LogError::is_passing), "{rejected:?}");
+        assert!(rejected.as_ref().is_err_and(LogError::is_transient), "{rejected:?}");
         disk.limit_open_files(None);
         log.append(&entries(1..=2, 1)).unwrap();
 
@@ -63,7 +63,7 @@ mod tests {
         let at = log.segments()[log.segments().len() / 2].first_index;
         disk.limit_open_files(Some(0));
         let replaced = log.append(&entries(at.0 + 1..=at.0 + 2, 4));
-        assert!(replaced.as_ref().is_err_and(LogError::is_passing), "{replaced:?}");
+        assert!(replaced.as_ref().is_err_and(LogError::is_transient), "{replaced:?}");
         assert_eq!(log.last_index(), Index(60));
         disk.limit_open_files(None);
         log.append(&entries(at.0 + 1..=at.0 + 2, 4)).unwrap();

@@ -97,7 +97,7 @@ impl Host {
     /// # Errors
     /// The specification cannot work, the log cannot be opened, or its snapshot does not decode. Then the partition
     /// is refused as one whose replica has stopped, until another call succeeds or the replica is removed; see
-    /// [`ReplicaError::is_passing`].
+    /// [`ReplicaError::is_transient`].
     pub fn create_replica(&mut self, spec: ReplicaSpec) -> Result<(), ReplicaError> {
         if self.replicas.contains(spec.key) {
             return Err(ReplicaError::AlreadyHosted(spec.key));

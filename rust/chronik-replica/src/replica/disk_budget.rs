@@ -129,5 +129,5 @@ fn data_bytes(entries: &[Entry]) -> usize {
 
 /// A full disk is a condition, not a fault: the replica waits for space instead of stopping.
 pub(super) fn is_disk_full(error: &LogError) -> bool {
-    error.is_passing()
+    error.is_transient()
 }

@@ -33,7 +33,7 @@ pub(super) fn send_prefix_chunk(
             outbox.send(from, member.key(), ReplicaMessage::PrefixChunk { position, bytes }, env.level);
             Ok(())
         }
-        Err(error) if error.is_passing() => Ok(()),
+        Err(error) if error.is_transient() => Ok(()),
         Err(error) => Err(error),
     }
 }

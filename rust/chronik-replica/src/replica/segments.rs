@@ -86,7 +86,7 @@ impl Replica {
                 self.request_snapshot_job(shared);
             }
             Err(error) if is_disk_full(&error) => member.disk_budget.note_full(&shared.env),
-            Err(error) if error.is_passing() => {
+            Err(error) if error.is_transient() => {
                 tracing::warn!(key = ?member.key(), node = %member.node(), %error, "segment maintenance postponed");
             }
             Err(error) => self.stop_after("maintenance of a closed segment failed", &error, shared),

@@ -114,7 +114,7 @@ mutants! {
     TailsUnbounded = "tails-unbounded",
     /// What only a missing descriptor prevented stops a replica for good. Caught by: a replica that stops on a sound
     /// disk.
-    PassingErrorStops = "passing-error-stops",
+    TransientErrorStops = "passing-error-stops",
     /// A log whose directory cannot be listed for want of a descriptor is taken for a new one. Caught by: a replica
     /// that has forgotten what it promised, or that stops on a sound disk.
     UnlistedLogIsEmpty = "unlisted-log-is-empty",

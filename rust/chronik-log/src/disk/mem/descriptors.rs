@@ -76,7 +76,7 @@ mod tests {
         disk.limit_open_files(Some(2));
         let other = disk.create("p", "other").unwrap();
         let error = LogError::from(disk.open("p", "one").unwrap_err());
-        assert!(error.is_passing(), "{error}");
+        assert!(error.is_transient(), "{error}");
         assert!(disk.create("p", "third").is_err() && disk.list("p").is_err());
         one.append(&["open files work".into()]).unwrap();
         drop(other);

@@ -25,7 +25,7 @@ impl Segments {
         let before = self.segments.partition_point(|segment| segment.first_index < index);
         if let Some(at) = before.checked_sub(1).filter(|at| self.segments[*at].next_index > index) {
             let file = self.open(at, dir)?;
-            dir.poisoning_unless_passing(file.unshare())?;
+            dir.poison_unless_transient(file.unshare())?;
             self.segments[at].file = Some(file);
         }
         Ok(())

@@ -103,7 +103,7 @@ impl Segments {
             // Best effort: if even this fails, recovery removes the empty file.
             dir.remove(&segment::file_name(self.generation, first.index))?;
         }
-        let position = dir.poisoning_unless_passing(appended)?;
+        let position = dir.poison_unless_transient(appended)?;
 
         if let Some((segment, _)) = begun {
             // An idle partition has one segment, and a first push would allocate four.
