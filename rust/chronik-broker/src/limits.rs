@@ -133,7 +133,7 @@ pub const REPAIR_PAUSE_MS: u64 = 1_000;
 /// Bytes that are read of the file `node/accept-data-loss`.
 pub const ACCEPT_DATA_LOSS_BYTES_MAX: usize = 64;
 /// Reassignments whose end is reported in one command.
-pub const ARRIVALS_PER_REPORT_MAX: usize = 1_000;
+pub const COMPLETIONS_PER_REPORT_MAX: usize = 1_000;
 /// Rules of a test about requests to count, delay or refuse that are active at a time.
 pub const INTERCEPTIONS_MAX: usize = 1_024;
 /// Longest delay that such a rule may want.

@@ -245,9 +245,9 @@ impl Coded for Action {
                 out.push(7);
                 alter.put(out);
             }
-            Action::CompleteReassignments { arrived } => {
+            Action::CompleteReassignments { arrived: completed } => {
                 out.push(8);
-                arrived.put(out);
+                completed.put(out);
             }
             Action::DrainBroker(drain) => {
                 out.push(9);

@@ -46,8 +46,8 @@ fn assignment(rig: &Rig) -> Assignment {
 fn arrive(rig: &mut Rig) {
     let members =
         assignment(rig).target_members().map(|member| (member.node, member.generation)).rev_sorted();
-    let arrived = vec![ArrivedPartition { topic: T, partition: P, members }];
-    assert_eq!(rig.run(Action::CompleteReassignments { arrived }).body, ReplyBody::Done);
+    let completed = vec![ArrivedPartition { topic: T, partition: P, members }];
+    assert_eq!(rig.run(Action::CompleteReassignments { arrived: completed }).body, ReplyBody::Done);
 }
 
 trait RevSorted<T> {

@@ -94,11 +94,11 @@ fn a_group_does_not_hibernate_before_it_has_reported_a_finished_move() {
             world.deliver(outdated);
         }
     }
-    assert!(world.host(1).take_arrivals().is_empty());
+    assert!(world.host(1).take_completed_reassignments().is_empty());
     world.held.retain(is_heartbeat_response);
     world.release();
     world.ticks(10);
-    assert_eq!(world.host(1).take_arrivals(), [KEY]);
+    assert_eq!(world.host(1).take_completed_reassignments(), [KEY]);
 }
 
 /// A background compaction fails at `node` while the group hibernates.

@@ -29,7 +29,7 @@ fn produce_some(world: &mut World, count: usize) {
 }
 
 fn arrives(world: &mut World) {
-    world.until("the group consists of who is wanted", World::has_arrived);
+    world.until("the group consists of who is wanted", World::has_reached_target);
 }
 
 fn assert_no_replica_stopped(world: &World) {

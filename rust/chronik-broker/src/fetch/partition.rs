@@ -180,12 +180,12 @@ pub(crate) fn gate_failed(
 }
 
 /// One snapshot, and an answer from it.
-pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_arrival: Role, limit: ReadLimit) -> Served {
+pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_admission: Role, limit: ReadLimit) -> Served {
     let view = match host.view(spec.target.key) {
         Ok(view) => view,
         Err(error) => return final_result(error_with_leader_hint(spec, errors::replica(&error), None)),
     };
-    if let Some(code) = find_rejection(spec, &view, role_at_arrival) {
+    if let Some(code) = find_rejection(spec, &view, role_at_admission) {
         return final_result(error_with_leader_hint(spec, code, Some(&view)));
     }
     if spec.request.current_leader_epoch > view.leader_epoch.0 {
@@ -251,7 +251,7 @@ fn final_result(data: PartitionData) -> Served {
 }
 
 /// Asked at every look: what makes this replica the wrong one to ask.
-fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_arrival: Role) -> Option<ErrorCode> {
+fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_admission: Role) -> Option<ErrorCode> {
     if view.stopped {
         return Some(ErrorCode::KAFKA_STORAGE_ERROR);
     }
@@ -262,7 +262,7 @@ fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_arrival: Role) -> O
     if client_epoch != LeaderEpoch::NONE.0 && client_epoch < view.leader_epoch.0 {
         return Some(ErrorCode::FENCED_LEADER_EPOCH);
     }
-    if view.role != role_at_arrival {
+    if view.role != role_at_admission {
         return Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
     errors::check_pass(spec.passed, view).err()

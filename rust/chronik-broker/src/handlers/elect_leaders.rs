@@ -206,7 +206,7 @@ async fn hold(context: &Context, elections: &mut [Election], deadline_ms: u64) {
     }
     for election in elections.iter_mut().filter(|election| election.outcome.is_none()) {
         let Some(transfer) = election.transfer else { continue };
-        election.outcome = Some(arrival(context, transfer, deadline_ms).await);
+        election.outcome = Some(wait_for_new_leader(context, transfer, deadline_ms).await);
     }
 }
 
@@ -256,7 +256,7 @@ fn take_over(
     }
 }
 
-async fn arrival(context: &Context, transfer: Transfer, deadline_ms: u64) -> ErrorCode {
+async fn wait_for_new_leader(context: &Context, transfer: Transfer, deadline_ms: u64) -> ErrorCode {
     let broker = &context.broker;
     let mut view_changes = broker.node.view.subscribe();
     loop {

@@ -40,7 +40,7 @@ impl ControllerClient {
         let mut resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
         let mut all = self.await_topics_here(applied, topics, deadline_ms).await;
         for (node, call, mut response) in pending {
-            let arrived = loop {
+            let is_ready = loop {
                 let received = async {
                     tokio::select! {
                         biased;
@@ -49,7 +49,7 @@ impl ControllerClient {
                     }
                 };
                 match until(&*self.runtime, deadline_ms.min(resend_ms), received).await {
-                    Some(Some(arrived)) => break arrived,
+                    Some(Some(is_ready)) => break is_ready,
                     // A node that dies meanwhile is not waited for: it will learn everything when it comes back.
                     Some(None) if !self.view.with(|view| view.is_alive(node)) => break true,
                     Some(None) => {}
@@ -62,7 +62,7 @@ impl ControllerClient {
                 }
             };
             self.rpc.calls.close(call);
-            all &= arrived;
+            all &= is_ready;
         }
         all
     }

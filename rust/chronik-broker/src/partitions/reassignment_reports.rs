@@ -46,15 +46,15 @@ impl ReassignmentReports {
 
     /// After a turn: takes in which groups have arrived, and reports them beside everything else.
     pub(crate) fn report(self: &Rc<Self>) {
-        let arrived = self.hosts.own().borrow_mut().take_arrivals();
-        if arrived.is_empty() {
+        let completed = self.hosts.own().borrow_mut().take_completed_reassignments();
+        if completed.is_empty() {
             return;
         }
         let image = self.metadata.image();
         let moves =
             |key: &PartitionKey| image.assignment(*key).is_some_and(|assignment| assignment.is_moving());
         let mut due = self.due.borrow_mut();
-        due.extend(arrived.into_iter().filter(moves));
+        due.extend(completed.into_iter().filter(moves));
         if !due.is_empty() {
             self.task.spawn_if_idle(&*self.runtime, Rc::clone(self).report_until_done());
         }
@@ -62,14 +62,16 @@ impl ReassignmentReports {
 
     async fn report_until_done(self: Rc<Self>) {
         loop {
-            let arrived = self.next_report();
-            if arrived.is_empty() {
+            let completed = self.next_report();
+            if completed.is_empty() {
                 return;
             }
-            let keys: Vec<PartitionKey> =
-                arrived.iter().map(|arrived| PartitionKey::new(arrived.topic, arrived.partition)).collect();
+            let keys: Vec<PartitionKey> = completed
+                .iter()
+                .map(|completed| PartitionKey::new(completed.topic, completed.partition))
+                .collect();
             let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-            let action = Action::CompleteReassignments { arrived };
+            let action = Action::CompleteReassignments { arrived: completed };
             if self.controller.call(action, deadline_ms).await.is_err() {
                 self.due.borrow_mut().extend(keys);
             }
@@ -87,15 +89,15 @@ impl ReassignmentReports {
             let moves = image.assignment(*key).is_some_and(|assignment| assignment.is_moving());
             moves && host.replica(*key).is_some_and(|replica| replica.has_reached_target())
         });
-        let next = due.iter().take(limits::ARRIVALS_PER_REPORT_MAX);
+        let next = due.iter().take(limits::COMPLETIONS_PER_REPORT_MAX);
         let report = next.filter_map(|key| {
             let members = host.replica(*key)?.membership().voters;
             let members = members.iter().map(|member| (member.node, member.generation)).collect();
             Some(ArrivedPartition { topic: key.topic, partition: key.partition, members })
         });
         let report: Vec<ArrivedPartition> = report.collect();
-        for arrived in &report {
-            due.remove(&PartitionKey::new(arrived.topic, arrived.partition));
+        for completed in &report {
+            due.remove(&PartitionKey::new(completed.topic, completed.partition));
         }
         report
     }

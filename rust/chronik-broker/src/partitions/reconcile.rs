@@ -263,7 +263,7 @@ impl Partitions {
                 if done.is_current {
                     host.set_target(key, target_members(assignment));
                     if assignment.is_moving() {
-                        host.expect_arrival(key);
+                        host.request_completion_report(key);
                     }
                 }
                 continue;

@@ -94,8 +94,8 @@ pub(crate) fn check_not_draining(image: &MetaImage, replicas: &[NodeId]) -> Resu
 }
 
 /// Notes which Raft groups consist of their target members now. What is out of date is ignored: its leader reports again.
-pub(crate) fn complete(state: &mut State, arrived: &[ArrivedPartition]) -> ReplyBody {
-    for partition in arrived {
+pub(crate) fn complete(state: &mut State, completed: &[ArrivedPartition]) -> ReplyBody {
+    for partition in completed {
         let Some(topic) = state.image.topic_by_id(partition.topic).cloned() else { continue };
         let Some(assignment) = topic.partition(partition.partition) else { continue };
         let mut target: Vec<_> =

@@ -81,8 +81,8 @@ impl Rig {
     fn arrive(&mut self) {
         let members =
             self.partition().target_members().map(|member| (member.node, member.generation)).collect();
-        let arrived = vec![ArrivedPartition { topic: KEY.topic, partition: KEY.partition, members }];
-        self.run(Action::CompleteReassignments { arrived });
+        let completed = vec![ArrivedPartition { topic: KEY.topic, partition: KEY.partition, members }];
+        self.run(Action::CompleteReassignments { arrived: completed });
     }
 
     fn reassign(&mut self, replicas: Option<&[i32]>) -> bool {

@@ -243,7 +243,7 @@ impl Host {
         TurnOutput { messages: self.replicas.shared.end_turn(), sync, cold_reads }
     }
 
-    /// Whether [`Host::take_leader_changes`], [`Host::take_arrivals`] or [`Host::take_corrupt_replicas`] would return anything.
+    /// Whether [`Host::take_leader_changes`], [`Host::take_completed_reassignments`] or [`Host::take_corrupt_replicas`] would return anything.
     pub fn has_reports(&self) -> bool {
         self.replicas.shared.outbox.has_reports()
     }
@@ -254,8 +254,8 @@ impl Host {
     }
 
     /// Groups led here that have reached their target, each named once per change and leader.
-    pub fn take_arrivals(&mut self) -> Vec<PartitionKey> {
-        std::iter::from_fn(|| self.replicas.shared.outbox.arrivals.pop_first()).collect()
+    pub fn take_completed_reassignments(&mut self) -> Vec<PartitionKey> {
+        std::iter::from_fn(|| self.replicas.shared.outbox.completed_reassignments.pop_first()).collect()
     }
 
     /// Replicas that have stopped since the last call because their data is damaged.

@@ -317,10 +317,11 @@ impl Host {
             .with(key, |replica, shared| replica.set_target(target, &shared.env, &mut shared.queues));
     }
 
-    /// Has a leader tell again once its group has reached its target ([`Host::take_arrivals`]): also where it had the
+    /// Has a leader tell again once its group has reached its target ([`Host::take_completed_reassignments`]): also where it had the
     /// same target before, and another in between that it never heard of.
-    pub fn expect_arrival(&mut self, key: PartitionKey) {
-        self.replicas.with(key, |replica, shared| replica.expect_arrival(&shared.env, &mut shared.queues));
+    pub fn request_completion_report(&mut self, key: PartitionKey) {
+        self.replicas
+            .with(key, |replica, shared| replica.request_completion_report(&shared.env, &mut shared.queues));
     }
 
     /// Replaces the topic settings of a replica; unknown partitions are ignored.

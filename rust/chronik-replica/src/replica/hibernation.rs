@@ -97,7 +97,7 @@ impl Replica {
             (self.settings.replica_lag_max_ms, queues.unresponsive_timeout_ms(env));
         let has_open_work = !self.controls.is_empty()
             || self.reassignment.is_moving()
-            || self.reassignment.is_arrival_unreported()
+            || self.reassignment.is_completion_unreported()
             || member.is_sending_snapshots()
             || self.successor_with_space(env, queues).is_some();
         self.is_settled(last)

@@ -38,8 +38,8 @@ impl Replica {
     }
 
     /// Makes a leader report again that the group has reached its target.
-    pub(crate) fn expect_arrival(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        self.reassignment.expect_arrival(&mut self.member, env, queues);
+    pub(crate) fn request_completion_report(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        self.reassignment.request_completion_report(&mut self.member, env, queues);
     }
 
     /// A committed change of members.

@@ -63,7 +63,7 @@ impl Reassignment {
     }
 
     /// Makes a leader report again that the group has reached its target, for a caller that may have missed the report.
-    pub(super) fn expect_arrival(
+    pub(super) fn request_completion_report(
         &mut self,
         member: &mut RaftMember,
         env: &Environment,
@@ -109,7 +109,7 @@ impl Reassignment {
     pub(super) fn tick(&mut self, member: &RaftMember, outbox: &mut Outbox, queues: &mut WorkQueues) {
         if !self.progress.is_completion_reported && self.is_settled(member) {
             self.progress.is_completion_reported = true;
-            outbox.arrivals.insert(member.key());
+            outbox.completed_reassignments.insert(member.key());
             // The I/O layer collects arrivals after a turn.
             member.mark_dirty(queues);
         }
@@ -125,7 +125,7 @@ impl Reassignment {
     }
 
     /// Whether a later tick has to report that the group has reached its target, so that it must not hibernate yet.
-    pub(super) fn is_arrival_unreported(&self) -> bool {
+    pub(super) fn is_completion_unreported(&self) -> bool {
         self.progress.is_settled && !self.progress.is_completion_reported
     }
 

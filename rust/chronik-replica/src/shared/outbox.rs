@@ -36,7 +36,7 @@ pub(crate) struct Outbox {
     messages: Vec<(NodeId, PartitionKey, ReplicaMessage)>,
     leader_changes: BTreeMap<PartitionKey, LeaderChange>,
     /// Groups led here that have reached their target a short while ago.
-    pub(crate) arrivals: BTreeSet<PartitionKey>,
+    pub(crate) completed_reassignments: BTreeSet<PartitionKey>,
     /// Replicas that have stopped because their data is damaged, until the I/O layer is told.
     pub(crate) corrupt_replicas: Vec<PartitionKey>,
     pub(crate) disk_activity: DiskActivity,
@@ -48,7 +48,7 @@ impl Outbox {
         Outbox {
             messages: Vec::new(),
             leader_changes: BTreeMap::new(),
-            arrivals: BTreeSet::new(),
+            completed_reassignments: BTreeSet::new(),
             corrupt_replicas: Vec::new(),
             disk_activity: DiskActivity::default(),
             signal,
@@ -83,7 +83,9 @@ impl Outbox {
 
     /// Whether there is a leader change, a completed reassignment or a corrupt replica to collect.
     pub(crate) fn has_reports(&self) -> bool {
-        !(self.leader_changes.is_empty() && self.arrivals.is_empty() && self.corrupt_replicas.is_empty())
+        !(self.leader_changes.is_empty()
+            && self.completed_reassignments.is_empty()
+            && self.corrupt_replicas.is_empty())
     }
 
     /// Takes the notes.
@@ -93,7 +95,7 @@ impl Outbox {
 
     /// Drops the reports of a replica that was removed. Its messages are still sent.
     pub(super) fn forget(&mut self, key: PartitionKey) {
-        self.arrivals.remove(&key);
+        self.completed_reassignments.remove(&key);
         self.corrupt_replicas.retain(|corrupt_key| *corrupt_key != key);
         self.leader_changes.remove(&key);
     }

@@ -63,7 +63,7 @@ pub struct Flight {
 /// What became of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    Arrived,
+    Delivered,
     Lost,
     Held,
 }
@@ -291,7 +291,7 @@ impl World {
     }
 
     /// Whether the group's leader says that it consists of who is wanted.
-    pub fn has_arrived(&self) -> bool {
+    pub fn has_reached_target(&self) -> bool {
         let leader = self.confirmed_leader(KEY).and_then(|leader| self.nodes[&leader].host.as_ref());
         leader.and_then(|host| host.replica(KEY)).is_some_and(Replica::has_reached_target)
     }
@@ -434,7 +434,7 @@ impl World {
         self.delivered += 1;
         let node = &self.nodes[&flight.to];
         let listens = node.host.is_some() && !node.frozen;
-        self.note(if listens { Fate::Arrived } else { Fate::Lost }, &flight);
+        self.note(if listens { Fate::Delivered } else { Fate::Lost }, &flight);
         let node = self.nodes.get_mut(&flight.to).unwrap();
         if let Some(host) = node.host.as_mut().filter(|_| listens) {
             host.on_message(flight.from, flight.key, message);

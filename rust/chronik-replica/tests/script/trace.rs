@@ -58,7 +58,7 @@ impl Names {
             ReplicaMessage::Hibernate { index, .. } => format!("sleep, all is quiet up to {index}"),
         };
         let fate = match fate {
-            Fate::Arrived => "",
+            Fate::Delivered => "",
             Fate::Lost => " (lost)",
             Fate::Held => " (held)",
         };

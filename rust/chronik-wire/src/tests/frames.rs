@@ -31,8 +31,8 @@ proptest! {
         let stream = stream(&frames);
         let (mut buffer, mut seen, mut rest) = (BytesMut::new(), Vec::new(), &stream[..]);
         for cut in cuts.iter().cycle() {
-            let (arrived, later) = rest.split_at((*cut).min(rest.len()));
-            buffer.extend_from_slice(arrived);
+            let (received, later) = rest.split_at((*cut).min(rest.len()));
+            buffer.extend_from_slice(received);
             while let Some(frame) = next_frame(&mut buffer, &LIMITS).unwrap() {
                 seen.push(frame.to_vec());
             }

@@ -68,9 +68,9 @@ impl DiskFile for MemFile {
         let mut content = self.writable()?;
         let position = content.length();
         if let Err(error) = self.check(DiskFault::Write, "append to") {
-            let arrived = first_half(buffers);
-            self.reserve(arrived.len() as u64)?;
-            content.append(std::slice::from_ref(&arrived), arrived.len());
+            let partial = first_half(buffers);
+            self.reserve(partial.len() as u64)?;
+            content.append(std::slice::from_ref(&partial), partial.len());
             return Err(error);
         }
         let total = buffers.iter().map(Bytes::len).sum::<usize>();

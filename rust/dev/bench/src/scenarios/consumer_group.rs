@@ -21,7 +21,7 @@ const MEMBERS: usize = 50;
 const PARTITIONS: usize = 100;
 const REBALANCE_MS_MAX: f64 = 200.0;
 /// Rebalances of one round: a member comes, and goes.
-const ARRIVALS_PER_ROUND: usize = 4;
+const JOINS_PER_ROUND: usize = 4;
 const REBALANCE_TIMEOUT_MS: i32 = 30_000;
 const VERSION_MAX: i16 = 1;
 /// What a member that joins, and one that leaves, says its epoch is.
@@ -59,7 +59,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let (mut rounds, mut heartbeats) = (Vec::new(), 0);
     for _ in 0..settings.rounds {
         let mut best_ms = f64::INFINITY;
-        for _ in 0..ARRIVALS_PER_ROUND {
+        for _ in 0..JOINS_PER_ROUND {
             if let Some(mut gone) = members.pop() {
                 gone.epoch = LEAVING;
                 gone.heartbeat()?;

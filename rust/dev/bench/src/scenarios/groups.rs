@@ -23,7 +23,7 @@ use crate::topics;
 const MEMBERS: usize = 50;
 const REBALANCE_MS_MAX: f64 = 200.0;
 /// Rebalances of one round: a member comes, and goes.
-const ARRIVALS_PER_ROUND: usize = 4;
+const JOINS_PER_ROUND: usize = 4;
 const GROUPS: usize = 1_000;
 /// Heartbeats of all groups that are timed.
 const HEARTBEATS: usize = 5;
@@ -60,16 +60,16 @@ fn rebalance(settings: &Settings, server: &Server) -> Result<Row, BenchError> {
     let coordinator = coordinators::find(&mut admin, "fifty", GROUP)?;
     let mut group = Group { coordinator, name: "fifty".into(), members: Vec::new() };
     for _ in 0..MEMBERS {
-        group.arrival()?;
+        group.add_member()?;
     }
     let clock = CpuClock::read(Some(server.pid()));
     let mut rounds = Vec::new();
     for _ in 0..settings.rounds {
         let mut best_ms = f64::INFINITY;
-        for _ in 0..ARRIVALS_PER_ROUND {
+        for _ in 0..JOINS_PER_ROUND {
             group.departure()?;
             let begin = Instant::now();
-            group.arrival()?;
+            group.add_member()?;
             best_ms = best_ms.min(begin.elapsed().as_secs_f64() * 1e3);
         }
         rounds.push(best_ms);
@@ -91,7 +91,7 @@ fn rebalance(settings: &Settings, server: &Server) -> Result<Row, BenchError> {
 
 impl Group {
     /// A member comes; the others hear of it from their heartbeats.
-    fn arrival(&mut self) -> Result<(), BenchError> {
+    fn add_member(&mut self) -> Result<(), BenchError> {
         let mut client = Client::connect(&self.coordinator)?;
         let mut member = Member::new(&self.name);
         join_until_named(&mut member, &mut client)?;

@@ -183,7 +183,7 @@ fn end_to_end(
         let scheduled = start + Duration::from_secs_f64(number as f64 / END_TO_END_RATE);
         wait_until(scheduled);
         produce(producer, frame)?;
-        let arrived = consumer.arrived()?;
+        let arrived = consumer.wait_for_arrival()?;
         latencies.record(arrived.saturating_duration_since(scheduled));
     }
     Ok(latencies)
@@ -209,7 +209,7 @@ impl Consumer {
         Ok(Consumer { arrivals, _thread: thread })
     }
 
-    fn arrived(&self) -> Result<Instant, BenchError> {
+    fn wait_for_arrival(&self) -> Result<Instant, BenchError> {
         let arrival = self.arrivals.recv_timeout(Duration::from_secs(30));
         arrival.map_err(|_| BenchError::Unexpected("the consumer got nothing within 30 s".into()))?
     }
