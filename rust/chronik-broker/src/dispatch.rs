@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_security::ANONYMOUS;
 use chronik_wire::api::ApiKey;
 use chronik_wire::codec::Reader;
@@ -234,7 +234,7 @@ fn is_lookup(api: ApiKey) -> bool {
 /// Waits until the node knows the users and rights of the time of its start. By older ones it would let in who has been
 /// removed, and refuse for good who has been added.
 async fn catch_up(broker: &BrokerParts, api: ApiKey) -> Result<(), CloseReason> {
-    if planted(Mutant::AuthorizedBeforeCatchingUp) {
+    if is_injected(Mutant::AuthorizedBeforeCatchingUp) {
         return Ok(());
     }
     // The next produce of the connection could overtake one that waits here.

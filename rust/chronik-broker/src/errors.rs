@@ -3,7 +3,7 @@
 use crate::internal_rpc::controller::ControllerError;
 use crate::release::Release;
 use chronik_metadata::ItemError;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{AppendError, GateErrorKind, Index, ReadError, ReadView, ReplicaError};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
@@ -79,8 +79,9 @@ pub(crate) fn list_offsets_gate(kind: GateErrorKind, version: i16) -> ErrorCode 
 /// joins it again has another one in its place, which begins with nothing.
 pub(crate) fn check_pass(pass: Index, view: &ReadView) -> Result<(), ErrorCode> {
     // These bugs let readers pass too early, which would be made good here.
-    let planted_before = planted(Mutant::ApplyNotAwaited) || planted(Mutant::CommittedNotApplied);
-    if view.applied < pass && !planted_before { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) } else { Ok(()) }
+    let is_early_pass_mutant =
+        is_injected(Mutant::ApplyNotAwaited) || is_injected(Mutant::CommittedNotApplied);
+    if view.applied < pass && !is_early_pass_mutant { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) } else { Ok(()) }
 }
 
 /// A gate that OffsetForLeaderEpoch could not pass.

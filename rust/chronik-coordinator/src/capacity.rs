@@ -3,7 +3,7 @@
 //! Only the leader enforces it, before it appends, so applying a record never fails. Sizes approximate the bytes in a
 //! snapshot. Requests that do not grow the state are accepted at any size.
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 
 use crate::limits;
 
@@ -28,7 +28,7 @@ impl Growth {
     /// Checks that a state of `bytes` may grow by `added`.
     pub(crate) fn check(self, bytes: usize, added: usize, state_bytes_max: usize) -> Result<(), StateFull> {
         let limit = self.limit(state_bytes_max);
-        let fits = added == 0 || bytes + added <= limit || planted(Mutant::StateUnbounded);
+        let fits = added == 0 || bytes + added <= limit || is_injected(Mutant::StateUnbounded);
         if fits { Ok(()) } else { Err(StateFull { bytes, added, limit }) }
     }
 }

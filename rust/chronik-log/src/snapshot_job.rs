@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use parking_lot::{RwLock, RwLockReadGuard};
 
 use crate::compaction::PrefixId;
@@ -62,7 +62,7 @@ impl SnapshotJob {
 
     /// Removals come first: a full disk has no room for a snapshot before.
     fn do_next(&mut self) -> Result<(), LogError> {
-        if let Some(sync) = self.sync.take().filter(|_| !planted(Mutant::SegmentsGoFirst)) {
+        if let Some(sync) = self.sync.take().filter(|_| !is_injected(Mutant::SegmentsGoFirst)) {
             self.disk.sync_dir(&self.dir)?;
             sync.state.sync()?;
             self.synced_prefix = sync.prefix;

@@ -226,7 +226,7 @@ fn power_cuts_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
     for mutant in [Mutant::SegmentNamesNotSynced, Mutant::CacheNotTruncated] {
-        let planted = chronik_mutants::plant(mutant);
+        let planted = chronik_mutants::inject(mutant);
         let outcome = std::panic::catch_unwind(no_moment_of_a_power_cut_costs_a_promise);
         drop(planted);
         assert!(outcome.is_err(), "{} survives", mutant.name());

@@ -7,7 +7,7 @@
 use std::cell::Cell;
 
 use chronik_log::Term;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::{LeaderEpoch, NodeId};
 
 /// One member of a group: one stay on one node.
@@ -55,7 +55,7 @@ pub(crate) struct RoundIds(Cell<u64>);
 impl RoundIds {
     /// Numbers of the incarnation that drew `incarnation`: two incarnations begin at random places of a circle of 2^64.
     pub(crate) fn of_incarnation(incarnation: u64) -> RoundIds {
-        if planted(Mutant::RoundIdsRepeat) {
+        if is_injected(Mutant::RoundIdsRepeat) {
             return RoundIds(Cell::new(0));
         }
         RoundIds(Cell::new(incarnation))
@@ -64,7 +64,7 @@ impl RoundIds {
     /// A number this source has never given out.
     pub(crate) fn next(&self) -> u64 {
         let mut id = self.0.get().wrapping_add(1);
-        if planted(Mutant::RoundIdsRepeat) {
+        if is_injected(Mutant::RoundIdsRepeat) {
             id %= 4;
         }
         self.0.set(id);
@@ -80,7 +80,7 @@ pub(crate) const CONTEXT_BYTES: usize = 24;
 pub(crate) fn read_context(node: NodeId, incarnation: u64, number: u64) -> [u8; CONTEXT_BYTES] {
     let mut context = [0; CONTEXT_BYTES];
     context[16..].copy_from_slice(&number.to_be_bytes());
-    if planted(Mutant::RoundIdsRepeat) {
+    if is_injected(Mutant::RoundIdsRepeat) {
         return context;
     }
     context[..8].copy_from_slice(&i64::from(node.0).to_be_bytes());

@@ -5,7 +5,7 @@
 //! common, and no promise rests on somebody who does not hold it. One node is at most one member at any time.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong};
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState};
 
@@ -268,7 +268,9 @@ impl MemberChange {
     /// The change as raft carries it out.
     pub(crate) fn to_raft(self) -> ConfChangeV2 {
         let (kind, member) = match self {
-            MemberChange::Add(member) if planted(Mutant::JoiningCounts) => (ConfChangeType::AddNode, member),
+            MemberChange::Add(member) if is_injected(Mutant::JoiningCounts) => {
+                (ConfChangeType::AddNode, member)
+            }
             MemberChange::Add(member) => (ConfChangeType::AddLearnerNode, member),
             MemberChange::Promote(member) => (ConfChangeType::AddNode, member),
             MemberChange::Remove(member) => (ConfChangeType::RemoveNode, member),

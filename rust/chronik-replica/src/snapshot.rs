@@ -7,7 +7,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_log::Snapshot;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong};
 
 use crate::compaction::CompactionState;
@@ -46,7 +46,7 @@ impl ReplicatedState {
             }
             None => out.put_u8(VERSION),
         }
-        if planted(Mutant::ProducersNotSaved) {
+        if is_injected(Mutant::ProducersNotSaved) {
             Producers::forgetful().encode(&mut out);
         } else {
             self.producers.encode(&mut out);

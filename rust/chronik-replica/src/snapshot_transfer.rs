@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
 use chronik_log::{Index, Snapshot};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 
 use crate::limits;
 
@@ -69,7 +69,7 @@ impl Reassembly {
 
     /// Adds a chunk. Duplicates, and chunks that cannot have been requested, are ignored.
     pub(crate) fn add(&mut self, position: usize, chunk: Bytes) {
-        if planted(Mutant::SnapshotChunksUnordered) {
+        if is_injected(Mutant::SnapshotChunksUnordered) {
             return self.received.extend_from_slice(&chunk);
         }
         let is_expected = (self.received.len()..self.window_end()).contains(&position)

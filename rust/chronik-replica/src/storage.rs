@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use chronik_log::disk::at_hand;
 use chronik_log::{ColdBytes, Index, LogError, PartitionLog, Term};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
@@ -137,7 +137,7 @@ impl Storage for LogStorage {
         // Whoever waits for the disk learns what is wrong with it.
         let waits = !context.can_async() || misses >= limits::COLD_READ_TRIES_MAX;
         let (read, cold) = if waits { (read(), None) } else { at_hand(read) };
-        if cold.is_some() && planted(Mutant::SlowReadIsCorruption) {
+        if cold.is_some() && is_injected(Mutant::SlowReadIsCorruption) {
             self.note(read.expect_err("what is not at hand was not read"));
             return Ok(Vec::new());
         }
@@ -163,7 +163,7 @@ impl Storage for LogStorage {
             }
             // Raft asks again for what it has not been given to apply. A replica that finds fewer entries than it asked
             // for does not campaign.
-            Err(error) if error.is_transient() && !planted(Mutant::TransientErrorStops) => {
+            Err(error) if error.is_transient() && !is_injected(Mutant::TransientErrorStops) => {
                 self.has_to_wait.set(true);
                 Ok(Vec::new())
             }

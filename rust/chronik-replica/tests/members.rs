@@ -468,7 +468,7 @@ fn moves_to_a_dead_node_block_no_other_move() {
 }
 
 #[cfg(feature = "mutants")]
-mod planted {
+mod mutants {
     use super::*;
     use chronik_mutants::Mutant;
 

@@ -393,9 +393,9 @@ fn chance_meets_the_planted_bugs() {
         Mutant::LateBatchOpens,
         Mutant::OpenTransactionsNotSaved,
     ] {
-        let planted = chronik_mutants::plant(mutant);
+        let mutant_guard = chronik_mutants::inject(mutant);
         let outcome = std::panic::catch_unwind(faults_of_all_kinds_tear_no_transaction);
-        drop(planted);
+        drop(mutant_guard);
         assert!(outcome.is_err(), "{} survives", mutant.name());
     }
 }

@@ -13,7 +13,7 @@ use chronik_metadata::{
     Action, CreateTopics, CreatedTopic, DeleteTopics, DeletedTopic, ItemError, MetaImage, NewTopic,
     ReplyBody, TopicDefaults, TopicRef,
 };
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
@@ -100,7 +100,7 @@ impl Topics {
         }
         for topic in topics.iter_mut().filter(|topic| topic.id == TopicId::ZERO) {
             topic.id = self.new_id();
-            if planted(Mutant::TopicIdReused) {
+            if is_injected(Mutant::TopicIdReused) {
                 topic.id = TopicId(topic.name.bytes().fold(1, |id, byte| id << 8 | u128::from(byte)));
             }
         }

@@ -4,7 +4,7 @@
 use std::future::Future;
 
 #[cfg(feature = "mutants")]
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::ErrorResponse;
 
@@ -75,7 +75,7 @@ where
         }
         // Not even compiled otherwise: there is a copy of this for every API.
         #[cfg(feature = "mutants")]
-        if planted(Mutant::RejectedRequestServed)
+        if is_injected(Mutant::RejectedRequestServed)
             && let Some(denied) = request.clone().take_denied(version, &permissions)
             && denied.is_all
         {

@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 
 use chronik_log::{LogError, StoredLevels};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -130,7 +130,7 @@ impl Cluster {
             let report = self.view.with(|view| view.level_report(node));
             report.is_some_and(|report| report.stored.required >= required)
         };
-        if self.others().all(has_stored) || planted(Mutant::LevelActiveBeforeAllRequireIt) {
+        if self.others().all(has_stored) || is_injected(Mutant::LevelActiveBeforeAllRequireIt) {
             self.store_or_log(StoredLevels::at(required));
         }
     }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_log::{Members, NodeIdentity};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Host, ReplicaError, VoterStatus};
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -48,7 +48,7 @@ pub(crate) fn open(
 
 /// Until the node is known to be a member, its replicas follow.
 pub(crate) fn await_voter_status(membership: &NodeMembership, host: &mut Host) {
-    if !membership.is_member() && !planted(Mutant::WipedDiskVotes) {
+    if !membership.is_member() && !is_injected(Mutant::WipedDiskVotes) {
         host.set_voter_status(VoterStatus::Learner);
     }
 }

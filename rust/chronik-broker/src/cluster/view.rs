@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::LeaderChange;
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 
@@ -128,7 +128,7 @@ impl ClusterView {
     /// Peers that have been silent for longer than `timeout_ms` and were alive until now.
     pub fn expire(&mut self, now_ms: u64, timeout_ms: u64) -> Vec<NodeId> {
         let mut gone = Vec::new();
-        if planted(Mutant::UnresponsivePeerAlive) {
+        if is_injected(Mutant::UnresponsivePeerAlive) {
             return gone;
         }
         for (id, peer) in &mut self.peers {

@@ -15,7 +15,7 @@ use chronik_coordinator::groups::Groups;
 use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::transactions::Transactions;
 use chronik_metadata::MetaImage;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{
     Acks, AppendError, AppendReceiver, GateError, GateErrorKind, GatePass, Host, LeaderChange,
 };
@@ -335,10 +335,10 @@ impl<K: Kind> CoordinatorRunner<K> {
         }
         let (mut replies, mut orders) = (output.replies, self.machine.take_markers());
         let early = if appends { Mutant::CoordinatorRespondsEarly } else { Mutant::CoordinatorUngated };
-        if planted(early) {
+        if is_injected(early) {
             self.send_replies(std::mem::take(&mut replies));
         }
-        if planted(Mutant::MarkersBeforeDecision) {
+        if is_injected(Mutant::MarkersBeforeDecision) {
             self.order(std::mem::take(&mut orders));
         }
         if replies.is_empty() && orders.is_empty() {

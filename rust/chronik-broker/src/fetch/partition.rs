@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_metadata::ReadConsistency;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{GateError, GatePass, Host, Index, ReadError, ReadView, Role};
 use chronik_wire::batch::{BatchHeader, assert_readable};
 use chronik_wire::codec::Records;
@@ -127,7 +127,7 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) ->
     if let Some(replica) = better_replica(spec, &view) {
         return Admission::Finished(Box::new(redirected(spec.request.partition, replica)));
     }
-    if planted(Mutant::OutOfRangeWhenBehind) && spec.request.fetch_offset > view.high_watermark.0 {
+    if is_injected(Mutant::OutOfRangeWhenBehind) && spec.request.fetch_offset > view.high_watermark.0 {
         return Admission::Finished(Box::new(error_with_leader_hint(
             spec,
             ErrorCode::OFFSET_OUT_OF_RANGE,
@@ -140,7 +140,7 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) ->
         ReadConsistency::Tail => claims_the_end,
         ReadConsistency::Local => false,
     };
-    if planted(Mutant::CommittedReadsUngated) && spec.options.committed_only {
+    if is_injected(Mutant::CommittedReadsUngated) && spec.options.committed_only {
         gated = false;
     }
     if gated {
@@ -166,7 +166,7 @@ pub(crate) fn gate_failed(
         }
     }
     let view = host.view(spec.target.key).ok();
-    if planted(Mutant::EmptyOnTimeout)
+    if is_injected(Mutant::EmptyOnTimeout)
         && let Some(view) = &view
     {
         return final_result(figures(spec, view));

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll};
 
 use chronik_metadata::MetaImage;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{GateErrorKind, Host, Role};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
@@ -218,7 +218,7 @@ impl Fetch {
         let entered_us = broker.runtime.now_us();
         let mut deadline_ms = self.gate_deadline_ms + GATE_GRACE_MS;
         while self.is_gated() {
-            if planted(Mutant::PendingGateSkipped) && self.has_result() {
+            if is_injected(Mutant::PendingGateSkipped) && self.has_result() {
                 self.read_without_gates().await;
                 break;
             }

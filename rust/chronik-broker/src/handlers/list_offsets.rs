@@ -12,7 +12,7 @@
 use std::collections::{HashMap, HashSet};
 
 use chronik_log::BatchAt;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Host, Index};
 use chronik_wire::batch::{BatchView, first_record_since};
 use chronik_wire::error_code::ErrorCode;
@@ -114,7 +114,7 @@ async fn settle(
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
     let gate = gate.await.map_err(|_| gone)?;
-    let pass = if planted(Mutant::ListOffsetsUngated) {
+    let pass = if is_injected(Mutant::ListOffsetsUngated) {
         Index::ZERO
     } else {
         let pass = gate.await.map_err(|_| gone)?;

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use chronik_metadata::{MetaImage, TimestampType, TopicConfig};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Acks, AppendError};
 use chronik_wire::api::ApiKey;
 use chronik_wire::batch::{BatchHeader, BatchLimits, Compression, validate_produced};
@@ -139,8 +139,11 @@ async fn start_all(
     records: &mut [Option<Bytes>],
     common: &Common,
 ) -> Vec<Pending> {
-    let in_order =
-        if planted(Mutant::ProducesOvertake) { None } else { Some(context.connection.produce_turn().await) };
+    let in_order = if is_injected(Mutant::ProducesOvertake) {
+        None
+    } else {
+        Some(context.connection.produce_turn().await)
+    };
     let started = context.broker.lookup.find(common.deadline_ms, partitions, |index, image, target| {
         let records = records.get_mut(index).and_then(Option::take);
         start(context, image, target, records, common)

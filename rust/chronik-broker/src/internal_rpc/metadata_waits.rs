@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::GateError;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 use tokio::sync::watch;
@@ -16,7 +16,7 @@ use crate::runtime::until;
 impl ControllerClient {
     /// Passes the read gate of the metadata group: afterwards the image holds everything acknowledged before the call.
     pub(crate) async fn pass_metadata_gate(&self, deadline_ms: u64) -> Result<(), MetaGateError> {
-        if planted(Mutant::MetadataUngated) {
+        if is_injected(Mutant::MetadataUngated) {
             return Ok(());
         }
         let pass = self

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_log::Index;
 use chronik_metadata::{Action, Command, CommandId, CommandReply, Controller, ItemError, MetaImage};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Machine, MachineError};
 use chronik_wire::batch::BatchView;
 use chronik_wire::level::Level;
@@ -101,7 +101,7 @@ impl Machine for MetadataMachine {
     fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), MachineError> {
         let commands = match self.decode(batch) {
             Ok(commands) => commands,
-            Err(_) if planted(Mutant::UnknownCommandSkipped) => return Ok(()),
+            Err(_) if is_injected(Mutant::UnknownCommandSkipped) => return Ok(()),
             Err(error) => {
                 let problem = format!("cannot decode the metadata command at offset {base_offset}: {error}");
                 return Err(MachineError(problem));

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use chronik_log::{Disk, LogError, ReplicaId, ReplicaRegistry, Shortage};
 use chronik_metadata::MetaImage;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::limits::{SPACE_RELEASED_BYTES_MIN, SPACE_SET_ASIDE_BYTES};
 use chronik_replica::{SyncMode, VoterStatus};
 use chronik_wire::types::PartitionKey;
@@ -29,8 +29,8 @@ impl Partitions {
         let id = |new: &NewReplica| (new.spec.key, new.spec.generation);
         let is_new = |new: &NewReplica| {
             // A replica on a disk that the cluster has not admitted never votes, so it can restart empty.
-            let may_restart =
-                new.spec.voter_status == Some(VoterStatus::Learner) || planted(Mutant::MissingReplicaIsNew);
+            let may_restart = new.spec.voter_status == Some(VoterStatus::Learner)
+                || is_injected(Mutant::MissingReplicaIsNew);
             !self.replicas.registry().contains(id(new)) || (may_restart && !found.contains(&new.spec.dir))
         };
         let batch: Vec<_> =

@@ -540,8 +540,8 @@ fn try_start_node(
 #[cfg(feature = "mutants")]
 pub fn killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
     scenario();
-    let planted = chronik_mutants::plant(mutant);
+    let injected = chronik_mutants::inject(mutant);
     let outcome = std::panic::catch_unwind(scenario);
-    drop(planted);
+    drop(injected);
     assert!(outcome.is_err(), "{} survives", mutant.name());
 }

@@ -15,7 +15,7 @@
 
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::end_txn::EndTxnRequest;
 
@@ -105,7 +105,7 @@ fn validate_without_epoch_bump(
     if present.producer_id != request.producer_id {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
-    if present.producer_epoch != request.producer_epoch && !planted(Mutant::ZombieEndsTransaction) {
+    if present.producer_epoch != request.producer_epoch && !is_injected(Mutant::ZombieEndsTransaction) {
         return Err(fenced(version, FENCED_SINCE));
     }
     match (present.status, request.committed) {
@@ -144,7 +144,7 @@ fn validate_with_epoch_bump(
         TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => again,
         TransactionStatus::CompleteCommit | TransactionStatus::CompleteAbort => is_present || again,
     };
-    if !epoch_fits && !planted(Mutant::ZombieEndsTransaction) {
+    if !epoch_fits && !is_injected(Mutant::ZombieEndsTransaction) {
         return Err(ErrorCode::PRODUCER_FENCED);
     }
     match (present.status, request.committed) {

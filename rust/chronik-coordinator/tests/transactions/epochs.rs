@@ -190,8 +190,8 @@ fn nobody_is_given_the_epoch_kept_back_for_fencing() {
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
     let scenario = a_replaced_producer_does_not_take_the_end_of_its_successor_for_its_own;
-    let planted = chronik_mutants::plant(chronik_mutants::Mutant::ZombieEndsTransaction);
+    let guard = chronik_mutants::inject(chronik_mutants::Mutant::ZombieEndsTransaction);
     let outcome = std::panic::catch_unwind(scenario);
-    drop(planted);
+    drop(guard);
     assert!(outcome.is_err(), "zombie-ends-transaction survives");
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::batch::{BatchHeader, BatchView, RecordParts, Retained, emptied, retain, visit_records};
 use chronik_wire::types::Offset;
 
@@ -95,9 +95,9 @@ impl Filter<'_> {
     fn keeps(&self, record: &RecordParts<'_>) -> bool {
         let Some(key) = record.key else { return false };
         let expired = record.is_tombstone
-            && (record.offset < self.tombstones_below || planted(Mutant::TombstoneDroppedEarly));
+            && (record.offset < self.tombstones_below || is_injected(Mutant::TombstoneDroppedEarly));
         let newer_than =
-            if planted(Mutant::NewestValueDropped) { record.offset.0 - 1 } else { record.offset.0 };
+            if is_injected(Mutant::NewestValueDropped) { record.offset.0 - 1 } else { record.offset.0 };
         !expired && !self.newest.supersedes(key, Offset(newer_than))
     }
 }

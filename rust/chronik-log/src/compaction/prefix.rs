@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 use crc32c::crc32c_append;
 
@@ -171,7 +171,7 @@ fn described(
     let name = index_name(&file_name(id, mark.number));
     let Some((summary, points, index)) = index_file::load(disk, dir, name, file_id)? else { return Ok(None) };
     let fits = summary.header == file_header(file_id, mark.base_offset)
-        && (planted(Mutant::IndexFileBelieved) || summary.is_of(file)?);
+        && (is_injected(Mutant::IndexFileBelieved) || summary.is_of(file)?);
     Ok(fits.then(|| {
         let mut segment = Segment::unread(&summary, SparseIndex::stored(points, index));
         segment.first_index = mark.first_index;

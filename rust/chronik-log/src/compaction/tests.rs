@@ -723,7 +723,7 @@ fn the_candidate_obeys_ratio_lags_and_limit() {
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
     let mutant = Mutant::OldFilesGoFirst;
-    let planted = chronik_mutants::plant(mutant);
+    let planted = chronik_mutants::inject(mutant);
     let outcome = std::panic::catch_unwind(a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one);
     drop(planted);
     assert!(outcome.is_err(), "{} survives", mutant.name());

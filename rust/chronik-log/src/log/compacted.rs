@@ -4,7 +4,7 @@
 //! the new one stands for; whatever of it a crash prevents, opening the log repeats.
 
 use bytes::Bytes;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 
 use super::dir::LogDir;
@@ -83,7 +83,7 @@ impl Compacted {
     /// is synced.
     pub(super) fn replace(&mut self, prefix: Prefix, dir: &mut LogDir) -> Result<Vec<String>, LogError> {
         let old = self.names_beside(&prefix);
-        if planted(Mutant::OldFilesGoFirst) {
+        if is_injected(Mutant::OldFilesGoFirst) {
             remove_files(&old, dir)?;
         }
         dir.rename(&manifest_of_job(&prefix.manifest), MANIFEST_FILE)?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::error::LogError;
@@ -141,6 +141,6 @@ impl LogDir {
 
 /// Whether a write that failed before it changed anything may be tried again.
 fn is_excused(error: &LogError) -> bool {
-    let stops = planted(Mutant::TransientErrorStops) && !matches!(error, LogError::DiskFull { .. });
+    let stops = is_injected(Mutant::TransientErrorStops) && !matches!(error, LogError::DiskFull { .. });
     error.is_transient() && !stops
 }

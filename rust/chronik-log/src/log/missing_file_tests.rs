@@ -180,7 +180,7 @@ fn the_scenarios_above_kill_their_bugs() {
         (Mutant::LastSegmentUnrecorded, the_last_segment_is_required_as_soon_as_its_first_entry_is_synced),
     ];
     for (mutant, scenario) in scenarios {
-        let planted = chronik_mutants::plant(mutant);
+        let planted = chronik_mutants::inject(mutant);
         let outcome = std::panic::catch_unwind(scenario);
         drop(planted);
         assert!(outcome.is_err(), "{} survives", mutant.name());

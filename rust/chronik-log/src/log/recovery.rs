@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 
 use super::compacted::Compacted;
@@ -89,7 +89,7 @@ fn recover(
     must_exist: bool,
 ) -> Result<PartitionLog, LogError> {
     let names = match Names::read(&*disk, dir) {
-        Err(error) if error.is_transient() && planted(Mutant::UnlistedLogIsEmpty) => Names::default(),
+        Err(error) if error.is_transient() && is_injected(Mutant::UnlistedLogIsEmpty) => Names::default(),
         names => names?,
     };
     if names.has_diverged {
@@ -241,7 +241,7 @@ impl Recovery {
     fn check_start(&self) -> Result<(), LogError> {
         let (log_start, first_offset) = (self.state.log_start, self.first_offset);
         let compacted_to = self.prefix.as_ref().map_or(Offset::ZERO, |prefix| prefix.manifest.up_to);
-        if log_start.max(compacted_to) >= first_offset || planted(Mutant::MissingManifestIgnored) {
+        if log_start.max(compacted_to) >= first_offset || is_injected(Mutant::MissingManifestIgnored) {
             return Ok(());
         }
         let reason = format!(
@@ -310,7 +310,7 @@ impl Recovery {
         if let Some((summary, points, index_file)) =
             index_file::load(&self.disk, &self.dir, name.clone(), self.id(first_index))?
             && summary.header == expected
-            && (planted(Mutant::IndexFileBelieved) || summary.begins(file)?)
+            && (is_injected(Mutant::IndexFileBelieved) || summary.begins(file)?)
             && let Some(index) = if goes_on(&summary) {
                 SparseIndex::continued(&index_file)
             } else {
@@ -457,7 +457,7 @@ impl Recovery {
             self.known_synced = self.known_synced.max(proof);
         }
         let lost = self.next_index;
-        if planted(Mutant::CorruptionTruncated) {
+        if is_injected(Mutant::CorruptionTruncated) {
             self.known_synced = lost.prev();
             return self.cut(segment_at, position);
         }
@@ -554,7 +554,7 @@ impl Recovery {
         let newest = snapshots.last().map_or(Index::ZERO, |mark| mark.index);
         let hard = &mut self.state.hard;
         hard.commit = hard.commit.min(last).max(self.state.first_index.prev()).max(newest);
-        if planted(Mutant::TailTakenForCommitted) {
+        if is_injected(Mutant::TailTakenForCommitted) {
             hard.commit = last;
         }
         if self.last_term > hard.term {

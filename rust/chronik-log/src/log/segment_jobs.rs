@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 
 use super::PartitionLog;
 use super::walk::EntryFiles;
@@ -91,7 +91,7 @@ impl PartitionLog {
             first_timestamp: segment.first_timestamp(),
             last_entry_at: segment.last_entry_at,
             last_entry: [0; ENTRY_HEADER_BYTES],
-            terms: if planted(Mutant::IndexFileForgetsTerms) {
+            terms: if is_injected(Mutant::IndexFileForgetsTerms) {
                 Vec::new()
             } else {
                 self.terms.begun_between(segment.first_index, segment.next_index)
@@ -384,7 +384,7 @@ mod tests {
     #[cfg(feature = "mutants")]
     #[test]
     fn the_scenarios_above_kill_their_bugs() {
-        let _planted = chronik_mutants::plant(chronik_mutants::Mutant::IndexFileBelieved);
+        let _planted = chronik_mutants::inject(chronik_mutants::Mutant::IndexFileBelieved);
         let outcome = std::panic::catch_unwind(an_index_file_that_outlived_its_entries_is_not_believed);
         assert!(outcome.is_err(), "it survives");
     }

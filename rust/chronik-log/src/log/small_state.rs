@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 
 use super::dir::LogDir;
 use crate::Index;
@@ -64,7 +64,7 @@ impl SmallState {
 
     /// The step by which a sync records that the last segment begins at `index`; `None` if that is recorded.
     pub(super) fn record_last_segment(&self, index: Index) -> Option<LastSegmentUpdate> {
-        let file = self.file.file().filter(|_| !planted(Mutant::LastSegmentUnrecorded))?;
+        let file = self.file.file().filter(|_| !is_injected(Mutant::LastSegmentUnrecorded))?;
         self.last_segment.update(file, self.state.generation, index)
     }
 

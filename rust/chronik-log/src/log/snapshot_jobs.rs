@@ -248,7 +248,7 @@ mod tests {
     #[cfg(feature = "mutants")]
     #[test]
     fn the_scenarios_above_kill_their_bugs() {
-        let _planted = chronik_mutants::plant(chronik_mutants::Mutant::SegmentsGoFirst);
+        let _planted = chronik_mutants::inject(chronik_mutants::Mutant::SegmentsGoFirst);
         let outcome = std::panic::catch_unwind(no_power_cut_during_a_removal_costs_an_entry);
         assert!(outcome.is_err(), "it survives");
     }

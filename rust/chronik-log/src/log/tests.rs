@@ -699,7 +699,7 @@ fn the_scenarios_above_kill_their_bugs() {
         (Mutant::PayloadsUnverified, a_bit_that_flips_under_an_open_log_is_found_by_the_read),
     ];
     for (mutant, scenario) in scenarios {
-        let planted = chronik_mutants::plant(mutant);
+        let planted = chronik_mutants::inject(mutant);
         let outcome = std::panic::catch_unwind(scenario);
         drop(planted);
         assert!(outcome.is_err(), "{} survives", mutant.name());

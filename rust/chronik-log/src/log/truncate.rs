@@ -4,7 +4,7 @@
 //! is half done: first the state file stops claiming the suffix as synced, then whole segments go, newest
 //! first, then the last one is cut. Whatever a crash leaves is a valid log: shorter, or as it was.
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 
 use super::PartitionLog;
 use crate::Index;
@@ -30,10 +30,10 @@ impl PartitionLog {
             if self.config.fsync { self.write_state_durably(state)? } else { self.write_state(state)? }
         }
         self.segments.cut_from(index, end_offset, &mut self.dir, &self.config)?;
-        if !planted(Mutant::CacheNotTruncated) {
+        if !is_injected(Mutant::CacheNotTruncated) {
             self.tail.truncate_from(index);
         }
-        if !planted(Mutant::TermsNotTruncated) {
+        if !is_injected(Mutant::TermsNotTruncated) {
             self.terms.truncate_from(index);
         }
         Ok(())

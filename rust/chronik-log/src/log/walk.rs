@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 
 use super::dir::LogDir;
@@ -25,7 +25,7 @@ pub(super) struct Met<'a> {
 impl Met<'_> {
     /// The verified payload.
     pub(super) fn data(&mut self) -> Result<bytes::Bytes, ReadFault> {
-        if planted(Mutant::PayloadsUnverified) {
+        if is_injected(Mutant::PayloadsUnverified) {
             let position = self.position + ENTRY_HEADER_BYTES as u64;
             return self.reader.take(position, self.header.data_length as usize);
         }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 
 use crate::limits;
@@ -81,7 +81,7 @@ impl ReadIndexQueue {
     /// Opens a context for every request that waits. `number` must never have been used before.
     pub(crate) fn open_context(&mut self, number: u64) {
         let is_fresh = !self.contexts.contains_key(&number);
-        let may_repeat = planted(Mutant::ContextReused) || planted(Mutant::RoundIdsRepeat);
+        let may_repeat = is_injected(Mutant::ContextReused) || is_injected(Mutant::RoundIdsRepeat);
         assert!(is_fresh || may_repeat, "a read context is never used twice");
         self.contexts.entry(number).or_default().extend(std::mem::take(&mut self.waiting));
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::PartitionKey;
 
 use super::replicas::Replicas;
@@ -42,7 +42,7 @@ impl Tails {
     pub(super) fn bound(&mut self, replicas: &mut Replicas) {
         self.turn += 1;
         let max_bytes = replicas.shared.env.config.tail_bytes_max;
-        if self.bytes <= max_bytes || planted(Mutant::TailsUnbounded) {
+        if self.bytes <= max_bytes || is_injected(Mutant::TailsUnbounded) {
             return;
         }
         let mut holders: Vec<_> = self.by_key.iter().map(|(key, tail)| (tail.turn, *key)).collect();

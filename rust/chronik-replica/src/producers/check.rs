@@ -1,6 +1,6 @@
 //! Whether a batch or a marker may follow what is known of its producer. Pure rules, one level at a time.
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 
 use super::{Accepted, Marker, ProducerBatch, Stand, next_sequence};
 
@@ -96,7 +96,7 @@ pub(crate) fn check_marker(marker: &Marker, bumps_epoch: bool, stand: Option<Sta
     }
     let nothing_new = stand.open_since.is_none() && marker.coordinator_epoch == stand.coordinator_epoch;
     let ended = marker.epoch == stand.epoch && (bumps_epoch || nothing_new);
-    if ended && !planted(Mutant::MarkerRepeated) { MarkerDecision::Ended } else { MarkerDecision::Append }
+    if ended && !is_injected(Mutant::MarkerRepeated) { MarkerDecision::Ended } else { MarkerDecision::Append }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use chronik_log::Index;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 
 use super::check::check_batch;
@@ -167,7 +167,7 @@ impl PendingProducers {
     /// A producer's proposals, if it has any.
     fn known(&self, producer: i64) -> Option<&VecDeque<Proposed>> {
         let pending = self.by_id.get(&producer).filter(|pending| !pending.is_empty());
-        pending.filter(|_| !planted(Mutant::SequenceOneLevel))
+        pending.filter(|_| !is_injected(Mutant::SequenceOneLevel))
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::{BufMut, BytesMut};
 use chronik_log::Index;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong, put_varlong};
 use chronik_wire::types::Offset;
 
@@ -94,7 +94,7 @@ impl AbortedTransactions {
 fn encode_stand(out: &mut BytesMut, stand: Stand) {
     put_varlong(out, i64::from(stand.epoch));
     put_varlong(out, i64::from(stand.coordinator_epoch));
-    let open_since = stand.open_since.filter(|_| !planted(Mutant::OpenTransactionsNotSaved));
+    let open_since = stand.open_since.filter(|_| !is_injected(Mutant::OpenTransactionsNotSaved));
     put_optional(out, open_since.map(|offset| offset.0));
 }
 

@@ -3,7 +3,7 @@
 
 use chronik_log::compaction::{AbortedRecords, CompactionDone, CompactionJob};
 use chronik_log::{DiskError, LogError};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 
 use super::Replica;
@@ -76,7 +76,7 @@ impl Replica {
     /// grow.
     fn forget_compacted_aborts(&mut self) {
         let gone_below = self.log().compacted().map(|compacted| compacted.tombstones_below);
-        if let Some(gone_below) = gone_below.filter(|_| !planted(Mutant::CompactedAbortsReported)) {
+        if let Some(gone_below) = gone_below.filter(|_| !is_injected(Mutant::CompactedAbortsReported)) {
             self.state.aborted.forget_below(gone_below);
         }
     }

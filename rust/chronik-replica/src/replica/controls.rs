@@ -4,7 +4,7 @@
 //! derived from its index and the applied index: there is no flag that could outlive its operation.
 
 use chronik_log::Index;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use raft::eraftpb::Entry;
 
 use crate::entry::{self, Control};
@@ -48,7 +48,7 @@ impl Controls {
             }
             (_, control) => control,
         });
-        if planted(Mutant::CompactionDisplaced)
+        if is_injected(Mutant::CompactionDisplaced)
             && self.log_start.waiting.is_some()
             && self.compaction.waiting.take().is_some()
         {

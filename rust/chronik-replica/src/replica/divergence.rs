@@ -11,7 +11,7 @@
 //! At level 1 no message can be sent, so a conflict stays undecided.
 
 use chronik_log::{Index, Term, mark_diverged};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 use raft::eraftpb::{Message, MessageType};
@@ -97,7 +97,7 @@ impl Replica {
         }
         let known = self.divergence.conflict.filter(|conflict| conflict.leader == message.from);
         let index = known.map(|conflict| conflict.index).or_else(|| self.member.conflict_with(message));
-        let Some(index) = index.filter(|_| !planted(Mutant::DivergenceIgnored)) else { return true };
+        let Some(index) = index.filter(|_| !is_injected(Mutant::DivergenceIgnored)) else { return true };
         // Reporting it for every message makes up for lost reports.
         self.enter_conflict(
             Leader { id: message.from, term: Term(message.term) },
@@ -149,7 +149,7 @@ impl Replica {
         outbox: &mut Outbox,
     ) {
         let is_known = self.divergence.conflict.is_some_and(|conflict| conflict.leader == leader.id);
-        if is_known || planted(Mutant::DivergenceIgnored) {
+        if is_known || is_injected(Mutant::DivergenceIgnored) {
             return;
         }
         let index = checkpoint.index;

@@ -3,7 +3,7 @@
 //! Without such a majority no other leader could commit for long either, so leadership stays where it is. Every
 //! transfer goes to a member with strictly more space, so leadership cannot circulate among full disks.
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 
 use super::Replica;
@@ -17,7 +17,10 @@ impl Replica {
     pub(super) fn successor_with_space(&self, env: &Environment, queues: &WorkQueues) -> Option<NodeId> {
         let Replica { member, followers, reassignment, settings, .. } = self;
         let own = member.disk_budget.space(env);
-        if own == DiskSpace::Available || !member.is_confirmed() || planted(Mutant::FullDiskKeepsLeadership) {
+        if own == DiskSpace::Available
+            || !member.is_confirmed()
+            || is_injected(Mutant::FullDiskKeepsLeadership)
+        {
             return None;
         }
         let has_more_space = |node: &NodeId| {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use chronik_log::Index;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 use raft::eraftpb::Message;
 
@@ -137,7 +137,7 @@ impl Followers {
         member.is_voter(node)
             && self.learners.holds(node).is_none()
             && !self.isr.contains(node, lag_max_ms, now_ms)
-            && !planted(Mutant::MissingVoterHibernates)
+            && !is_injected(Mutant::MissingVoterHibernates)
     }
 
     /// A voter of this leader's group answered.

@@ -7,7 +7,7 @@
 //! applied.
 
 use chronik_log::Index;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 use raft::eraftpb::Entry;
 
@@ -80,7 +80,7 @@ impl Replica {
         if member.is_successor(id) && !matches!(change, MemberChange::Remove(_)) {
             member.become_successor(&shared.env);
         }
-        let ignored = planted(Mutant::RemovedKeepsVote) && matches!(change, MemberChange::Remove(_));
+        let ignored = is_injected(Mutant::RemovedKeepsVote) && matches!(change, MemberChange::Remove(_));
         if !ignored {
             member.apply_conf_change(change)?;
         }

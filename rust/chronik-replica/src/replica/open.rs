@@ -1,7 +1,7 @@
 //! Birth of a replica: take the opened log, restore the newest snapshot, start raft at the restored index.
 
 use chronik_log::{Index, LogError, PartitionLog};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::PartitionKey;
 use raft::{Config, RawNode, ReadOnlyOption};
 
@@ -61,7 +61,7 @@ impl Replica {
             // the entry that moved it is not replayed any more.
             log.set_log_start(stored.log_start).map_err(log_error)?;
         }
-        if planted(Mutant::ProducersNotReplayed) && state.machine.is_none() {
+        if is_injected(Mutant::ProducersNotReplayed) && state.machine.is_none() {
             applied = applied.max(log.hard_state().commit);
             state.producers = Producers::forgetful();
         }
@@ -170,7 +170,7 @@ fn start_raft(
         read_only_option: ReadOnlyOption::Safe,
         ..Config::default()
     };
-    if planted(Mutant::LeaseReads) {
+    if is_injected(Mutant::LeaseReads) {
         config.read_only_option = ReadOnlyOption::LeaseBased;
     }
     let mut raw = RawNode::new(&config, store, &env.logger)?;

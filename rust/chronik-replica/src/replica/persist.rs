@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use chronik_log::{EntryKind, HardState, Index, LogError, PartitionLog, SyncBatch, SyncDone, Term};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use raft::Ready;
 use raft::eraftpb::{Message, MessageType};
 
@@ -102,7 +102,7 @@ impl Readies {
         }
         // A log that never syncs (durability `os`) is never dirty: written is persisted there.
         let mut needs_sync = ready.must_sync() && member.log().dirty();
-        if planted(Mutant::WrittenCountsAsPersisted) {
+        if is_injected(Mutant::WrittenCountsAsPersisted) {
             needs_sync = false;
         }
         member.on_written(ready);
@@ -205,7 +205,7 @@ pub(super) fn write(
 /// Who holds a change of members knows durably that the one before it is committed. Else it could start again with
 /// members of long ago and win an election among them.
 pub(super) fn persist_commit_index(log: &mut PartitionLog, commit: Index) -> Result<(), LogError> {
-    if commit <= log.commit_marked_for_sync() || planted(Mutant::MembersForgotten) {
+    if commit <= log.commit_marked_for_sync() || is_injected(Mutant::MembersForgotten) {
         return Ok(());
     }
     let written = log.hard_state();
@@ -215,7 +215,7 @@ pub(super) fn persist_commit_index(log: &mut PartitionLog, commit: Index) -> Res
 /// Term and vote are promises: written and synced. The commit index is only a help for the next start, which learns the
 /// rest from the leader, so it is written now and then and never synced for its own sake.
 fn write_hard_state(log: &mut PartitionLog, mut state: HardState) -> Result<(), LogError> {
-    if planted(Mutant::VoteForgotten) {
+    if is_injected(Mutant::VoteForgotten) {
         state.vote = raft::INVALID_ID;
     }
     let written = log.hard_state();
@@ -257,9 +257,9 @@ pub(super) fn sync_or_schedule(
 /// The planted bugs that let a promise leave before its sync.
 fn leaves_early(message: &Message) -> bool {
     match message.get_msg_type() {
-        MessageType::MsgAppendResponse => planted(Mutant::AckBeforeSync),
+        MessageType::MsgAppendResponse => is_injected(Mutant::AckBeforeSync),
         MessageType::MsgRequestPreVoteResponse | MessageType::MsgRequestVoteResponse => {
-            planted(Mutant::VoteBeforeSync)
+            is_injected(Mutant::VoteBeforeSync)
         }
         _ => false,
     }

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use chronik_log::{BatchAt, Index, LogError, Term};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::batch::{assert_readable, empty_marker_as_data};
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 
@@ -100,14 +100,14 @@ impl Replica {
 
     /// End of what anybody may see.
     fn visible_end(&self) -> Offset {
-        if planted(Mutant::UncommittedVisible) { self.log().log_end() } else { self.high_watermark }
+        if is_injected(Mutant::UncommittedVisible) { self.log().log_end() } else { self.high_watermark }
     }
 
     /// End of what is decided: no record below it belongs to an open transaction. Like the high watermark a function
     /// of the applied entries; it moves only with the high watermark or the log start.
     pub fn last_stable_offset(&self) -> Offset {
         let end = self.visible_end();
-        if planted(Mutant::OpenTransactionsVisible) {
+        if is_injected(Mutant::OpenTransactionsVisible) {
             return end;
         }
         let undecided = self.state.producers.first_open().unwrap_or(end);
@@ -131,7 +131,7 @@ impl Replica {
         match self.log().read(from, up_to, max_bytes, at_least_one) {
             Ok(mut result) => {
                 // The stored bytes stay as every release compacts them, so that replicas remain identical.
-                for batch in result.batches.iter_mut().filter(|_| !planted(Mutant::EmptyMarkerServed)) {
+                for batch in result.batches.iter_mut().filter(|_| !is_injected(Mutant::EmptyMarkerServed)) {
                     if let Some(data) = empty_marker_as_data(batch) {
                         *batch = data;
                     }
@@ -183,7 +183,7 @@ impl Replica {
         self.must_run()?;
         // Whoever is told of a transaction looks for its marker: one that is compacted away must not be told of.
         let gone_below = self.log().compacted().map_or(Offset::ZERO, |compacted| compacted.tombstones_below);
-        let gone_below = if planted(Mutant::CompactedAbortsReported) { Offset::ZERO } else { gone_below };
+        let gone_below = if is_injected(Mutant::CompactedAbortsReported) { Offset::ZERO } else { gone_below };
         let aborted = self.state.aborted.in_range(from, up_to).filter(|aborted| aborted.last >= gone_below);
         Ok(aborted.map(AbortedTransaction::from).collect())
     }

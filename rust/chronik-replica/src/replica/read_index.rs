@@ -1,7 +1,7 @@
 //! The read gate at work: rounds out, answers in, and the leader's ReadIndex queue connected to raft.
 
 use chronik_log::{Index, Term};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use raft::ReadState;
@@ -105,7 +105,7 @@ impl ReadIndexExchange {
             env.counters.read_index_calls.increment();
             member.read_index(context);
         }
-        if planted(Mutant::OwnTermNotAwaited) && self.queue.needs_context() && member.leads() {
+        if is_injected(Mutant::OwnTermNotAwaited) && self.queue.needs_context() && member.leads() {
             let request_ctx = self.open_context(member, env);
             self.on_read_state(
                 &ReadState { index: member.committed().0, request_ctx },
@@ -120,7 +120,7 @@ impl ReadIndexExchange {
     /// A fresh read context for everything in the queue that waits for one.
     fn open_context(&mut self, member: &RaftMember, env: &Environment) -> Vec<u8> {
         let mut number = env.ids.next();
-        if planted(Mutant::ContextReused) {
+        if is_injected(Mutant::ContextReused) {
             number = member.term().0;
         }
         self.queue.open_context(number);
@@ -230,7 +230,7 @@ impl ReadIndexExchange {
         queues: &mut WorkQueues,
     ) {
         let mut reached = member.applied();
-        if planted(Mutant::CommittedNotApplied) {
+        if is_injected(Mutant::CommittedNotApplied) {
             reached = member.committed();
         }
         match self.gate.on_response(id, index, reached) {
@@ -322,9 +322,9 @@ impl ReadIndexExchange {
 
 /// The planted bugs that let a reader pass as it comes.
 fn is_ungated(member: &RaftMember) -> bool {
-    (planted(Mutant::FollowerUngated) && !member.leads())
-        || (planted(Mutant::LeaderUngated) && member.leads())
-        || (planted(Mutant::HibernatingUngated) && member.hibernation.is_hibernating())
+    (is_injected(Mutant::FollowerUngated) && !member.leads())
+        || (is_injected(Mutant::LeaderUngated) && member.leads())
+        || (is_injected(Mutant::HibernatingUngated) && member.hibernation.is_hibernating())
 }
 
 /// Fails a read immediately, as a stopped replica does.

@@ -4,7 +4,7 @@
 //! commit the step and then be unable to commit anything else, including the step back.
 
 use chronik_log::Index;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 use raft::ProgressState;
 
@@ -159,7 +159,7 @@ impl Reassignment {
                 |node| within_ms.is_some_and(|ms| followers.isr.has_responded_within(node, ms, now_ms));
             id == member.id() || (is_in_sync(id) && node_of(id).is_some_and(responds))
         };
-        let is_unchecked = planted(Mutant::RemovalIgnoresMajority);
+        let is_unchecked = is_injected(Mutant::RemovalIgnoresMajority);
         members.next_step(&self.target, member.id(), |change| match change {
             MemberChange::Add(new) => adding_members.try_take(key, new.node, down),
             // An additional live voter cannot cost the majority, so a promotion need not wait for new responses.

@@ -4,7 +4,7 @@
 //! looked at: a read state that was made under the old leadership must find nobody waiting for it.
 
 use chronik_log::{Index, Term};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::{NodeId, Offset};
 
 use super::Replica;
@@ -59,7 +59,7 @@ impl Replica {
 
     fn begin_leadership(&mut self, env: &Environment) {
         self.appends.begin_leadership(self.leader_log_end());
-        if planted(Mutant::AbortedListLost) {
+        if is_injected(Mutant::AbortedListLost) {
             self.state.aborted = AbortedTransactions::default();
         }
         self.forget_leadership();
@@ -69,7 +69,7 @@ impl Replica {
     /// The offset after the last entry, the uncommitted tail included. A new leader's log is written to the end:
     /// raft lets nobody lead whose entries are not persisted.
     fn leader_log_end(&self) -> Offset {
-        if planted(Mutant::OffsetsFromApplied) { self.high_watermark } else { self.log().log_end() }
+        if is_injected(Mutant::OffsetsFromApplied) { self.high_watermark } else { self.log().log_end() }
     }
 
     fn end_leadership(&mut self, hint: Option<NodeId>, shared: &mut Shared) {

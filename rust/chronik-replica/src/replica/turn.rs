@@ -5,7 +5,7 @@
 //! the leader's messages (which may leave before the sync), persist, the promises after the sync, apply.
 
 use chronik_log::{LogError, SyncBatch, SyncDone};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use raft::Ready;
 
 use super::appends::ProposalContext;
@@ -128,7 +128,7 @@ impl Replica {
             &shared.env,
             &mut shared.queues,
         );
-        if let Some(change) = change.filter(|_| planted(Mutant::MembersBeforeCommit)) {
+        if let Some(change) = change.filter(|_| is_injected(Mutant::MembersBeforeCommit)) {
             let _ = self.carry_out_member_change(change, shared);
         }
         let required = self.required_in_sync();

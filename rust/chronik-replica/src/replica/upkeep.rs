@@ -1,7 +1,7 @@
 //! What a leader proposes because time passed or the log grew: a new log start, the producers' clock, a compaction.
 
 use chronik_log::compaction::CompactionRules;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 
 use super::Replica;
@@ -209,7 +209,7 @@ impl Replica {
     }
 
     fn propose_control(&mut self, control: Control, env: &Environment, queues: &mut WorkQueues) {
-        if planted(Mutant::LogStartMovedAlone) && matches!(control, Control::LogStart(_)) {
+        if is_injected(Mutant::LogStartMovedAlone) && matches!(control, Control::LogStart(_)) {
             let _ = self.apply_control(control.encode(), env, queues);
             return;
         }

@@ -700,8 +700,8 @@ pub fn ok(base_offset: i64) -> Result<Appended, AppendError> {
 #[cfg(feature = "mutants")]
 pub fn killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
     scenario();
-    let planted = chronik_mutants::plant(mutant);
+    let mutant_guard = chronik_mutants::inject(mutant);
     let outcome = std::panic::catch_unwind(scenario);
-    drop(planted);
+    drop(mutant_guard);
     assert!(outcome.is_err(), "{} survives", mutant.name());
 }

@@ -1,12 +1,12 @@
 //! The broken brokers: bugs that can be planted at run time, to prove that the simulator and the checker find them.
 //!
-//! Without the feature `planted`, which no release has, [`planted`] is the constant `false` and costs nothing. With it,
+//! Without the feature `is_injected`, which no release has, [`is_injected`] is the constant `false` and costs nothing. With it,
 //! one mutant can be chosen per thread. This crate holds names only, and whoever has the bug asks.
 
 mod mutant;
 mod selection;
 
 pub use mutant::Mutant;
-pub use selection::{AVAILABLE, planted};
+pub use selection::{AVAILABLE, is_injected};
 #[cfg(feature = "planted")]
-pub use selection::{Planted, plant};
+pub use selection::{InjectionGuard, inject};

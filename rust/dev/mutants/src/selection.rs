@@ -13,13 +13,13 @@ thread_local! {
 /// Whether `mutant` is the bug planted in this thread.
 #[cfg(not(feature = "planted"))]
 #[inline(always)]
-pub const fn planted(_: Mutant) -> bool {
+pub const fn is_injected(_: Mutant) -> bool {
     false
 }
 
 /// Whether `mutant` is the bug planted in this thread.
 #[cfg(feature = "planted")]
-pub fn planted(mutant: Mutant) -> bool {
+pub fn is_injected(mutant: Mutant) -> bool {
     CHOSEN.get() == Some(mutant)
 }
 
@@ -27,16 +27,16 @@ pub fn planted(mutant: Mutant) -> bool {
 #[cfg(feature = "planted")]
 #[must_use = "the bug is gone when this is dropped"]
 #[derive(Debug)]
-pub struct Planted(Option<Mutant>);
+pub struct InjectionGuard(Option<Mutant>);
 
 /// Plants a bug in this thread.
 #[cfg(feature = "planted")]
-pub fn plant(mutant: Mutant) -> Planted {
-    Planted(CHOSEN.replace(Some(mutant)))
+pub fn inject(mutant: Mutant) -> InjectionGuard {
+    InjectionGuard(CHOSEN.replace(Some(mutant)))
 }
 
 #[cfg(feature = "planted")]
-impl Drop for Planted {
+impl Drop for InjectionGuard {
     fn drop(&mut self) {
         CHOSEN.set(self.0);
     }

@@ -15,7 +15,7 @@ mod sync;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::group_records::{GroupMetadataMember, GroupMetadataValue};
 
@@ -237,7 +237,7 @@ impl ClassicGroup {
         }
         if generation >= 0 || !member_id.is_empty() || instance_id.is_some() {
             self.members.check(member_id, instance_id)?;
-            if generation != self.generation && !planted(Mutant::OldGenerationCommits) {
+            if generation != self.generation && !is_injected(Mutant::OldGenerationCommits) {
                 return Err(ErrorCode::ILLEGAL_GENERATION);
             }
         } else if !transactional && !is_empty {

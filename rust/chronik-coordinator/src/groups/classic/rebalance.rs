@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 
 use super::{ClassicGroup, ClassicState, join_error, sync_error};
@@ -178,7 +178,7 @@ impl ClassicGroup {
         match timer {
             Timer::Rebalance => self.on_rebalance_timer(ctx),
             Timer::Sync => self.on_sync_timer(ctx),
-            Timer::Session(_) if planted(Mutant::SessionsNeverEnd) => {}
+            Timer::Session(_) if is_injected(Mutant::SessionsNeverEnd) => {}
             Timer::Session(id) => {
                 self.remove_member(ctx, id, ErrorCode::UNKNOWN_MEMBER_ID);
                 self.after_removal(ctx);

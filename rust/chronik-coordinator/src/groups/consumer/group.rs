@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
@@ -70,7 +70,7 @@ impl ConsumerGroup {
         };
         match member.epoch == epoch
             || (epoch < member.epoch && partitions.all(had))
-            || planted(Mutant::OldGenerationCommits)
+            || is_injected(Mutant::OldGenerationCommits)
         {
             true => Ok(()),
             // Producers know no epochs of members, and end for good on an error that they do not know.

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
@@ -97,7 +97,7 @@ pub(super) fn write_tombstones(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc
 /// A deadline of a member has come: it is out.
 pub(crate) fn on_timer(ctx: &mut Context<'_>, classics: &mut Classics, group: &Arc<str>, timer: &Timer) {
     let id = match timer {
-        Timer::Session(_) if planted(Mutant::SessionsNeverEnd) => return,
+        Timer::Session(_) if is_injected(Mutant::SessionsNeverEnd) => return,
         Timer::Session(id) | Timer::Revocation(id) | Timer::ClassicJoin(id) | Timer::ClassicSync(id) => id,
         Timer::Rebalance | Timer::Sync | Timer::PendingMember(_) => return,
     };

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::offset_fetch::{
     OffsetFetchRequestGroup, OffsetFetchResponseGroup, OffsetFetchResponsePartitions,
@@ -109,7 +109,10 @@ impl Reader<'_> {
             error_code: ErrorCode::NONE,
         };
         let at = (topic.clone(), partition_index);
-        if self.require_stable && self.offsets.is_unstable(&at) && !planted(Mutant::UnstableOffsetsReturned) {
+        if self.require_stable
+            && self.offsets.is_unstable(&at)
+            && !is_injected(Mutant::UnstableOffsetsReturned)
+        {
             return OffsetFetchResponsePartitions {
                 error_code: ErrorCode::UNSTABLE_OFFSET_COMMIT,
                 ..nothing

@@ -12,7 +12,7 @@ use super::{CommittedOffset, ConsumerGroup, Group, GroupsState, Membership};
 use crate::coordinator::{CoordinatorRecord, OpenTransaction};
 use crate::groups::limits;
 use crate::groups::record::GroupRecord;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::DecodeError;
 use chronik_wire::messages::group_records::{
     ConsumerGroupMetadataValue, ConsumerGroupTargetAssignmentMemberValue,
@@ -93,7 +93,7 @@ fn write_membership(name: &Arc<str>, group: &Group, out: &mut Vec<StoredRecord>)
 
 fn write_group(name: &Arc<str>, group: &Group, out: &mut Vec<StoredRecord>) {
     write_membership(name, group, out);
-    let forgets = planted(Mutant::GroupSnapshotsForgetOffsets);
+    let forgets = is_injected(Mutant::GroupSnapshotsForgetOffsets);
     for ((topic, partition), offset) in group.offsets.committed().filter(|_| !forgets) {
         out.push(of_offset(name, topic, *partition, offset, None));
     }

@@ -509,8 +509,8 @@ impl TestBroker {
 #[cfg(feature = "mutants")]
 pub(super) fn killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
     scenario();
-    let planted = chronik_mutants::plant(mutant);
+    let guard = chronik_mutants::inject(mutant);
     let outcome = std::panic::catch_unwind(scenario);
-    drop(planted);
+    drop(guard);
     assert!(outcome.is_err(), "{} survives", mutant.name());
 }

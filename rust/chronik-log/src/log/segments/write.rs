@@ -3,7 +3,7 @@
 //! Nothing changes in memory before the bytes are in the file.
 
 use bytes::{Bytes, BytesMut};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 
 use super::Segments;
 use crate::config::LogConfig;
@@ -110,7 +110,7 @@ impl Segments {
             self.segments.reserve_exact(usize::from(self.segments.is_empty()));
             self.segments.push(segment);
             self.active = true;
-            if config.fsync && !planted(Mutant::SegmentNamesNotSynced) {
+            if config.fsync && !is_injected(Mutant::SegmentNamesNotSynced) {
                 dir.mark_dirty();
             }
         }

@@ -2,7 +2,7 @@
 //! (index, term), never by index alone.
 
 use chronik_log::{Index, Term};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::{NodeId, Offset};
 use smallvec::SmallVec;
 
@@ -27,7 +27,7 @@ impl Appends {
                 return;
             }
             let Some(proposal) = self.pop_in_flight() else { return };
-            let same_term = proposal.term == term || planted(Mutant::FateByIndex);
+            let same_term = proposal.term == term || is_injected(Mutant::FateByIndex);
             if proposal.index == index && same_term {
                 self.on_committed(proposal, required, member, env);
             } else {
@@ -86,7 +86,8 @@ impl Appends {
             return;
         }
         let (term, persisted) = (member.term(), member.persisted());
-        let is_due = |waiter: &AppendWaiter| waiter.acks == Acks::Leader || planted(Mutant::AckBeforeQuorum);
+        let is_due =
+            |waiter: &AppendWaiter| waiter.acks == Acks::Leader || is_injected(Mutant::AckBeforeQuorum);
         for proposal in self.in_flight.iter_mut().take_while(|first| first.index <= persisted) {
             if proposal.term == term && proposal.waiters.iter().any(is_due) {
                 let appended = Appended::at(proposal.base_offset, member);
@@ -142,7 +143,7 @@ impl Appends {
         self.fail_queued(&AppendError::NotLeader { hint }, applied, env);
         self.producers.clear();
         self.verifications = Default::default();
-        while planted(Mutant::OpenFateCalledFailed) && !self.in_flight.is_empty() {
+        while is_injected(Mutant::OpenFateCalledFailed) && !self.in_flight.is_empty() {
             let Some(proposal) = self.pop_in_flight() else { break };
             proposal.fail(&AppendError::NotLeader { hint }, env);
         }

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 
 use bytes::BytesMut;
 use chronik_log::{Index, Term};
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
@@ -253,7 +253,7 @@ impl Appends {
         applied: &Producers,
     ) -> bool {
         let stand = self.producers.stand(applied, producer);
-        planted(Mutant::LateBatchOpens)
+        is_injected(Mutant::LateBatchOpens)
             || stand.is_some_and(|stand| stand.has_open(epoch))
             || guard.is_some_and(|guard| self.verifications.is_in_force(producer, guard))
     }

@@ -5,7 +5,7 @@
 //! second level at once. Raft forwards proposals of followers, so nothing is ever handed to it without leadership.
 
 use chronik_log::Index;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::batch::stamp;
 use chronik_wire::types::Offset;
 use raft::eraftpb::Entry;
@@ -153,7 +153,7 @@ impl Appends {
     fn join(&mut self, index: Index, waiting: AppendWaiter, member: &RaftMember) {
         let found = self.in_flight.iter_mut().find(|proposal| proposal.index == index);
         match found {
-            Some(proposal) if waiting.acks != Acks::None && !planted(Mutant::RepetitionAckedEarly) => {
+            Some(proposal) if waiting.acks != Acks::None && !is_injected(Mutant::RepetitionAckedEarly) => {
                 proposal.waiters.push(waiting);
             }
             Some(proposal) => waiting.complete(Ok(Appended::at(proposal.base_offset, member))),

@@ -5,7 +5,7 @@
 //! never votes or campaigns, and its answers are marked, so that no leader counts them (see `learners`).
 
 use chronik_log::Term;
-use chronik_mutants::{Mutant, planted};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 use raft::{GetEntriesContext, INVALID_ID};
@@ -71,10 +71,10 @@ pub(in crate::replica) enum Admission {
 impl RaftMember {
     /// What this member's promises are worth.
     pub(in crate::replica) fn voter_status(&self, env: &Environment) -> VoterStatus {
-        if planted(Mutant::WipedDiskVotes) {
+        if is_injected(Mutant::WipedDiskVotes) {
             return VoterStatus::Voter;
         }
-        if self.is_suspended() && !planted(Mutant::RestoredDiskVotes) {
+        if self.is_suspended() && !is_injected(Mutant::RestoredDiskVotes) {
             return VoterStatus::Learner;
         }
         self.member_status.voter_status.unwrap_or(env.voter_status)

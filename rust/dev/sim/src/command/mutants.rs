@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use chronik_mutants::{Mutant, plant};
+use chronik_mutants::{Mutant, inject};
 use chronik_sim::Campaign;
 
 use super::report::{print_findings, print_totals};
@@ -78,7 +78,7 @@ impl Mutants {
 
     fn kill(&self, mutant: Mutant) -> bool {
         let began = Instant::now();
-        let totals = self.campaign(self.seeds, 1).run(|| plant(mutant), |_, _| ());
+        let totals = self.campaign(self.seeds, 1).run(|| inject(mutant), |_, _| ());
         let killer = totals.failures.iter().next();
         let by = killer.and_then(|(seed, outcome)| Some((seed, outcome.findings.first()?)));
         let seconds = began.elapsed().as_secs_f64();

@@ -46,7 +46,7 @@ impl Replay {
             println!("{}", toml::to_string(&plan).map_err(|error| error.to_string())?);
         }
         #[cfg(feature = "mutants")]
-        let _planted = super::mutants::named(self.mutant.as_deref())?.map(chronik_mutants::plant);
+        let _mutant_guard = super::mutants::named(self.mutant.as_deref())?.map(chronik_mutants::inject);
         let output_mode = if self.operations { OutputMode::WithOperations } else { OutputMode::Events };
         let outcome = run(&plan, output_mode);
         if let Some(path) = &self.history {

@@ -69,7 +69,7 @@ impl Run {
         let mutant = super::mutants::named(self.mutant.as_deref())?;
         let before = || {
             #[cfg(feature = "mutants")]
-            return mutant.map(chronik_mutants::plant);
+            return mutant.map(chronik_mutants::inject);
         };
         let totals = campaign.run(before, |outcome, _| {
             let ended = ended.fetch_add(1, Ordering::Relaxed) + 1;

@@ -54,7 +54,7 @@ pub(super) struct Cluster {
     in_flight: VecDeque<Flight>,
     cut_off: BTreeSet<usize>,
     log: Arc<LogConfig>,
-    planted: Faults,
+    faults: Faults,
     produces: Vec<(u32, AppendReceiver)>,
     ends: Vec<(End, AppendReceiver)>,
     reads: Vec<Waiting>,
@@ -63,7 +63,7 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// `count` nodes that have just started.
-    pub(super) fn new(count: usize, segment_bytes: u64, planted: Faults) -> Cluster {
+    pub(super) fn new(count: usize, segment_bytes: u64, faults: Faults) -> Cluster {
         let node = |_| Node { host: None, disk: MemDisk::new(), job: None, holds_syncs: false, lives: 0 };
         let mut cluster = Cluster {
             now_ms: 1_000,
@@ -71,7 +71,7 @@ impl Cluster {
             in_flight: VecDeque::new(),
             cut_off: BTreeSet::new(),
             log: Arc::new(LogConfig { segment_bytes, tail_bytes: 2_000, ..LogConfig::default() }),
-            planted,
+            faults,
             produces: Vec::new(),
             ends: Vec::new(),
             reads: Vec::new(),
@@ -96,7 +96,7 @@ impl Cluster {
         let config = HostConfig {
             incarnation: target.lives << 8 | node as u64,
             sync: SyncMode::Deferred,
-            faults: self.planted,
+            faults: self.faults,
             ..HostConfig::for_test(id(node))
         };
         let counters = Arc::new(ReplicaCounters::default());

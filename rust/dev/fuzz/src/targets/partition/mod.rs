@@ -31,9 +31,9 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     run_with(Faults::default(), data)
 }
 
-fn run_with(planted: Faults, data: &[u8]) -> FuzzOutcome {
+fn run_with(faults: Faults, data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
-    let mut cluster = Cluster::new(NODES, 300 + 4 * u64::from(input.byte()), planted);
+    let mut cluster = Cluster::new(NODES, 300 + 4 * u64::from(input.byte()), faults);
     let mut model = Model::default();
     for _ in 0..OPERATIONS_MAX {
         if input.is_empty() {
