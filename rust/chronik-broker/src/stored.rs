@@ -6,7 +6,7 @@ use chronik_log::inspect::LogFiles;
 use chronik_log::{Disk, EntryKind, LogError, Offset};
 use chronik_metadata::MetaImage;
 pub use chronik_replica::describe_entry;
-use chronik_replica::{Machine, machine_state};
+use chronik_replica::{StateMachine, state_machine_snapshot};
 use chronik_wire::level::Level;
 use chronik_wire::types::PartitionKey;
 
@@ -32,7 +32,7 @@ pub fn metadata_on(disk: &Arc<dyn Disk>) -> Result<Arc<MetaImage>, LogError> {
     let mut machine = MetadataMachine { state: Arc::clone(&metadata), max_level: Level::LATEST };
     let mut restored = files.snapshots().iter().rev().filter_map(|index| {
         let snapshot = files.snapshot(*index).ok()?;
-        let state = machine_state(&snapshot).ok()??;
+        let state = state_machine_snapshot(&snapshot).ok()??;
         machine.restore(&state).ok().map(|()| snapshot.next_offset)
     });
     let from = restored.next().unwrap_or(Offset::ZERO);

@@ -4,44 +4,44 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use chronik_log::Index;
-use chronik_replica::{Machine, MachineError};
+use chronik_replica::{StateMachine, StateMachineError};
 use chronik_wire::types::Offset;
 
 /// The first such error since the node started. Only a restart with another release can resolve it.
 #[derive(Debug, Clone, Default)]
-pub struct Undecodable(Arc<OnceLock<MachineError>>);
+pub struct Undecodable(Arc<OnceLock<StateMachineError>>);
 
 impl Undecodable {
     /// The error, if there was one.
-    pub fn error(&self) -> Option<&MachineError> {
+    pub fn error(&self) -> Option<&StateMachineError> {
         self.0.get()
     }
 
     /// Wraps a state machine so that its errors are remembered here.
-    pub(crate) fn watch(&self, machine: Box<dyn Machine>) -> Box<dyn Machine> {
-        Box::new(WatchedMachine { machine, undecodable: self.clone() })
+    pub(crate) fn watch(&self, state_machine: Box<dyn StateMachine>) -> Box<dyn StateMachine> {
+        Box::new(WatchedMachine { state_machine, undecodable: self.clone() })
     }
 
-    fn note(&self, error: &MachineError) {
+    fn note(&self, error: &StateMachineError) {
         self.0.get_or_init(|| error.clone());
     }
 }
 
 struct WatchedMachine {
-    machine: Box<dyn Machine>,
+    state_machine: Box<dyn StateMachine>,
     undecodable: Undecodable,
 }
 
-impl Machine for WatchedMachine {
-    fn apply(&mut self, batch: &Bytes, base_offset: Offset, index: Index) -> Result<(), MachineError> {
-        self.machine.apply(batch, base_offset, index).inspect_err(|error| self.undecodable.note(error))
+impl StateMachine for WatchedMachine {
+    fn apply(&mut self, batch: &Bytes, base_offset: Offset, index: Index) -> Result<(), StateMachineError> {
+        self.state_machine.apply(batch, base_offset, index).inspect_err(|error| self.undecodable.note(error))
     }
 
     fn snapshot(&self) -> Bytes {
-        self.machine.snapshot()
+        self.state_machine.snapshot()
     }
 
-    fn restore(&mut self, snapshot: &Bytes) -> Result<(), MachineError> {
-        self.machine.restore(snapshot).inspect_err(|error| self.undecodable.note(error))
+    fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
+        self.state_machine.restore(snapshot).inspect_err(|error| self.undecodable.note(error))
     }
 }

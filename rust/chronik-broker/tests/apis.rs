@@ -215,8 +215,8 @@ fn a_recreated_topic_never_answers_for_the_old_id() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    use crate::harness::killed;
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    killed(Mutant::MetadataUngated, an_unknown_topic_is_told_from_an_unconfirmed_one);
+    assert_mutant_killed(Mutant::MetadataUngated, an_unknown_topic_is_told_from_an_unconfirmed_one);
 }

@@ -400,13 +400,25 @@ fn tail_mode_serves_records_below_the_end_without_the_gate_and_never_a_false_emp
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    use crate::harness::killed;
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    killed(Mutant::FollowerUngated, a_cut_off_follower_refuses_instead_of_answering_empty);
-    killed(Mutant::EmptyOnTimeout, a_cut_off_follower_refuses_instead_of_answering_empty);
-    killed(Mutant::LeaderUngated, a_deposed_leader_that_is_cut_off_answers_with_a_retriable_error);
-    killed(Mutant::ListOffsetsUngated, a_deposed_leader_that_is_cut_off_answers_with_a_retriable_error);
-    killed(Mutant::OutOfRangeWhenBehind, a_position_ahead_of_a_lagging_follower_is_not_called_out_of_range);
-    killed(Mutant::CommittedReadsUngated, a_position_ahead_of_a_lagging_follower_is_not_called_out_of_range);
+    assert_mutant_killed(Mutant::FollowerUngated, a_cut_off_follower_refuses_instead_of_answering_empty);
+    assert_mutant_killed(Mutant::EmptyOnTimeout, a_cut_off_follower_refuses_instead_of_answering_empty);
+    assert_mutant_killed(
+        Mutant::LeaderUngated,
+        a_deposed_leader_that_is_cut_off_answers_with_a_retriable_error,
+    );
+    assert_mutant_killed(
+        Mutant::ListOffsetsUngated,
+        a_deposed_leader_that_is_cut_off_answers_with_a_retriable_error,
+    );
+    assert_mutant_killed(
+        Mutant::OutOfRangeWhenBehind,
+        a_position_ahead_of_a_lagging_follower_is_not_called_out_of_range,
+    );
+    assert_mutant_killed(
+        Mutant::CommittedReadsUngated,
+        a_position_ahead_of_a_lagging_follower_is_not_called_out_of_range,
+    );
 }

@@ -297,11 +297,14 @@ fn the_topic_of_groups_is_nobody_elses_to_create_or_to_write_to() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    use crate::harness::killed;
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    killed(Mutant::CoordinatorUngated, a_deposed_coordinator_tells_nobody_the_past);
-    killed(Mutant::CoordinatorRespondsEarly, a_coordinator_that_is_cut_off_acknowledges_nothing);
+    assert_mutant_killed(Mutant::CoordinatorUngated, a_deposed_coordinator_tells_nobody_the_past);
+    assert_mutant_killed(
+        Mutant::CoordinatorRespondsEarly,
+        a_coordinator_that_is_cut_off_acknowledges_nothing,
+    );
 }
 
 /// Clients that ask all nodes of a fresh cluster concurrently, and use the coordinator immediately, see no error.

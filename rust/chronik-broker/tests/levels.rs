@@ -173,14 +173,14 @@ fn an_oversized_command_that_release_0_1_left_in_the_log_does_not_stop_the_upgra
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    use crate::harness::killed;
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    killed(
+    assert_mutant_killed(
         Mutant::LevelActiveBeforeAllRequireIt,
         a_rollback_during_the_rise_delays_it_and_the_next_upgrade_completes_it,
     );
-    killed(
+    assert_mutant_killed(
         Mutant::UnknownCommandSkipped,
         a_node_stops_at_a_command_that_it_cannot_decode_and_again_after_a_restart,
     );

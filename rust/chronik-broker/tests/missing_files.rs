@@ -296,7 +296,7 @@ fn a_replica_whose_segment_a_fetch_or_a_timestamp_search_misses_is_replaced() {
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
-    crate::harness::killed(
+    crate::harness::assert_mutant_killed(
         Mutant::MissingReplicaIsNew,
         a_replica_without_its_directory_does_not_vote_and_is_replaced,
     );

@@ -15,7 +15,7 @@ fn cluster(configs: &[(&str, &str)]) -> (TestCluster, NodeId, NodeId) {
     (cluster, leader, follower)
 }
 
-fn numbered(sequence: i32, value: &str) -> BatchBuilder {
+fn idempotent_batch(sequence: i32, value: &str) -> BatchBuilder {
     one(value).producer(9_000, 0, sequence)
 }
 
@@ -50,13 +50,16 @@ fn on_the_pinned_address_a_produce_is_carried_to_the_leader() {
 fn a_repeated_idempotent_batch_is_answered_with_its_first_offset() {
     let (mut cluster, leader, _) = cluster(&[]);
     for sequence in 0..5 {
-        assert_eq!(cluster.produce(leader, "t", numbered(sequence, "v")).base_offset, i64::from(sequence));
+        assert_eq!(
+            cluster.produce(leader, "t", idempotent_batch(sequence, "v")).base_offset,
+            i64::from(sequence)
+        );
     }
     for sequence in 0..5 {
-        let again = cluster.produce(leader, "t", numbered(sequence, "v"));
+        let again = cluster.produce(leader, "t", idempotent_batch(sequence, "v"));
         assert_eq!((again.error_code, again.base_offset), (ErrorCode::NONE, i64::from(sequence)));
     }
-    let gap = cluster.produce(leader, "t", numbered(7, "v"));
+    let gap = cluster.produce(leader, "t", idempotent_batch(7, "v"));
     assert_eq!(gap.error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     assert_eq!(cluster.fetch(leader, "t", 0, 0).high_watermark, 5);
 }
@@ -143,13 +146,13 @@ fn a_produce_appends_before_its_first_suspension() {
         leader,
         false,
         PRODUCE_VERSION,
-        &produce_request("t", 0, numbered(0, "a"), -1, 1_000),
+        &produce_request("t", 0, idempotent_batch(0, "a"), -1, 1_000),
     ));
     let mut second = Box::pin(cluster.start_request(
         leader,
         false,
         PRODUCE_VERSION,
-        &produce_request("t", 0, numbered(1, "b"), -1, 1_000),
+        &produce_request("t", 0, idempotent_batch(1, "b"), -1, 1_000),
     ));
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     // Started in order, neither finished: what pipelining on one connection does.
@@ -168,13 +171,13 @@ fn a_produce_that_waits_for_its_topic_to_be_known_is_not_overtaken() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[]);
     let (node, key) = (NodeId(1), cluster.key("t", 0));
-    assert_eq!(cluster.produce(node, "t", numbered(0, "a")).error_code, ErrorCode::NONE);
+    assert_eq!(cluster.produce(node, "t", idempotent_batch(0, "a")).error_code, ErrorCode::NONE);
     cluster.kill(node);
     cluster.restart(node);
     assert!(cluster.node(node).broker.node().image().topic("t").is_none(), "nothing is known at the start");
     let connection = connection(false);
     let [mut first, mut second] = [1, 2].map(|sequence| {
-        let request = produce_request("t", 0, numbered(sequence, "b"), -1, 1_000);
+        let request = produce_request("t", 0, idempotent_batch(sequence, "b"), -1, 1_000);
         Box::pin(cluster.start_request_on(&connection, node, PRODUCE_VERSION, &request))
     });
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
@@ -198,10 +201,13 @@ fn a_produce_that_waits_for_its_topic_to_be_known_is_not_overtaken() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    use crate::harness::killed;
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    killed(Mutant::ProducesOvertake, a_produce_that_waits_for_its_topic_to_be_known_is_not_overtaken);
+    assert_mutant_killed(
+        Mutant::ProducesOvertake,
+        a_produce_that_waits_for_its_topic_to_be_known_is_not_overtaken,
+    );
 }
 
 #[test]

@@ -306,10 +306,10 @@ fn a_replica_that_found_no_descriptor_is_opened_once_there_is_one() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    use crate::harness::killed;
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    killed(Mutant::RoundIdsRepeat, an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate);
+    assert_mutant_killed(Mutant::RoundIdsRepeat, an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate);
 }
 
 /// Node 3 removed the data of `t` as it was told, and its power went before it had written down by how much it was told

@@ -256,8 +256,11 @@ fn a_split_that_no_peer_could_prevent_is_repaired_and_the_minority_keeps_its_fil
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    use crate::harness::killed;
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    killed(Mutant::RestoredDiskVotes, a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record);
+    assert_mutant_killed(
+        Mutant::RestoredDiskVotes,
+        a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record,
+    );
 }

@@ -234,8 +234,11 @@ fn on_the_pinned_address_nobody_is_sent_elsewhere() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    use crate::harness::killed;
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    killed(Mutant::PendingGateSkipped, records_of_one_partition_do_not_answer_for_another_at_its_gate);
+    assert_mutant_killed(
+        Mutant::PendingGateSkipped,
+        records_of_one_partition_do_not_answer_for_another_at_its_gate,
+    );
 }

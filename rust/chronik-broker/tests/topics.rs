@@ -287,8 +287,8 @@ fn a_lost_question_does_not_hold_up_a_creation() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    use crate::harness::killed;
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    killed(Mutant::TopicIdReused, a_deleted_topic_is_gone_at_every_node_and_its_name_is_free);
+    assert_mutant_killed(Mutant::TopicIdReused, a_deleted_topic_is_gone_at_every_node_and_its_name_is_free);
 }

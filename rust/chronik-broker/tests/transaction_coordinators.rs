@@ -152,7 +152,7 @@ impl TestCluster {
         PartitionKey::new(image.topic("t").expect("the topic is known").id, PartitionIndex(partition))
     }
 
-    fn end(&mut self, producer: &Producer, committed: bool) -> ErrorCode {
+    fn end_transaction(&mut self, producer: &Producer, committed: bool) -> ErrorCode {
         let request = EndTxnRequest {
             transactional_id: ID.to_owned(),
             producer_id: producer.id,
@@ -190,14 +190,14 @@ fn a_commit_is_visible_at_every_node_when_it_is_acknowledged() {
             assert_eq!(cluster.write(&mut producer, partition, "v"), ErrorCode::NONE);
             assert_eq!(cluster.at_every_node(partition), vec![(2 * round, 0); 3], "open, so hidden");
         }
-        assert_eq!(cluster.end(&producer, true), ErrorCode::NONE);
+        assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
         for partition in [0, 1] {
             assert_eq!(cluster.at_every_node(partition), vec![(2 * round + 2, 0); 3], "with its marker");
         }
     }
     assert_eq!(cluster.add(&producer, &[0]), ErrorCode::NONE);
     assert_eq!(cluster.write(&mut producer, 0, "x"), ErrorCode::NONE);
-    assert_eq!(cluster.end(&producer, false), ErrorCode::NONE);
+    assert_eq!(cluster.end_transaction(&producer, false), ErrorCode::NONE);
     assert_eq!(cluster.at_every_node(0), vec![(12, 1); 3], "named as aborted, everywhere");
 }
 
@@ -247,7 +247,7 @@ fn a_newer_producer_of_the_same_id_fences_the_older_and_aborts_what_it_left() {
     let new = cluster.init();
     assert_eq!((new.id, new.epoch > old.epoch), (old.id, true));
     assert_eq!(cluster.at_every_node(0), vec![(2, 1); 3], "decided before the newer one is let in");
-    assert_ne!(cluster.end(&old, true), ErrorCode::NONE);
+    assert_ne!(cluster.end_transaction(&old, true), ErrorCode::NONE);
     assert_ne!(cluster.write(&mut old, 0, "zombie"), ErrorCode::NONE);
     assert_eq!(cluster.at_every_node(0), vec![(2, 1); 3]);
 }
@@ -262,13 +262,13 @@ fn a_transaction_goes_on_when_its_coordinator_dies() {
     }
     let node = cluster.coordinator(TRANSACTION, ID);
     cluster.kill(node);
-    assert_eq!(cluster.end(&producer, true), ErrorCode::NONE);
+    assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
     for partition in [0, 1] {
         assert_eq!(cluster.at_every_node(partition), vec![(2, 0); 2]);
     }
     assert_eq!(cluster.add(&producer, &[0]), ErrorCode::NONE);
     assert_eq!(cluster.write(&mut producer, 0, "w"), ErrorCode::NONE);
-    assert_eq!(cluster.end(&producer, true), ErrorCode::NONE);
+    assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
 }
 
 #[test]
@@ -281,14 +281,14 @@ fn a_transaction_that_is_over_its_time_is_aborted() {
     assert_eq!(cluster.at_every_node(0), vec![(0, 0); 3]);
     cluster.pass_ms(4_000);
     assert_eq!(cluster.at_every_node(0), vec![(2, 1); 3]);
-    assert_ne!(cluster.end(&producer, true), ErrorCode::NONE, "too late");
+    assert_ne!(cluster.end_transaction(&producer, true), ErrorCode::NONE, "too late");
     // It may ask for its id again and go on (KIP-588).
     let mut again = cluster.init_again(Some(&producer));
     assert_eq!(again.id, producer.id);
     assert!(again.epoch > producer.epoch);
     assert_eq!(cluster.add(&again, &[0]), ErrorCode::NONE);
     assert_eq!(cluster.write(&mut again, 0, "w"), ErrorCode::NONE);
-    assert_eq!(cluster.end(&again, true), ErrorCode::NONE);
+    assert_eq!(cluster.end_transaction(&again, true), ErrorCode::NONE);
 }
 
 #[test]
@@ -310,7 +310,7 @@ fn offsets_committed_in_a_transaction_count_when_it_does() {
             (cluster.call(node, 3, &commit).topics[0].partitions[0].error_code, ())
         });
         assert_eq!(taken.0, ErrorCode::NONE);
-        assert_eq!(cluster.end(&producer, committed), ErrorCode::NONE);
+        assert_eq!(cluster.end_transaction(&producer, committed), ErrorCode::NONE);
         let fetch = OffsetFetchRequest {
             groups: vec![OffsetFetchRequestGroup {
                 group_id: GROUP_ID.to_owned(),
@@ -408,7 +408,7 @@ fn offsets_that_were_verified_before_the_transaction_ended_are_not_written_after
         (response.topics[0].partitions[0].error_code, ())
     });
     assert_eq!(taken.0, ErrorCode::NONE);
-    assert_eq!(cluster.end(&producer, true), ErrorCode::NONE);
+    assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
 }
 
 #[test]
@@ -486,7 +486,7 @@ fn thousands_of_transactions_that_time_out_together_are_aborted_in_portions() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    crate::harness::killed(
+    crate::harness::assert_mutant_killed(
         chronik_mutants::Mutant::MarkersBeforeDecision,
         no_marker_is_written_before_the_decision_is_committed,
     );

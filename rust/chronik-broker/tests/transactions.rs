@@ -38,7 +38,7 @@ fn follower(cluster: &TestCluster) -> NodeId {
     *cluster.nodes.keys().find(|node| **node != leader).expect("a follower")
 }
 
-fn within(producer: i64, epoch: i16, sequence: i32, value: &str) -> BatchBuilder {
+fn transactional_batch(producer: i64, epoch: i16, sequence: i32, value: &str) -> BatchBuilder {
     one(value).producer(producer, epoch, sequence).transactional()
 }
 
@@ -75,7 +75,7 @@ fn fetch(cluster: &mut TestCluster, node: NodeId, offset: i64, wait_ms: i32) -> 
 }
 
 /// What a consumer of committed records makes of an answer.
-fn committed(data: &PartitionData) -> Vec<String> {
+fn committed_values(data: &PartitionData) -> Vec<String> {
     let mut aborted = data.aborted_transactions.clone().expect("a list, if an empty one");
     aborted.sort_by_key(|transaction| transaction.first_offset);
     let mut aborted = aborted.into_iter().peekable();
@@ -100,7 +100,7 @@ fn committed(data: &PartitionData) -> Vec<String> {
 /// What each node shows a consumer of committed records from the start.
 fn committed_values_at_every_node(cluster: &mut TestCluster) -> Vec<Vec<String>> {
     let nodes: Vec<NodeId> = cluster.nodes.keys().copied().collect();
-    nodes.into_iter().map(|node| committed(&fetch(cluster, node, 0, 0))).collect()
+    nodes.into_iter().map(|node| committed_values(&fetch(cluster, node, 0, 0))).collect()
 }
 
 fn end_offset(cluster: &mut TestCluster, node: NodeId, isolation_level: i8) -> i64 {
@@ -123,8 +123,8 @@ fn aborted_records_are_shown_at_no_node_and_committed_ones_at_each_after_the_mar
     let mut cluster = cluster();
     let leader = leader(&cluster);
     for round in 0..3 {
-        assert_eq!(write(&mut cluster, leader, within(1, 0, round, "gone")).0, ErrorCode::NONE);
-        assert_eq!(write(&mut cluster, leader, within(2, 0, round, "kept")).0, ErrorCode::NONE);
+        assert_eq!(write(&mut cluster, leader, transactional_batch(1, 0, round, "gone")).0, ErrorCode::NONE);
+        assert_eq!(write(&mut cluster, leader, transactional_batch(2, 0, round, "kept")).0, ErrorCode::NONE);
         cluster.send("t", "plain");
         assert_eq!(end(&mut cluster, leader, marker(1, false)), ErrorCode::NONE);
         assert_eq!(end(&mut cluster, leader, marker(2, true)), ErrorCode::NONE);
@@ -139,7 +139,7 @@ fn aborted_records_are_shown_at_no_node_and_committed_ones_at_each_after_the_mar
     let tail = fetch(&mut cluster, follower, 11, 0);
     let named: Vec<_> = tail.aborted_transactions.clone().expect("a list");
     assert_eq!(named.len(), 1, "of a range only those that concern it: {named:?}");
-    assert_eq!(committed(&tail), ["kept", "plain"]);
+    assert_eq!(committed_values(&tail), ["kept", "plain"]);
 }
 
 #[test]
@@ -147,13 +147,13 @@ fn the_oldest_open_transaction_is_the_end_for_readers_of_committed_records() {
     let mut cluster = cluster();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
     cluster.send("t", "first");
-    write(&mut cluster, leader, within(1, 0, 0, "one"));
-    write(&mut cluster, leader, within(2, 0, 0, "two"));
+    write(&mut cluster, leader, transactional_batch(1, 0, 0, "one"));
+    write(&mut cluster, leader, transactional_batch(2, 0, 0, "two"));
     end(&mut cluster, leader, marker(2, true));
     for node in [leader, follower] {
         let data = fetch(&mut cluster, node, 0, 0);
         assert_eq!((data.last_stable_offset, data.high_watermark), (1, 4));
-        assert_eq!(committed(&data), ["first"]);
+        assert_eq!(committed_values(&data), ["first"]);
         assert_eq!((end_offset(&mut cluster, node, 1), end_offset(&mut cluster, node, 0)), (1, 4));
     }
     // Between the last stable offset and the high watermark a reader waits, without an error.
@@ -175,15 +175,18 @@ fn the_oldest_open_transaction_is_the_end_for_readers_of_committed_records() {
         response
     };
     let data = &response.responses[0].partitions[0];
-    assert_eq!((data.last_stable_offset, committed(data)), (5, vec!["one".to_owned(), "two".to_owned()]));
+    assert_eq!(
+        (data.last_stable_offset, committed_values(data)),
+        (5, vec!["one".to_owned(), "two".to_owned()])
+    );
 }
 
 #[test]
 fn a_leader_dies_between_batch_and_marker() {
     let mut cluster = cluster();
     let first = leader(&cluster);
-    write(&mut cluster, first, within(1, 0, 0, "gone"));
-    write(&mut cluster, first, within(2, 0, 0, "kept"));
+    write(&mut cluster, first, transactional_batch(1, 0, 0, "gone"));
+    write(&mut cluster, first, transactional_batch(2, 0, 0, "kept"));
     end(&mut cluster, first, marker(1, false));
     cluster.kill(first);
     let key = {
@@ -215,15 +218,22 @@ fn a_leader_dies_between_batch_and_marker() {
 fn what_does_not_belong_into_a_transaction_is_refused_with_kafkas_codes() {
     let mut cluster = cluster();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
-    let nameless = cluster.produce(leader, "t", within(1, 0, 0, "v"));
+    let nameless = cluster.produce(leader, "t", transactional_batch(1, 0, 0, "v"));
     assert_eq!(nameless.error_code, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     let control = BatchBuilder::new().producer(1, 0, 0).end_transaction(5, ControlMarker::Commit, 0);
     assert_eq!(write(&mut cluster, leader, control).0, ErrorCode::INVALID_RECORD);
-    assert_eq!(write(&mut cluster, leader, within(1, 0, 0, "v")), (ErrorCode::NONE, 0));
+    assert_eq!(write(&mut cluster, leader, transactional_batch(1, 0, 0, "v")), (ErrorCode::NONE, 0));
     let plain = cluster.produce(leader, "t", one("v").producer(1, 0, 1));
     assert_eq!(plain.error_code, ErrorCode::INVALID_TXN_STATE);
-    assert_eq!(write(&mut cluster, leader, within(1, 0, 0, "v")), (ErrorCode::NONE, 0), "repeated");
-    assert_eq!(write(&mut cluster, follower, within(1, 0, 1, "v")).0, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(
+        write(&mut cluster, leader, transactional_batch(1, 0, 0, "v")),
+        (ErrorCode::NONE, 0),
+        "repeated"
+    );
+    assert_eq!(
+        write(&mut cluster, follower, transactional_batch(1, 0, 1, "v")).0,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER
+    );
 
     assert_eq!(end(&mut cluster, follower, marker(1, true)), ErrorCode::NOT_LEADER_OR_FOLLOWER);
     let mut unknown = marker(1, true);
@@ -231,7 +241,10 @@ fn what_does_not_belong_into_a_transaction_is_refused_with_kafkas_codes() {
     assert_eq!(end(&mut cluster, leader, unknown), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     let raised = WritableTxnMarker { producer_epoch: 1, coordinator_epoch: 7, ..marker(1, true) };
     assert_eq!(end(&mut cluster, leader, raised.clone()), ErrorCode::NONE);
-    assert_eq!(write(&mut cluster, leader, within(1, 0, 1, "v")).0, ErrorCode::INVALID_PRODUCER_EPOCH);
+    assert_eq!(
+        write(&mut cluster, leader, transactional_batch(1, 0, 1, "v")).0,
+        ErrorCode::INVALID_PRODUCER_EPOCH
+    );
     assert_eq!(end(&mut cluster, leader, marker(1, true)), ErrorCode::INVALID_PRODUCER_EPOCH);
     let deposed = WritableTxnMarker { coordinator_epoch: 6, ..raised };
     assert_eq!(end(&mut cluster, leader, deposed), ErrorCode::TRANSACTION_COORDINATOR_FENCED);
@@ -242,7 +255,7 @@ fn nothing_opens_a_transaction_without_the_word_of_its_coordinator() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     let leader = leader(&cluster);
-    let (code, _) = write(&mut cluster, leader, within(1, 0, 0, "v"));
+    let (code, _) = write(&mut cluster, leader, transactional_batch(1, 0, 0, "v"));
     assert_ne!(code, ErrorCode::NONE);
     let counters = &cluster.node(leader).counters;
     assert_eq!(counters.transactions_verified.load(Ordering::Relaxed), 1);
@@ -254,7 +267,7 @@ fn nothing_opens_a_transaction_without_the_word_of_its_coordinator() {
 fn on_the_pinned_address_a_transaction_is_carried_to_the_leader_with_its_name() {
     let mut cluster = cluster();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
-    let mut request = produce_request("t", 0, within(1, 0, 0, "v"), -1, 1_000);
+    let mut request = produce_request("t", 0, transactional_batch(1, 0, 0, "v"), -1, 1_000);
     request.transactional_id = Some("mine".to_owned());
     let pending = cluster.start_request(follower, true, PRODUCE_VERSION, &request);
     let response = cluster.run(pending).expect("open").expect("answered");
@@ -269,9 +282,9 @@ fn every_replica_describes_the_producers() {
     let mut cluster = cluster();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
     cluster.produce(leader, "t", one("v").producer(1, 4, 0));
-    write(&mut cluster, leader, within(2, 0, 0, "v"));
+    write(&mut cluster, leader, transactional_batch(2, 0, 0, "v"));
     end(&mut cluster, leader, marker(2, true));
-    write(&mut cluster, leader, within(2, 0, 1, "v"));
+    write(&mut cluster, leader, transactional_batch(2, 0, 1, "v"));
     let idempotent = ProducerState {
         producer_id: 1,
         producer_epoch: 4,
@@ -303,7 +316,7 @@ fn every_replica_describes_the_producers() {
 fn a_session_tells_of_a_moved_last_stable_offset() {
     let mut cluster = cluster();
     let leader = leader(&cluster);
-    write(&mut cluster, leader, within(1, 0, 0, "v"));
+    write(&mut cluster, leader, transactional_batch(1, 0, 0, "v"));
     let session_fetch = |cluster: &mut TestCluster, session_id, session_epoch, offset| {
         let mut request = fetch_request("t", offset, 0);
         (request.isolation_level, request.session_id, request.session_epoch) = (1, session_id, session_epoch);
@@ -317,7 +330,7 @@ fn a_session_tells_of_a_moved_last_stable_offset() {
     end(&mut cluster, leader, marker(1, false));
     let update = session_fetch(&mut cluster, session, 2, 1);
     let data = &update.responses[0].partitions[0];
-    assert_eq!((data.last_stable_offset, committed(data).len()), (2, 0));
+    assert_eq!((data.last_stable_offset, committed_values(data).len()), (2, 0));
     let header = BatchHeader::parse(&data.records.to_bytes()).expect("the marker");
     assert!(header.attributes.is_control());
 }

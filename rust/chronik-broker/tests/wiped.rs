@@ -171,9 +171,12 @@ fn nodes_that_die_during_the_bootstrap_complete_it_when_they_return() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    use crate::harness::killed;
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    killed(Mutant::WipedDiskVotes, what_only_a_dead_node_holds_is_not_elected_away_by_a_wiped_one);
-    killed(Mutant::WipedDiskVotes, a_wiped_node_makes_no_quorum);
+    assert_mutant_killed(
+        Mutant::WipedDiskVotes,
+        what_only_a_dead_node_holds_is_not_elected_away_by_a_wiped_one,
+    );
+    assert_mutant_killed(Mutant::WipedDiskVotes, a_wiped_node_makes_no_quorum);
 }

@@ -193,7 +193,7 @@ pub struct Statistics {
     /// Answered questions for the end or the start of a log.
     pub ends_listed: u64,
     /// Partitions.
-    pub keys: u64,
+    pub partitions: u64,
     /// Faults that were injected.
     pub faults: u64,
     /// True if there was a final phase; without one `unseen` is not judged.
@@ -235,7 +235,7 @@ impl fmt::Display for Statistics {
             "{} events on {} partitions: {} sends acknowledged, {} failed, {} unknown; {} fetches answered, {} refused, \
              {} records read; {} ends listed; {} faults{}",
             self.events,
-            self.keys,
+            self.partitions,
             self.sends_acknowledged,
             self.sends_failed,
             self.sends_unknown,

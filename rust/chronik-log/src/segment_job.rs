@@ -85,7 +85,7 @@ pub(crate) enum SegmentDone {
 
 impl SegmentJob {
     /// Whether it only reads what was written long ago.
-    pub fn is_check(&self) -> bool {
+    pub fn is_verification(&self) -> bool {
         !matches!(self.work, Work::Index { .. })
     }
 

@@ -35,7 +35,7 @@ pub struct Snapshot {
     /// The group's members; opaque to the log.
     pub conf_state: Bytes,
     /// The state machine: producers, transactions and the like; opaque to the log.
-    pub machine: Bytes,
+    pub state_machine: Bytes,
     /// Manifest of the compacted prefix that the log begins with, for a member that has to fetch it. Empty without one,
     /// and in snapshots on disk.
     pub prefix: Bytes,
@@ -44,18 +44,18 @@ pub struct Snapshot {
 impl Snapshot {
     /// One blob with a CRC, for the disk and for the wire.
     pub fn encode(&self) -> Bytes {
-        let bytes = HEADER_BYTES + self.conf_state.len() + self.machine.len() + self.prefix.len();
+        let bytes = HEADER_BYTES + self.conf_state.len() + self.state_machine.len() + self.prefix.len();
         let mut out = sealed::begin(MAGIC, bytes);
         out.put_u64(self.index.0);
         out.put_u64(self.term.0);
         out.put_i64(self.next_offset.0);
         out.put_i64(self.log_start.0);
         out.put_u64(self.conf_state.len() as u64);
-        out.put_u64(self.machine.len() as u64);
+        out.put_u64(self.state_machine.len() as u64);
         out.put_u64(self.prefix.len() as u64);
         debug_assert_eq!(out.len(), HEADER_BYTES);
         out.put_slice(&self.conf_state);
-        out.put_slice(&self.machine);
+        out.put_slice(&self.state_machine);
         out.put_slice(&self.prefix);
         sealed::seal(&mut out);
         out.freeze()
@@ -63,7 +63,7 @@ impl Snapshot {
 
     /// Whether a log can store this snapshot and read it back.
     pub fn is_storable(&self) -> bool {
-        (HEADER_BYTES + self.conf_state.len() + self.machine.len()) as u64 <= SNAPSHOT_BYTES_MAX
+        (HEADER_BYTES + self.conf_state.len() + self.state_machine.len()) as u64 <= SNAPSHOT_BYTES_MAX
     }
 
     /// The CRC in the header of an encoded snapshot, unverified; `None` if the bytes are too short to have one.
@@ -81,9 +81,9 @@ impl Snapshot {
         let (next_offset, log_start) = (Offset(reader.read_i64()?), Offset(reader.read_i64()?));
         let lengths = [reader.read_u64()?, reader.read_u64()?, reader.read_u64()?];
         let mut part = |length: u64| reader.take(usize::try_from(length).unwrap_or(usize::MAX));
-        let [conf_state, machine, prefix] = [part(lengths[0])?, part(lengths[1])?, part(lengths[2])?];
+        let [conf_state, state_machine, prefix] = [part(lengths[0])?, part(lengths[1])?, part(lengths[2])?];
         reader.finish()?;
-        Ok(Snapshot { index, term, next_offset, log_start, conf_state, machine, prefix })
+        Ok(Snapshot { index, term, next_offset, log_start, conf_state, state_machine, prefix })
     }
 }
 
@@ -167,7 +167,7 @@ mod tests {
             next_offset: Offset(120),
             log_start: Offset(7),
             conf_state: Bytes::from_static(b"voters"),
-            machine: Bytes::from_static(b"producers"),
+            state_machine: Bytes::from_static(b"producers"),
             prefix: Bytes::from_static(b"files"),
         }
     }

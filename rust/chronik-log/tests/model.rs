@@ -372,14 +372,14 @@ impl World {
     }
 
     fn snapshot_at(&self, index: Index, term: Term, next_offset: Offset) -> Snapshot {
-        let machine = Bytes::from(format!("{index}/{term}/{next_offset}"));
+        let state_machine = Bytes::from(format!("{index}/{term}/{next_offset}"));
         Snapshot {
             index,
             term,
             next_offset,
             log_start: self.model.log_start,
             conf_state: Bytes::new(),
-            machine,
+            state_machine,
             prefix: Bytes::new(),
         }
     }

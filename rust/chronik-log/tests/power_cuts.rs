@@ -83,7 +83,7 @@ impl Life {
             next_offset: self.log.offset_after_index(index)?,
             log_start: self.log.log_start(),
             conf_state: Bytes::from_static(b"voters"),
-            machine: Bytes::from(vec![1; 900]),
+            state_machine: Bytes::from(vec![1; 900]),
             prefix: Bytes::new(),
         })
     }
@@ -133,7 +133,7 @@ impl Life {
             next_offset: Offset(100),
             log_start: Offset(100),
             conf_state: Bytes::new(),
-            machine: Bytes::from(vec![2; 900]),
+            state_machine: Bytes::from(vec![2; 900]),
             prefix: Bytes::new(),
         };
         self.hard_state(4, 0, 12)?;

@@ -34,9 +34,9 @@ impl AwakeReplicas {
     /// A tick came: who gets it.
     pub(crate) fn take_due(&mut self) -> Vec<PartitionKey> {
         let mut due = Vec::new();
-        for (key, to_miss) in &mut self.0 {
-            match to_miss.checked_sub(1) {
-                Some(fewer) => *to_miss = fewer,
+        for (key, ticks_to_skip) in &mut self.0 {
+            match ticks_to_skip.checked_sub(1) {
+                Some(remaining) => *ticks_to_skip = remaining,
                 None => due.push(*key),
             }
         }
@@ -45,13 +45,13 @@ impl AwakeReplicas {
 
     /// Of how many ticks an idle replica gets one. Its heartbeats must still be in time for a member that gets all.
     pub(crate) fn idle_tick_interval(&self, config: &HostConfig) -> usize {
-        let longest = config.election_ticks.saturating_sub(1) / config.heartbeat_ticks.max(1);
-        self.0.len().div_ceil(limits::IDLE_REPLICAS_PER_TICK_MAX).min(longest).max(1)
+        let max_interval = config.election_ticks.saturating_sub(1) / config.heartbeat_ticks.max(1);
+        self.0.len().div_ceil(limits::IDLE_REPLICAS_PER_TICK_MAX).min(max_interval).max(1)
     }
 
     /// A replica that has had its tick is idle, and misses the next ones if it is one of many.
     pub(crate) fn slow_down(&mut self, key: PartitionKey, config: &HostConfig) {
         let interval = self.idle_tick_interval(config);
-        self.0.entry(key).and_modify(|to_miss| *to_miss = interval - 1);
+        self.0.entry(key).and_modify(|ticks_to_skip| *ticks_to_skip = interval - 1);
     }
 }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use chronik_wire::batch::{BatchHeader, BatchView, ControlMarker, EndTransaction};
 
-use crate::producers::{Marker, Numbers, ProducerBatch};
+use crate::producers::{ProducerBatch, SequenceRange, TransactionMarker};
 
 /// What a batch says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,36 +27,37 @@ pub(crate) enum ProducerEffect {
     /// Records of an idempotent or transactional producer.
     Records(ProducerBatch),
     /// The end of a transaction.
-    End(Marker),
+    TransactionEnd(TransactionMarker),
 }
 
 /// Reads bytes that must be exactly one batch; `None` if they are not.
-pub(crate) fn fields(batch: &[u8]) -> Option<BatchFields> {
+pub(crate) fn parse_fields(batch: &[u8]) -> Option<BatchFields> {
     let header = BatchHeader::parse(batch).ok()?;
     if header.size_bytes() != batch.len() || header.last_offset_delta < 0 {
         return None;
     }
-    let effect = if header.attributes.is_control() { end_of(batch) } else { records_of(&header) };
+    let effect =
+        if header.attributes.is_control() { control_batch_effect(batch) } else { data_batch_effect(&header) };
     let timestamp_ms = header.max_timestamp;
     Some(BatchFields { last_offset_delta: header.last_offset_delta, timestamp_ms, effect })
 }
 
-fn records_of(header: &BatchHeader) -> ProducerEffect {
-    let numbers = (header.base_sequence >= 0)
-        .then(|| Numbers { first: header.base_sequence, last: header.last_sequence() });
+fn data_batch_effect(header: &BatchHeader) -> ProducerEffect {
+    let sequences = (header.base_sequence >= 0)
+        .then(|| SequenceRange { first: header.base_sequence, last: header.last_sequence() });
     let transactional = header.attributes.is_transactional();
-    if !header.has_producer() || (numbers.is_none() && !transactional) {
+    if !header.has_producer() || (sequences.is_none() && !transactional) {
         return ProducerEffect::Nothing;
     }
     let (producer, epoch) = (header.producer_id, header.producer_epoch);
-    ProducerEffect::Records(ProducerBatch { producer, epoch, numbers, transactional })
+    ProducerEffect::Records(ProducerBatch { producer, epoch, sequences, transactional })
 }
 
 /// A control batch of any other kind ends nothing. It is small: a copy costs nothing.
-fn end_of(batch: &[u8]) -> ProducerEffect {
+fn control_batch_effect(batch: &[u8]) -> ProducerEffect {
     let view = BatchView::parse(Bytes::copy_from_slice(batch)).ok();
     match view.and_then(|view| EndTransaction::read(&view)) {
-        Some(end) => ProducerEffect::End(Marker {
+        Some(end) => ProducerEffect::TransactionEnd(TransactionMarker {
             producer: end.producer_id,
             epoch: end.producer_epoch,
             commit: end.marker == ControlMarker::Commit,

@@ -13,7 +13,7 @@ use crate::limits;
 
 /// Everything below an offset was compacted by a plan of that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Mark {
+struct TombstoneMark {
     below: Offset,
     since_ms: i64,
 }
@@ -21,38 +21,38 @@ struct Mark {
 /// Part of the replicated state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CompactionState {
-    decided: Option<CompactionPlan>,
-    mark: Option<Mark>,
+    current_plan: Option<CompactionPlan>,
+    mark: Option<TombstoneMark>,
 }
 
 impl CompactionState {
     /// The plan in force.
-    pub(crate) fn decided(&self) -> Option<CompactionPlan> {
-        self.decided
+    pub(crate) fn current_plan(&self) -> Option<CompactionPlan> {
+        self.current_plan
     }
 
     /// Applies a decision, whose leader's clock said `now_ms`. One that does not reach as far as its predecessor is an
     /// echo.
     pub(crate) fn apply(&mut self, plan: CompactionPlan, now_ms: i64) {
-        let echo = |known: CompactionPlan| {
-            plan.up_to < known.up_to || plan.tombstones_below < known.tombstones_below || plan == known
+        let is_stale = |current: CompactionPlan| {
+            plan.up_to < current.up_to || plan.tombstones_below < current.tombstones_below || plan == current
         };
-        if self.decided.is_some_and(echo) {
+        if self.current_plan.is_some_and(is_stale) {
             return;
         }
-        self.decided = Some(plan);
+        self.current_plan = Some(plan);
         if self.mark.is_none_or(|mark| plan.tombstones_below >= mark.below) {
-            self.mark = Some(Mark { below: plan.up_to, since_ms: now_ms });
+            self.mark = Some(TombstoneMark { below: plan.up_to, since_ms: now_ms });
         }
     }
 
     /// Tombstones below this offset were compacted long enough ago for everybody to have read them. They stay at least
     /// `delete_retention_ms`, and as long again if the next plan comes late.
     fn tombstones_below(&self, now_ms: i64, rules: &CompactionRules) -> Offset {
-        let known = self.decided.map_or(Offset::ZERO, |plan| plan.tombstones_below);
+        let current_limit = self.current_plan.map_or(Offset::ZERO, |plan| plan.tombstones_below);
         let limit_ms = i64::try_from(rules.delete_retention_ms).unwrap_or(i64::MAX);
-        let ripe = self.mark.filter(|mark| now_ms.saturating_sub(mark.since_ms) >= limit_ms);
-        ripe.map_or(known, |mark| known.max(mark.below))
+        let expired_mark = self.mark.filter(|mark| now_ms.saturating_sub(mark.since_ms) >= limit_ms);
+        expired_mark.map_or(current_limit, |mark| current_limit.max(mark.below))
     }
 
     /// The plan to propose now, if there is reason for one. `limit`: where transactions may still be open, or members
@@ -79,37 +79,37 @@ impl CompactionState {
         };
         let tombstones_below = self.tombstones_below(now_ms, rules);
         let file_bytes = log.config().segment_bytes.clamp(1, limits::COMPACTED_FILE_BYTES_MAX);
-        let known = self.decided;
-        let farther = log.compaction_candidate(now_ms, rules, limit);
-        let farther = farther.filter(|up_to| known.is_none_or(|plan| *up_to > plan.up_to));
-        if let Some(up_to) = farther {
+        let current = self.current_plan;
+        let new_end = log.compaction_candidate(now_ms, rules, limit);
+        let new_end = new_end.filter(|up_to| current.is_none_or(|plan| *up_to > plan.up_to));
+        if let Some(up_to) = new_end {
             return Some(CompactionPlan { up_to, tombstones_below, file_bytes });
         }
         let removable = log.compacted().and_then(|compacted| compacted.removable_from);
-        let worth_it = |plan: &CompactionPlan| {
+        let removes_tombstones = |plan: &CompactionPlan| {
             tombstones_below > plan.tombstones_below
                 && removable.is_some_and(|first| first < tombstones_below)
         };
-        known.filter(worth_it).map(|plan| CompactionPlan { tombstones_below, ..plan })
+        current.filter(removes_tombstones).map(|plan| CompactionPlan { tombstones_below, ..plan })
     }
 
     /// Whether this replica's log has carried out the plan in force.
-    pub(crate) fn is_carried_out(&self, log: &PartitionLog) -> bool {
+    pub(crate) fn is_plan_executed(&self, log: &PartitionLog) -> bool {
         let covers = |compacted: CompactedInfo, plan: &CompactionPlan| {
             compacted.up_to >= plan.up_to && compacted.tombstones_below >= plan.tombstones_below
         };
-        self.decided.is_none_or(|plan| {
+        self.current_plan.is_none_or(|plan| {
             plan.up_to <= log.log_start() || log.compacted().is_some_and(|compacted| covers(compacted, &plan))
         })
     }
 
     pub(crate) fn encode(&self, out: &mut BytesMut) {
-        let plan = self.decided.unwrap_or(CompactionPlan {
+        let plan = self.current_plan.unwrap_or(CompactionPlan {
             up_to: Offset::UNKNOWN,
             tombstones_below: Offset::ZERO,
             file_bytes: 0,
         });
-        let mark = self.mark.unwrap_or(Mark { below: Offset::UNKNOWN, since_ms: 0 });
+        let mark = self.mark.unwrap_or(TombstoneMark { below: Offset::UNKNOWN, since_ms: 0 });
         encode_plan(&plan, out);
         put_varlong(out, mark.below.0);
         put_varlong(out, mark.since_ms);
@@ -119,8 +119,8 @@ impl CompactionState {
         let plan = decode_plan(reader)?;
         let (below, since_ms) = (Offset(reader.read_varlong()?), reader.read_varlong()?);
         Ok(CompactionState {
-            decided: (plan.up_to >= Offset::ZERO).then_some(plan),
-            mark: (below >= Offset::ZERO).then_some(Mark { below, since_ms }),
+            current_plan: (plan.up_to >= Offset::ZERO).then_some(plan),
+            mark: (below >= Offset::ZERO).then_some(TombstoneMark { below, since_ms }),
         })
     }
 }
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn tombstones_stay_their_time_after_the_plan_that_first_compacted_them() {
+    fn tombstones_are_kept_for_delete_retention_after_their_first_compaction() {
         let rules = CompactionRules { delete_retention_ms: 100, ..CompactionRules::default() };
         let mut state = CompactionState::default();
         assert_eq!(state.tombstones_below(1_000_000, &rules), Offset(0));
@@ -169,8 +169,8 @@ mod tests {
         let mut state = CompactionState::default();
         state.apply(plan(50, 20), 1_000);
         let before = state;
-        for echo in [plan(40, 20), plan(60, 10), plan(50, 20)] {
-            state.apply(echo, 2_000);
+        for stale_plan in [plan(40, 20), plan(60, 10), plan(50, 20)] {
+            state.apply(stale_plan, 2_000);
             assert_eq!(state, before);
         }
     }

@@ -160,28 +160,28 @@ impl Default for TopicSettings {
 
 /// A replicated state machine on a partition. Applied batches reach it in order, exactly once per incarnation; it must
 /// be deterministic. Producer (idempotence) state is built in and not a machine.
-pub trait Machine {
+pub trait StateMachine {
     /// Applies one committed batch, whose first record has `base_offset`: records, and also the control batches that
     /// end transactions.
     ///
     /// # Errors
     /// The batch does not decode. The replica then stops and takes no further snapshot: another replica may have
     /// applied the batch, so skipping it would make their states differ.
-    fn apply(&mut self, batch: &Bytes, base_offset: Offset, index: Index) -> Result<(), MachineError>;
+    fn apply(&mut self, batch: &Bytes, base_offset: Offset, index: Index) -> Result<(), StateMachineError>;
     /// The whole state, so that `restore` on another replica continues identically.
     fn snapshot(&self) -> Bytes;
     /// Replaces the whole state.
     ///
     /// # Errors
     /// The bytes are not a snapshot of this machine; the replica then stops.
-    fn restore(&mut self, snapshot: &Bytes) -> Result<(), MachineError>;
+    fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError>;
 }
 
 /// Why a machine could not decode a batch or a snapshot. The bytes have passed their checksum, so this is not
 /// corruption, and a copy from another replica would not help.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}; start this node with the release that wrote the data, or a later one")]
-pub struct MachineError(pub String);
+pub struct StateMachineError(pub String);
 
 /// Everything a replica is created from.
 pub struct ReplicaSpec {
@@ -205,5 +205,5 @@ pub struct ReplicaSpec {
     /// Topic settings.
     pub settings: TopicSettings,
     /// A replicated state machine, where there is one.
-    pub machine: Option<Box<dyn Machine>>,
+    pub state_machine: Option<Box<dyn StateMachine>>,
 }

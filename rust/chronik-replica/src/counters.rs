@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_map_names_every_counter() {
+    fn to_map_lists_the_counters_by_name() {
         let counters = ReplicaCounters::default();
         counters.read_gate_rounds.add(2);
         counters.syncs.increment();

@@ -14,12 +14,12 @@ pub(crate) struct DirtyReplicas {
     /// Who came last in a turn that could not take all; the next one goes on behind it.
     last_taken: PartitionKey,
     /// Turns until everybody has had one who waited at the last tick.
-    turns_owed: usize,
+    backlog_turns: usize,
 }
 
 impl DirtyReplicas {
     pub(crate) fn new() -> DirtyReplicas {
-        DirtyReplicas { keys: BTreeSet::new(), last_taken: PartitionKey::META, turns_owed: 0 }
+        DirtyReplicas { keys: BTreeSet::new(), last_taken: PartitionKey::META, backlog_turns: 0 }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -35,16 +35,17 @@ impl DirtyReplicas {
     }
 
     /// Whose turn it is. Of thousands only some: between turns a node shows the others that it is there.
-    pub(crate) fn take_turn(&mut self) -> Vec<PartitionKey> {
+    pub(crate) fn take_for_turn(&mut self) -> Vec<PartitionKey> {
         if self.keys.len() <= limits::REPLICAS_PER_TURN_MAX {
-            self.turns_owed = 0;
+            self.backlog_turns = 0;
             // One by one, so that the set keeps its memory.
             return std::iter::from_fn(|| self.keys.pop_first()).collect();
         }
-        self.turns_owed = self.turns_owed.saturating_sub(1);
+        self.backlog_turns = self.backlog_turns.saturating_sub(1);
         let metadata = self.keys.take(&PartitionKey::META);
-        let behind = self.keys.range((Bound::Excluded(self.last_taken), Bound::Unbounded));
-        let others = behind.chain(self.keys.range(..=self.last_taken)).take(limits::REPLICAS_PER_TURN_MAX);
+        let after_last = self.keys.range((Bound::Excluded(self.last_taken), Bound::Unbounded));
+        let others =
+            after_last.chain(self.keys.range(..=self.last_taken)).take(limits::REPLICAS_PER_TURN_MAX);
         let taken: Vec<PartitionKey> = metadata.into_iter().chain(others.copied()).collect();
         for key in &taken {
             self.keys.remove(key);
@@ -55,11 +56,11 @@ impl DirtyReplicas {
 
     /// All replicas have had a tick.
     pub(crate) fn on_ticked(&mut self) {
-        self.turns_owed = self.keys.len().div_ceil(limits::REPLICAS_PER_TURN_MAX);
+        self.backlog_turns = self.keys.len().div_ceil(limits::REPLICAS_PER_TURN_MAX);
     }
 
     /// Whether some have not had a turn since that tick, and the next turn cannot take them all.
-    pub(crate) fn is_behind(&self) -> bool {
-        self.turns_owed > 0 && self.keys.len() > limits::REPLICAS_PER_TURN_MAX
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.backlog_turns > 0 && self.keys.len() > limits::REPLICAS_PER_TURN_MAX
     }
 }

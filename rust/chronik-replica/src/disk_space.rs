@@ -69,11 +69,11 @@ impl DiskSpaceMonitor {
 
     fn update(&mut self, free_bytes: u64, reserve_bytes: u64) {
         // Leaving a step takes a quarter more than entering it, so that leadership does not follow every small change.
-        let is_below = |step: DiskSpace, bytes: u64| {
-            free_bytes < if self.space <= step { bytes.saturating_add(bytes / 4) } else { bytes }
+        let is_below = |state: DiskSpace, bytes: u64| {
+            free_bytes < if self.space <= state { bytes.saturating_add(bytes / 4) } else { bytes }
         };
         // Twice the limit of the cluster's own partitions: they move before one of their appends fails.
-        self.space = if is_below(DiskSpace::Exhausted, 2 * (reserve_bytes / limits::DISK_RESERVE_PARTS)) {
+        self.space = if is_below(DiskSpace::Exhausted, 2 * (reserve_bytes / limits::DISK_RESERVE_DIVISOR)) {
             DiskSpace::Exhausted
         } else if is_below(DiskSpace::Full, reserve_bytes)
             || free_bytes < reserve_bytes.saturating_add(self.rejected_bytes)
@@ -91,7 +91,7 @@ mod tests {
     use super::DiskSpace::{Available, Exhausted, Full};
     use super::*;
 
-    fn steps<const N: usize>(monitor: &mut DiskSpaceMonitor, free_bytes: [u64; N]) -> [DiskSpace; N] {
+    fn states_after<const N: usize>(monitor: &mut DiskSpaceMonitor, free_bytes: [u64; N]) -> [DiskSpace; N] {
         free_bytes.map(|free_bytes| {
             monitor.update(free_bytes, 64);
             monitor.space()
@@ -99,15 +99,15 @@ mod tests {
     }
 
     #[test]
-    fn a_step_is_left_only_with_a_margin() {
-        let steps = steps(&mut DiskSpaceMonitor::default(), [64, 63, 8, 7, 9, 10, 79, 80, 64]);
-        assert_eq!(steps, [Available, Full, Full, Exhausted, Exhausted, Full, Full, Available, Available]);
+    fn leaving_a_state_requires_extra_free_space() {
+        let states = states_after(&mut DiskSpaceMonitor::default(), [64, 63, 8, 7, 9, 10, 79, 80, 64]);
+        assert_eq!(states, [Available, Full, Full, Exhausted, Exhausted, Full, Full, Available, Available]);
     }
 
     #[test]
     fn the_disk_is_full_until_a_rejected_append_would_fit() {
         let mut monitor = DiskSpaceMonitor::default();
         monitor.on_rejected(40);
-        assert_eq!(steps(&mut monitor, [103, 104, 70]), [Full, Available, Available]);
+        assert_eq!(states_after(&mut monitor, [103, 104, 70]), [Full, Available, Available]);
     }
 }

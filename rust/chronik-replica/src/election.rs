@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn the_timeout_is_pure_in_range_and_varies() {
+    fn timeout_is_deterministic_and_covers_its_range() {
         let mut seen = BTreeSet::new();
         for node in 0..5 {
             for term in 0..20 {

@@ -17,7 +17,7 @@ use crate::compaction::{decode_plan, encode_plan};
 use crate::members::MemberChange;
 
 const CONTROL_MARK: &[u8] = b"c";
-const MEMBERS_MARK: &[u8] = b"m";
+const MEMBER_CHANGE_MARK: &[u8] = b"m";
 const LOG_START: u8 = 1;
 const PRODUCER_CLOCK: u8 = 2;
 const COMPACT: u8 = 3;
@@ -34,13 +34,13 @@ pub(crate) fn mark_control(entry: &mut Entry) {
 }
 
 /// Whether a raft entry changes the members of the group.
-pub(crate) fn is_members(entry: &Entry) -> bool {
-    entry.context.as_ref() == MEMBERS_MARK
+pub(crate) fn is_member_change(entry: &Entry) -> bool {
+    entry.context.as_ref() == MEMBER_CHANGE_MARK
 }
 
 /// Makes a raft entry a change of members.
-pub(crate) fn mark_members(entry: &mut Entry) {
-    entry.context = Bytes::from_static(MEMBERS_MARK);
+pub(crate) fn mark_member_change(entry: &mut Entry) {
+    entry.context = Bytes::from_static(MEMBER_CHANGE_MARK);
 }
 
 /// The offset of the first record, if the entry is a batch.
@@ -52,7 +52,7 @@ pub(crate) fn base_offset(entry: &Entry) -> Option<Offset> {
 /// A raft entry as the log keeps it. Shares the bytes.
 pub(crate) fn to_log(entry: &Entry) -> LogEntry {
     let kind = match entry {
-        entry if is_members(entry) => EntryKind::ConfigChange,
+        entry if is_member_change(entry) => EntryKind::ConfigChange,
         entry if is_control(entry) => EntryKind::Control,
         entry if entry.data.is_empty() => EntryKind::Noop,
         _ => EntryKind::Batch,
@@ -66,7 +66,7 @@ pub(crate) fn to_raft(entry: LogEntry) -> Entry {
     match entry.kind {
         EntryKind::Noop | EntryKind::Batch => {}
         EntryKind::Control => mark_control(&mut out),
-        EntryKind::ConfigChange => mark_members(&mut out),
+        EntryKind::ConfigChange => mark_member_change(&mut out),
     }
     out
 }

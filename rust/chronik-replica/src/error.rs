@@ -86,12 +86,12 @@ pub enum ReplicaError {
     },
     /// The machine did not accept its snapshot.
     #[error("partition {key:?}: {source}")]
-    Machine {
+    StateMachine {
         /// The partition.
         key: PartitionKey,
         /// What the machine said.
         #[source]
-        source: crate::MachineError,
+        source: crate::StateMachineError,
     },
     /// A stored snapshot does not decode.
     #[error("cannot decode the snapshot of partition {key:?}: {source}")]

@@ -50,15 +50,15 @@ pub(crate) fn node_of(id: u64) -> Option<NodeId> {
 /// must not repeat the numbers of its former incarnation. Nor may a restarted process: an answer to its former
 /// incarnation that is still under way would open a gate of this one with an index from before the request.
 #[derive(Debug)]
-pub(crate) struct RoundIds(Cell<u64>);
+pub(crate) struct IdGenerator(Cell<u64>);
 
-impl RoundIds {
+impl IdGenerator {
     /// Numbers of the incarnation that drew `incarnation`: two incarnations begin at random places of a circle of 2^64.
-    pub(crate) fn of_incarnation(incarnation: u64) -> RoundIds {
+    pub(crate) fn for_incarnation(incarnation: u64) -> IdGenerator {
         if is_injected(Mutant::RoundIdsRepeat) {
-            return RoundIds(Cell::new(0));
+            return IdGenerator(Cell::new(0));
         }
-        RoundIds(Cell::new(incarnation))
+        IdGenerator(Cell::new(incarnation))
     }
 
     /// A number this source has never given out.
@@ -121,14 +121,17 @@ mod tests {
     }
 
     #[test]
-    fn a_context_belongs_to_one_node_and_one_life() {
+    fn read_context_is_unique_to_its_node_and_incarnation() {
         let context = read_context(NodeId(2), 99, 5);
         assert_eq!(context_number(NodeId(2), 99, &context), Some(5));
         assert_eq!(context_number(NodeId(1), 99, &context), None);
         assert_eq!(context_number(NodeId(2), 98, &context), None);
         assert_eq!(context_number(NodeId(2), 99, &context[1..]), None);
-        let ids = RoundIds::of_incarnation(u64::MAX);
+        let ids = IdGenerator::for_incarnation(u64::MAX);
         assert_ne!(ids.next(), ids.next());
-        assert_ne!(RoundIds::of_incarnation(1 << 40).next(), RoundIds::of_incarnation(2 << 40).next());
+        assert_ne!(
+            IdGenerator::for_incarnation(1 << 40).next(),
+            IdGenerator::for_incarnation(2 << 40).next()
+        );
     }
 }

@@ -44,25 +44,26 @@ pub use checksum::Checkpoint;
 pub use chronik_log::compaction::{CompactionRules, PrefixPosition};
 pub use chronik_log::{BatchAt, Index, Term};
 pub use config::{
-    Faults, GateMode, HostConfig, Machine, MachineError, ReplicaSpec, SyncMode, TopicSettings, VoterStatus,
+    Faults, GateMode, HostConfig, ReplicaSpec, StateMachine, StateMachineError, SyncMode, TopicSettings,
+    VoterStatus,
 };
 pub use counters::{Counter, ReplicaCounters};
 pub use entry::describe_entry;
 pub use error::{AppendError, ReadError, ReplicaError};
 pub use gate::{GateError, GateErrorKind, GatePass};
 pub use host::{
-    ColdRead, Host, LogRecovery, LogSync, LogSynced, LogTask, LogTaskKind, LogTaskReport, RecoveredLog,
+    ColdRead, Host, LogRecovery, LogSync, LogSyncResult, LogTask, LogTaskKind, LogTaskReport, RecoveredLog,
     SyncId, SyncJob, SyncReport, TurnOutput,
 };
 pub use ids::MemberId;
 pub use members::{Membership, TargetMember};
-pub use message::{Comparison, DurableResponse, ReadIndexOutcome, ReplicaMessage};
+pub use message::{ChecksumComparison, DurableResponse, ReadIndexOutcome, ReplicaMessage};
 pub use producers::VerificationGuard;
 pub use replica::{
     AbortedTransaction, Acks, AppendReceiver, Appended, Cleanup, EndMarker, EpochEnd, FollowerProgress,
     ProducerState, ReadView, Replica, Role, TimestampedOffset,
 };
 pub use shared::{DiskActivity, LeaderChange};
-pub use snapshot::machine_state;
+pub use snapshot::state_machine_snapshot;
 pub use snapshot_transfer::SnapshotId;
 pub use waiter::Waiter;

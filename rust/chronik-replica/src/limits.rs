@@ -48,7 +48,7 @@ pub const ROUND_TIMEOUT_MS_MIN: u64 = 100;
 pub const ROUND_TIMEOUT_MS_MAX: u64 = 2_000;
 
 /// How many times as long as it should an election timeout may take on a busy host before a silent member is doubted.
-pub const TICKS_STRETCHED_MAX: u64 = 20;
+pub const UNRESPONSIVE_TIMEOUT_FACTOR_MAX: u64 = 20;
 
 /// Messages kept for groups that do not exist here yet. Whoever creates a topic of ten thousand partitions a moment
 /// before the others asks each of them for as many votes.
@@ -73,14 +73,14 @@ pub const ABORTED_TRANSACTIONS_MAX: usize = 1_000_000;
 /// Producers of one partition whose coordinator is being asked; the one asked about longest ago makes room.
 pub const VERIFICATIONS_MAX: usize = 16 * 1024;
 /// Producers of one partition that were refused before they had begun; more are not remembered.
-pub const AWAITED_PRODUCERS_MAX: usize = 1_024;
+pub const EXPECTED_RETRIES_MAX: usize = 1_024;
 /// How long a refused batch is expected to come again, in milliseconds. Clients wait at most a second before they
 /// repeat.
-pub const AWAITED_MS: u64 = 10_000;
+pub const EXPECTED_RETRY_TIMEOUT_MS: u64 = 10_000;
 /// Largest state of a machine in a snapshot that is decoded, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
 /// Largest snapshot that is sent as one message, in bytes. Only level 1, which has no chunks, needs so much.
-pub const SNAPSHOT_MESSAGE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - MESSAGE_HEAD_BYTES_MAX;
+pub const SNAPSHOT_MESSAGE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - MESSAGE_HEADER_BYTES_MAX;
 /// Size of a snapshot chunk unless configured otherwise, and the largest one, in bytes.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 256 * 1024;
 /// Chunks of one snapshot that a follower has requested and not yet put in order.
@@ -91,7 +91,7 @@ pub const SNAPSHOT_RETRIES_MAX: u32 = 16;
 /// passes, whatever its size; the others wait for the leader's next attempt.
 pub const SNAPSHOT_TRANSFER_BYTES_MAX: usize = 2 * MAX_STATE_BYTES;
 /// Shortest time between two log lines of a host about limits that were reached, in milliseconds.
-pub const LIMIT_NOTICE_MS: u64 = 10_000;
+pub const LIMIT_LOG_INTERVAL_MS: u64 = 10_000;
 
 /// How far the commit index written down may stay behind between two ticks, in entries.
 pub const COMMIT_WRITE_LAG: u64 = 1_024;
@@ -101,17 +101,17 @@ pub const VOTERS_MAX: usize = 192;
 /// Entries that a new member may still miss when it gets its vote.
 pub const PROMOTION_LAG_MAX: u64 = 256;
 /// Groups led on one shard whose new members on the same node catch up at the same time; the others wait.
-pub const GROUPS_ADDING_MEMBERS_MAX: usize = 8;
+pub const NEW_MEMBERS_PER_NODE_MAX: usize = 8;
 /// The same over all nodes that are not known to be down.
-pub const NEW_MEMBERS_MAX: usize = 4 * GROUPS_ADDING_MEMBERS_MAX;
+pub const NEW_MEMBERS_MAX: usize = 4 * NEW_MEMBERS_PER_NODE_MAX;
 /// How long a membership change waits for a member that has not responded before that is logged, in milliseconds.
-pub const MOVE_WAIT_UNLOGGED_MS: u64 = 10_000;
+pub const REASSIGNMENT_LOG_DELAY_MS: u64 = 10_000;
 /// Time between two log lines of one shard about changes that wait for the same node, in milliseconds.
-pub const MOVE_WAIT_LOG_INTERVAL_MS: u64 = 60_000;
+pub const REASSIGNMENT_LOG_INTERVAL_MS: u64 = 60_000;
 /// Followers of groups led on one shard that are sent entries from the disk at the same time; the others wait.
 pub const CATCH_UP_FOLLOWERS_MAX: usize = 8;
 /// How long such a follower may go on while others wait, in milliseconds.
-pub const CATCH_UP_TURN_MS: u64 = 1_000;
+pub const CATCH_UP_SLOT_MS: u64 = 1_000;
 /// How long such a follower may be sent nothing before another one gets its turn, in milliseconds.
 pub const CATCH_UP_IDLE_TIMEOUT_MS: u64 = 500;
 /// Entries in one raft message on the wire.
@@ -119,9 +119,9 @@ pub const MESSAGE_ENTRIES_MAX: usize = 64 * 1024;
 /// Bytes of one replica message on the wire, with the key of its partition. Peer frames have the same limit.
 pub const MESSAGE_BYTES_MAX: usize = 160 * 1024 * 1024;
 /// Bytes of a replica message that are not payload; the heads of an append's entries count as payload.
-const MESSAGE_HEAD_BYTES_MAX: usize = 16 * 1024;
+const MESSAGE_HEADER_BYTES_MAX: usize = 16 * 1024;
 const _: () = {
-    let payload_max = MESSAGE_BYTES_MAX - MESSAGE_HEAD_BYTES_MAX;
+    let payload_max = MESSAGE_BYTES_MAX - MESSAGE_HEADER_BYTES_MAX;
     assert!(ENTRY_DATA_BYTES_MAX + APPEND_MESSAGE_BYTES_MAX as usize <= payload_max);
     assert!(PREFIX_CHUNK_BYTES_MAX <= payload_max);
     assert!(SNAPSHOT_CHUNK_BYTES_MAX <= payload_max);
@@ -132,7 +132,7 @@ const _: () = {
 pub const MESSAGE_CONTEXT_BYTES_MAX: usize = 64;
 
 /// Sleeping groups of one shard that hear with each tick that a node went down or came back.
-pub const SLEEPERS_TOLD_PER_TICK_MAX: usize = 64;
+pub const PEER_EVENTS_PER_TICK_MAX: usize = 64;
 /// Periodic checks at which a stopped replica wakes the other members of its group again.
 pub const STOP_NOTICES_MAX: u8 = 3;
 /// Times a group campaigns ahead of its election timeout after a peer certainly went down.
@@ -141,13 +141,13 @@ pub const CAMPAIGN_TRIES_MAX: u8 = 4;
 /// Free disk space below which appends are refused unless configured otherwise, in bytes.
 pub const DISK_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
 /// The reserve has so many parts, and the cluster's own groups write until one is left, unless space is set aside.
-pub const DISK_RESERVE_PARTS: u64 = 16;
+pub const DISK_RESERVE_DIVISOR: u64 = 16;
 
 /// Space that a server sets aside on its volume for the cluster's own groups, should others take the rest, in bytes.
-pub const SPACE_SET_ASIDE_BYTES: u64 = 16 << 20;
+pub const PREALLOCATED_RESERVE_BYTES: u64 = 16 << 20;
 
 /// What is given up of it beyond the entries that are to be written, in bytes: blocks, and those of a new file.
-pub const SPACE_RELEASED_BYTES_MIN: u64 = 32 << 10;
+pub const RESERVE_RELEASE_OVERHEAD_BYTES: u64 = 32 << 10;
 
 /// Election timeouts without a leader for which a member with a full disk does not campaign.
 pub const FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS: usize = 2;
@@ -156,7 +156,7 @@ pub const FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS: usize = 2;
 pub const FULL_DISK_TRANSFER_INTERVAL_TIMEOUTS: u64 = 4;
 
 /// Shortest time between two log lines of a host about writes that have to wait, in milliseconds.
-pub const STALL_NOTICE_MS: u64 = 10_000;
+pub const STALL_LOG_INTERVAL_MS: u64 = 10_000;
 
 /// How long the disk's word on its free space holds where there is much, in milliseconds, and how much that is, in
 /// bytes.
@@ -176,13 +176,13 @@ pub const TAIL_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// How long a closed segment that nobody syncs waits for its index file at least, in milliseconds: Linux writes what is
 /// 30 s old by itself.
-pub const REST_MS: u64 = 35_000;
+pub const WRITEBACK_WAIT_MS: u64 = 35_000;
 
 /// Size at which a file of a compacted prefix is closed, whatever the segment size: a member that fetches one checks
 /// each file in one go, in bytes.
 pub const COMPACTED_FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Times a member asks again for a piece of a compacted prefix before it waits for another snapshot.
-pub const PREFIX_REQUESTS_REPEATED_MAX: u32 = 8;
+pub const PREFIX_REQUEST_RETRIES_MAX: u32 = 8;
 
 /// Applied entries of an awake replica whose checksums it keeps, to compare a checkpoint that it has already passed.
 pub const RECENT_CHECKSUMS_MAX: usize = 512;

@@ -9,25 +9,25 @@ const TARGET: &str = "chronik_raft";
 
 /// The logger every raft node of this process gets.
 pub(crate) fn raft_logger() -> Logger {
-    Logger::root(Bridge, slog::o!())
+    Logger::root(TracingDrain, slog::o!())
 }
 
-struct Bridge;
+struct TracingDrain;
 
-impl Drain for Bridge {
+impl Drain for TracingDrain {
     type Ok = ();
     type Err = Never;
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
         match record.level() {
             Level::Critical => {
-                tracing::error!(target: TARGET, values = %Values(record, values), "{}", record.msg());
+                tracing::error!(target: TARGET, values = %LazyValues(record, values), "{}", record.msg());
             }
             Level::Error | Level::Warning | Level::Info => {
-                tracing::debug!(target: TARGET, values = %Values(record, values), "{}", record.msg());
+                tracing::debug!(target: TARGET, values = %LazyValues(record, values), "{}", record.msg());
             }
             Level::Debug | Level::Trace => {
-                tracing::trace!(target: TARGET, values = %Values(record, values), "{}", record.msg());
+                tracing::trace!(target: TARGET, values = %LazyValues(record, values), "{}", record.msg());
             }
         }
         Ok(())
@@ -35,22 +35,22 @@ impl Drain for Bridge {
 }
 
 /// Formats a record's values only if somebody listens: `tracing` drops the event before it formats its fields.
-struct Values<'a>(&'a Record<'a>, &'a OwnedKVList);
+struct LazyValues<'a>(&'a Record<'a>, &'a OwnedKVList);
 
-impl std::fmt::Display for Values<'_> {
+impl std::fmt::Display for LazyValues<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut line = Line { out: f, first: true };
+        let mut line = KeyValueWriter { out: f, first: true };
         slog::KV::serialize(&self.0.kv(), self.0, &mut line).map_err(|_| std::fmt::Error)?;
         slog::KV::serialize(self.1, self.0, &mut line).map_err(|_| std::fmt::Error)
     }
 }
 
-struct Line<'a, 'b> {
+struct KeyValueWriter<'a, 'b> {
     out: &'a mut std::fmt::Formatter<'b>,
     first: bool,
 }
 
-impl slog::Serializer for Line<'_, '_> {
+impl slog::Serializer for KeyValueWriter<'_, '_> {
     fn emit_arguments(&mut self, key: slog::Key, value: &std::fmt::Arguments<'_>) -> slog::Result {
         let space = if self.first { "" } else { " " };
         self.first = false;

@@ -30,7 +30,7 @@ pub struct TargetMember {
     /// The member.
     pub id: MemberId,
     /// Whether it shall have a vote. Nobody loses a vote but by leaving.
-    pub votes: bool,
+    pub is_voter: bool,
 }
 
 /// Members of a group as its replica has applied them, by node.
@@ -55,20 +55,20 @@ pub(crate) enum MemberChange {
 
 /// What a leader does next about the members of its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum MembershipStep {
     /// The group has reached its target.
-    Settled,
+    TargetReached,
     /// No change can be made yet, for example because a member has to catch up.
     Wait,
     /// Propose this.
     Propose(MemberChange),
     /// The leader is not part of the target: somebody else has to lead.
-    HandOver,
+    TransferLeadership,
 }
 
 impl Members {
     /// A group of these voters.
-    pub(crate) fn of(voters: impl IntoIterator<Item = MemberId>) -> Members {
+    pub(crate) fn from_voters(voters: impl IntoIterator<Item = MemberId>) -> Members {
         let mut voters: Vec<u64> = voters.into_iter().map(raft_id).collect();
         voters.sort_unstable();
         Members { voters, joining: Vec::new() }
@@ -127,11 +127,11 @@ impl Members {
     }
 
     /// The members as raft knows them at a replica. Raft takes no snapshot for somebody who is not in it, and an older
-    /// snapshot of the group may know nothing of `own` yet: it counts as following.
-    pub(crate) fn conf_state(&self, own: Option<u64>) -> ConfState {
+    /// snapshot of the group may know nothing of `own_id` yet: it counts as following.
+    pub(crate) fn conf_state(&self, own_id: Option<u64>) -> ConfState {
         let mut state = ConfState::default();
         let mut joining = self.joining.clone();
-        joining.extend(own.filter(|own| !self.contains(*own)));
+        joining.extend(own_id.filter(|own_id| !self.contains(*own_id)));
         state.set_voters(self.voters.clone());
         state.set_learners(joining);
         state
@@ -165,61 +165,61 @@ impl Members {
     }
 
     /// The members by node.
-    pub(crate) fn named(&self) -> Membership {
-        let named = |ids: &[u64]| {
-            let mut named: Vec<MemberId> = ids.iter().copied().filter_map(member_of).collect();
-            named.sort_unstable();
-            named
+    pub(crate) fn to_membership(&self) -> Membership {
+        let sorted_members = |ids: &[u64]| {
+            let mut sorted_members: Vec<MemberId> = ids.iter().copied().filter_map(member_of).collect();
+            sorted_members.sort_unstable();
+            sorted_members
         };
-        Membership { voters: named(&self.voters), joining: named(&self.joining) }
+        Membership { voters: sorted_members(&self.voters), joining: sorted_members(&self.joining) }
     }
 
     /// Whether the group consists of exactly the target members, and all that should vote do.
     pub(crate) fn matches(&self, target: &[TargetMember]) -> bool {
         let is_satisfied = |member: &TargetMember| {
             let id = raft_id(member.id);
-            if member.votes { self.is_voter(id) } else { self.contains(id) }
+            if member.is_voter { self.is_voter(id) } else { self.contains(id) }
         };
         target.iter().all(is_satisfied) && self.ids().count() == target.len()
     }
 
-    /// The leader `own`'s next step towards `target`. A change for which `is_ready` is false has to wait, and does not
+    /// The leader `own_id`'s next step towards `target`. A change for which `is_ready` is false has to wait, and does not
     /// hold up the changes of other members.
     pub(crate) fn next_step(
         &self,
         target: &[TargetMember],
-        own: u64,
+        own_id: u64,
         mut is_ready: impl FnMut(MemberChange) -> bool,
-    ) -> Step {
-        let mut waits = false;
+    ) -> MembershipStep {
+        let mut is_waiting = false;
         for member in target {
             let id = raft_id(member.id);
             let other =
                 self.ids().find(|known| *known != id && crate::ids::node_of(*known) == Some(member.id.node));
             let change = match other {
                 // The leader itself has been given a new place: somebody else has to see to it.
-                Some(other) if other == own => return Step::HandOver,
+                Some(other) if other == own_id => return MembershipStep::TransferLeadership,
                 // Its node was a member on a disk that is lost, or in an earlier stay: that one goes first.
                 Some(other) => member_of(other).map(MemberChange::Remove),
                 None if !self.contains(id) => Some(MemberChange::Add(member.id)),
-                None if !member.votes || self.is_voter(id) => continue,
+                None if !member.is_voter || self.is_voter(id) => continue,
                 None => Some(MemberChange::Promote(member.id)),
             };
             match change.filter(|change| is_ready(*change)) {
-                Some(change) => return Step::Propose(change),
-                None => waits = true,
+                Some(change) => return MembershipStep::Propose(change),
+                None => is_waiting = true,
             }
         }
-        if waits {
-            return Step::Wait;
+        if is_waiting {
+            return MembershipStep::Wait;
         }
         let is_target = |id: &u64| target.iter().any(|member| raft_id(member.id) == *id);
-        let leaving = || self.ids().filter(|id| *id != own && !is_target(id)).filter_map(member_of);
+        let leaving = || self.ids().filter(|id| *id != own_id && !is_target(id)).filter_map(member_of);
         match leaving().map(MemberChange::Remove).find(|change| is_ready(*change)) {
-            Some(change) => Step::Propose(change),
-            None if leaving().next().is_some() => Step::Wait,
-            None if is_target(&own) => Step::Settled,
-            None => Step::HandOver,
+            Some(change) => MembershipStep::Propose(change),
+            None if leaving().next().is_some() => MembershipStep::Wait,
+            None if is_target(&own_id) => MembershipStep::TargetReached,
+            None => MembershipStep::TransferLeadership,
         }
     }
 
@@ -295,34 +295,37 @@ mod tests {
 
     fn target(members: &[(i32, u32)]) -> Vec<TargetMember> {
         let to_voter =
-            |(node, generation): &(i32, u32)| TargetMember { id: member(*node, *generation), votes: true };
+            |(node, generation): &(i32, u32)| TargetMember { id: member(*node, *generation), is_voter: true };
         members.iter().map(to_voter).collect()
     }
 
     fn initial(nodes: &[i32]) -> Members {
-        Members::of(nodes.iter().map(|node| member(*node, 0)))
+        Members::from_voters(nodes.iter().map(|node| member(*node, 0)))
     }
 
     /// Walks from `from` to `target`, handing leadership over to the first target voter. Returns the steps.
-    fn walk(mut members: Members, target: &[TargetMember], mut leader: MemberId) -> Vec<String> {
+    fn steps_to_target(mut members: Members, target: &[TargetMember], mut leader: MemberId) -> Vec<String> {
         let mut steps = Vec::new();
         for _ in 0..40 {
             let before = members.clone();
             match members.next_step(target, raft_id(leader), |_| true) {
-                Step::Settled => return steps,
-                Step::Wait => panic!("everybody has caught up"),
-                Step::HandOver => {
-                    let heir = target
-                        .iter()
-                        .find(|heir| heir.id.node != leader.node && members.is_voter(raft_id(heir.id)));
-                    leader = heir.expect("somebody else has a vote").id;
+                MembershipStep::TargetReached => return steps,
+                MembershipStep::Wait => panic!("everybody has caught up"),
+                MembershipStep::TransferLeadership => {
+                    let successor = target.iter().find(|successor| {
+                        successor.id.node != leader.node && members.is_voter(raft_id(successor.id))
+                    });
+                    leader = successor.expect("somebody else has a vote").id;
                     steps.push(format!("lead {}", leader.node));
                 }
-                Step::Propose(change) => {
+                MembershipStep::Propose(change) => {
                     assert!(members.apply(change), "{change:?} changes nothing");
-                    let moved =
+                    let voters_only_in =
                         |a: &Members, b: &Members| a.voters.iter().filter(|id| !b.is_voter(**id)).count();
-                    assert!(moved(&before, &members) + moved(&members, &before) <= 1, "one vote at a time");
+                    assert!(
+                        voters_only_in(&before, &members) + voters_only_in(&members, &before) <= 1,
+                        "one vote at a time"
+                    );
                     steps.push(match change {
                         MemberChange::Add(member) => format!("+{}.{}", member.node, member.generation),
                         MemberChange::Promote(member) => format!("^{}", member.node),
@@ -335,31 +338,34 @@ mod tests {
     }
 
     #[test]
-    fn members_come_before_others_go() {
-        let steps = walk(initial(&[1, 2, 3]), &target(&[(4, 1), (1, 0), (2, 0)]), member(1, 0));
+    fn new_members_are_promoted_before_old_ones_are_removed() {
+        let steps = steps_to_target(initial(&[1, 2, 3]), &target(&[(4, 1), (1, 0), (2, 0)]), member(1, 0));
         assert_eq!(steps, ["+4.1", "^4", "-3.0"]);
-        let steps = walk(initial(&[1, 2, 3]), &target(&[(4, 1), (5, 2), (6, 3)]), member(1, 0));
+        let steps = steps_to_target(initial(&[1, 2, 3]), &target(&[(4, 1), (5, 2), (6, 3)]), member(1, 0));
         assert_eq!(steps, ["+4.1", "^4", "+5.2", "^5", "+6.3", "^6", "-2.0", "-3.0", "lead 4", "-1.0"]);
-        assert_eq!(walk(initial(&[1]), &target(&[(2, 1)]), member(1, 0)), ["+2.1", "^2", "lead 2", "-1.0"]);
-        assert!(walk(initial(&[1, 2]), &target(&[(1, 0), (2, 0)]), member(2, 0)).is_empty());
+        assert_eq!(
+            steps_to_target(initial(&[1]), &target(&[(2, 1)]), member(1, 0)),
+            ["+2.1", "^2", "lead 2", "-1.0"]
+        );
+        assert!(steps_to_target(initial(&[1, 2]), &target(&[(1, 0), (2, 0)]), member(2, 0)).is_empty());
     }
 
     #[test]
-    fn a_lost_disk_leaves_before_its_successor_comes() {
-        let steps = walk(initial(&[1, 2, 3]), &target(&[(1, 0), (2, 0), (3, 7)]), member(2, 0));
+    fn member_on_a_lost_disk_is_removed_before_its_replacement_is_added() {
+        let steps = steps_to_target(initial(&[1, 2, 3]), &target(&[(1, 0), (2, 0), (3, 7)]), member(2, 0));
         assert_eq!(steps, ["-3.0", "+3.7", "^3"]);
     }
 
     #[test]
-    fn nobody_goes_before_the_new_ones_hold_the_log_and_followers_stay_followers() {
+    fn removal_waits_for_new_voters_and_non_voters_are_not_promoted() {
         let mut members = initial(&[1, 2, 3]);
         let target = target(&[(1, 0), (2, 0), (4, 1)]);
         members.apply(MemberChange::Add(member(4, 1)));
-        assert_eq!(members.next_step(&target, 2, |_| false), Step::Wait);
-        let follower = [TargetMember { id: member(4, 1), votes: false }];
+        assert_eq!(members.next_step(&target, 2, |_| false), MembershipStep::Wait);
+        let follower = [TargetMember { id: member(4, 1), is_voter: false }];
         let all: Vec<TargetMember> =
             self::target(&[(1, 0), (2, 0), (3, 0)]).into_iter().chain(follower).collect();
-        assert_eq!(members.next_step(&all, 2, |_| true), Step::Settled);
+        assert_eq!(members.next_step(&all, 2, |_| true), MembershipStep::TargetReached);
     }
 
     #[test]
@@ -367,12 +373,12 @@ mod tests {
         let members = initial(&[1, 2, 3]);
         let is_safe = |change| members.has_majority_after(change, |id| id != raft_id(member(3, 0)));
         let step = |nodes: &[(i32, u32)]| members.next_step(&target(nodes), raft_id(member(1, 0)), is_safe);
-        assert_eq!(step(&[(1, 0)]), Step::Propose(MemberChange::Remove(member(3, 0))));
-        assert_eq!(step(&[(1, 0), (3, 0)]), Step::Wait);
+        assert_eq!(step(&[(1, 0)]), MembershipStep::Propose(MemberChange::Remove(member(3, 0))));
+        assert_eq!(step(&[(1, 0), (3, 0)]), MembershipStep::Wait);
     }
 
     #[test]
-    fn changes_that_make_no_sense_change_nothing() {
+    fn invalid_changes_are_ignored() {
         let mut members = initial(&[1]);
         assert!(!members.apply(MemberChange::Remove(member(1, 0))), "the last voter stays");
         assert!(!members.apply(MemberChange::Promote(member(2, 0))), "nobody votes who did not follow");
@@ -384,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn members_and_changes_round_trip_and_nonsense_does_not() {
+    fn members_and_changes_round_trip_and_invalid_bytes_are_rejected() {
         let mut members = initial(&[0, 1, i32::MAX]);
         members.apply(MemberChange::Add(member(7, u32::MAX)));
         assert_eq!(Members::decode(members.encode()), Ok(members.clone()));

@@ -11,9 +11,9 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong};
 
 use crate::compaction::CompactionState;
-use crate::config::{Machine, MachineError};
+use crate::config::{StateMachine, StateMachineError};
 use crate::limits;
-use crate::producers::{AbortedTransactions, Producers};
+use crate::producers::{AbortedTransactions, AppliedProducers};
 
 const VERSION: u8 = 3;
 /// The same, preceded by the log checksum. Requires level 2.
@@ -22,17 +22,17 @@ const VERSION_WITH_CHECKSUM: u8 = 4;
 /// State that is a pure function of the applied entries.
 #[derive(Default)]
 pub(crate) struct ReplicatedState {
-    pub(crate) producers: Producers,
+    pub(crate) producers: AppliedProducers,
     pub(crate) aborted: AbortedTransactions,
     pub(crate) compaction: CompactionState,
-    pub(crate) machine: Option<Box<dyn Machine>>,
+    pub(crate) state_machine: Option<Box<dyn StateMachine>>,
 }
 
 /// Why a snapshot's bytes could not be taken over.
 #[derive(Debug)]
 pub(crate) enum RestoreError {
     Decode(DecodeError),
-    Machine(MachineError),
+    StateMachine(StateMachineError),
 }
 
 impl ReplicatedState {
@@ -47,16 +47,16 @@ impl ReplicatedState {
             None => out.put_u8(VERSION),
         }
         if is_injected(Mutant::ProducersNotSaved) {
-            Producers::forgetful().encode(&mut out);
+            AppliedProducers::all_expired().encode(&mut out);
         } else {
             self.producers.encode(&mut out);
         }
         self.aborted.encode(&mut out);
         self.compaction.encode(&mut out);
-        match &self.machine {
-            Some(machine) => {
+        match &self.state_machine {
+            Some(state_machine) => {
                 out.put_u8(1);
-                let state = machine.snapshot();
+                let state = state_machine.snapshot();
                 put_unsigned_varlong(&mut out, state.len() as u64);
                 out.put_slice(&state);
             }
@@ -67,10 +67,10 @@ impl ReplicatedState {
 
     /// Replaces the state and returns the log checksum, if the snapshot has one. Unchanged if the bytes do not decode.
     pub(crate) fn restore(&mut self, bytes: Bytes) -> Result<Option<u64>, RestoreError> {
-        let Decoded { checksum, producers, aborted, compaction, machine } =
+        let DecodedSnapshot { checksum, producers, aborted, compaction, state_machine } =
             decode(bytes).map_err(RestoreError::Decode)?;
-        if let (Some(own), Some(state)) = (&mut self.machine, machine) {
-            own.restore(&state).map_err(RestoreError::Machine)?;
+        if let (Some(own), Some(state)) = (&mut self.state_machine, state_machine) {
+            own.restore(&state).map_err(RestoreError::StateMachine)?;
         }
         self.producers = producers;
         self.aborted = aborted;
@@ -88,19 +88,19 @@ pub(crate) fn is_valid(bytes: Bytes) -> bool {
 ///
 /// # Errors
 /// The bytes are no snapshot.
-pub fn machine_state(snapshot: &Snapshot) -> Result<Option<Bytes>, DecodeError> {
-    decode(snapshot.machine.clone()).map(|decoded| decoded.machine)
+pub fn state_machine_snapshot(snapshot: &Snapshot) -> Result<Option<Bytes>, DecodeError> {
+    decode(snapshot.state_machine.clone()).map(|decoded| decoded.state_machine)
 }
 
-struct Decoded {
+struct DecodedSnapshot {
     checksum: Option<u64>,
-    producers: Producers,
+    producers: AppliedProducers,
     aborted: AbortedTransactions,
     compaction: CompactionState,
-    machine: Option<Bytes>,
+    state_machine: Option<Bytes>,
 }
 
-fn decode(bytes: Bytes) -> Result<Decoded, DecodeError> {
+fn decode(bytes: Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let mut reader = Reader::new(bytes);
     reader.at("snapshot");
     let checksum = match reader.read_u8()? {
@@ -108,11 +108,11 @@ fn decode(bytes: Bytes) -> Result<Decoded, DecodeError> {
         VERSION_WITH_CHECKSUM => Some(reader.read_u64()?),
         other => return Err(DecodeError::unknown("snapshot version", other)),
     };
-    let producers = Producers::decode(&mut reader)?;
+    let producers = AppliedProducers::decode(&mut reader)?;
     let aborted = AbortedTransactions::decode(&mut reader)?;
     let compaction = CompactionState::decode(&mut reader)?;
     reader.at("machine state");
-    let machine = match reader.read_u8()? {
+    let state_machine = match reader.read_u8()? {
         0 => None,
         1 => {
             let length = reader.read_bounded(limits::SNAPSHOT_BYTES_MAX)?;
@@ -121,7 +121,7 @@ fn decode(bytes: Bytes) -> Result<Decoded, DecodeError> {
         other => return Err(DecodeError::unknown("machine mark", other)),
     };
     reader.finish()?;
-    Ok(Decoded { checksum, producers, aborted, compaction, machine })
+    Ok(DecodedSnapshot { checksum, producers, aborted, compaction, state_machine })
 }
 
 #[cfg(test)]
@@ -131,7 +131,7 @@ mod tests {
     use chronik_wire::types::Offset;
 
     use super::*;
-    use crate::producers::{Aborted, Numbers, ProducerBatch};
+    use crate::producers::{AbortedRange, ProducerBatch, SequenceRange};
 
     #[test]
     fn a_state_above_256_mib_is_decoded() {
@@ -143,20 +143,20 @@ mod tests {
         // Zeroed pages that are never touched take no memory.
         let mut bytes = vec![0; head.len() + STATE_BYTES];
         bytes[..head.len()].copy_from_slice(&head);
-        assert_eq!(decode(bytes.into()).unwrap().machine.unwrap().len(), STATE_BYTES);
+        assert_eq!(decode(bytes.into()).unwrap().state_machine.unwrap().len(), STATE_BYTES);
     }
 
     #[test]
-    fn a_snapshot_keeps_its_bytes() {
+    fn snapshot_format_is_stable() {
         let mut state = ReplicatedState::default();
         state.producers.apply_clock(1_000, 0);
-        let numbers = Some(Numbers { first: 5, last: 300 });
+        let sequences = Some(SequenceRange { first: 5, last: 300 });
         for (producer, transactional) in [(7, false), (9_000, true)] {
-            let batch = ProducerBatch { producer, epoch: 2, numbers, transactional };
+            let batch = ProducerBatch { producer, epoch: 2, sequences, transactional };
             state.producers.apply_batch(&batch, Offset(40), -1, Index(producer as u64));
         }
-        let [first, last, stable] = [30, 33, 31].map(Offset);
-        state.aborted.push(Aborted { producer: 7, first, last, stable });
+        let [first, last, last_stable] = [30, 33, 31].map(Offset);
+        state.aborted.push(AbortedRange { producer: 7, first, last, last_stable });
         let plan = CompactionPlan { up_to: Offset(90), tombstones_below: Offset(7), file_bytes: 1 << 20 };
         state.compaction.apply(plan, 1_000);
         let bytes = state.encode(None);

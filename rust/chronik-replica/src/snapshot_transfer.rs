@@ -25,7 +25,7 @@ pub struct SnapshotId {
 }
 
 impl SnapshotId {
-    pub(crate) fn of(index: Index, encoded: &[u8]) -> SnapshotId {
+    pub(crate) fn from_encoded(index: Index, encoded: &[u8]) -> SnapshotId {
         SnapshotId { index, length: encoded.len(), crc: Snapshot::stated_crc(encoded).unwrap_or_default() }
     }
 }
@@ -38,7 +38,7 @@ pub(crate) struct Reassembly {
     /// The beginning of the snapshot, without gaps.
     received: BytesMut,
     /// Chunks that arrived before an earlier one, by position.
-    early: BTreeMap<usize, Bytes>,
+    out_of_order: BTreeMap<usize, Bytes>,
     /// Every chunk below this position has been requested.
     requested: usize,
 }
@@ -49,7 +49,7 @@ impl Reassembly {
             length,
             chunk_bytes: chunk_bytes.clamp(1, limits::SNAPSHOT_CHUNK_BYTES_MAX),
             received: BytesMut::with_capacity(length),
-            early: BTreeMap::new(),
+            out_of_order: BTreeMap::new(),
             requested: 0,
         }
     }
@@ -59,7 +59,7 @@ impl Reassembly {
         let from = self.requested.max(self.received.len());
         self.requested = self.window_end();
         let positions = (from..self.requested).step_by(self.chunk_bytes);
-        positions.filter(|at| !self.early.contains_key(at)).map(|at| self.chunk_at(at)).collect()
+        positions.filter(|at| !self.out_of_order.contains_key(at)).map(|at| self.chunk_at(at)).collect()
     }
 
     /// Treats all open requests as lost.
@@ -76,9 +76,9 @@ impl Reassembly {
             && position.is_multiple_of(self.chunk_bytes)
             && chunk.len() == self.chunk_at(position).len();
         if is_expected {
-            self.early.insert(position, chunk);
+            self.out_of_order.insert(position, chunk);
         }
-        while let Some(next) = self.early.remove(&self.received.len()) {
+        while let Some(next) = self.out_of_order.remove(&self.received.len()) {
             self.received.extend_from_slice(&next);
         }
     }
@@ -134,23 +134,23 @@ mod tests {
 
     #[test]
     fn only_missing_chunks_within_the_window_are_requested() {
-        let whole: Bytes = (0..95).collect();
-        let mut reassembly = Reassembly::new(whole.len(), 10);
+        let snapshot: Bytes = (0..95).collect();
+        let mut reassembly = Reassembly::new(snapshot.len(), 10);
         assert_eq!(reassembly.take_requests().len(), limits::SNAPSHOT_CHUNKS_IN_FLIGHT_MAX);
         // Two early chunks, a duplicate, one beyond the window, a misaligned one and a short one.
         for range in [20..30, 10..20, 10..20, 80..90, 35..45, 0..9] {
-            reassembly.add(range.start, whole.slice(range));
+            reassembly.add(range.start, snapshot.slice(range));
         }
         assert!(reassembly.take_requests().is_empty());
         reassembly.forget_requests();
         assert_eq!(reassembly.take_requests(), [0..10, 30..40, 40..50, 50..60, 60..70, 70..80]);
-        reassembly.add(0, whole.slice(0..10));
+        reassembly.add(0, snapshot.slice(0..10));
         assert_eq!(reassembly.take_requests(), [80..90, 90..95]);
         for at in (0..95).step_by(10).rev() {
-            reassembly.add(at, whole.slice(at..95.min(at + 10)));
+            reassembly.add(at, snapshot.slice(at..95.min(at + 10)));
         }
         assert!(reassembly.is_complete());
-        assert_eq!(reassembly.into_bytes(), whole);
+        assert_eq!(reassembly.into_bytes(), snapshot);
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub(crate) struct LogStorage {
     /// The first read that failed for good.
     fault: OnceLock<Arc<LogError>>,
     /// Raft was told of no entries, since there was no descriptor to read them with.
-    has_to_wait: Cell<bool>,
+    has_postponed_read: Cell<bool>,
     cold: RefCell<ColdReads>,
     /// Whether a follower may be sent entries that are not in memory.
     may_read_for_follower: Cell<bool>,
@@ -37,7 +37,7 @@ struct ColdReads {
     contexts: Vec<GetEntriesContext>,
     requested: Option<ColdBytes>,
     /// Bytes are being fetched.
-    fetching: bool,
+    is_prefetching: bool,
     /// How often the entries from an index on were not in memory, although they had been fetched.
     misses: BTreeMap<u64, u32>,
 }
@@ -48,7 +48,7 @@ impl LogStorage {
             log,
             members,
             fault: OnceLock::new(),
-            has_to_wait: Cell::new(false),
+            has_postponed_read: Cell::new(false),
             cold: RefCell::default(),
             may_read_for_follower: Cell::new(true),
             disk_read_requested: Cell::new(false),
@@ -69,15 +69,15 @@ impl LogStorage {
     /// What is to be fetched now, if something is and nothing is under way.
     pub(crate) fn take_cold_read(&self) -> Option<ColdBytes> {
         let mut cold = self.cold.borrow_mut();
-        let requested = if cold.fetching { None } else { cold.requested.take() };
-        cold.fetching |= requested.is_some();
+        let requested = if cold.is_prefetching { None } else { cold.requested.take() };
+        cold.is_prefetching |= requested.is_some();
         requested
     }
 
     /// The bytes were fetched: whom raft is to be called back for.
     pub(crate) fn on_cold_read(&self) -> Vec<GetEntriesContext> {
         let mut cold = self.cold.borrow_mut();
-        cold.fetching = false;
+        cold.is_prefetching = false;
         std::mem::take(&mut cold.contexts)
     }
 
@@ -87,16 +87,16 @@ impl LogStorage {
     }
 
     /// Whether entries that are there could not be read for the time being.
-    pub(crate) fn has_to_wait(&self) -> bool {
-        self.has_to_wait.get()
+    pub(crate) fn has_postponed_read(&self) -> bool {
+        self.has_postponed_read.get()
     }
 
     /// Lets raft ask again.
-    pub(crate) fn try_again(&self) {
-        self.has_to_wait.set(false);
+    pub(crate) fn clear_postponed_read(&self) {
+        self.has_postponed_read.set(false);
     }
 
-    fn note(&self, error: LogError) {
+    fn record_fault(&self, error: LogError) {
         // The first one names the cause.
         let _ = self.fault.set(Arc::new(error));
     }
@@ -135,10 +135,10 @@ impl Storage for LogStorage {
         let read = || self.log.entries(Index(low), Index(high), max_bytes);
         let mut misses = self.cold.borrow_mut().misses.remove(&low).unwrap_or_default();
         // Whoever waits for the disk learns what is wrong with it.
-        let waits = !context.can_async() || misses >= limits::COLD_READ_TRIES_MAX;
-        let (read, cold) = if waits { (read(), None) } else { at_hand(read) };
+        let is_blocking = !context.can_async() || misses >= limits::COLD_READ_TRIES_MAX;
+        let (read, cold) = if is_blocking { (read(), None) } else { at_hand(read) };
         if cold.is_some() && is_injected(Mutant::SlowReadIsCorruption) {
-            self.note(read.expect_err("what is not at hand was not read"));
+            self.record_fault(read.expect_err("what is not at hand was not read"));
             return Ok(Vec::new());
         }
         if let Some(bytes) = cold {
@@ -164,11 +164,11 @@ impl Storage for LogStorage {
             // Raft asks again for what it has not been given to apply. A replica that finds fewer entries than it asked
             // for does not campaign.
             Err(error) if error.is_transient() && !is_injected(Mutant::TransientErrorStops) => {
-                self.has_to_wait.set(true);
+                self.has_postponed_read.set(true);
                 Ok(Vec::new())
             }
             Err(error) if error.is_storage_fault() => {
-                self.note(error);
+                self.record_fault(error);
                 Ok(Vec::new())
             }
             Err(error) => Err(storage_error(error)),
@@ -193,7 +193,7 @@ impl Storage for LogStorage {
             Ok(stored) => stored,
             Err(error) if error.is_transient() => return Err(unavailable),
             Err(error) => {
-                self.note(error);
+                self.record_fault(error);
                 return Err(unavailable);
             }
         };
@@ -242,7 +242,7 @@ mod tests {
         let data = Bytes::from(vec![7; 300 << 10]);
         let entry = |index| LogEntry::new(Index(index), Term(1), EntryKind::Control, data.clone());
         log.append(&(1..=20).map(entry).collect::<Vec<_>>()).unwrap();
-        let storage = LogStorage::new(log, Members::of([MemberId::initial(NodeId(0))]));
+        let storage = LogStorage::new(log, Members::from_voters([MemberId::initial(NodeId(0))]));
         let read = |max_size: Option<u64>| {
             storage.entries(1, 21, max_size, GetEntriesContext::empty(false)).unwrap().len()
         };

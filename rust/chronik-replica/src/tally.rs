@@ -7,14 +7,14 @@ use chronik_log::Index;
 
 /// The results of log comparisons during one leadership, by Raft id. Each member is in at most one list.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
+pub(crate) struct ChecksumTally {
     /// Members whose logs match up to this index.
     matching: Vec<(u64, Index)>,
     /// Members whose logs differ at or before this index.
     differing: Vec<(u64, Index)>,
 }
 
-impl Tally {
+impl ChecksumTally {
     pub(crate) fn record_match(&mut self, member: u64, index: Index) {
         if !self.differs(member) {
             self.matching.retain(|(known, _)| *known != member);
@@ -37,7 +37,7 @@ impl Tally {
     }
 
     /// Whether a mismatch is not decided yet.
-    pub(crate) fn is_open(&self) -> bool {
+    pub(crate) fn has_undecided_mismatch(&self) -> bool {
         !self.differing.is_empty()
     }
 
@@ -55,9 +55,9 @@ impl Tally {
     /// Removes and returns the members whose logs differ where a majority holds the leader's.
     pub(crate) fn take_outvoted(&mut self, voters: &[u64]) -> Vec<u64> {
         let differing = std::mem::take(&mut self.differing);
-        let (outvoted, open): (Vec<_>, Vec<_>) =
+        let (outvoted, undecided): (Vec<_>, Vec<_>) =
             differing.into_iter().partition(|(_, index)| self.is_leader_supported(voters, *index));
-        self.differing = open;
+        self.differing = undecided;
         outvoted.into_iter().map(|(member, _)| member).collect()
     }
 }
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn a_match_below_the_mismatch_or_without_a_vote_decides_nothing() {
-        let (mut tally, voters) = (Tally::default(), [1, 2, 3]);
+        let (mut tally, voters) = (ChecksumTally::default(), [1, 2, 3]);
         assert!(tally.record_mismatch(2, Index(5)));
         tally.record_match(3, Index(4));
         tally.record_match(4, Index(9));
@@ -76,12 +76,12 @@ mod tests {
         assert!(tally.take_outvoted(&voters).is_empty() && !tally.is_leader_outvoted(&voters));
         tally.record_match(3, Index(5));
         assert_eq!(tally.take_outvoted(&voters), [2]);
-        assert!(!tally.is_open());
+        assert!(!tally.has_undecided_mismatch());
     }
 
     #[test]
     fn two_replicas_cannot_outvote_each_other() {
-        let mut tally = Tally::default();
+        let mut tally = ChecksumTally::default();
         tally.record_mismatch(2, Index(5));
         assert!(tally.take_outvoted(&[1, 2]).is_empty() && !tally.is_leader_outvoted(&[1, 2]));
     }

@@ -8,11 +8,11 @@ use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey};
 use raft::eraftpb::MessageType;
 
-fn is_append(flight: &Flight) -> bool {
-    matches!(&flight.message, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgAppend)
+fn is_append(envelope: &Envelope) -> bool {
+    matches!(&envelope.message, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgAppend)
 }
 
-fn strict(min_insync_replicas: usize) -> TopicSettings {
+fn with_min_isr(min_insync_replicas: usize) -> TopicSettings {
     TopicSettings { min_insync_replicas, replica_lag_max_ms: 500, ..TopicSettings::default() }
 }
 
@@ -22,60 +22,60 @@ fn world(settings: TopicSettings) -> World {
     world
 }
 
-fn appended(world: &mut World, acks: Acks) -> AppendReceiver {
-    world.host(1).append(KEY, batch(&["x"]), acks, LATE)
+fn append_with_acks(world: &mut World, acks: Acks) -> AppendReceiver {
+    world.host(1).append(KEY, batch(&["x"]), acks, NO_DEADLINE)
 }
 
 #[test]
-fn each_acks_level_waits_for_what_it_says() {
-    let mut world = world(strict(1));
+fn only_acks_all_waits_for_replication() {
+    let mut world = world(with_min_isr(1));
     // The leader's turn has run, nobody else's: written and synced here only.
-    let mut none = appended(&mut world, Acks::None);
-    let mut leader = appended(&mut world, Acks::Leader);
-    let mut all = appended(&mut world, Acks::All);
-    assert!(is_open(&mut none));
+    let mut none = append_with_acks(&mut world, Acks::None);
+    let mut leader = append_with_acks(&mut world, Acks::Leader);
+    let mut all = append_with_acks(&mut world, Acks::All);
+    assert!(is_pending(&mut none));
     world.turn(NodeId(1));
     assert_eq!(none.try_recv().unwrap(), ok(0));
     assert_eq!(leader.try_recv().unwrap(), ok(1));
-    assert!(is_open(&mut all));
+    assert!(is_pending(&mut all));
     world.settle();
     assert_eq!(all.try_recv().unwrap(), ok(2));
 }
 
 #[test]
 fn no_ack_without_a_quorum_even_with_min_insync_one() {
-    let mut world = world(strict(1));
+    let mut world = world(with_min_isr(1));
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
-    let mut all = appended(&mut world, Acks::All);
+    let mut all = append_with_acks(&mut world, Acks::All);
     world.ticks(5);
-    assert!(is_open(&mut all));
+    assert!(is_pending(&mut all));
     assert_eq!(world.view(1).high_watermark, Offset(0), "the end shows committed records only");
 }
 
 #[test]
-fn min_insync_all_waits_for_the_last_member() {
-    let mut world = world(strict(3));
-    world.hold = Some(Box::new(|flight| is_append(flight) && flight.to == NodeId(3)));
-    let mut all = appended(&mut world, Acks::All);
+fn min_insync_of_three_waits_for_all_three_replicas() {
+    let mut world = world(with_min_isr(3));
+    world.hold = Some(Box::new(|envelope| is_append(envelope) && envelope.to == NodeId(3)));
+    let mut all = append_with_acks(&mut world, Acks::All);
     world.settle();
     assert_eq!(world.view(1).high_watermark, Offset(1), "committed by two of three");
-    assert!(is_open(&mut all), "but three must hold it");
+    assert!(is_pending(&mut all), "but three must hold it");
     world.release();
     assert_eq!(all.try_recv().unwrap(), ok(0));
 }
 
 #[test]
-fn a_group_of_one_needs_no_more_than_itself() {
+fn min_insync_is_capped_at_one_in_a_single_replica_group() {
     let mut world = World::new(1);
-    world.create_all(KEY, strict(2));
+    world.create_all(KEY, with_min_isr(2));
     assert_eq!(world.produce(1, batch(&["x"])), ok(0));
 }
 
 #[test]
-fn too_few_members_after_the_append_is_told_at_the_deadline() {
-    let mut world = world(strict(3));
-    world.hold = Some(Box::new(|flight| is_append(flight) && flight.to == NodeId(3)));
+fn not_enough_replicas_after_append_is_reported_at_the_deadline() {
+    let mut world = world(with_min_isr(3));
+    world.hold = Some(Box::new(|envelope| is_append(envelope) && envelope.to == NodeId(3)));
     let deadline_ms = world.now_ms + 200;
     let mut all = world.host(1).append(KEY, batch(&["x"]), Acks::All, deadline_ms);
     assert_eq!(world.wait(&mut all), Err(AppendError::NotEnoughReplicasAfterAppend));
@@ -85,30 +85,34 @@ fn too_few_members_after_the_append_is_told_at_the_deadline() {
 }
 
 #[test]
-fn too_few_members_in_sync_refuses_before_the_append() {
-    let mut world = world(strict(2));
+fn isr_below_min_insync_rejects_the_batch_before_appending() {
+    let mut world = world(with_min_isr(2));
     world.produce(1, batch(&["a"])).unwrap();
     world.isolate(3);
     world.ticks(60);
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
     assert_eq!(world.produce(1, batch(&["b"])), ok(1), "two are enough");
-    world.host(1).set_settings(KEY, strict(3));
+    world.host(1).set_settings(KEY, with_min_isr(3));
     let rejected = world.produce(1, batch(&["c"]));
     assert_eq!(rejected, Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
-    let mut weaker = appended(&mut world, Acks::Leader);
-    assert_eq!(world.wait(&mut weaker), ok(2), "nothing was appended in between, and acks=1 does not ask");
+    let mut leader_ack = append_with_acks(&mut world, Acks::Leader);
+    assert_eq!(
+        world.wait(&mut leader_ack),
+        ok(2),
+        "nothing was appended in between, and acks=1 does not ask"
+    );
     let change = world.host(1).take_leader_changes().pop().unwrap();
     assert_eq!(change.isr, [NodeId(1), NodeId(2)], "the smaller set was announced");
-    world.recover();
-    world.until("node 3 is back in sync", |world| world.view(1).in_sync.len() == 3);
+    world.heal_network();
+    world.tick_until("node 3 is back in sync", |world| world.view(1).in_sync.len() == 3);
     assert_eq!(world.produce(1, batch(&["d"])), ok(3));
     world.tick();
     assert_eq!(world.host(1).take_leader_changes().pop().unwrap().isr.len(), 3);
 }
 
 #[test]
-fn a_slow_member_does_not_slow_acks() {
-    let mut world = world(strict(2));
+fn a_slow_follower_does_not_delay_acks() {
+    let mut world = world(with_min_isr(2));
     world.isolate(3);
     for value in 0..20 {
         assert_eq!(world.produce(1, batch(&["x"])), ok(value));
@@ -122,18 +126,18 @@ fn a_slow_member_does_not_slow_acks() {
 }
 
 #[test]
-fn an_open_fate_is_a_timeout_and_a_truncated_entry_failed_for_sure() {
-    let mut world = world(strict(1));
+fn append_at_a_deposed_leader_fails_once_its_entry_is_overwritten() {
+    let mut world = world(with_min_isr(1));
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
-    let mut lost = appended(&mut world, Acks::All);
+    let mut lost = append_with_acks(&mut world, Acks::All);
     world.settle();
-    world.until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
+    world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
     let leader = world.confirmed_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["other"])), ok(0));
-    assert!(is_open(&mut lost), "its fate is open while nobody tells the old leader");
+    assert!(is_pending(&mut lost), "its fate is open while nobody tells the old leader");
     world.no_ticks.clear();
-    world.recover();
+    world.heal_network();
     let error = world.wait(&mut lost).unwrap_err();
     assert_eq!(error, AppendError::NotLeader { hint: Some(NodeId(leader)) }, "replaced by a committed entry");
     assert_eq!(world.values(1), ["other"]);
@@ -144,79 +148,83 @@ fn an_open_fate_is_a_timeout_and_a_truncated_entry_failed_for_sure() {
 
 #[test]
 fn an_entry_that_survives_a_change_of_leader_succeeds() {
-    let mut world = world(strict(1));
+    let mut world = world(with_min_isr(1));
     // The followers get the entry, their answers are lost; then another one leads.
-    world.hold = Some(Box::new(|flight| flight.to == NodeId(1)));
-    let mut survivor = appended(&mut world, Acks::All);
+    world.hold = Some(Box::new(|envelope| envelope.to == NodeId(1)));
+    let mut survivor = append_with_acks(&mut world, Acks::All);
     world.settle();
     world.held.clear();
     world.hold = None;
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
-    world.until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
-    assert!(is_open(&mut survivor), "the old leader cannot know");
-    world.recover();
+    world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
+    assert!(is_pending(&mut survivor), "the old leader cannot know");
+    world.heal_network();
     world.no_ticks.clear();
     assert_eq!(world.wait(&mut survivor), ok(0));
 }
 
 #[test]
 fn a_new_leader_counts_offsets_from_the_end_of_its_log() {
-    let mut world = world(strict(1));
+    let mut world = world(with_min_isr(1));
     // Node 2 has the entry and its acknowledgement is lost: nobody knows that it is committed.
-    world.hold = Some(Box::new(|flight| flight.to == NodeId(1)));
-    let mut survivor = appended(&mut world, Acks::All);
+    world.hold = Some(Box::new(|envelope| envelope.to == NodeId(1)));
+    let mut survivor = append_with_acks(&mut world, Acks::All);
     world.settle();
     world.held.clear();
     world.isolate(1);
-    world.until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
+    world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
     let leader = world.confirmed_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["next"])), ok(1), "behind the entry of the old leader");
     assert!(matches!(world.wait(&mut survivor), Err(AppendError::TimedOut)));
 }
 
 #[test]
-fn a_leader_that_is_cut_off_soon_lets_go_of_an_open_fate() {
-    let mut world = world(strict(1));
+fn an_isolated_leader_times_out_pending_appends_before_their_deadline() {
+    let mut world = world(with_min_isr(1));
     world.isolate(1);
-    let begun_ms = world.now_ms;
-    let mut open = appended(&mut world, Acks::All);
-    assert_eq!(world.wait(&mut open), Err(AppendError::TimedOut), "though its own deadline is far away");
+    let start_ms = world.now_ms;
+    let mut pending = append_with_acks(&mut world, Acks::All);
+    assert_eq!(world.wait(&mut pending), Err(AppendError::TimedOut), "though its own deadline is far away");
     assert_eq!(world.view(1).role, Role::Follower);
-    let took_ms = world.now_ms - begun_ms;
+    let took_ms = world.now_ms - start_ms;
     assert!(took_ms <= 500, "answered after {took_ms} ms: two election timeouts to notice, one of grace");
 }
 
 #[test]
-fn a_deadline_passes_with_the_fate_open() {
-    let mut world = world(strict(1));
+fn an_uncommitted_append_times_out_at_its_deadline() {
+    let mut world = world(with_min_isr(1));
     world.isolate(1);
     let deadline_ms = world.now_ms + 100;
-    let mut open = world.host(1).append(KEY, batch(&["x"]), Acks::All, deadline_ms);
-    assert_eq!(world.wait(&mut open), Err(AppendError::TimedOut));
+    let mut pending = world.host(1).append(KEY, batch(&["x"]), Acks::All, deadline_ms);
+    assert_eq!(world.wait(&mut pending), Err(AppendError::TimedOut));
     assert_eq!(world.now_ms, deadline_ms);
     assert_eq!(world.counters(1).appends_timed_out.get(), 1);
 }
 
 #[test]
-fn a_batch_that_waits_for_the_own_term_is_not_appended_before_it() {
-    let mut world = world(strict(1));
-    world.hold = Some(Box::new(|flight| is_append(flight) && flight.from == NodeId(2)));
+fn a_new_leader_queues_batches_until_it_commits_in_its_own_term() {
+    let mut world = world(with_min_isr(1));
+    world.hold = Some(Box::new(|envelope| is_append(envelope) && envelope.from == NodeId(2)));
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
-    world.until("node 2 leads", |world| world.view(2).role == Role::Leader);
+    world.tick_until("node 2 leads", |world| world.view(2).role == Role::Leader);
     let deadline_ms = world.now_ms + 50;
-    let mut hasty = world.host(2).append(KEY, batch(&["x"]), Acks::All, deadline_ms);
+    let mut short_deadline = world.host(2).append(KEY, batch(&["x"]), Acks::All, deadline_ms);
     let mut long_deadline = world.append(2, batch(&["y"]));
-    assert_eq!(world.wait(&mut hasty), Err(AppendError::NotLeader { hint: None }), "nothing was appended");
+    assert_eq!(
+        world.wait(&mut short_deadline),
+        Err(AppendError::NotLeader { hint: None }),
+        "nothing was appended"
+    );
     world.release();
     assert_eq!(world.wait(&mut long_deadline), ok(0));
     assert_eq!(world.values(3), ["y"]);
 }
 
 #[test]
-fn appends_during_a_transfer_are_refused_with_the_heir() {
-    let mut world = world(strict(1));
-    world.hold = Some(Box::new(|flight| flight.from == NodeId(1)));
+fn appends_during_a_transfer_are_rejected_with_the_target_as_leader_hint() {
+    let mut world = world(with_min_isr(1));
+    world.hold = Some(Box::new(|envelope| envelope.from == NodeId(1)));
     world.host(1).transfer_leader(KEY, NodeId(3)).unwrap();
     let rejected = world.produce(1, batch(&["x"]));
     assert_eq!(rejected, Err(AppendError::NotLeader { hint: Some(NodeId(3)) }));
@@ -225,8 +233,8 @@ fn appends_during_a_transfer_are_refused_with_the_heir() {
 }
 
 #[test]
-fn too_many_waiting_batches_are_refused_and_the_rest_is_kept_in_order() {
-    let mut world = world(strict(1));
+fn a_full_append_queue_rejects_new_batches_and_keeps_the_rest_in_order() {
+    let mut world = world(with_min_isr(1));
     let mut responses: Vec<_> =
         (0..=limits::APPENDS_QUEUED_MAX).map(|_| world.append(1, batch(&["x"]))).collect();
     let last = responses.pop().unwrap().try_recv().unwrap();
@@ -238,67 +246,68 @@ fn too_many_waiting_batches_are_refused_and_the_rest_is_kept_in_order() {
 }
 
 #[test]
-fn a_repeated_batch_gets_its_original_offset() {
-    let mut world = world(strict(1));
+fn a_duplicate_batch_gets_its_original_offset() {
+    let mut world = world(with_min_isr(1));
     for sequence in 0..3 {
-        world.produce(1, numbered(9, 0, sequence, &sequence.to_string())).unwrap();
+        world.produce(1, idempotent_batch(9, 0, sequence, &sequence.to_string())).unwrap();
     }
-    let again = world.produce(1, numbered(9, 0, 1, "1")).unwrap();
-    assert_eq!((again.base_offset, again.duplicate), (Offset(1), true));
-    let gap = world.produce(1, numbered(9, 0, 7, "7"));
+    let retry = world.produce(1, idempotent_batch(9, 0, 1, "1")).unwrap();
+    assert_eq!((retry.base_offset, retry.duplicate), (Offset(1), true));
+    let gap = world.produce(1, idempotent_batch(9, 0, 7, "7"));
     assert_eq!(gap, Err(AppendError::OutOfOrderSequence { producer: 9, first: 7, last: 2 }));
-    world.produce(1, numbered(9, 1, 0, "new epoch")).unwrap();
-    let fenced = world.produce(1, numbered(9, 0, 3, "3"));
+    world.produce(1, idempotent_batch(9, 1, 0, "new epoch")).unwrap();
+    let fenced = world.produce(1, idempotent_batch(9, 0, 3, "3"));
     assert_eq!(fenced, Err(AppendError::InvalidProducerEpoch { producer: 9, epoch: 0, current: 1 }));
     assert_eq!(world.values(2), ["0", "1", "2", "new epoch"]);
 }
 
 #[test]
-fn a_repetition_of_a_batch_in_flight_shares_its_fate() {
-    let mut world = world(strict(1));
+fn a_duplicate_of_an_in_flight_batch_completes_with_the_original() {
+    let mut world = world(with_min_isr(1));
     world.hold = Some(Box::new(is_append));
-    let mut first = world.append(1, numbered(9, 0, 0, "a"));
+    let mut first = world.append(1, idempotent_batch(9, 0, 0, "a"));
     world.settle();
-    let mut again = world.append(1, numbered(9, 0, 0, "a"));
+    let mut retry = world.append(1, idempotent_batch(9, 0, 0, "a"));
     world.settle();
-    assert!(is_open(&mut first) && is_open(&mut again), "not acknowledged before the original is");
+    assert!(is_pending(&mut first) && is_pending(&mut retry), "not acknowledged before the original is");
     world.release();
     assert_eq!(first.try_recv().unwrap(), ok(0));
-    let again = again.try_recv().unwrap().unwrap();
-    assert_eq!((again.base_offset, again.duplicate), (Offset(0), true));
+    let retry = retry.try_recv().unwrap().unwrap();
+    assert_eq!((retry.base_offset, retry.duplicate), (Offset(0), true));
     assert_eq!(world.values(3), ["a"]);
 }
 
 #[test]
-fn pipelined_retries_are_judged_right_across_a_failover() {
+fn pipelined_retries_are_deduplicated_across_a_failover() {
     for survive in [true, false] {
-        let mut world = world(strict(1));
-        world.produce(1, numbered(9, 0, 0, "0")).unwrap();
+        let mut world = world(with_min_isr(1));
+        world.produce(1, idempotent_batch(9, 0, 0, "0")).unwrap();
         // Five batches in flight; the followers get them or not, and the leader is cut off.
-        world.hold = Some(Box::new(move |flight| flight.to == NodeId(1) || (!survive && is_append(flight))));
+        world.hold =
+            Some(Box::new(move |envelope| envelope.to == NodeId(1) || (!survive && is_append(envelope))));
         let mut lost: Vec<_> = (1..=5)
-            .map(|sequence| world.append(1, numbered(9, 0, sequence, &sequence.to_string())))
+            .map(|sequence| world.append(1, idempotent_batch(9, 0, sequence, &sequence.to_string())))
             .collect();
         world.settle();
         world.held.clear();
         world.hold = None;
         world.isolate(1);
         world.no_ticks.insert(NodeId(1));
-        world.until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
+        world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
         let leader = world.confirmed_leader(KEY).unwrap().0;
         // The client repeats them in one go, as a pipelining producer does.
-        let mut again: Vec<_> = (1..=5)
-            .map(|sequence| world.append(leader, numbered(9, 0, sequence, &sequence.to_string())))
+        let mut retries: Vec<_> = (1..=5)
+            .map(|sequence| world.append(leader, idempotent_batch(9, 0, sequence, &sequence.to_string())))
             .collect();
         world.settle();
-        for (response, offset) in again.iter_mut().zip(1..) {
+        for (response, offset) in retries.iter_mut().zip(1..) {
             let appended = response.try_recv().unwrap().unwrap();
             assert_eq!((appended.base_offset, appended.duplicate), (Offset(offset), survive));
         }
-        assert_eq!(world.produce(leader, numbered(9, 0, 6, "6")).unwrap().base_offset, Offset(6));
-        world.recover();
+        assert_eq!(world.produce(leader, idempotent_batch(9, 0, 6, "6")).unwrap().base_offset, Offset(6));
+        world.heal_network();
         world.no_ticks.clear();
-        world.until("the old leader follows", |world| world.view(1).high_watermark == Offset(7));
+        world.tick_until("the old leader follows", |world| world.view(1).high_watermark == Offset(7));
         assert_eq!(world.values(1), ["0", "1", "2", "3", "4", "5", "6"], "no duplicate, no reordering");
         for response in &mut lost {
             let outcome = response.try_recv().unwrap();
@@ -308,47 +317,47 @@ fn pipelined_retries_are_judged_right_across_a_failover() {
 }
 
 #[test]
-fn a_producer_that_is_unknown_here_begins_anywhere_but_not_ahead_of_a_refused_batch() {
-    let mut world = world(strict(1));
-    assert_eq!(world.produce(1, numbered(8, 0, 7, "of an older topic")), ok(0));
-    world.host(1).set_settings(KEY, strict(3));
+fn an_unknown_producer_may_start_at_any_sequence_but_not_skip_a_rejected_batch() {
+    let mut world = world(with_min_isr(1));
+    assert_eq!(world.produce(1, idempotent_batch(8, 0, 7, "of an older topic")), ok(0));
+    world.host(1).set_settings(KEY, with_min_isr(3));
     world.isolate(3);
-    world.until("too few in sync", |world| world.view(1).in_sync.len() == 2);
-    let rejected = world.produce(1, numbered(9, 0, 5, "5"));
+    world.tick_until("too few in sync", |world| world.view(1).in_sync.len() == 2);
+    let rejected = world.produce(1, idempotent_batch(9, 0, 5, "5"));
     assert_eq!(rejected, Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
-    world.host(1).set_settings(KEY, strict(1));
-    let early = world.produce(1, numbered(9, 0, 6, "6"));
+    world.host(1).set_settings(KEY, with_min_isr(1));
+    let early = world.produce(1, idempotent_batch(9, 0, 6, "6"));
     assert_eq!(early, Err(AppendError::OutOfOrderSequence { producer: 9, first: 6, last: -1 }));
-    assert_eq!(world.produce(1, numbered(9, 0, 5, "5")), ok(1));
-    assert_eq!(world.produce(1, numbered(9, 0, 6, "6")), ok(2));
+    assert_eq!(world.produce(1, idempotent_batch(9, 0, 5, "5")), ok(1));
+    assert_eq!(world.produce(1, idempotent_batch(9, 0, 6, "6")), ok(2));
 }
 
 #[test]
 fn sequence_numbers_wrap_around() {
-    let mut world = world(strict(1));
-    world.produce(1, numbered(9, 0, 0, "0")).unwrap();
+    let mut world = world(with_min_isr(1));
+    world.produce(1, idempotent_batch(9, 0, 0, "0")).unwrap();
     // A producer whose state was forgotten may go on anywhere; so it gets near the wrap.
     const DAY_MS: i64 = 24 * 3_600_000;
     world.host(1).run_retention(DAY_MS);
     world.settle();
     world.host(1).run_retention(3 * DAY_MS);
     world.settle();
-    world.produce(1, numbered(9, 0, i32::MAX, "last")).unwrap();
-    world.produce(1, numbered(9, 0, 0, "first")).unwrap();
-    assert_eq!(world.produce(1, numbered(9, 0, i32::MAX, "last")).unwrap().base_offset, Offset(1));
+    world.produce(1, idempotent_batch(9, 0, i32::MAX, "last")).unwrap();
+    world.produce(1, idempotent_batch(9, 0, 0, "first")).unwrap();
+    assert_eq!(world.produce(1, idempotent_batch(9, 0, i32::MAX, "last")).unwrap().base_offset, Offset(1));
     assert_eq!(world.values(3), ["0", "last", "first"]);
 }
 
 #[test]
-fn a_full_disk_refuses_before_the_append_and_recovers() {
-    let mut world = World::with(3, |config| HostConfig { disk_reserve_bytes: 64 * 1024, ..config });
-    world.create_all(KEY, strict(1));
+fn a_full_disk_rejects_appends_until_space_is_freed() {
+    let mut world = World::with_config(3, |config| HostConfig { disk_reserve_bytes: 64 * 1024, ..config });
+    world.create_all(KEY, with_min_isr(1));
     world.produce(1, batch(&["a"])).unwrap();
     let used = world.node(1).disk.used_bytes();
     world.node(1).disk.set_quota(Some(used + 60 * 1024));
     assert_eq!(world.produce(1, batch(&["b"])), Err(AppendError::Storage));
     assert!(!world.view(1).stopped, "a full disk stops nothing");
-    assert!(world.pass(1).is_ok(), "reads go on");
+    assert!(world.pass_gate(1).is_ok(), "reads go on");
     world.node(1).disk.set_quota(None);
     assert_eq!(world.produce(1, batch(&["c"])), ok(1), "and it recovers by itself");
     assert_eq!(world.values(2), ["a", "c"]);
@@ -357,10 +366,10 @@ fn a_full_disk_refuses_before_the_append_and_recovers() {
 }
 
 /// A machine that remembers nothing: what makes a group one of the cluster's own.
-struct Blank;
+struct Stateless;
 
-impl Machine for Blank {
-    fn apply(&mut self, _: &Bytes, _: Offset, _: Index) -> Result<(), MachineError> {
+impl StateMachine for Stateless {
+    fn apply(&mut self, _: &Bytes, _: Offset, _: Index) -> Result<(), StateMachineError> {
         Ok(())
     }
 
@@ -368,19 +377,23 @@ impl Machine for Blank {
         Bytes::new()
     }
 
-    fn restore(&mut self, _: &Bytes) -> Result<(), MachineError> {
+    fn restore(&mut self, _: &Bytes) -> Result<(), StateMachineError> {
         Ok(())
     }
 }
 
 #[test]
-fn on_a_full_disk_the_clusters_own_groups_go_on_and_the_log_start_moves() {
+fn internal_partitions_and_log_start_moves_may_use_the_disk_reserve() {
     const RESERVE_BYTES: u64 = 64 * 1024;
-    let own = PartitionKey { partition: PartitionIndex(3), ..KEY };
-    let mut world = World::with(3, |config| HostConfig { disk_reserve_bytes: RESERVE_BYTES, ..config });
-    world.create_all(KEY, strict(1));
+    let internal_key = PartitionKey { partition: PartitionIndex(3), ..KEY };
+    let mut world =
+        World::with_config(3, |config| HostConfig { disk_reserve_bytes: RESERVE_BYTES, ..config });
+    world.create_all(KEY, with_min_isr(1));
     for id in world.ids() {
-        let spec = ReplicaSpec { machine: Some(Box::new(Blank)), ..world.spec(own, strict(1)) };
+        let spec = ReplicaSpec {
+            state_machine: Some(Box::new(Stateless)),
+            ..world.spec(internal_key, with_min_isr(1))
+        };
         world.host(id.0).create_replica(spec).unwrap();
     }
     world.settle();
@@ -390,22 +403,22 @@ fn on_a_full_disk_the_clusters_own_groups_go_on_and_the_log_start_moves() {
         disk.set_quota(Some(disk.used_bytes() + RESERVE_BYTES / 4));
     }
     assert_eq!(world.produce(1, batch(&["b"])), Err(AppendError::Storage));
-    let mut written = world.host(1).append(own, batch(&["offsets"]), Acks::All, 10_000);
+    let mut written = world.host(1).append(internal_key, batch(&["offsets"]), Acks::All, 10_000);
     assert_eq!(world.wait(&mut written), ok(0));
     world.host(1).move_log_start(KEY, Offset(1)).unwrap();
-    world.until("all moved", |world| (1..=3).all(|node| world.view(node).log_start == Offset(1)));
+    world.tick_until("all moved", |world| (1..=3).all(|node| world.view(node).log_start == Offset(1)));
     for node in 1..=3 {
         let disk = &world.node(node).disk;
         disk.set_quota(Some(disk.used_bytes() + RESERVE_BYTES / 32));
     }
-    let mut rejected = world.host(1).append(own, batch(&["offsets"]), Acks::All, 10_000);
+    let mut rejected = world.host(1).append(internal_key, batch(&["offsets"]), Acks::All, 10_000);
     assert_eq!(world.wait(&mut rejected), Err(AppendError::Storage), "the rest is for raft's own records");
 }
 
 #[test]
 fn a_follower_with_a_full_disk_waits_for_space_and_catches_up() {
-    let mut world = World::with(3, |config| HostConfig { disk_reserve_bytes: 64 * 1024, ..config });
-    world.create_all(KEY, strict(1));
+    let mut world = World::with_config(3, |config| HostConfig { disk_reserve_bytes: 64 * 1024, ..config });
+    world.create_all(KEY, with_min_isr(1));
     world.produce(1, batch(&["a"])).unwrap();
     let used = world.node(3).disk.used_bytes();
     world.node(3).disk.set_quota(Some(used));
@@ -417,15 +430,15 @@ fn a_follower_with_a_full_disk_waits_for_space_and_catches_up() {
     assert!(!world.view(3).stopped);
     assert_eq!(world.view(3).high_watermark, Offset(1));
     world.node(3).disk.set_quota(None);
-    world.until("it caught up", |world| world.view(3).high_watermark == Offset(11));
+    world.tick_until("it caught up", |world| world.view(3).high_watermark == Offset(11));
     assert_eq!(world.counters(3).disk_full_recoveries.get(), 1);
 }
 
 #[test]
 fn a_disk_that_fills_in_mid_write_stalls_the_replica_and_not_the_group() {
     // No reserve: the write itself meets the end of the disk.
-    let mut world = World::with(3, |config| HostConfig { disk_reserve_bytes: 0, ..config });
-    world.create_all(KEY, strict(1));
+    let mut world = World::with_config(3, |config| HostConfig { disk_reserve_bytes: 0, ..config });
+    world.create_all(KEY, with_min_isr(1));
     world.produce(1, batch(&["a"])).unwrap();
     let big = batch(&[&"x".repeat(1_000)]);
     for node in [1, 3] {
@@ -433,18 +446,18 @@ fn a_disk_that_fills_in_mid_write_stalls_the_replica_and_not_the_group() {
         let used = world.node(node).disk.used_bytes();
         world.node(node).disk.set_quota(Some(used + big.len() as u64 + 10));
     }
-    let mut open = world.append(1, big);
+    let mut pending = world.append(1, big);
     world.settle();
     assert!(!world.view(1).stopped && !world.view(3).stopped);
     world.ticks(10);
-    assert!(is_open(&mut open));
+    assert!(is_pending(&mut pending));
     assert!(!world.view(1).stopped && !world.view(3).stopped);
     for node in [1, 3] {
         world.node(node).disk.set_quota(None);
     }
-    assert!(world.wait(&mut open).is_ok());
-    world.until("all have it", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(2)));
-    assert_eq!(world.sum(|counters| &counters.disk_full_recoveries), 2);
+    assert!(world.wait(&mut pending).is_ok());
+    world.tick_until("all have it", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(2)));
+    assert_eq!(world.sum_counter(|counters| &counters.disk_full_recoveries), 2);
 }
 
 /// With its bug planted each of these scenarios fails.
@@ -453,27 +466,33 @@ fn a_disk_that_fills_in_mid_write_stalls_the_replica_and_not_the_group() {
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
-    killed(Mutant::AckBeforeQuorum, no_ack_without_a_quorum_even_with_min_insync_one);
-    killed(Mutant::FateByIndex, an_open_fate_is_a_timeout_and_a_truncated_entry_failed_for_sure);
-    killed(Mutant::CacheNotTruncated, an_open_fate_is_a_timeout_and_a_truncated_entry_failed_for_sure);
-    killed(Mutant::OpenFateCalledFailed, an_entry_that_survives_a_change_of_leader_succeeds);
-    killed(Mutant::OffsetsFromApplied, a_new_leader_counts_offsets_from_the_end_of_its_log);
-    killed(Mutant::RepetitionAckedEarly, a_repetition_of_a_batch_in_flight_shares_its_fate);
-    killed(Mutant::SequenceOneLevel, pipelined_retries_are_judged_right_across_a_failover);
+    assert_mutant_killed(Mutant::AckBeforeQuorum, no_ack_without_a_quorum_even_with_min_insync_one);
+    assert_mutant_killed(Mutant::FateByIndex, append_at_a_deposed_leader_fails_once_its_entry_is_overwritten);
+    assert_mutant_killed(
+        Mutant::CacheNotTruncated,
+        append_at_a_deposed_leader_fails_once_its_entry_is_overwritten,
+    );
+    assert_mutant_killed(Mutant::OpenFateCalledFailed, an_entry_that_survives_a_change_of_leader_succeeds);
+    assert_mutant_killed(Mutant::OffsetsFromApplied, a_new_leader_counts_offsets_from_the_end_of_its_log);
+    assert_mutant_killed(
+        Mutant::RepetitionAckedEarly,
+        a_duplicate_of_an_in_flight_batch_completes_with_the_original,
+    );
+    assert_mutant_killed(Mutant::SequenceOneLevel, pipelined_retries_are_deduplicated_across_a_failover);
 }
 
 #[test]
 fn a_leader_commits_without_the_follower_that_is_furthest_behind() {
-    let spare = |world: &mut World, at: i32| {
-        let replica = world.host(at).replica(KEY).unwrap();
-        [2, 3].map(|follower| replica.commits_without(NodeId(follower)))
+    let not_needed = |world: &mut World, node: i32| {
+        let replica = world.host(node).replica(KEY).unwrap();
+        [2, 3].map(|follower| replica.can_commit_without(NodeId(follower)))
     };
-    let mut world = World::elected();
-    assert_eq!(spare(&mut world, 1), [false, true], "of equals the higher id");
-    assert_eq!(spare(&mut world, 2), [false, false], "a follower commits nothing");
+    let mut world = World::with_leader();
+    assert_eq!(not_needed(&mut world, 1), [false, true], "of equals the higher id");
+    assert_eq!(not_needed(&mut world, 2), [false, false], "a follower commits nothing");
     world.isolate(2);
     world.produce(1, batch(&["a"])).unwrap();
-    assert_eq!(spare(&mut world, 1), [true, false]);
+    assert_eq!(not_needed(&mut world, 1), [true, false]);
     world.host(1).set_settings(KEY, TopicSettings { min_insync_replicas: 3, ..TopicSettings::default() });
-    assert_eq!(spare(&mut world, 1), [false, false], "all are needed");
+    assert_eq!(not_needed(&mut world, 1), [false, false], "all are needed");
 }

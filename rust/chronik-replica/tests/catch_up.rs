@@ -17,48 +17,50 @@ fn high_watermark(world: &World, node: i32, key: PartitionKey) -> Offset {
 }
 
 /// Every partition has a record that no member holds in memory.
-fn written() -> World {
+fn hibernating_world() -> World {
     let mut world = World::new(3);
     for partition in 0..PARTITIONS {
         world.create_all(key(partition), TopicSettings::default());
     }
-    world.until("all lead", |world| (0..PARTITIONS).all(|at| world.confirmed_leader(key(at)).is_some()));
+    world.tick_until("all lead", |world| {
+        (0..PARTITIONS).all(|number| world.confirmed_leader(key(number)).is_some())
+    });
     for partition in 0..PARTITIONS {
         let leader = world.confirmed_leader(key(partition)).unwrap();
-        let mut response = world.host(leader.0).append(key(partition), batch(&["a"]), Acks::All, LATE);
+        let mut response = world.host(leader.0).append(key(partition), batch(&["a"]), Acks::All, NO_DEADLINE);
         world.wait(&mut response).unwrap();
     }
-    world.until("all sleep", |world| {
+    world.tick_until("all sleep", |world| {
         world.nodes.values().all(|node| !node.host.as_ref().unwrap().needs_ticks())
     });
     world
 }
 
 /// Whether a message brings the log from its first entry on, which no leader has in memory.
-fn brings_first_entry(flight: &Flight) -> bool {
-    matches!(&flight.message, ReplicaMessage::Raft(message)
+fn carries_first_entry(envelope: &Envelope) -> bool {
+    matches!(&envelope.message, ReplicaMessage::Raft(message)
         if message.get_msg_type() == MessageType::MsgAppend
             && message.get_entries().first().is_some_and(|entry| entry.index == 1))
 }
 
 #[test]
-fn followers_that_lost_their_disk_are_fed_a_few_at_a_time() {
-    let mut world = written();
+fn wiped_followers_catch_up_a_few_at_a_time() {
+    let mut world = hibernating_world();
     world.restart_wiped(3, VoterStatus::Learner);
     world.notify_peer_down(3, true);
     world.notify_peer_up(3);
-    world.hold = Some(Box::new(|flight| flight.to == NodeId(3) && brings_first_entry(flight)));
-    world.until("somebody waits", |world| world.sum(|counters| &counters.catch_up_waits) > 0);
+    world.hold = Some(Box::new(|envelope| envelope.to == NodeId(3) && carries_first_entry(envelope)));
+    world.tick_until("somebody waits", |world| world.sum_counter(|counters| &counters.catch_up_waits) > 0);
     for leader in [1, 2] {
-        let from_leader = world.held.iter().filter(|flight| flight.from == NodeId(leader));
-        let fed: BTreeSet<PartitionKey> = from_leader.map(|flight| flight.key).collect();
-        assert!((1..=limits::CATCH_UP_FOLLOWERS_MAX).contains(&fed.len()), "{fed:?}");
+        let from_leader = world.held.iter().filter(|envelope| envelope.from == NodeId(leader));
+        let catching_up: BTreeSet<PartitionKey> = from_leader.map(|envelope| envelope.key).collect();
+        assert!((1..=limits::CATCH_UP_FOLLOWERS_MAX).contains(&catching_up.len()), "{catching_up:?}");
     }
     let hibernating_count = |world: &World, node| {
         let host = world.nodes[&NodeId(node)].host.as_ref().unwrap();
         host.keys().filter(|key| host.replica(*key).unwrap().is_hibernating()).count()
     };
-    world.until("who waits sleeps", |world| hibernating_count(world, 3) > PARTITIONS as usize / 2);
+    world.tick_until("who waits sleeps", |world| hibernating_count(world, 3) > PARTITIONS as usize / 2);
     assert!(hibernating_count(&world, 1) + hibernating_count(&world, 2) >= PARTITIONS as usize);
     // A read at a follower that waits brings its turn forward.
     let last = (0..PARTITIONS)
@@ -66,13 +68,13 @@ fn followers_that_lost_their_disk_are_fed_a_few_at_a_time() {
         .filter(|key| world.host(3).replica(*key).unwrap().is_hibernating())
         .last()
         .unwrap();
-    let mut gate = world.host(3).enter_gate(last, LATE);
+    let mut gate = world.host(3).enter_gate(last, NO_DEADLINE);
     let since_ms = world.now_ms;
     world.release();
     world.wait(&mut gate).unwrap();
     assert_eq!(high_watermark(&world, 3, last), Offset(1));
     assert!(world.now_ms < since_ms + limits::CATCH_UP_IDLE_TIMEOUT_MS, "it waited for its turn");
-    world.until("node 3 holds everything", |world| {
+    world.tick_until("node 3 holds everything", |world| {
         (0..PARTITIONS).all(|partition| high_watermark(world, 3, key(partition)) == Offset(1))
     });
 }
@@ -85,29 +87,29 @@ fn large_batch() -> bytes::BytesMut {
     batch(&[&"x".repeat(limits::APPEND_MESSAGE_BYTES_MAX as usize / 2)])
 }
 
-/// Node 3 is back and lacks large records. Appends that bring them are held, from the one after `passed` entries on.
-fn far_behind(status: VoterStatus, passed: u64) -> World {
-    let mut world = World::elected();
+/// Node 3 is back and lacks large records. Appends that bring them are held, from the one after `last_delivered_index` entries on.
+fn world_with_a_lagging_follower(status: VoterStatus, last_delivered_index: u64) -> World {
+    let mut world = World::with_leader();
     world.kill(3);
     for _ in 0..LARGE_RECORDS {
         world.produce(1, large_batch()).unwrap();
     }
-    come_back(&mut world, status);
+    restart_node_3(&mut world, status);
     // As on a connection, no append overtakes one that is held.
     let is_blocked = Cell::new(false);
-    world.hold = Some(Box::new(move |flight| {
-        let is_append = flight.to == NodeId(3) && flight.message.is_append();
-        let mut entries = entries_of(flight).iter();
-        let is_next = entries.any(|entry| entry.index == passed + 1);
+    world.hold = Some(Box::new(move |envelope| {
+        let is_append = envelope.to == NodeId(3) && envelope.message.is_append();
+        let mut entries = entries_of(envelope).iter();
+        let is_next = entries.any(|entry| entry.index == last_delivered_index + 1);
         is_blocked.set(is_blocked.get() || is_append && is_next);
         is_append && is_blocked.get()
     }));
-    world.until("entries are under way", |world| !world.held.is_empty());
+    world.tick_until("entries are under way", |world| !world.held.is_empty());
     world
 }
 
 /// Node 3 starts again: a voter with its disk, a learner with an empty one.
-fn come_back(world: &mut World, status: VoterStatus) {
+fn restart_node_3(world: &mut World, status: VoterStatus) {
     match status {
         VoterStatus::Voter => world.restart(3),
         VoterStatus::Learner => world.restart_wiped(3, status),
@@ -115,32 +117,32 @@ fn come_back(world: &mut World, status: VoterStatus) {
     world.notify_peer_up(3);
 }
 
-fn entries_of(flight: &Flight) -> &[Entry] {
-    match &flight.message {
+fn entries_of(envelope: &Envelope) -> &[Entry] {
+    match &envelope.message {
         ReplicaMessage::Raft(message) => message.get_entries(),
         _ => &[],
     }
 }
 
 #[test]
-fn reads_send_a_lagging_follower_no_more_than_a_probe_or_a_window_and_what_is_lost_is_sent_again() {
+fn reads_do_not_overrun_the_append_window_and_lost_appends_are_resent() {
     for status in [VoterStatus::Voter, VoterStatus::Learner] {
-        for (passed, in_flight) in [(1, 1), (4, limits::APPEND_MESSAGES_IN_FLIGHT_MAX)] {
-            let mut world = far_behind(status, passed);
+        for (last_delivered_index, in_flight) in [(1, 1), (4, limits::APPEND_MESSAGES_IN_FLIGHT_MAX)] {
+            let mut world = world_with_a_lagging_follower(status, last_delivered_index);
             if status == VoterStatus::Voter {
                 // Then its answers alone confirm the reads.
                 world.isolate(2);
             }
             for _ in 0..2 * LARGE_RECORDS {
-                world.pass(1).unwrap();
+                world.pass_gate(1).unwrap();
             }
-            let sent = world.held.iter().filter(|flight| !entries_of(flight).is_empty()).count();
+            let sent = world.held.iter().filter(|envelope| !entries_of(envelope).is_empty()).count();
             assert_eq!(sent, in_flight, "{status:?}");
 
             world.held.clear();
             world.release();
             let end = Offset(LARGE_RECORDS as i64);
-            world.until("node 3 holds everything", |world| world.view(3).high_watermark == end);
+            world.tick_until("node 3 holds everything", |world| world.view(3).high_watermark == end);
             assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
         }
     }
@@ -148,47 +150,51 @@ fn reads_send_a_lagging_follower_no_more_than_a_probe_or_a_window_and_what_is_lo
 
 /// A probe of small entries is two messages, and the append after the answer to the first repeats the second.
 #[test]
-fn a_follower_that_lacks_megabytes_of_small_entries_is_sent_them_about_once() {
+fn catch_up_sends_megabytes_of_small_entries_with_few_duplicates() {
     const RECORDS: usize = 6_000;
     let value = "x".repeat(1_000);
     for status in [VoterStatus::Voter, VoterStatus::Learner] {
-        let mut world = World::elected();
+        let mut world = World::with_leader();
         world.kill(3);
         let mut responses: Vec<_> = (0..RECORDS).map(|_| world.append(1, batch(&[&value]))).collect();
         world.wait(responses.last_mut().unwrap()).unwrap();
         world.journal = Some(Vec::new());
-        come_back(&mut world, status);
-        world
-            .until("node 3 holds everything", |world| world.view(3).high_watermark == Offset(RECORDS as i64));
-        let sent: usize = world.journal.unwrap().iter().map(|(_, flight)| entries_of(flight).len()).sum();
+        restart_node_3(&mut world, status);
+        world.tick_until("node 3 holds everything", |world| {
+            world.view(3).high_watermark == Offset(RECORDS as i64)
+        });
+        let sent: usize = world.journal.unwrap().iter().map(|(_, envelope)| entries_of(envelope).len()).sum();
         assert!(sent < RECORDS * 11 / 10, "{status:?}: {sent} entries were sent");
     }
 }
 
 #[test]
-fn followers_that_are_fed_from_the_disk_share_one_window() {
+fn followers_catching_up_from_disk_share_one_append_window() {
     let window = limits::APPEND_MESSAGES_IN_FLIGHT_MAX;
     // Node 1 leads both.
     let keys = [key(0), key(3)];
     let mut world = World::new(3);
     keys.iter().for_each(|key| world.create_all(*key, TopicSettings::default()));
-    world.until("both lead", |world| keys.iter().all(|key| world.confirmed_leader(*key) == Some(NodeId(1))));
+    world.tick_until("both lead", |world| {
+        keys.iter().all(|key| world.confirmed_leader(*key) == Some(NodeId(1)))
+    });
     world.kill(3);
     world.notify_peer_down(3, true);
     for key in keys.repeat(window) {
-        let mut response = world.host(1).append(key, large_batch(), Acks::All, LATE);
+        let mut response = world.host(1).append(key, large_batch(), Acks::All, NO_DEADLINE);
         world.wait(&mut response).unwrap();
     }
-    world
-        .until("nothing is in memory", |world| !world.nodes[&NodeId(1)].host.as_ref().unwrap().needs_ticks());
-    world.hold = Some(Box::new(|flight| entries_of(flight).first().is_some_and(|entry| entry.index > 2)));
-    come_back(&mut world, VoterStatus::Voter);
-    world.until("entries are under way", |world| !world.held.is_empty());
+    world.tick_until("nothing is in memory", |world| {
+        !world.nodes[&NodeId(1)].host.as_ref().unwrap().needs_ticks()
+    });
+    world.hold = Some(Box::new(|envelope| entries_of(envelope).first().is_some_and(|entry| entry.index > 2)));
+    restart_node_3(&mut world, VoterStatus::Voter);
+    world.tick_until("entries are under way", |world| !world.held.is_empty());
     for key in keys {
-        assert_eq!(world.held.iter().filter(|flight| flight.key == key).count(), window / 2);
+        assert_eq!(world.held.iter().filter(|envelope| envelope.key == key).count(), window / 2);
     }
     world.release();
-    world.until("node 3 holds everything", |world| {
+    world.tick_until("node 3 holds everything", |world| {
         keys.iter().all(|key| high_watermark(world, 3, *key) == Offset(window as i64))
     });
 }

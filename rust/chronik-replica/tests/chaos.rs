@@ -19,22 +19,22 @@ const IN_FLIGHT_MAX: usize = 5;
 /// A producer as clients are: up to five batches in flight, in order, sent again in order when one fails.
 #[derive(Default)]
 struct Client {
-    next: i32,
+    next_sequence: i32,
     /// Not acknowledged, oldest first, with the answer if it is on its way.
-    open: VecDeque<(i32, Option<AppendReceiver>)>,
+    unacked: VecDeque<(i32, Option<AppendReceiver>)>,
     acked: Vec<(i32, i64)>,
     target: i32,
     fatal: Option<AppendError>,
 }
 
 impl Client {
-    fn step(&mut self, world: &mut World, make_new: bool) {
+    fn step(&mut self, world: &mut World, send_new_batches: bool) {
         let mut failed = None;
-        while let Some((sequence, response)) = self.open.front_mut() {
+        while let Some((sequence, response)) = self.unacked.front_mut() {
             match response.as_mut().map(AppendReceiver::try_recv) {
                 Some(Ok(Ok(appended))) => {
                     self.acked.push((*sequence, appended.base_offset.0));
-                    self.open.pop_front();
+                    self.unacked.pop_front();
                 }
                 Some(Ok(Err(error))) => {
                     failed = Some(Some(error));
@@ -52,18 +52,18 @@ impl Client {
             if let Some(AppendError::InvalidProducerEpoch { .. } | AppendError::InvalidBatch) = &error {
                 self.fatal = error;
             }
-            self.open.iter_mut().for_each(|(_, response)| *response = None);
+            self.unacked.iter_mut().for_each(|(_, response)| *response = None);
         }
-        while make_new && self.open.len() < IN_FLIGHT_MAX {
-            self.open.push_back((self.next, None));
-            self.next += 1;
+        while send_new_batches && self.unacked.len() < IN_FLIGHT_MAX {
+            self.unacked.push_back((self.next_sequence, None));
+            self.next_sequence += 1;
         }
         if let Some(leader) = world.confirmed_leader(KEY) {
             self.target = leader.0;
         }
         let deadline_ms = world.now_ms + 500;
-        for (sequence, response) in self.open.iter_mut().filter(|(_, response)| response.is_none()) {
-            let batch = numbered(PRODUCER, 0, *sequence, &sequence.to_string());
+        for (sequence, response) in self.unacked.iter_mut().filter(|(_, response)| response.is_none()) {
+            let batch = idempotent_batch(PRODUCER, 0, *sequence, &sequence.to_string());
             *response = world.try_append(self.target, batch, deadline_ms);
         }
     }
@@ -74,26 +74,26 @@ type Reader = (i32, u64, i64, GateReceiver);
 
 #[derive(Default)]
 struct Readers {
-    open: Vec<Reader>,
+    pending: Vec<Reader>,
     passes: u64,
     rejections: u64,
     /// The largest end shown behind the gate to anybody.
-    proved: i64,
+    max_observed_end: i64,
 }
 
 impl Readers {
     fn step(&mut self, world: &mut World, seed: u64) {
         for node in 1..=3 {
-            let floor = self.proved;
+            let min_end = self.max_observed_end;
             let deadline_ms = world.now_ms + 300;
             if world.node(node).host.is_some() {
-                let gate = world.enter_until(node, deadline_ms);
+                let gate = world.enter_gate_until(node, deadline_ms);
                 let incarnation = world.node(node).config.incarnation;
-                self.open.push((node, incarnation, floor, gate));
+                self.pending.push((node, incarnation, min_end, gate));
             }
         }
-        let mut open = Vec::new();
-        for (node, incarnation, floor, mut gate) in std::mem::take(&mut self.open) {
+        let mut still_pending = Vec::new();
+        for (node, incarnation, min_end, mut gate) in std::mem::take(&mut self.pending) {
             match gate.try_recv() {
                 Ok(Ok(_)) => {
                     // A reader of a process that died meanwhile is gone with it.
@@ -101,32 +101,33 @@ impl Readers {
                     if alive && world.node(node).config.incarnation == incarnation {
                         let end = world.view(node).high_watermark.0;
                         assert!(
-                            end >= floor,
-                            "seed {seed}: node {node} shows {end}, {floor} was proved before"
+                            end >= min_end,
+                            "seed {seed}: node {node} shows {end}, {min_end} was proved before"
                         );
-                        self.proved = self.proved.max(end);
+                        self.max_observed_end = self.max_observed_end.max(end);
                     }
                     self.passes += 1;
                 }
                 Ok(Err(_)) => self.rejections += 1,
                 Err(tokio::sync::oneshot::error::TryRecvError::Closed) => {}
-                Err(_) => open.push((node, incarnation, floor, gate)),
+                Err(_) => still_pending.push((node, incarnation, min_end, gate)),
             }
         }
-        self.open = open;
+        self.pending = still_pending;
     }
 }
 
 fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
-    let mut world = World::with(3, |config| HostConfig { sync, seed, hibernate_after_ticks: 12, ..config });
-    world.log = Arc::new(LogConfig { segment_bytes: 2 * 1024, ..LogConfig::default() });
+    let mut world =
+        World::with_config(3, |config| HostConfig { sync, seed, hibernate_after_ticks: 12, ..config });
+    world.log_config = Arc::new(LogConfig { segment_bytes: 2 * 1024, ..LogConfig::default() });
     world.create_all(KEY, TopicSettings { replica_lag_max_ms: 200, ..TopicSettings::default() });
     world.seed(seed);
     let (mut client, mut readers) = (Client::default(), Readers::default());
     client.target = 1;
     for step in 0..800 {
         if step % 40 == 39 {
-            faults::new(&mut world);
+            faults::inject_random(&mut world);
         }
         if sync == SyncMode::Deferred {
             for node in 1..=3 {
@@ -141,27 +142,31 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
         }
         world.tick();
     }
-    get_well(&mut world, &mut client, seed);
-    check(&mut world, &client, seed);
+    heal_and_drain(&mut world, &mut client, seed);
+    check_logs(&mut world, &client, seed);
     (readers.passes, client.acked.len() as u64)
 }
 
-fn get_well(world: &mut World, client: &mut Client, seed: u64) {
+fn heal_and_drain(world: &mut World, client: &mut Client, seed: u64) {
     faults::heal(world);
     for _ in 0..500 {
         client.step(world, false);
-        if client.open.is_empty() {
+        if client.unacked.is_empty() {
             break;
         }
         world.tick();
     }
-    assert!(client.open.is_empty(), "seed {seed}: the client never finished: {:?}", client.open.front());
+    assert!(
+        client.unacked.is_empty(),
+        "seed {seed}: the client never finished: {:?}",
+        client.unacked.front()
+    );
     for node in 1..=3 {
-        world.pass(node).unwrap_or_else(|error| panic!("seed {seed}: node {node} is not well: {error}"));
+        world.pass_gate(node).unwrap_or_else(|error| panic!("seed {seed}: node {node} is not well: {error}"));
     }
 }
 
-fn check(world: &mut World, client: &Client, seed: u64) {
+fn check_logs(world: &mut World, client: &Client, seed: u64) {
     assert_eq!(client.fatal, None, "seed {seed}");
     for node in 1..=3 {
         assert!(
@@ -170,7 +175,7 @@ fn check(world: &mut World, client: &Client, seed: u64) {
             world.host(node).replica(KEY).unwrap().stop_reason()
         );
     }
-    world.until("all are equal", |world| {
+    world.tick_until("all are equal", |world| {
         let ends: Vec<Index> = (1..=3).map(|node| world.view(node).applied).collect();
         ends.iter().all(|end| *end == ends[0])
     });
@@ -180,7 +185,7 @@ fn check(world: &mut World, client: &Client, seed: u64) {
         assert_eq!(*offset, i64::from(*sequence), "seed {seed}: one record per batch, no duplicate, no gap");
     }
     let expected: Vec<String> =
-        (start..i64::from(client.next)).map(|sequence| sequence.to_string()).collect();
+        (start..i64::from(client.next_sequence)).map(|sequence| sequence.to_string()).collect();
     assert!(values == expected, "seed {seed}: log differs from what was sent");
     for node in [2, 3] {
         assert_eq!(world.view(node).log_start.0, start, "seed {seed}");
@@ -189,7 +194,7 @@ fn check(world: &mut World, client: &Client, seed: u64) {
 }
 
 #[test]
-fn faults_of_all_kinds_break_no_promise() {
+fn random_faults_cause_no_loss_duplication_or_stale_read() {
     let (mut passes, mut acked) = (0, 0);
     // 417: a log start forgotten by a crash, though a later snapshot knew it.
     for seed in (1..=15).chain([417]) {

@@ -13,7 +13,7 @@ use chronik_wire::types::{NodeId, Offset};
 
 const HOUR_MS: i64 = 3_600_000;
 
-fn keyed(key: &str, value: Option<&str>) -> BytesMut {
+fn keyed_batch(key: &str, value: Option<&str>) -> BytesMut {
     let value = value.map(|value| format!("{value:<120}"));
     let record = BatchBuilder::new().record(1_000, Some(key.as_bytes()), value.as_deref().map(str::as_bytes));
     record.build_mut().unwrap()
@@ -27,23 +27,23 @@ fn settings() -> TopicSettings {
 /// Three nodes with one compacted partition, led by node 1.
 fn world() -> World {
     let mut world = World::new(3);
-    world.log = Arc::new(LogConfig {
+    world.log_config = Arc::new(LogConfig {
         segment_bytes: 1_500,
         index_interval_bytes: 200,
         tail_bytes: 1,
         ..LogConfig::default()
     });
     world.create_all(KEY, settings());
-    world.until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
     world
 }
 
 /// Writes `count` records over seven keys at the leader.
-fn write(world: &mut World, leader: i32, from: usize, count: usize) {
+fn produce_keyed(world: &mut World, leader: i32, from: usize, count: usize) {
     for number in from..from + count {
         let value = format!("value {number}");
         let value = (number % 5 != 4).then_some(value.as_str());
-        world.produce(leader, keyed(&format!("key {}", number % 7), value)).unwrap();
+        world.produce(leader, keyed_batch(&format!("key {}", number % 7), value)).unwrap();
     }
 }
 
@@ -76,7 +76,7 @@ fn records(world: &mut World, node: i32) -> Vec<(i64, String, Option<String>)> {
 }
 
 /// What a reader from the beginning believes in the end.
-fn table(world: &mut World, node: i32) -> BTreeMap<String, String> {
+fn latest_values(world: &mut World, node: i32) -> BTreeMap<String, String> {
     let mut table = BTreeMap::new();
     for (_, key, value) in records(world, node) {
         match value {
@@ -87,7 +87,7 @@ fn table(world: &mut World, node: i32) -> BTreeMap<String, String> {
     table
 }
 
-fn all_read_the_same(world: &mut World) {
+fn assert_same_records_on_all_nodes(world: &mut World) {
     let first = records(world, 1);
     for node in 2..=3 {
         assert_eq!(records(world, node), first, "node {node}");
@@ -95,36 +95,36 @@ fn all_read_the_same(world: &mut World) {
 }
 
 #[test]
-fn the_group_decides_and_every_member_compacts_to_the_same_bytes() {
+fn all_replicas_compact_to_the_same_records() {
     let mut world = world();
-    write(&mut world, 1, 0, 80);
-    let before = table(&mut world, 1);
+    produce_keyed(&mut world, 1, 0, 80);
+    let before = latest_values(&mut world, 1);
     let all = records(&mut world, 1);
     compact(&mut world, HOUR_MS);
     for node in 1..=3 {
         assert_eq!(world.counters(node).compactions.get(), 1, "node {node} compacted");
-        assert_eq!(table(&mut world, node), before, "node {node}");
+        assert_eq!(latest_values(&mut world, node), before, "node {node}");
         assert!(
             world.host(node).replica(KEY).unwrap().log().first_index().0 > 50,
             "node {node} let go of entries"
         );
     }
-    all_read_the_same(&mut world);
-    let left = records(&mut world, 1);
+    assert_same_records_on_all_nodes(&mut world);
+    let remaining = records(&mut world, 1);
     assert!(
-        left.len() < 40 && left.iter().all(|record| all.contains(record)),
+        remaining.len() < 40 && remaining.iter().all(|record| all.contains(record)),
         "{} of 80 are left",
-        left.len()
+        remaining.len()
     );
-    assert!(left.iter().any(|(_, _, value)| value.is_none()), "tombstones can be read for a while");
+    assert!(remaining.iter().any(|(_, _, value)| value.is_none()), "tombstones can be read for a while");
 
     // A second plan while producers go on; tombstones of the first are old enough to go.
-    write(&mut world, 1, 80, 80);
-    let before = table(&mut world, 1);
+    produce_keyed(&mut world, 1, 80, 80);
+    let before = latest_values(&mut world, 1);
     let first_plan = compacted_to(&world, 1);
     compact(&mut world, HOUR_MS + 2_000);
-    all_read_the_same(&mut world);
-    assert_eq!(table(&mut world, 2), before);
+    assert_same_records_on_all_nodes(&mut world);
+    assert_eq!(latest_values(&mut world, 2), before);
     let old_tombstones = records(&mut world, 3)
         .iter()
         .filter(|(offset, _, value)| value.is_none() && *offset < first_plan.0)
@@ -133,9 +133,9 @@ fn the_group_decides_and_every_member_compacts_to_the_same_bytes() {
 }
 
 #[test]
-fn tombstones_stay_for_their_time_and_go_although_nothing_is_written() {
+fn tombstones_expire_after_delete_retention_ms_without_new_writes() {
     let mut world = world();
-    write(&mut world, 1, 0, 80);
+    produce_keyed(&mut world, 1, 0, 80);
     compact(&mut world, HOUR_MS);
     let tombstones = |world: &mut World| {
         let end = compacted_to(world, 2).0;
@@ -145,42 +145,42 @@ fn tombstones_stay_for_their_time_and_go_although_nothing_is_written() {
     assert!(kept > 0);
     compact(&mut world, HOUR_MS + 999);
     assert_eq!(tombstones(&mut world), kept);
-    let before = table(&mut world, 1);
+    let before = latest_values(&mut world, 1);
     compact(&mut world, HOUR_MS + 1_000);
     assert_eq!(tombstones(&mut world), 0);
-    assert_eq!(table(&mut world, 1), before);
-    all_read_the_same(&mut world);
+    assert_eq!(latest_values(&mut world, 1), before);
+    assert_same_records_on_all_nodes(&mut world);
 }
 
 #[test]
-fn a_member_that_compacts_late_reads_the_same_once_it_has() {
+fn a_replica_that_compacts_late_ends_with_the_same_records() {
     let mut world = world();
     world.node(2).hold_compactions = true;
-    write(&mut world, 1, 0, 80);
-    let before = table(&mut world, 1);
+    produce_keyed(&mut world, 1, 0, 80);
+    let before = latest_values(&mut world, 1);
     compact(&mut world, HOUR_MS);
-    write(&mut world, 1, 80, 60);
-    let second = table(&mut world, 1);
+    produce_keyed(&mut world, 1, 80, 60);
+    let second = latest_values(&mut world, 1);
     compact(&mut world, HOUR_MS + 2_000);
     assert_eq!(compacted_to(&world, 2), Offset::ZERO, "node 2 was held up");
-    assert_eq!(table(&mut world, 2), second, "and serves what it has: {}", before.len());
+    assert_eq!(latest_values(&mut world, 2), second, "and serves what it has: {}", before.len());
     assert!(records(&mut world, 2).len() > records(&mut world, 1).len());
 
     // It loses power before it began; what was decided is carried out after the restart.
     world.crash(2, UnsyncedPolicy::Drop);
     world.node(2).hold_compactions = false;
     world.restart(2);
-    world.until("node 2 caught up", |world| compacted_to(world, 2) == compacted_to(world, 1));
-    all_read_the_same(&mut world);
+    world.tick_until("node 2 caught up", |world| compacted_to(world, 2) == compacted_to(world, 1));
+    assert_same_records_on_all_nodes(&mut world);
 }
 
 /// Node 3 misses everything up to a compaction.
-fn world_with_a_member_behind() -> World {
+fn world_with_a_follower_behind() -> World {
     let mut world = world();
-    write(&mut world, 1, 0, 3);
+    produce_keyed(&mut world, 1, 0, 3);
     world.isolate(3);
     // Node 3 leaves the in-sync set, or nothing would be compacted above it.
-    write(&mut world, 1, 3, 120);
+    produce_keyed(&mut world, 1, 3, 120);
     world.now_ms += 60_000;
     world.ticks(5);
     compact(&mut world, HOUR_MS);
@@ -191,21 +191,21 @@ fn world_with_a_member_behind() -> World {
 
 #[test]
 fn a_member_far_behind_fetches_the_compacted_log_before_its_snapshot() {
-    let mut world = world_with_a_member_behind();
-    let before = table(&mut world, 1);
-    world.recover();
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(123));
+    let mut world = world_with_a_follower_behind();
+    let before = latest_values(&mut world, 1);
+    world.heal_network();
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(123));
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
     assert!(world.counters(1).prefix_pieces_sent.get() + world.counters(2).prefix_pieces_sent.get() > 1);
-    all_read_the_same(&mut world);
-    assert_eq!(table(&mut world, 3), before);
+    assert_same_records_on_all_nodes(&mut world);
+    assert_eq!(latest_values(&mut world, 3), before);
     assert_eq!(world.view(3).log_start, Offset(0), "nothing was dropped");
 
     // It can lead, and its successors find everything after a power cut of all.
     world.host(1).transfer_leader(KEY, NodeId(3)).unwrap();
-    world.until("node 3 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(3)));
-    write(&mut world, 3, 123, 40);
-    let before = table(&mut world, 3);
+    world.tick_until("node 3 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(3)));
+    produce_keyed(&mut world, 3, 123, 40);
+    let before = latest_values(&mut world, 3);
     compact(&mut world, 2 * HOUR_MS);
     for node in 1..=3 {
         world.crash(node, UnsyncedPolicy::Torn { seed: 7 });
@@ -213,19 +213,21 @@ fn a_member_far_behind_fetches_the_compacted_log_before_its_snapshot() {
     for node in 1..=3 {
         world.restart(node);
     }
-    world.until("somebody leads", |world| world.confirmed_leader(KEY).is_some());
-    world.until("all applied", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(163)));
-    all_read_the_same(&mut world);
-    assert_eq!(table(&mut world, 2), before);
+    world.tick_until("somebody leads", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("all applied", |world| {
+        (1..=3).all(|node| world.view(node).high_watermark == Offset(163))
+    });
+    assert_same_records_on_all_nodes(&mut world);
+    assert_eq!(latest_values(&mut world, 2), before);
 }
 
 #[test]
-fn lost_and_repeated_pieces_and_crashes_of_the_receiver_only_delay_the_transfer() {
+fn lost_or_duplicated_chunks_and_receiver_crashes_only_delay_the_transfer() {
     for seed in 1..=8 {
-        let mut world = world_with_a_member_behind();
+        let mut world = world_with_a_follower_behind();
         world.seed(seed);
-        let before = table(&mut world, 1);
-        world.recover();
+        let before = latest_values(&mut world, 1);
+        world.heal_network();
         (world.drop_percent, world.duplicate_percent, world.delay_percent) = (15, 15, 15);
         for round in 0..6 {
             world.ticks(12);
@@ -235,108 +237,108 @@ fn lost_and_repeated_pieces_and_crashes_of_the_receiver_only_delay_the_transfer(
             }
         }
         (world.drop_percent, world.duplicate_percent, world.delay_percent) = (0, 0, 0);
-        world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(123));
-        all_read_the_same(&mut world);
-        assert_eq!(table(&mut world, 3), before, "seed {seed}");
+        world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(123));
+        assert_same_records_on_all_nodes(&mut world);
+        assert_eq!(latest_values(&mut world, 3), before, "seed {seed}");
     }
 }
 
 #[test]
-fn a_leader_that_falls_during_the_transfer_is_followed_by_one_that_sends_the_same() {
-    let mut world = world_with_a_member_behind();
-    let before = table(&mut world, 1);
-    world.recover();
-    world.hold = Some(Box::new(|flight| matches!(flight.message, ReplicaMessage::PrefixChunk { .. })));
-    world.until("a piece is on its way", |world| !world.held.is_empty());
+fn a_new_leader_completes_the_transfer_of_the_compacted_log() {
+    let mut world = world_with_a_follower_behind();
+    let before = latest_values(&mut world, 1);
+    world.heal_network();
+    world.hold = Some(Box::new(|envelope| matches!(envelope.message, ReplicaMessage::PrefixChunk { .. })));
+    world.tick_until("a piece is on its way", |world| !world.held.is_empty());
     world.crash(1, UnsyncedPolicy::Drop);
     world.notify_peer_down(1, true);
     world.held.clear();
     world.hold = None;
-    world.until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(123));
-    assert_eq!(table(&mut world, 3), before);
+    world.tick_until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(123));
+    assert_eq!(latest_values(&mut world, 3), before);
     world.restart(1);
-    world.until("node 1 is back", |world| world.view(1).high_watermark == Offset(123));
-    all_read_the_same(&mut world);
+    world.tick_until("node 1 is back", |world| world.view(1).high_watermark == Offset(123));
+    assert_same_records_on_all_nodes(&mut world);
 }
 
 /// One record of a transaction with a key.
-fn in_transaction(producer: i64, sequence: i32, key: &str, value: &str) -> BytesMut {
+fn keyed_transactional_batch(producer: i64, sequence: i32, key: &str, value: &str) -> BytesMut {
     let value = format!("{value:<120}");
     let builder = BatchBuilder::new().producer(producer, 0, sequence).transactional();
     builder.record(1_000, Some(key.as_bytes()), Some(value.as_bytes())).build_mut().unwrap()
 }
 
-fn aborted_records_go_and_committed_ones_stay() {
+fn check_compaction_of_transactions() {
     let mut world = world();
     let mut sequence = 0;
     for round in 0..30 {
         let commits = round % 3 != 1;
         for key in 0..2 {
             let value = format!("{} {round}", if commits { "good" } else { "bad" });
-            world.produce(1, in_transaction(9, sequence, &format!("key {key}"), &value)).unwrap();
+            world.produce(1, keyed_transactional_batch(9, sequence, &format!("key {key}"), &value)).unwrap();
             sequence += 1;
         }
-        world.end(1, ending(9, 0, commits)).unwrap();
+        world.end_transaction(1, end_marker(9, 0, commits)).unwrap();
     }
     // One that stays open: nothing from its first record on is touched.
-    world.produce(1, in_transaction(8, 0, "key 0", "open")).unwrap();
+    world.produce(1, keyed_transactional_batch(8, 0, "key 0", "open")).unwrap();
     let open_from = world.view(1).last_stable_offset;
-    write(&mut world, 1, 0, 60);
+    produce_keyed(&mut world, 1, 0, 60);
     let committed = |world: &mut World, node| -> Vec<String> {
-        world.committed(node).into_iter().map(|value| value.trim_end().to_owned()).collect()
+        world.committed_values(node).into_iter().map(|value| value.trim_end().to_owned()).collect()
     };
     let before = committed(&mut world, 1);
-    let remembered = |world: &mut World, node| world.host(node).replica(KEY).unwrap().aborted_count();
-    assert_eq!(remembered(&mut world, 1), 10);
+    let aborted_count = |world: &mut World, node| world.host(node).replica(KEY).unwrap().aborted_count();
+    assert_eq!(aborted_count(&mut world, 1), 10);
     for now_ms in [HOUR_MS, HOUR_MS + 2_000] {
         // The producers' clock is proposed first.
         compact(&mut world, now_ms);
         compact(&mut world, now_ms);
         for node in 1..=3 {
             assert!(compacted_to(&world, node) > Offset(20) && compacted_to(&world, node) <= open_from);
-            let left = committed(&mut world, node);
-            assert!(left.len() < before.len());
+            let remaining = committed(&mut world, node);
+            assert!(remaining.len() < before.len());
             assert_eq!(
-                left[left.len() - 2..],
+                remaining[remaining.len() - 2..],
                 before[before.len() - 2..],
                 "the newest of each key, node {node}"
             );
-            assert!(left.iter().all(|value| !value.starts_with("bad")), "node {node}");
+            assert!(remaining.iter().all(|value| !value.starts_with("bad")), "node {node}");
         }
-        all_read_the_same(&mut world);
+        assert_same_records_on_all_nodes(&mut world);
     }
     assert_eq!(world.view(2).last_stable_offset, open_from);
     assert!(
-        (1..=3).all(|node| remembered(&mut world, node) < 10),
+        (1..=3).all(|node| aborted_count(&mut world, node) < 10),
         "those whose markers are gone are forgotten"
     );
 }
 
 #[test]
-fn transactions_are_respected() {
-    aborted_records_go_and_committed_ones_stay();
+fn compaction_removes_aborted_records_and_stops_at_an_open_transaction() {
+    check_compaction_of_transactions();
 }
 
 #[test]
 fn an_idle_segment_is_closed_by_age_and_compacted() {
     let mut world = world();
-    world.log =
+    world.log_config =
         Arc::new(LogConfig { segment_bytes: 1 << 20, segment_ms: Some(60_000), ..LogConfig::default() });
-    let log = Arc::clone(&world.log);
+    let log = Arc::clone(&world.log_config);
     for node in 1..=3 {
         world.host(node).set_log_config(KEY, Arc::clone(&log));
     }
-    write(&mut world, 1, 0, 30);
+    produce_keyed(&mut world, 1, 0, 30);
     compact(&mut world, 1_000 + 59_999);
     let closed_before = compacted_to(&world, 2);
     compact(&mut world, 1_000 + 60_000);
     compact(&mut world, 1_000 + 60_001);
     assert_eq!(compacted_to(&world, 2), Offset(30), "before its time: {closed_before}");
-    all_read_the_same(&mut world);
+    assert_same_records_on_all_nodes(&mut world);
 }
 
-fn all_are_caught_up(world: &mut World, now_ms: i64) -> bool {
+fn is_compaction_caught_up_on_all_nodes(world: &mut World, now_ms: i64) -> bool {
     (1..=3).all(|node| world.host(node).replica(KEY).unwrap().is_compaction_caught_up(now_ms))
 }
 
@@ -351,24 +353,24 @@ fn roll_by_age(world: &mut World, segment_bytes: u64) {
 #[test]
 fn retention_by_size_in_the_same_check_does_not_stop_compaction() {
     let mut world = world();
-    write(&mut world, 1, 0, 80);
+    produce_keyed(&mut world, 1, 0, 80);
     roll_by_age(&mut world, 1_500);
     world.host(1).set_settings(KEY, TopicSettings { retention_bytes: Some(6_000), ..settings() });
-    assert!(!all_are_caught_up(&mut world, HOUR_MS));
+    assert!(!is_compaction_caught_up_on_all_nodes(&mut world, HOUR_MS));
     // Closing the aged segment proposes a log start just before the compaction is proposed.
     world.host(1).run_compaction(HOUR_MS);
     world.settle();
     assert!(world.view(1).log_start > Offset(0));
     assert_eq!(compacted_to(&world, 1), Offset(80));
-    assert!(all_are_caught_up(&mut world, HOUR_MS));
-    all_read_the_same(&mut world);
+    assert!(is_compaction_caught_up_on_all_nodes(&mut world, HOUR_MS));
+    assert_same_records_on_all_nodes(&mut world);
 }
 
 #[test]
 fn deleting_records_in_the_same_turn_does_not_stop_compaction() {
     let mut world = world();
     for round in 0..2 {
-        write(&mut world, 1, 80 * round, 80);
+        produce_keyed(&mut world, 1, 80 * round, 80);
         world.host(1).run_compaction(HOUR_MS);
         world.host(1).move_log_start(KEY, Offset(1 + round as i64)).unwrap();
         world.settle();
@@ -378,12 +380,12 @@ fn deleting_records_in_the_same_turn_does_not_stop_compaction() {
 }
 
 #[test]
-fn one_check_moves_the_log_start_expires_producers_and_compacts() {
+fn one_retention_check_moves_the_log_start_expires_producers_and_compacts() {
     let mut world = world();
-    world.produce(1, numbered(9, 0, 0, "old")).unwrap();
+    world.produce(1, idempotent_batch(9, 0, 0, "old")).unwrap();
     for round in 0..2 {
         world.host(1).set_settings(KEY, settings());
-        write(&mut world, 1, 80 * round, 80);
+        produce_keyed(&mut world, 1, 80 * round, 80);
         let bounded = TopicSettings { retention_bytes: Some(9_000), producer_expiry_ms: 1_000, ..settings() };
         world.host(1).set_settings(KEY, bounded);
         let log_start = world.view(2).log_start;
@@ -396,12 +398,12 @@ fn one_check_moves_the_log_start_expires_producers_and_compacts() {
 
 #[test]
 fn a_follower_that_cannot_store_a_snapshot_does_not_stop_compaction() {
-    let mut world = world_with_a_member_behind();
+    let mut world = world_with_a_follower_behind();
     let disk = &world.node(3).disk;
     disk.set_quota(Some(disk.used_bytes() + 4_096));
-    write(&mut world, 1, 123, 80);
-    world.recover();
-    world.until("a snapshot is in flight", |world| world.counters(1).snapshots_sent.get() > 0);
+    produce_keyed(&mut world, 1, 123, 80);
+    world.heal_network();
+    world.tick_until("a snapshot is in flight", |world| world.counters(1).snapshots_sent.get() > 0);
     world.ticks(20);
     compact(&mut world, 2 * HOUR_MS);
     assert_eq!(world.counters(3).snapshots_installed.get(), 0);
@@ -412,8 +414,8 @@ fn a_follower_that_cannot_store_a_snapshot_does_not_stop_compaction() {
 fn an_expired_marker_at_the_end_is_served_as_an_empty_data_batch() {
     let mut world = world();
     roll_by_age(&mut world, 1 << 20);
-    world.produce(1, in_transaction(9, 0, "key", "value")).unwrap();
-    world.end(1, ending(9, 0, true)).unwrap();
+    world.produce(1, keyed_transactional_batch(9, 0, "key", "value")).unwrap();
+    world.end_transaction(1, end_marker(9, 0, true)).unwrap();
     compact(&mut world, HOUR_MS);
     compact(&mut world, HOUR_MS + 2_000);
     for node in 1..=3 {
@@ -437,13 +439,19 @@ mod mutants {
 
     #[test]
     fn the_scenarios_above_kill_their_bugs() {
-        killed(
+        assert_mutant_killed(
             Mutant::TombstoneDroppedEarly,
-            tombstones_stay_for_their_time_and_go_although_nothing_is_written,
+            tombstones_expire_after_delete_retention_ms_without_new_writes,
         );
-        killed(Mutant::NewestValueDropped, the_group_decides_and_every_member_compacts_to_the_same_bytes);
-        killed(Mutant::CompactionDisplaced, retention_by_size_in_the_same_check_does_not_stop_compaction);
-        killed(Mutant::EmptyMarkerServed, an_expired_marker_at_the_end_is_served_as_an_empty_data_batch);
-        killed(Mutant::CompactedAbortsReported, aborted_records_go_and_committed_ones_stay);
+        assert_mutant_killed(Mutant::NewestValueDropped, all_replicas_compact_to_the_same_records);
+        assert_mutant_killed(
+            Mutant::CompactionDisplaced,
+            retention_by_size_in_the_same_check_does_not_stop_compaction,
+        );
+        assert_mutant_killed(
+            Mutant::EmptyMarkerServed,
+            an_expired_marker_at_the_end_is_served_as_an_empty_data_batch,
+        );
+        assert_mutant_killed(Mutant::CompactedAbortsReported, check_compaction_of_transactions);
     }
 }

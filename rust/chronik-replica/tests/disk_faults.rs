@@ -21,11 +21,11 @@ const FAULTS: [DiskFault; 6] = [
 const SEEDS: u64 = 25;
 
 /// One run: a world, its clients, and the node whose disk is out of order.
-struct Run {
+struct DiskFaultRun {
     seed: u64,
     world: World,
     sent: usize,
-    open: Vec<(String, AppendReceiver)>,
+    pending_appends: Vec<(String, AppendReceiver)>,
     readers: Vec<(i32, Offset, GateReceiver)>,
     acked: BTreeMap<i64, String>,
     /// Node whose disk was last made to fail.
@@ -33,41 +33,42 @@ struct Run {
     /// Node that refuses its partition because its data is damaged.
     corrupt_node: Option<i32>,
     /// A bit that rotted under the victim's open log.
-    rotten: Option<BitFlip>,
+    flipped_bit: Option<BitFlip>,
     reads: usize,
 }
 
-impl Run {
-    fn new(seed: u64, sync: SyncMode) -> Run {
-        let mut world = World::with(3, |config| HostConfig { sync, ..config });
+impl DiskFaultRun {
+    fn new(seed: u64, sync: SyncMode) -> DiskFaultRun {
+        let mut world = World::with_config(3, |config| HostConfig { sync, ..config });
         // Small enough that logs roll and old entries are read from the disk.
-        world.log = Arc::new(LogConfig { segment_bytes: 2048, tail_bytes: 300, ..LogConfig::default() });
+        world.log_config =
+            Arc::new(LogConfig { segment_bytes: 2048, tail_bytes: 300, ..LogConfig::default() });
         world.create_all(KEY, TopicSettings::default());
         world.seed(seed);
         world.ticks(5);
-        Run {
+        DiskFaultRun {
             seed,
             world,
             sent: 0,
-            open: Vec::new(),
+            pending_appends: Vec::new(),
             readers: Vec::new(),
             acked: BTreeMap::new(),
             victim: None,
             corrupt_node: None,
-            rotten: None,
+            flipped_bit: None,
             reads: 0,
         }
     }
 
-    fn replica_runs(&self, node: i32) -> bool {
+    fn is_replica_running(&self, node: i32) -> bool {
         let host = self.world.nodes[&NodeId(node)].host.as_ref();
         host.and_then(|host| host.view(KEY).ok()).is_some_and(|view| !view.stopped)
     }
 
     /// Clients write at whoever leads and read at everybody.
-    fn clients(&mut self) {
+    fn send_requests(&mut self) {
         for node in 1..=3 {
-            if !self.replica_runs(node) {
+            if !self.is_replica_running(node) {
                 continue;
             }
             if self.world.view(node).role == Role::Leader {
@@ -75,12 +76,12 @@ impl Run {
                 let value = format!("{}-{}", self.sent, "y".repeat(self.world.random(200) as usize));
                 let deadline_ms = self.world.now_ms + 1_000;
                 let response = self.world.try_append(node, batch(&[&value]), deadline_ms).unwrap();
-                self.open.push((value, response));
+                self.pending_appends.push((value, response));
             }
             if self.world.random(4) == 0 {
                 let end = self.acked.keys().next_back().map_or(Offset(0), |offset| Offset(offset + 1));
                 let deadline_ms = self.world.now_ms + 500;
-                let gate = self.world.enter_until(node, deadline_ms);
+                let gate = self.world.enter_gate_until(node, deadline_ms);
                 self.readers.push((node, end, gate));
             }
         }
@@ -88,7 +89,7 @@ impl Run {
 
     fn collect_responses(&mut self) {
         let acked = &mut self.acked;
-        self.open.retain_mut(|(value, response)| match response.try_recv() {
+        self.pending_appends.retain_mut(|(value, response)| match response.try_recv() {
             Ok(Ok(appended)) => {
                 acked.insert(appended.base_offset.0, value.clone());
                 false
@@ -106,13 +107,13 @@ impl Run {
             Err(_) => true,
         });
         for (node, end) in passed {
-            self.read(node, end);
+            self.check_read(node, end);
         }
     }
 
     /// A reader that passed the gate sees everything acknowledged before it came, or an error.
-    fn read(&mut self, node: i32, end: Offset) {
-        if !self.replica_runs(node) {
+    fn check_read(&mut self, node: i32, end: Offset) {
+        if !self.is_replica_running(node) {
             return;
         }
         let view = self.world.view(node);
@@ -138,7 +139,7 @@ impl Run {
         self.victim = Some(node);
         match self.world.random(30) {
             5..8 => self.world.node(node).disk.cut_power_after(self.seed % 7),
-            8..16 => self.rot(node),
+            8..16 => self.flip_random_bit(node),
             0 if self.corrupt_node.is_none() => self.restart_with_corruption(node),
             1..5 => self.restart(node),
             kind => {
@@ -151,15 +152,15 @@ impl Run {
     }
 
     /// A bit flips under the open log, until the node restarts or is well again.
-    fn rot(&mut self, node: i32) {
-        self.heal_rot(node);
+    fn flip_random_bit(&mut self, node: i32) {
+        self.undo_bit_flip(node);
         let seed = self.world.random(100_000);
         let scope = FileScope::everywhere().ending(".log");
-        self.rotten = self.world.node(node).disk.flip_random_bit(seed, &scope);
+        self.flipped_bit = self.world.node(node).disk.flip_random_bit(seed, &scope);
     }
 
-    fn heal_rot(&mut self, node: i32) {
-        if let Some(BitFlip { dir, name, byte, bit }) = self.rotten.take() {
+    fn undo_bit_flip(&mut self, node: i32) {
+        if let Some(BitFlip { dir, name, byte, bit }) = self.flipped_bit.take() {
             self.world.node(node).disk.flip_bit(&dir, &name, byte, bit);
         }
     }
@@ -184,8 +185,8 @@ impl Run {
 
     /// Starts the node. What a fault denied it, it gets the second time; data that is damaged then is so for good.
     fn reopen(&mut self, node: i32) {
-        self.heal_rot(node);
-        self.world.node(node).keys.clear();
+        self.undo_bit_flip(node);
+        self.world.node(node).partitions.clear();
         self.world.restart(node);
         for _ in 0..2 {
             let spec = self.world.spec(KEY, TopicSettings::default());
@@ -202,12 +203,12 @@ impl Run {
 
     /// The victim is well again when it runs and has applied what the leader has, or when its data is damaged for
     /// good: then nobody else may fail.
-    fn settle_victim(&mut self) {
+    fn recover_victim(&mut self) {
         let Some(node) = self.victim else { return };
         if self.corrupt_node == Some(node) {
             return;
         }
-        if !self.replica_runs(node) || self.world.node(node).disk.power_is_cut() {
+        if !self.is_replica_running(node) || self.world.node(node).disk.power_is_cut() {
             self.world.node(node).disk.clear_faults();
             return self.restart(node);
         }
@@ -216,7 +217,7 @@ impl Run {
             leader.is_some_and(|leader| self.world.view(leader).applied == self.world.view(node).applied);
         if caught_up && self.world.random(3) == 0 {
             self.world.node(node).disk.clear_faults();
-            self.heal_rot(node);
+            self.undo_bit_flip(node);
             self.victim = None;
         }
     }
@@ -225,16 +226,16 @@ impl Run {
         for node in 1..=3 {
             self.world.node(node).disk.clear_faults();
             if self.victim == Some(node) {
-                self.heal_rot(node);
+                self.undo_bit_flip(node);
             }
             if self.corrupt_node != Some(node)
-                && (!self.replica_runs(node) || self.world.node(node).disk.power_is_cut())
+                && (!self.is_replica_running(node) || self.world.node(node).disk.power_is_cut())
             {
                 self.restart(node);
             }
         }
         let healthy: Vec<i32> = (1..=3).filter(|node| self.corrupt_node != Some(*node)).collect();
-        self.world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
+        self.world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
         self.world.ticks(100);
         let leader = self.world.confirmed_leader(KEY).unwrap().0;
         let end = self.world.produce(leader, batch(&["end"])).unwrap().base_offset;
@@ -263,39 +264,39 @@ impl Run {
         for node in healthy {
             assert!(self.world.values(node) == values, "seed {}: replicas differ", self.seed);
         }
-        let played = FAULTS
+        let fired = FAULTS
             .iter()
             .map(|fault| self.world.nodes.values().map(|node| node.disk.faults_played(*fault)).sum::<u64>());
-        (played.sum(), self.reads)
+        (fired.sum(), self.reads)
     }
 }
 
 fn run(seed: u64, sync: SyncMode) -> (u64, usize) {
-    let mut run = Run::new(seed, sync);
+    let mut run = DiskFaultRun::new(seed, sync);
     for step in 0..400 {
         if step % 8 == 7 {
             run.inject_fault();
         }
-        run.clients();
+        run.send_requests();
         run.world.tick();
         run.collect_responses();
-        run.settle_victim();
+        run.recover_victim();
     }
     assert!(run.acked.len() > 30, "seed {seed}: only {} acknowledged", run.acked.len());
     run.finish()
 }
 
 #[test]
-fn failing_disks_of_a_minority_lose_nothing_and_lie_to_nobody() {
-    let (mut played, mut reads) = (0, 0);
+fn disk_faults_on_a_minority_cause_no_data_loss_or_wrong_read() {
+    let (mut fired, mut reads) = (0, 0);
     for seed in 1..=SEEDS {
         for sync in [SyncMode::Inline, SyncMode::Deferred] {
             let (faults, seed_reads) = run(seed, sync);
-            played += faults;
+            fired += faults;
             reads += seed_reads;
         }
     }
-    assert!(played > 200, "only {played} faults were played");
+    assert!(fired > 200, "only {fired} faults were played");
     assert!(reads > 2_000, "only {reads} records were read under faults");
 }
 
@@ -306,6 +307,6 @@ fn failing_disks_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
     for mutant in [Mutant::FollowerUngated, Mutant::PayloadsUnverified] {
-        killed(mutant, failing_disks_of_a_minority_lose_nothing_and_lie_to_nobody);
+        assert_mutant_killed(mutant, disk_faults_on_a_minority_cause_no_data_loss_or_wrong_read);
     }
 }

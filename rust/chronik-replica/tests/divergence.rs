@@ -14,22 +14,22 @@ fn replica(world: &World, node: i32) -> &Replica {
     world.nodes[&NodeId(node)].host.as_ref().unwrap().replica(KEY).unwrap()
 }
 
-fn stopped(world: &World) -> Vec<i32> {
+fn stopped_nodes(world: &World) -> Vec<i32> {
     let is_stopped = |node: &i32| {
         world.nodes[&NodeId(*node)].host.is_some() && replica(world, *node).stop_reason().is_some()
     };
     (1..=3).filter(is_stopped).collect()
 }
 
-fn leader(world: &mut World) -> i32 {
-    world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
+fn wait_for_leader(world: &mut World) -> i32 {
+    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     world.confirmed_leader(KEY).unwrap().0
 }
 
 /// Restarts two nodes and has them commit one batch for each element of `batches`; they stay up.
 fn commit_with(world: &mut World, nodes: [i32; 2], batches: &[&[&str]]) {
     nodes.into_iter().for_each(|node| world.restart(node));
-    let leader = leader(world);
+    let leader = wait_for_leader(world);
     for values in batches {
         world.produce(leader, batch(values)).unwrap();
     }
@@ -37,8 +37,8 @@ fn commit_with(world: &mut World, nodes: [i32; 2], batches: &[&[&str]]) {
 }
 
 /// Nodes 1 and 3 commit `first`. Node 3 is restored and commits `second` with node 2, in the same term. Node 1 is down.
-fn split(first: &[&[&str]], second: &[&[&str]]) -> World {
-    let mut world = World::elected();
+fn world_with_diverged_logs(first: &[&[&str]], second: &[&[&str]]) -> World {
+    let mut world = World::with_leader();
     world.ticks(5);
     (1..=3).for_each(|node| world.kill(node));
     let copy = world.node(3).disk.image();
@@ -52,25 +52,25 @@ fn split(first: &[&[&str]], second: &[&[&str]]) -> World {
 }
 
 fn assert_only_node_1_diverges(world: &mut World) {
-    world.until("node 1 stops", |world| stopped(world) == [1]);
+    world.tick_until("node 1 stops", |world| stopped_nodes(world) == [1]);
     assert!(replica(world, 1).stop_reason().unwrap().contains("differs from that of the majority"));
-    assert_eq!(world.sum(|counters| &counters.replicas_diverged), 1);
+    assert_eq!(world.sum_counter(|counters| &counters.replicas_diverged), 1);
     assert_eq!(world.host(1).take_corrupt_replicas(), [KEY]);
-    let leader = leader(world);
+    let leader = wait_for_leader(world);
     world.produce(leader, batch(&["after"])).unwrap();
     world.ticks(50);
     for node in [2, 3] {
-        world.pass(node).unwrap();
+        world.pass_gate(node).unwrap();
     }
     assert_eq!(world.values(2), world.values(3));
-    assert_eq!(stopped(world), [1]);
+    assert_eq!(stopped_nodes(world), [1]);
 }
 
 #[test]
-fn an_idle_follower_with_other_records_at_the_same_index_and_term_stops_and_keeps_them() {
-    let mut world = split(&[&["b"]], &[&["c"]]);
+fn a_diverged_idle_follower_stops_and_keeps_its_files() {
+    let mut world = world_with_diverged_logs(&[&["b"]], &[&["c"]]);
     world.notify_peer_down(1, true);
-    world.until("the group hibernates", |world| replica(world, 2).is_hibernating());
+    world.tick_until("the group hibernates", |world| replica(world, 2).is_hibernating());
     world.restart(1);
     world.notify_peer_up(1);
     assert_only_node_1_diverges(&mut world);
@@ -81,22 +81,22 @@ fn an_idle_follower_with_other_records_at_the_same_index_and_term_stops_and_keep
 }
 
 #[test]
-fn a_follower_serves_no_read_of_records_that_differ() {
-    let mut world = split(&[&["b"]], &[&["c"]]);
-    world.hold = Some(Box::new(|flight| matches!(flight.message, ReplicaMessage::Checksum { .. })));
+fn a_diverged_follower_serves_no_read() {
+    let mut world = world_with_diverged_logs(&[&["b"]], &[&["c"]]);
+    world.hold = Some(Box::new(|envelope| matches!(envelope.message, ReplicaMessage::Checksum { .. })));
     world.restart(1);
     world.notify_peer_up(1);
-    assert_eq!(world.pass(1).unwrap_err().kind, GateErrorKind::Stopped);
+    assert_eq!(world.pass_gate(1).unwrap_err().kind, GateErrorKind::Stopped);
 }
 
 #[test]
-fn logs_of_any_length_and_shape_are_found_to_differ() {
+fn divergence_is_detected_for_any_log_length_and_batch_layout() {
     let shapes: [&[&[&str]]; 4] = [&[], &[&["x"]], &[&["x", "y"]], &[&["x"], &["y"], &["z"]]];
     let others: [&[&[&str]]; 3] = [&[&["c"]], &[&["c"], &["d"]], &[&["c"], &["d"], &["e"], &["f"]]];
     for first in &shapes[1..] {
         for second in others.iter().chain(&shapes[..1]) {
             for elects_again in [false, true] {
-                let mut world = split(first, second);
+                let mut world = world_with_diverged_logs(first, second);
                 if elects_again {
                     [2, 3].into_iter().for_each(|node| world.kill(node));
                     commit_with(&mut world, [2, 3], &[]);
@@ -110,8 +110,8 @@ fn logs_of_any_length_and_shape_are_found_to_differ() {
 }
 
 #[test]
-fn a_leader_with_the_wrong_log_stops_and_its_followers_keep_theirs() {
-    let mut world = split(&[&["b"], &["b"]], &[&["c"]]);
+fn a_diverged_leader_stops_and_its_followers_keep_their_logs() {
+    let mut world = world_with_diverged_logs(&[&["b"], &["b"]], &[&["c"]]);
     [2, 3].into_iter().for_each(|node| world.kill(node));
     (1..=3).for_each(|node| world.restart(node));
     world.settle();
@@ -121,34 +121,34 @@ fn a_leader_with_the_wrong_log_stops_and_its_followers_keep_theirs() {
 }
 
 #[test]
-fn two_logs_without_a_majority_wait_for_the_third() {
-    let mut world = split(&[&["b"]], &[&["c"]]);
+fn two_conflicting_replicas_serve_no_reads_until_the_third_decides() {
+    let mut world = world_with_diverged_logs(&[&["b"]], &[&["c"]]);
     world.kill(3);
     world.restart(1);
     world.ticks(300);
-    assert!(world.sum(|counters| &counters.log_conflicts) > 0);
-    assert_eq!(stopped(&world), []);
+    assert!(world.sum_counter(|counters| &counters.log_conflicts) > 0);
+    assert_eq!(stopped_nodes(&world), []);
     for node in [1, 2] {
-        assert!(world.pass(node).is_err(), "node {node} serves a read");
+        assert!(world.pass_gate(node).is_err(), "node {node} serves a read");
     }
     world.restart(3);
     assert_only_node_1_diverges(&mut world);
 }
 
 #[test]
-fn a_rollback_that_is_found_after_the_split_does_not_block_the_majority() {
-    let mut world = split(&[&["b"]], &[&["c"]]);
+fn a_rollback_detected_after_the_divergence_does_not_block_the_majority() {
+    let mut world = world_with_diverged_logs(&[&["b"]], &[&["c"]]);
     world.host(3).suspend_votes();
     world.restart(1);
     world.notify_peer_up(1);
-    world.until("node 3 votes again", |world| !replica(world, 3).is_suspended());
+    world.tick_until("node 3 votes again", |world| !replica(world, 3).is_suspended());
     assert_only_node_1_diverges(&mut world);
 }
 
 /// A group with small segments whose first 30 of 40 records have expired.
-fn with_snapshots(level: Level) -> World {
+fn world_with_snapshots(level: Level) -> World {
     let mut world = World::new(3);
-    world.log = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
+    world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
     (1..=3).for_each(|node| world.host(node).set_level(level));
     world.journal = Some(Vec::new());
     world.create_all(KEY, TopicSettings::default());
@@ -160,55 +160,59 @@ fn with_snapshots(level: Level) -> World {
     world
 }
 
-fn until_checksums_are_equal(world: &mut World) {
-    world.until("equal checksums", |world| {
+fn wait_for_equal_checksums(world: &mut World) {
+    world.tick_until("equal checksums", |world| {
         let checksums = [1, 2, 3].map(|node| replica(world, node).checksum());
         checksums[0].is_some() && checksums.iter().all(|checksum| *checksum == checksums[0])
     });
-    world.until("the group hibernates", |world| (1..=3).all(|node| replica(world, node).is_hibernating()));
-    assert!(world.sum(|counters| &counters.checksums_compared) > 0);
-    assert_eq!(world.sum(|counters| &counters.log_conflicts), 0);
+    world.tick_until("the group hibernates", |world| {
+        (1..=3).all(|node| replica(world, node).is_hibernating())
+    });
+    assert!(world.sum_counter(|counters| &counters.checksums_compared) > 0);
+    assert_eq!(world.sum_counter(|counters| &counters.log_conflicts), 0);
 }
 
 #[test]
 fn the_checksum_survives_retention_a_restart_and_the_installation_of_a_snapshot() {
-    let mut world = with_snapshots(Level::V2);
+    let mut world = world_with_snapshots(Level::V2);
     let checksum = replica(&world, 1).checksum();
     world.crash(2, UnsyncedPolicy::Drop);
     world.restart(2);
     world.restart_wiped(3, VoterStatus::Learner);
-    until_checksums_are_equal(&mut world);
+    wait_for_equal_checksums(&mut world);
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
     assert_eq!(replica(&world, 3).checksum(), checksum);
 }
 
 #[test]
-fn logs_of_level_1_get_a_common_checksum_after_the_rise() {
+fn logs_of_level_1_get_a_common_checksum_after_the_upgrade_to_level_2() {
     // Whoever restarts loses the checksum: a follower, or the leader as well.
     for restarted in [&[2][..], &[1, 2, 3]] {
-        let mut world = with_snapshots(Level::V1);
-        world.pass(2).unwrap();
-        assert!(world.journal.take().unwrap().iter().all(|(_, flight)| flight.message.level() == Level::V1));
+        let mut world = world_with_snapshots(Level::V1);
+        world.pass_gate(2).unwrap();
+        assert!(
+            world.journal.take().unwrap().iter().all(|(_, envelope)| envelope.message.level() == Level::V1)
+        );
         for node in restarted {
             world.kill(*node);
             world.restart(*node);
             assert_eq!(replica(&world, *node).checksum(), None, "a snapshot of level 1 has a checksum");
         }
         (1..=3).for_each(|node| world.host(node).set_level(Level::V2));
-        until_checksums_are_equal(&mut world);
+        wait_for_equal_checksums(&mut world);
     }
 }
 
 #[test]
 fn at_level_1_a_conflict_with_a_committed_entry_stops_reads_and_changes_nothing() {
-    let mut world = split(&[&["b"], &["b"]], &[]);
+    let mut world = world_with_diverged_logs(&[&["b"], &["b"]], &[]);
     [2, 3].into_iter().for_each(|node| world.kill(node));
     commit_with(&mut world, [2, 3], &[]);
     world.restart(1);
     (1..=3).for_each(|node| world.host(node).set_level(Level::V1));
-    world.until("the conflict", |world| world.sum(|counters| &counters.log_conflicts) > 0);
-    assert!(world.pass(1).is_err());
-    assert_eq!(stopped(&world), []);
+    world.tick_until("the conflict", |world| world.sum_counter(|counters| &counters.log_conflicts) > 0);
+    assert!(world.pass_gate(1).is_err());
+    assert_eq!(stopped_nodes(&world), []);
     (1..=3).for_each(|node| world.host(node).set_level(Level::V2));
     assert_only_node_1_diverges(&mut world);
 }
@@ -219,6 +223,9 @@ fn at_level_1_a_conflict_with_a_committed_entry_stops_reads_and_changes_nothing(
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
-    killed(Mutant::DivergenceIgnored, a_follower_serves_no_read_of_records_that_differ);
-    killed(Mutant::DivergenceIgnored, a_leader_with_the_wrong_log_stops_and_its_followers_keep_theirs);
+    assert_mutant_killed(Mutant::DivergenceIgnored, a_diverged_follower_serves_no_read);
+    assert_mutant_killed(
+        Mutant::DivergenceIgnored,
+        a_diverged_leader_stops_and_its_followers_keep_their_logs,
+    );
 }

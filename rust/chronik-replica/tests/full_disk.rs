@@ -11,7 +11,7 @@ use chronik_wire::types::{NodeId, Offset};
 const RESERVE_BYTES: u64 = 64 * 1024;
 
 fn empty_world(nodes: i32) -> World {
-    World::with(nodes, |config| HostConfig { disk_reserve_bytes: RESERVE_BYTES, ..config })
+    World::with_config(nodes, |config| HostConfig { disk_reserve_bytes: RESERVE_BYTES, ..config })
 }
 
 /// Node 1 leads a partition with one record.
@@ -33,70 +33,71 @@ fn set_free(world: &mut World, node: i32, free_bytes: Option<u64>) {
 }
 
 /// The node rejects produce requests, and can still follow.
-fn fill(world: &mut World, node: i32) {
+fn fill_disk(world: &mut World, node: i32) {
     set_free(world, node, Some(RESERVE_BYTES - 1024));
 }
 
-fn hibernate(world: &mut World) {
-    world.until("the group hibernates", |world| {
+fn wait_for_hibernation(world: &mut World) {
+    world.tick_until("the group hibernates", |world| {
         world.nodes.values().filter_map(|node| node.host.as_ref()).all(|host| !host.needs_ticks())
     });
 }
 
-fn leader_other_than(world: &mut World, node: i32) -> i32 {
-    world.until("another node leads", |world| world.confirmed_leader(KEY).is_some_and(|id| id.0 != node));
+fn wait_for_leader_other_than(world: &mut World, node: i32) -> i32 {
+    world
+        .tick_until("another node leads", |world| world.confirmed_leader(KEY).is_some_and(|id| id.0 != node));
     world.confirmed_leader(KEY).unwrap().0
 }
 
 #[test]
-fn a_full_leader_hands_over_and_writes_continue() {
+fn a_leader_with_a_full_disk_transfers_leadership_and_writes_continue() {
     for (level, free_bytes) in [(Level::V1, RESERVE_BYTES - 1024), (Level::V2, 0)] {
         let mut world = world();
         (1..=3).for_each(|node| world.host(node).set_level(level));
         set_free(&mut world, 1, Some(free_bytes));
         assert_eq!(world.produce(1, batch(&["rejected"])), Err(AppendError::Storage));
-        let leader = leader_other_than(&mut world, 1);
+        let leader = wait_for_leader_other_than(&mut world, 1);
         assert_eq!(world.produce(leader, batch(&["b"])), ok(1));
         world.ticks(200);
-        assert_eq!(world.sum(|counters| &counters.disk_full_transfers), 1);
+        assert_eq!(world.sum_counter(|counters| &counters.disk_full_transfers), 1);
         assert_eq!(world.confirmed_leader(KEY), Some(NodeId(leader)));
         set_free(&mut world, 1, None);
-        world.until("node 1 catches up", |world| world.view(1).high_watermark == Offset(2));
+        world.tick_until("node 1 catches up", |world| world.view(1).high_watermark == Offset(2));
         assert_eq!(world.values(1), ["a", "b"]);
     }
 }
 
 #[test]
-fn a_hibernating_leader_hands_over_without_a_request() {
+fn a_hibernating_leader_with_a_full_disk_transfers_without_a_client_request() {
     let mut world = world();
-    hibernate(&mut world);
-    fill(&mut world, 1);
-    leader_other_than(&mut world, 1);
-    hibernate(&mut world);
+    wait_for_hibernation(&mut world);
+    fill_disk(&mut world, 1);
+    wait_for_leader_other_than(&mut world, 1);
+    wait_for_hibernation(&mut world);
 }
 
 #[test]
 fn the_successor_is_a_member_with_space() {
     let mut world = empty_world(5);
     world.create_all(KEY, TopicSettings::default());
-    hibernate(&mut world);
-    fill(&mut world, 2);
-    fill(&mut world, 1);
-    assert_eq!(leader_other_than(&mut world, 1), 3);
+    wait_for_hibernation(&mut world);
+    fill_disk(&mut world, 2);
+    fill_disk(&mut world, 1);
+    assert_eq!(wait_for_leader_other_than(&mut world, 1), 3);
 }
 
 #[test]
-fn leadership_stays_while_a_majority_is_full_and_moves_when_that_ends() {
+fn leadership_moves_only_when_a_majority_has_free_space() {
     let mut world = world();
-    hibernate(&mut world);
-    fill(&mut world, 2);
-    fill(&mut world, 1);
+    wait_for_hibernation(&mut world);
+    fill_disk(&mut world, 2);
+    fill_disk(&mut world, 1);
     assert_eq!(world.produce(1, batch(&["rejected"])), Err(AppendError::Storage));
-    assert!((1..=3).all(|node| world.pass(node).is_ok()), "reads continue");
-    hibernate(&mut world);
-    assert_eq!(world.sum(|counters| &counters.elections_won), 1);
+    assert!((1..=3).all(|node| world.pass_gate(node).is_ok()), "reads continue");
+    wait_for_hibernation(&mut world);
+    assert_eq!(world.sum_counter(|counters| &counters.elections_won), 1);
     set_free(&mut world, 2, None);
-    let leader = leader_other_than(&mut world, 1);
+    let leader = wait_for_leader_other_than(&mut world, 1);
     assert_eq!(world.produce(leader, batch(&["b"])), ok(1));
 }
 
@@ -105,31 +106,31 @@ fn a_member_that_is_down_does_not_count_as_having_space() {
     let mut world = world();
     world.crash(3, UnsyncedPolicy::Drop);
     world.notify_peer_down(3, true);
-    fill(&mut world, 1);
+    fill_disk(&mut world, 1);
     world.ticks(100);
-    assert_eq!(world.sum(|counters| &counters.leader_transfers), 0);
+    assert_eq!(world.sum_counter(|counters| &counters.leader_transfers), 0);
 }
 
 #[test]
 fn a_transfer_to_a_full_member_is_rejected_until_it_has_space() {
     let mut world = world();
-    hibernate(&mut world);
-    fill(&mut world, 2);
+    wait_for_hibernation(&mut world);
+    fill_disk(&mut world, 2);
     let rejected = world.host(1).transfer_leader(KEY, NodeId(2));
     assert!(matches!(rejected, Err(ReplicaError::DiskFull { node: NodeId(2), .. })), "{rejected:?}");
-    hibernate(&mut world);
+    wait_for_hibernation(&mut world);
     set_free(&mut world, 2, None);
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
-    assert_eq!(leader_other_than(&mut world, 1), 2);
+    assert_eq!(wait_for_leader_other_than(&mut world, 1), 2);
 }
 
 #[test]
 fn a_full_member_ignores_a_transfer_from_a_leader_that_missed_its_report() {
     let mut world = world();
-    hibernate(&mut world);
+    wait_for_hibernation(&mut world);
     world.cut(2, 1);
-    fill(&mut world, 2);
-    world.recover();
+    fill_disk(&mut world, 2);
+    world.heal_network();
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
     let heartbeat_ticks = world.host(1).config().heartbeat_ticks;
     world.ticks(heartbeat_ticks + 1);
@@ -141,10 +142,10 @@ fn a_full_member_ignores_a_transfer_from_a_leader_that_missed_its_report() {
 fn a_leader_that_stops_prefers_a_successor_with_space_and_accepts_a_full_one() {
     for (full, successor) in [(&[2][..], 3), (&[2, 3], 2)] {
         let mut world = world();
-        hibernate(&mut world);
-        full.iter().for_each(|node| fill(&mut world, *node));
+        wait_for_hibernation(&mut world);
+        full.iter().for_each(|node| fill_disk(&mut world, *node));
         world.host(1).step_down(KEY).unwrap();
-        assert_eq!(leader_other_than(&mut world, 1), successor);
+        assert_eq!(wait_for_leader_other_than(&mut world, 1), successor);
     }
 }
 
@@ -152,10 +153,10 @@ fn a_leader_that_stops_prefers_a_successor_with_space_and_accepts_a_full_one() {
 fn a_full_member_leaves_an_election_to_a_member_with_space() {
     for (full, is_certain) in [(2, true), (3, true), (2, false), (3, false)] {
         let mut world = world();
-        fill(&mut world, full);
+        fill_disk(&mut world, full);
         world.crash(1, UnsyncedPolicy::Drop);
         world.notify_peer_down(1, is_certain);
-        assert_eq!(leader_other_than(&mut world, 1), 5 - full);
+        assert_eq!(wait_for_leader_other_than(&mut world, 1), 5 - full);
     }
 }
 
@@ -164,14 +165,14 @@ fn a_full_member_is_elected_if_no_other_can_be() {
     let mut world = world();
     world.isolate(3);
     world.produce(1, batch(&["b"])).unwrap();
-    fill(&mut world, 2);
+    fill_disk(&mut world, 2);
     world.crash(1, UnsyncedPolicy::Drop);
-    world.recover();
+    world.heal_network();
     world.notify_peer_down(1, true);
-    assert_eq!(leader_other_than(&mut world, 1), 2, "only node 2 has every committed record");
+    assert_eq!(wait_for_leader_other_than(&mut world, 1), 2, "only node 2 has every committed record");
     world.restart(1);
     world.notify_peer_up(1);
-    leader_other_than(&mut world, 2);
+    wait_for_leader_other_than(&mut world, 2);
 }
 
 #[test]
@@ -187,20 +188,20 @@ fn a_full_follower_leaves_the_isr_and_delays_no_acknowledgement() {
     let mut response = world.append(1, batch(&["b"]));
     world.settle();
     assert_eq!(response.try_recv().unwrap(), ok(1));
-    world.until("node 3 leaves the ISR", |world| world.view(1).in_sync == [NodeId(1), NodeId(2)]);
+    world.tick_until("node 3 leaves the ISR", |world| world.view(1).in_sync == [NodeId(1), NodeId(2)]);
     world.host(1).set_settings(KEY, settings(3));
     let rejected = Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 });
     assert_eq!(world.produce(1, batch(&["c"])), rejected);
     set_free(&mut world, 3, None);
-    world.until("node 3 rejoins the ISR", |world| world.view(1).in_sync.len() == 3);
+    world.tick_until("node 3 rejoins the ISR", |world| world.view(1).in_sync.len() == 3);
     assert_eq!(world.produce(1, batch(&["c"])), ok(2));
 }
 
 /// A state machine makes a group a metadata or coordinator partition.
 struct Stateless;
 
-impl Machine for Stateless {
-    fn apply(&mut self, _: &Bytes, _: Offset, _: Index) -> Result<(), MachineError> {
+impl StateMachine for Stateless {
+    fn apply(&mut self, _: &Bytes, _: Offset, _: Index) -> Result<(), StateMachineError> {
         Ok(())
     }
 
@@ -208,32 +209,38 @@ impl Machine for Stateless {
         Bytes::new()
     }
 
-    fn restore(&mut self, _: &Bytes) -> Result<(), MachineError> {
+    fn restore(&mut self, _: &Bytes) -> Result<(), StateMachineError> {
         Ok(())
     }
 }
 
 #[test]
-fn the_clusters_own_partitions_move_to_disks_that_still_have_their_reserve() {
+fn leadership_of_internal_partitions_moves_to_disks_with_reserve_left() {
     let mut world = empty_world(3);
     for node in 1..=3 {
         let spec = world.spec(KEY, TopicSettings::default());
-        world.host(node).create_replica(ReplicaSpec { machine: Some(Box::new(Stateless)), ..spec }).unwrap();
+        world
+            .host(node)
+            .create_replica(ReplicaSpec { state_machine: Some(Box::new(Stateless)), ..spec })
+            .unwrap();
     }
-    hibernate(&mut world);
-    fill(&mut world, 1);
-    assert_eq!(leader_other_than(&mut world, 1), 2);
-    fill(&mut world, 3);
-    fill(&mut world, 2);
-    hibernate(&mut world);
+    wait_for_hibernation(&mut world);
+    fill_disk(&mut world, 1);
+    assert_eq!(wait_for_leader_other_than(&mut world, 1), 2);
+    fill_disk(&mut world, 3);
+    fill_disk(&mut world, 2);
+    wait_for_hibernation(&mut world);
     assert_eq!(world.produce(2, batch(&["a"])), ok(0), "equally full disks keep their leader");
     set_free(&mut world, 2, Some(RESERVE_BYTES / 32));
-    let leader = leader_other_than(&mut world, 2);
+    let leader = wait_for_leader_other_than(&mut world, 2);
     assert_eq!(world.produce(leader, batch(&["b"])), ok(1));
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    killed(chronik_mutants::Mutant::FullDiskKeepsLeadership, a_full_leader_hands_over_and_writes_continue);
+    assert_mutant_killed(
+        chronik_mutants::Mutant::FullDiskKeepsLeadership,
+        a_leader_with_a_full_disk_transfers_leadership_and_writes_continue,
+    );
 }

@@ -25,15 +25,18 @@ fn the_designated_voter_leads_without_waiting() {
 }
 
 #[test]
-fn a_turn_looks_at_some_of_thousands_and_passes_none_over() {
+fn a_turn_handles_a_bounded_number_of_replicas_and_starves_none() {
     let replicas = 3 * limits::REPLICAS_PER_TURN_MAX as i32;
     let mut world = World::new(1);
-    (0..replicas).for_each(|at| world.open(NodeId(1), key(at), TopicSettings::default()));
-    let led = |world: &World| (0..replicas).filter(|at| world.confirmed_leader(key(*at)).is_some()).count();
-    let mut before = led(&world);
+    (0..replicas)
+        .for_each(|partition| world.open_replica(NodeId(1), key(partition), TopicSettings::default()));
+    let led_count = |world: &World| {
+        (0..replicas).filter(|partition| world.confirmed_leader(key(*partition)).is_some()).count()
+    };
+    let mut before = led_count(&world);
     let mut turns = 0;
     while world.turn(NodeId(1)) {
-        let now = led(&world);
+        let now = led_count(&world);
         assert!(now <= before + limits::REPLICAS_PER_TURN_MAX, "{now} after {before}");
         (before, turns) = (now, turns + 1);
     }
@@ -43,23 +46,23 @@ fn a_turn_looks_at_some_of_thousands_and_passes_none_over() {
 
 #[test]
 fn groups_that_wait_longer_than_an_election_timeout_for_a_turn_elect_once() {
-    let mut world = World::with(3, |config| HostConfig { election_ticks: 10, ..config });
+    let mut world = World::with_config(3, |config| HostConfig { election_ticks: 10, ..config });
     let groups = 12 * limits::REPLICAS_PER_TURN_MAX as i32;
     for node in world.ids() {
-        (0..groups).for_each(|at| world.open(node, key(at), TopicSettings::default()));
+        (0..groups).for_each(|at| world.open_replica(node, key(at), TopicSettings::default()));
     }
-    let at_rest = (0..300).any(|_| {
+    let all_hibernate = (0..300).any(|_| {
         world.busy_tick();
         (1..=3).all(|node| !world.host(node).needs_ticks())
     });
-    assert!(at_rest, "{} campaigns and no end", world.sum(|counters| &counters.campaigns));
-    assert_eq!(world.sum(|counters| &counters.elections_won), groups as u64);
-    assert!(world.sum(|counters| &counters.ticks_skipped) > 0);
+    assert!(all_hibernate, "{} campaigns and no end", world.sum_counter(|counters| &counters.campaigns));
+    assert_eq!(world.sum_counter(|counters| &counters.elections_won), groups as u64);
+    assert!(world.sum_counter(|counters| &counters.ticks_skipped) > 0);
 }
 
 #[test]
-fn a_candidate_whose_vote_waits_for_the_disk_does_not_begin_again() {
-    let mut world = World::with(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
+fn a_candidate_does_not_campaign_again_while_its_vote_is_being_synced() {
+    let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
     world.node(1).hold_syncs = true;
     world.no_ticks.extend([NodeId(2), NodeId(3)]);
     world.create_all(KEY, TopicSettings::default());
@@ -72,7 +75,7 @@ fn a_candidate_whose_vote_waits_for_the_disk_does_not_begin_again() {
 
 #[test]
 fn batches_get_offsets_and_reach_every_replica() {
-    let mut world = World::elected();
+    let mut world = World::with_leader();
     assert_eq!(world.produce(1, batch(&["a", "b", "c"])), ok(0));
     assert_eq!(world.produce(1, batch(&["d", "e"])), ok(3));
     for node in 1..=3 {
@@ -86,7 +89,7 @@ fn batches_get_offsets_and_reach_every_replica() {
 
 #[test]
 fn batches_of_one_turn_share_one_ready() {
-    let mut world = World::elected();
+    let mut world = World::with_leader();
     world.delivered = 0;
     let mut responses: Vec<_> = (0..100).map(|_| world.append(1, batch(&["x"]))).collect();
     world.settle();
@@ -97,27 +100,27 @@ fn batches_of_one_turn_share_one_ready() {
 }
 
 #[test]
-fn a_follower_refuses_and_names_the_leader() {
-    let mut world = World::elected();
+fn appends_to_a_follower_or_unknown_partition_or_of_garbage_are_rejected() {
+    let mut world = World::with_leader();
     let rejected = world.produce(2, batch(&["x"]));
     assert_eq!(rejected, Err(AppendError::NotLeader { hint: Some(NodeId(1)) }));
-    let not_hosted = world.host(2).append(key(9), batch(&["x"]), Acks::All, LATE).try_recv().unwrap();
+    let not_hosted = world.host(2).append(key(9), batch(&["x"]), Acks::All, NO_DEADLINE).try_recv().unwrap();
     assert_eq!(not_hosted, Err(AppendError::NotHosted(key(9))));
     let garbage = bytes::BytesMut::from(&b"no batch"[..]);
     assert_eq!(world.produce(1, garbage), Err(AppendError::InvalidBatch));
 }
 
 #[test]
-fn leadership_moves_when_the_leader_is_cut_off_and_on_request() {
-    let mut world = World::elected();
+fn leadership_moves_when_the_leader_is_isolated_and_on_request() {
+    let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
     world.isolate(1);
-    world.until("another leader", |world| matches!(world.confirmed_leader(KEY), Some(NodeId(2 | 3))));
+    world.tick_until("another leader", |world| matches!(world.confirmed_leader(KEY), Some(NodeId(2 | 3))));
     let leader = world.confirmed_leader(KEY).unwrap();
     assert_eq!(world.produce(leader.0, batch(&["b"])), ok(1));
-    world.until("the old leader steps down", |world| world.view(1).role == Role::Follower);
-    world.recover();
-    world.until("the old leader follows", |world| world.view(1).high_watermark == Offset(2));
+    world.tick_until("the old leader steps down", |world| world.view(1).role == Role::Follower);
+    world.heal_network();
+    world.tick_until("the old leader follows", |world| world.view(1).high_watermark == Offset(2));
     assert_eq!(world.values(1), ["a", "b"]);
 
     let target = if leader == NodeId(2) { NodeId(3) } else { NodeId(2) };
@@ -133,16 +136,16 @@ fn leadership_moves_when_the_leader_is_cut_off_and_on_request() {
 }
 
 #[test]
-fn a_group_of_one_needs_nobody() {
+fn a_single_replica_group_commits_alone_and_reads_without_waiting() {
     let mut world = World::new(1);
     world.create_all(KEY, TopicSettings::default());
     assert_eq!(world.produce(1, batch(&["a"])), ok(0));
-    let passed = world.enter(1).try_recv().unwrap().unwrap();
+    let passed = world.enter_gate(1).try_recv().unwrap().unwrap();
     assert!(!passed.waited, "answered at once");
 }
 
 #[test]
-fn a_group_of_one_leads_as_soon_as_it_has_read_its_log() {
+fn a_single_replica_leads_as_soon_as_it_has_replayed_its_log() {
     let mut world = World::new(1);
     world.create_all(KEY, TopicSettings::default());
     let large = "x".repeat(700_000);
@@ -153,14 +156,14 @@ fn a_group_of_one_leads_as_soon_as_it_has_read_its_log() {
     world.ticks(2);
     world.crash(1, UnsyncedPolicy::Keep);
     world.restart(1);
-    let ticks = world.until("a leader again", |world| world.confirmed_leader(KEY).is_some());
+    let ticks = world.tick_until("a leader again", |world| world.confirmed_leader(KEY).is_some());
     assert!(ticks <= 1, "{ticks} ticks, as if another could lead");
     assert_eq!(world.produce(1, batch(&["after"])), ok(5));
 }
 
 #[test]
 fn everything_survives_the_crash_of_all_nodes() {
-    let mut world = World::elected();
+    let mut world = World::with_leader();
     for value in 0..20 {
         world.produce(1, batch(&[&value.to_string()])).unwrap();
     }
@@ -170,10 +173,11 @@ fn everything_survives_the_crash_of_all_nodes() {
     for node in 1..=3 {
         world.restart(node);
     }
-    world.until("a leader again", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader again", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["after"])), ok(20));
-    world.until("all applied", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(21)));
+    world
+        .tick_until("all applied", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(21)));
     for node in 1..=3 {
         assert_eq!(world.values(node).len(), 21);
         assert_eq!(world.values(node)[20], "after");
@@ -182,7 +186,7 @@ fn everything_survives_the_crash_of_all_nodes() {
 }
 
 #[test]
-fn a_certain_death_is_followed_by_an_election_in_a_few_ticks() {
+fn a_leader_known_to_be_down_is_replaced_within_a_few_ticks() {
     for partition in 0..6 {
         let mut world = World::new(3);
         let key = key(partition);
@@ -190,7 +194,7 @@ fn a_certain_death_is_followed_by_an_election_in_a_few_ticks() {
         let leader = world.confirmed_leader(key).unwrap();
         world.crash(leader.0, UnsyncedPolicy::Drop);
         world.notify_peer_down(leader.0, true);
-        let ticks = world.until("another leader", |world| {
+        let ticks = world.tick_until("another leader", |world| {
             world.confirmed_leader(key).is_some_and(|other| other != leader)
         });
         assert!(ticks <= 8, "partition {partition} took {ticks} ticks, an election timeout has 15");
@@ -200,11 +204,11 @@ fn a_certain_death_is_followed_by_an_election_in_a_few_ticks() {
 #[test]
 fn messages_for_a_group_that_does_not_exist_yet_wait_for_it() {
     let mut world = World::new(3);
-    world.open(NodeId(1), KEY, TopicSettings::default());
+    world.open_replica(NodeId(1), KEY, TopicSettings::default());
     world.settle();
     assert_eq!(world.confirmed_leader(KEY), None);
     assert!(world.counters(2).early_messages_kept.get() > 0);
-    world.open(NodeId(2), KEY, TopicSettings::default());
+    world.open_replica(NodeId(2), KEY, TopicSettings::default());
     world.settle();
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)), "no tick was needed");
     world.ticks(200);
@@ -212,54 +216,60 @@ fn messages_for_a_group_that_does_not_exist_yet_wait_for_it() {
 }
 
 #[test]
-fn a_panic_stops_one_replica_and_the_others_go_on() {
-    let mut world = World::elected();
+fn a_panic_stops_only_the_affected_replica() {
+    let mut world = World::with_leader();
     world.create_all(key(3), TopicSettings::default());
     world.produce(1, batch(&["a"])).unwrap();
     // An append whose entries leave a gap breaks an invariant of raft. The codec would not have let it through.
-    let mut lie = raft::eraftpb::Message::default();
-    lie.set_msg_type(raft::eraftpb::MessageType::MsgAppend);
-    (lie.to, lie.from, lie.term, lie.index, lie.log_term) = (3, 2, 1, 2, 1);
-    lie.set_entries(vec![raft::eraftpb::Entry { index: 9, term: 1, ..Default::default() }].into());
+    let mut invalid_append = raft::eraftpb::Message::default();
+    invalid_append.set_msg_type(raft::eraftpb::MessageType::MsgAppend);
+    (
+        invalid_append.to,
+        invalid_append.from,
+        invalid_append.term,
+        invalid_append.index,
+        invalid_append.log_term,
+    ) = (3, 2, 1, 2, 1);
+    invalid_append.set_entries(vec![raft::eraftpb::Entry { index: 9, term: 1, ..Default::default() }].into());
     std::panic::set_hook(Box::new(|_| {}));
-    world.host(2).on_message(NodeId(1), KEY, ReplicaMessage::Raft(lie));
+    world.host(2).on_message(NodeId(1), KEY, ReplicaMessage::Raft(invalid_append));
     let _ = std::panic::take_hook();
     assert!(world.view(2).stopped);
     assert!(world.host(2).replica(KEY).unwrap().stop_reason().unwrap().contains("broken invariant"));
     assert_eq!(world.counters(2).replicas_stopped.get(), 1);
-    let rejected = world.enter(2).try_recv().unwrap().unwrap_err();
+    let rejected = world.enter_gate(2).try_recv().unwrap().unwrap_err();
     assert_eq!(rejected.kind, GateErrorKind::Stopped);
     assert_eq!(world.produce(1, batch(&["b"])), ok(1), "the other two carry on");
     let other = world.confirmed_leader(key(3)).unwrap().0;
-    let mut response = world.host(other).append(key(3), batch(&["c"]), Acks::All, LATE);
+    let mut response = world.host(other).append(key(3), batch(&["c"]), Acks::All, NO_DEADLINE);
     assert_eq!(world.wait(&mut response), ok(0), "other groups of the host carry on");
     world.host(2).close_replica(KEY).unwrap();
-    world.open(NodeId(2), KEY, TopicSettings::default());
-    world.until("opened anew it catches up", |world| world.view(2).high_watermark == Offset(2));
+    world.open_replica(NodeId(2), KEY, TopicSettings::default());
+    world.tick_until("opened anew it catches up", |world| world.view(2).high_watermark == Offset(2));
 }
 
 #[test]
 fn removing_a_replica_fails_pending_reads_and_wakes_parked_waiters() {
-    let mut world = World::elected();
+    let mut world = World::with_leader();
     world.isolate(2);
-    let mut gate = world.enter(2);
+    let mut gate = world.enter_gate(2);
     let waiter = Waiter::new();
     assert!(world.host(2).park(KEY, &waiter));
     world.settle();
-    assert!(is_open(&mut gate));
+    assert!(is_pending(&mut gate));
     assert!(remove_with_data(world.host(2)));
     assert_eq!(gate.try_recv().unwrap().unwrap_err().kind, GateErrorKind::Removed);
     assert_eq!(waiter.take(), vec![KEY]);
     assert!(world.host(2).view(KEY).is_err());
     assert!(!world.host(2).park(KEY, &waiter));
-    let entered = world.enter(2).try_recv().unwrap().unwrap_err();
+    let entered = world.enter_gate(2).try_recv().unwrap().unwrap_err();
     assert_eq!(entered.kind, GateErrorKind::Removed);
     assert_eq!(world.counters(2).replicas_removed.get(), 1);
 }
 
 #[test]
-fn waiters_wake_when_the_end_moves() {
-    let mut world = World::elected();
+fn parked_waiters_wake_when_the_high_watermark_advances() {
+    let mut world = World::with_leader();
     let waiter = Waiter::new();
     assert!(world.host(3).park(KEY, &waiter));
     world.produce(1, batch(&["a"])).unwrap();
@@ -272,20 +282,21 @@ fn waiters_wake_when_the_end_moves() {
 }
 
 #[test]
-fn elections_repeat_exactly_and_do_not_tie_for_ever() {
+fn elections_are_deterministic_and_split_votes_resolve() {
     let run = |seed: u64| {
         // Awake all the time: nobody tells this group of its leaders' deaths.
-        let mut world = World::with(5, |config| HostConfig { seed, hibernate_after_ticks: 0, ..config });
+        let mut world =
+            World::with_config(5, |config| HostConfig { seed, hibernate_after_ticks: 0, ..config });
         world.create_all(KEY, TopicSettings::default());
         let mut trace = Vec::new();
         for _ in 0..6 {
             let leader = world.confirmed_leader(KEY).unwrap();
             world.isolate(leader.0);
-            let ticks = world.until("another leader", |world| {
+            let ticks = world.tick_until("another leader", |world| {
                 world.confirmed_leader(KEY).is_some_and(|other| other != leader)
             });
             trace.push((ticks, world.confirmed_leader(KEY).unwrap()));
-            world.recover();
+            world.heal_network();
             world.ticks(40);
         }
         trace
@@ -303,7 +314,7 @@ fn a_thousand_groups_elect_leaders_without_waiting_for_a_timeout() {
     let mut world = World::new(3);
     for partition in 0..1_000 {
         for id in world.ids() {
-            world.open(id, key(partition), TopicSettings::default());
+            world.open_replica(id, key(partition), TopicSettings::default());
         }
     }
     // Only messages are delivered here; the simulated clock stands still.
@@ -315,7 +326,7 @@ fn a_thousand_groups_elect_leaders_without_waiting_for_a_timeout() {
 
 #[test]
 fn a_disk_error_stops_the_replica_and_leadership_moves() {
-    let mut world = World::elected();
+    let mut world = World::with_leader();
     let disk: MemDisk = world.node(1).disk.clone();
     disk.fail_next_syncs(1);
     let mut response = world.append(1, batch(&["a"]));
@@ -324,7 +335,7 @@ fn a_disk_error_stops_the_replica_and_leadership_moves() {
     // The entry left for the followers before the leader's own sync, so its fate is open.
     assert_eq!(response.try_recv().unwrap(), Err(AppendError::TimedOut));
     assert_eq!(world.produce(1, batch(&["b"])), Err(AppendError::Storage));
-    world.until("another leader", |world| matches!(world.confirmed_leader(KEY), Some(NodeId(2 | 3))));
+    world.tick_until("another leader", |world| matches!(world.confirmed_leader(KEY), Some(NodeId(2 | 3))));
     let leader = world.confirmed_leader(KEY).unwrap().0;
     world.produce(leader, batch(&["c"])).unwrap();
 }

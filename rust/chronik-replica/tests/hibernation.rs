@@ -12,9 +12,9 @@ fn all_hibernate(world: &World) -> bool {
 }
 
 fn hibernating_world() -> World {
-    let mut world = World::elected();
+    let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
-    world.until("the group sleeps", all_hibernate);
+    world.tick_until("the group sleeps", all_hibernate);
     world
 }
 
@@ -23,44 +23,44 @@ fn with_short_max_lag() -> TopicSettings {
 }
 
 #[test]
-fn a_quiet_group_sleeps_and_costs_no_message() {
+fn an_idle_group_hibernates_and_sends_no_messages() {
     let mut world = hibernating_world();
     for node in 1..=3 {
         assert!(world.host(node).replica(KEY).unwrap().is_hibernating());
         assert_eq!(world.counters(node).group_sleeps.get(), 1);
     }
     world.delivered = 0;
-    let campaigns = world.sum(|counters| &counters.campaigns);
+    let campaigns = world.sum_counter(|counters| &counters.campaigns);
     world.ticks(500);
     assert_eq!(world.delivered, 0);
-    assert_eq!(world.sum(|counters| &counters.campaigns), campaigns, "nobody misses the leader");
+    assert_eq!(world.sum_counter(|counters| &counters.campaigns), campaigns, "nobody misses the leader");
     assert_eq!(world.view(1).in_sync.len(), 3, "nobody left the in-sync set");
 }
 
 #[test]
-fn a_group_that_no_client_has_used_sleeps_after_a_heartbeat() {
-    let mut world = World::elected();
-    let unused = world.until("the new group sleeps", all_hibernate);
+fn a_group_that_no_client_has_used_hibernates_after_a_heartbeat() {
+    let mut world = World::with_leader();
+    let unused = world.tick_until("the new group sleeps", all_hibernate);
     world.produce(1, batch(&["a"])).unwrap();
-    let used = world.until("the used group sleeps", all_hibernate);
+    let used = world.tick_until("the used group sleeps", all_hibernate);
     let config = world.host(1).config().clone();
     assert!(unused <= 3 * config.heartbeat_ticks, "{unused} ticks");
     assert!(used >= config.hibernate_after_ticks, "{used} ticks");
 }
 
 #[test]
-fn a_new_leader_that_hears_nobody_does_not_sleep() {
-    let mut world = World::elected();
+fn an_isolated_new_leader_does_not_hibernate() {
+    let mut world = World::with_leader();
     for node in 1..=3 {
         world.isolate(node);
     }
-    world.until("nobody leads", |world| (1..=3).all(|node| world.view(node).leader.is_none()));
-    assert_eq!(world.sum(|counters| &counters.group_sleeps), 0);
+    world.tick_until("nobody leads", |world| (1..=3).all(|node| world.view(node).leader.is_none()));
+    assert_eq!(world.sum_counter(|counters| &counters.group_sleeps), 0);
 }
 
 #[test]
-fn a_group_sleeps_on_a_host_whose_ticks_come_late() {
-    let mut world = World::elected();
+fn a_group_hibernates_on_a_host_whose_ticks_are_late() {
+    let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
     let config = world.host(1).config().clone();
     // Heartbeats are farther apart than an election timeout should be.
@@ -73,7 +73,7 @@ fn a_group_sleeps_on_a_host_whose_ticks_come_late() {
 }
 
 #[test]
-fn a_member_that_calls_and_cannot_be_called_is_not_in_sync() {
+fn a_follower_that_can_send_but_not_receive_stays_out_of_the_isr() {
     let mut world = World::new(3);
     world.create_all(KEY, with_short_max_lag());
     world.produce(1, batch(&["a"])).unwrap();
@@ -83,28 +83,28 @@ fn a_member_that_calls_and_cannot_be_called_is_not_in_sync() {
     world.crash(3, UnsyncedPolicy::Keep);
     world.restart(3);
     let in_sync = |world: &World| world.view(1).in_sync.len();
-    world.until("it left the set", |world| in_sync(world) == 2);
+    world.tick_until("it left the set", |world| in_sync(world) == 2);
     for _ in 0..500 {
         world.tick();
         assert_eq!(in_sync(&world), 2);
     }
-    world.recover();
-    world.until("it is back", |world| in_sync(world) == 3);
-    world.until("the group sleeps", all_hibernate);
+    world.heal_network();
+    world.tick_until("it is back", |world| in_sync(world) == 3);
+    world.tick_until("the group sleeps", all_hibernate);
 }
 
 #[test]
-fn a_new_leader_does_not_count_on_who_is_down() {
-    let mut world = World::elected();
+fn a_new_leader_excludes_nodes_known_to_be_down_from_the_isr() {
+    let mut world = World::with_leader();
     world.crash(3, UnsyncedPolicy::Drop);
     world.notify_peer_down(3, true);
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
-    world.until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
+    world.tick_until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
     assert_eq!(world.view(2).in_sync, [NodeId(1), NodeId(2)]);
     world.produce(2, batch(&["a"])).unwrap();
     world.restart(3);
     world.notify_peer_up(3);
-    world.until("it is back", |world| world.view(2).in_sync.len() == 3);
+    world.tick_until("it is back", |world| world.view(2).in_sync.len() == 3);
     assert_eq!(world.values(3), ["a"]);
 }
 
@@ -115,23 +115,23 @@ fn a_proposal_wakes_the_group() {
     assert_eq!(world.produce(1, batch(&["b"])), ok(1));
     assert!(!all_hibernate(&world));
     assert_eq!(world.view(3).high_watermark, Offset(2));
-    world.until("it sleeps again", all_hibernate);
+    world.tick_until("it sleeps again", all_hibernate);
 }
 
 #[test]
-fn a_barrier_at_any_replica_asks_and_wakes() {
+fn a_read_at_any_replica_runs_read_index_and_wakes_the_group() {
     for node in 1..=3 {
         let mut world = hibernating_world();
         world.ticks(500);
-        world.pass(node).unwrap();
+        world.pass_gate(node).unwrap();
         assert!(world.counters(1).read_index_calls.get() > 0, "the leader was asked");
         assert!(!all_hibernate(&world));
-        world.until("it sleeps again", all_hibernate);
+        world.tick_until("it sleeps again", all_hibernate);
     }
 }
 
 #[test]
-fn a_sleeping_group_whose_leader_died_elects_when_told_or_asked() {
+fn a_hibernating_group_replaces_a_dead_leader_after_a_peer_event_or_a_read() {
     let mut world = hibernating_world();
     world.crash(1, UnsyncedPolicy::Drop);
     world.ticks(100);
@@ -140,50 +140,50 @@ fn a_sleeping_group_whose_leader_died_elects_when_told_or_asked() {
         world.host(node).set_settings(KEY, with_short_max_lag());
     }
     world.notify_peer_down(1, false);
-    world.until("another leader", |world| world.confirmed_leader(KEY).is_some());
-    world.until("two of three sleep", all_hibernate);
+    world.tick_until("another leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("two of three sleep", all_hibernate);
 
     // Without heartbeats between the nodes a reader finds out.
     let mut world = hibernating_world();
     world.crash(1, UnsyncedPolicy::Drop);
-    assert!(world.pass(2).is_ok(), "the lost round woke the replica, which elected");
+    assert!(world.pass_gate(2).is_ok(), "the lost round woke the replica, which elected");
 }
 
 /// Others take a partition that keeps its leader for one that has a majority.
 #[test]
-fn a_leader_without_a_majority_does_not_sleep_on() {
+fn a_hibernating_leader_that_loses_its_majority_steps_down() {
     let mut world = hibernating_world();
     // The replica of node 3 is of no use any more, though the node is there.
     world.isolate(3);
     world.crash(2, UnsyncedPolicy::Keep);
     world.notify_peer_down(2, false);
-    world.until("nobody leads", |world| world.confirmed_leader(KEY).is_none());
+    world.tick_until("nobody leads", |world| world.confirmed_leader(KEY).is_none());
 }
 
 #[test]
-fn a_member_that_was_silent_for_a_moment_wakes_nobody_later() {
+fn a_briefly_unresponsive_follower_stays_in_the_isr_and_allows_hibernation() {
     let mut world = hibernating_world();
     world.host(1).on_peer_down(NodeId(3), false);
     world.host(1).on_peer_up(NodeId(3));
-    world.until("all sleep", all_hibernate);
+    world.tick_until("all sleep", all_hibernate);
     assert_eq!(world.view(1).in_sync.len(), 3);
 }
 
 /// Operators stop the next node when no partition is under-replicated.
 #[test]
-fn a_member_whose_node_is_silent_is_not_in_sync() {
+fn a_follower_on_an_unresponsive_node_leaves_the_isr_immediately() {
     let mut world = hibernating_world();
     world.crash(3, UnsyncedPolicy::Keep);
     world.notify_peer_down(3, false);
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
     world.restart(3);
     world.notify_peer_up(3);
-    world.until("it is back", |world| world.view(1).in_sync.len() == 3);
+    world.tick_until("it is back", |world| world.view(1).in_sync.len() == 3);
 }
 
 /// Nobody may have noticed that it was away.
 #[test]
-fn groups_led_by_a_node_that_comes_back_without_its_disk_elect() {
+fn a_hibernating_group_replaces_a_leader_that_returns_with_a_wiped_disk() {
     for noticed in [false, true] {
         let mut world = hibernating_world();
         world.restart_wiped(1, VoterStatus::Learner);
@@ -191,21 +191,22 @@ fn groups_led_by_a_node_that_comes_back_without_its_disk_elect() {
             world.notify_peer_down(1, false);
         }
         world.notify_peer_up(1);
-        let others = |world: &World| world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1));
-        world.until("one of the others leads", others);
-        world.until("it has the record again", |world| world.view(1).high_watermark == Offset(1));
+        let has_other_leader =
+            |world: &World| world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1));
+        world.tick_until("one of the others leads", has_other_leader);
+        world.tick_until("it has the record again", |world| world.view(1).high_watermark == Offset(1));
     }
 }
 
 /// Groups that sleep elect a few at a time, and the one that clients use does so before them.
 #[test]
-fn a_group_in_use_is_not_kept_waiting_by_thousands_that_sleep() {
-    let groups = 3 * (2 * limits::SLEEPERS_TOLD_PER_TICK_MAX as i32);
+fn an_active_group_fails_over_before_the_hibernating_groups() {
+    let groups = 3 * (2 * limits::PEER_EVENTS_PER_TICK_MAX as i32);
     let mut world = World::new(3);
     for partition in 1..=groups {
         world.create_all(key(partition), TopicSettings::default());
     }
-    world.until("all sleep", all_hibernate);
+    world.tick_until("all sleep", all_hibernate);
     world.create_all(KEY, TopicSettings::default());
     world.produce(1, batch(&["a"])).unwrap();
     assert!(!world.host(2).replica(KEY).unwrap().is_hibernating());
@@ -215,82 +216,82 @@ fn a_group_in_use_is_not_kept_waiting_by_thousands_that_sleep() {
     };
     world.crash(1, UnsyncedPolicy::Keep);
     world.notify_peer_down(1, true);
-    assert_eq!(awake(&world), 1 + limits::SLEEPERS_TOLD_PER_TICK_MAX);
-    world.until("the group in use has a leader", |world| world.confirmed_leader(KEY).is_some());
+    assert_eq!(awake(&world), 1 + limits::PEER_EVENTS_PER_TICK_MAX);
+    world.tick_until("the group in use has a leader", |world| world.confirmed_leader(KEY).is_some());
     let leaderless =
         |world: &World| (1..=groups).any(|partition| world.confirmed_leader(key(partition)).is_none());
     assert!(leaderless(&world), "all elected at once");
-    world.until("all have one", |world| !leaderless(world));
-    world.until("all sleep", all_hibernate);
+    world.tick_until("all have one", |world| !leaderless(world));
+    world.tick_until("all sleep", all_hibernate);
 }
 
 #[test]
-fn a_group_sleeps_while_a_minority_is_down_and_looks_after_it_later() {
+fn a_group_hibernates_while_a_follower_is_down_and_catches_it_up_later() {
     let mut world = World::new(3);
     world.create_all(KEY, with_short_max_lag());
     world.crash(3, UnsyncedPolicy::Drop);
     world.notify_peer_down(3, false);
     world.produce(1, batch(&["a"])).unwrap();
-    world.until("two of three sleep", all_hibernate);
+    world.tick_until("two of three sleep", all_hibernate);
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)], "the in-sync set noticed before");
     world.restart(3);
     world.notify_peer_up(3);
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
-    world.until("all sleep", all_hibernate);
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
+    world.tick_until("all sleep", all_hibernate);
     assert_eq!(world.view(1).in_sync.len(), 3);
 }
 
 #[test]
 fn a_member_that_is_behind_keeps_the_group_awake() {
-    let mut world = World::elected();
-    world.hold = Some(Box::new(|flight| {
-        flight.to == NodeId(3)
-            && matches!(&flight.message, ReplicaMessage::Raft(message) if !message.get_entries().is_empty())
+    let mut world = World::with_leader();
+    world.hold = Some(Box::new(|envelope| {
+        envelope.to == NodeId(3)
+            && matches!(&envelope.message, ReplicaMessage::Raft(message) if !message.get_entries().is_empty())
     }));
     world.produce(1, batch(&["a"])).unwrap();
     world.ticks(300);
-    assert_eq!(world.sum(|counters| &counters.group_sleeps), 0);
+    assert_eq!(world.sum_counter(|counters| &counters.group_sleeps), 0);
     world.held.clear();
     world.hold = None;
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
-    world.until("all sleep", all_hibernate);
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
+    world.tick_until("all sleep", all_hibernate);
 }
 
 #[test]
-fn a_lost_word_to_sleep_or_a_restart_disturbs_nobody_for_long() {
-    let mut world = World::elected();
-    world.hold = Some(Box::new(|flight| {
-        flight.to == NodeId(2) && matches!(flight.message, ReplicaMessage::Hibernate { .. })
+fn a_lost_hibernate_message_or_a_follower_restart_keeps_the_leader() {
+    let mut world = World::with_leader();
+    world.hold = Some(Box::new(|envelope| {
+        envelope.to == NodeId(2) && matches!(envelope.message, ReplicaMessage::Hibernate { .. })
     }));
-    world.until("node 1 sleeps", |world| world.counters(1).group_sleeps.get() == 1);
+    world.tick_until("node 1 sleeps", |world| world.counters(1).group_sleeps.get() == 1);
     world.held.clear();
     world.hold = None;
     world.ticks(200);
-    world.until("all sleep", all_hibernate);
+    world.tick_until("all sleep", all_hibernate);
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)), "the leader stayed");
     world.crash(2, UnsyncedPolicy::Drop);
     world.restart(2);
-    world.until("node 2 is back", |world| world.view(2).leader == Some(NodeId(1)));
-    world.until("all sleep", all_hibernate);
+    world.tick_until("node 2 is back", |world| world.view(2).leader == Some(NodeId(1)));
+    world.tick_until("all sleep", all_hibernate);
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
 }
 
 #[test]
 fn hibernation_can_be_switched_off() {
-    let mut world = World::with(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
+    let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
     world.create_all(KEY, TopicSettings::default());
     world.ticks(500);
     assert!(!all_hibernate(&world));
-    assert_eq!(world.sum(|counters| &counters.group_sleeps), 0);
+    assert_eq!(world.sum_counter(|counters| &counters.group_sleeps), 0);
 }
 
 #[test]
-fn a_host_that_slept_for_hours_judges_by_the_present() {
+fn hours_of_hibernation_do_not_expire_deadlines_or_shrink_the_isr() {
     let mut world = hibernating_world();
     // Nobody told the sleeping hosts the time; requests and messages reach them before any tick does.
     world.now_ms += 10 * 3_600_000;
     let deadline_ms = world.now_ms + 200;
-    let mut gate = world.enter_until(2, deadline_ms);
+    let mut gate = world.enter_gate_until(2, deadline_ms);
     world.settle();
     assert!(gate.try_recv().unwrap().is_ok(), "the deadline counts from now");
     world.tick();
@@ -307,5 +308,8 @@ fn a_host_that_slept_for_hours_judges_by_the_present() {
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
-    killed(Mutant::HibernatingUngated, a_barrier_at_any_replica_asks_and_wakes);
+    assert_mutant_killed(
+        Mutant::HibernatingUngated,
+        a_read_at_any_replica_runs_read_index_and_wakes_the_group,
+    );
 }

@@ -10,17 +10,17 @@ const GROUPS: i32 = 4 * limits::IDLE_REPLICAS_PER_TICK_MAX as i32;
 const ELECTION_TICKS: usize = 15;
 
 /// Groups that never sleep.
-fn awake(groups: i32) -> World {
-    let mut world = World::with(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
-    (0..groups).for_each(|at| world.create_all(key(at), TopicSettings::default()));
+fn world_without_hibernation(groups: i32) -> World {
+    let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
+    (0..groups).for_each(|partition| world.create_all(key(partition), TopicSettings::default()));
     world
 }
 
 fn messages_per_group(groups: i32) -> u64 {
-    let mut world = awake(groups);
+    let mut world = world_without_hibernation(groups);
     world.delivered = 0;
     world.ticks(4 * ELECTION_TICKS);
-    assert_eq!(world.sum(|counters| &counters.campaigns), groups as u64, "heartbeats came too late");
+    assert_eq!(world.sum_counter(|counters| &counters.campaigns), groups as u64, "heartbeats came too late");
     world.delivered / groups as u64
 }
 
@@ -30,46 +30,47 @@ fn many_idle_groups_send_a_quarter_of_the_heartbeats() {
 }
 
 #[test]
-fn a_member_that_gets_every_tick_is_content_with_a_leader_that_does_not() {
-    let mut world = World::with(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
+fn followers_at_the_full_tick_rate_do_not_depose_a_leader_at_a_reduced_rate() {
+    let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
     world.create_all(KEY, TopicSettings::default());
-    (1..GROUPS).for_each(|at| world.open(NodeId(1), key(at), TopicSettings::default()));
+    (1..GROUPS).for_each(|partition| world.open_replica(NodeId(1), key(partition), TopicSettings::default()));
     world.ticks(10 * ELECTION_TICKS);
     assert_eq!(world.counters(2).campaigns.get() + world.counters(3).campaigns.get(), 0);
 }
 
 #[test]
-fn a_group_that_is_written_to_replaces_its_leader_as_fast_as_if_it_were_alone() {
+fn idle_groups_do_not_slow_the_failover_of_an_active_group() {
     let failover_ticks = |groups| {
-        let mut world = awake(groups);
+        let mut world = world_without_hibernation(groups);
         world.produce(1, batch(&["a"])).unwrap();
         world.crash(1, UnsyncedPolicy::Drop);
-        world.until("another leader", |world| world.confirmed_leader(KEY).is_some())
+        world.tick_until("another leader", |world| world.confirmed_leader(KEY).is_some())
     };
     assert_eq!(failover_ticks(GROUPS), failover_ticks(1));
 }
 
 #[test]
-fn idle_groups_whose_leader_is_down_wait_no_longer_than_others() {
-    let mut world = awake(GROUPS);
+fn idle_groups_whose_leader_is_down_elect_within_the_normal_timeout() {
+    let mut world = world_without_hibernation(GROUPS);
     world.crash(1, UnsyncedPolicy::Drop);
     world.notify_peer_down(1, false);
     world.ticks(2 * ELECTION_TICKS + 4);
-    let leaderless = (0..GROUPS).filter(|at| world.confirmed_leader(key(*at)).is_none()).count();
+    let leaderless =
+        (0..GROUPS).filter(|partition| world.confirmed_leader(key(*partition)).is_none()).count();
     // Two candidates of one group may tie.
     assert!(leaderless < GROUPS as usize / 20, "{leaderless} groups have no leader");
 }
 
 #[test]
 fn a_write_is_not_synced_together_with_the_votes_of_all_idle_groups() {
-    let mut world = World::with(1, |config| HostConfig { sync: SyncMode::Deferred, ..config });
-    let (node, used) = (NodeId(1), key(GROUPS));
-    world.create_all(used, TopicSettings::default());
-    (0..GROUPS).for_each(|at| world.open(node, key(at), TopicSettings::default()));
+    let mut world = World::with_config(1, |config| HostConfig { sync: SyncMode::Deferred, ..config });
+    let (node, active_key) = (NodeId(1), key(GROUPS));
+    world.create_all(active_key, TopicSettings::default());
+    (0..GROUPS).for_each(|partition| world.open_replica(node, key(partition), TopicSettings::default()));
     let now_ms = world.now_ms;
     let host = world.host(1);
     let first = host.turn(now_ms).sync.unwrap();
-    let mut response = host.append(used, batch(&["a"]), Acks::All, LATE);
+    let mut response = host.append(active_key, batch(&["a"]), Acks::All, NO_DEADLINE);
     while host.is_dirty() {
         host.turn(now_ms);
     }
@@ -84,5 +85,8 @@ fn a_write_is_not_synced_together_with_the_votes_of_all_idle_groups() {
 
     host.on_synced(third.run());
     world.settle();
-    assert!((0..GROUPS).all(|at| world.confirmed_leader(key(at)).is_some()), "some were never synced");
+    assert!(
+        (0..GROUPS).all(|partition| world.confirmed_leader(key(partition)).is_some()),
+        "some were never synced"
+    );
 }

@@ -13,8 +13,8 @@ fn is_hibernating(world: &World, node: i32) -> bool {
     !world.nodes[&NodeId(node)].host.as_ref().unwrap().needs_ticks()
 }
 
-fn all_hibernate(world: &mut World) {
-    world.until("the group hibernates", |world| (1..=3).all(|node| is_hibernating(world, node)));
+fn wait_for_hibernation(world: &mut World) {
+    world.tick_until("the group hibernates", |world| (1..=3).all(|node| is_hibernating(world, node)));
 }
 
 /// The size of the ISR that node 1 announced last, if it announced one since the previous call.
@@ -23,44 +23,44 @@ fn announced_isr(world: &mut World) -> Option<usize> {
 }
 
 /// Node 3 has restarted. The leader has gone back to hibernation, and all responses of node 3 are held.
-fn world_with_a_slow_returner() -> World {
-    let mut world = World::elected();
+fn world_with_a_slow_restarted_follower() -> World {
+    let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
-    all_hibernate(&mut world);
+    wait_for_hibernation(&mut world);
     world.crash(3, UnsyncedPolicy::Drop);
     world.notify_peer_down(3, true);
-    world.until("the leader hibernates", |world| is_hibernating(world, 1));
+    world.tick_until("the leader hibernates", |world| is_hibernating(world, 1));
     assert_eq!(announced_isr(&mut world), Some(2));
-    world.hold = Some(Box::new(|flight| flight.from == NodeId(3)));
+    world.hold = Some(Box::new(|envelope| envelope.from == NodeId(3)));
     world.restart(3);
     world.notify_peer_up(3);
-    world.until("the leader hibernates again", |world| is_hibernating(world, 1));
+    world.tick_until("the leader hibernates again", |world| is_hibernating(world, 1));
     assert!(!world.held.is_empty());
     world
 }
 
 #[test]
 fn a_voter_whose_responses_are_late_is_announced_as_in_sync() {
-    let mut world = world_with_a_slow_returner();
+    let mut world = world_with_a_slow_restarted_follower();
     world.release();
     assert_eq!(announced_isr(&mut world), Some(3), "without a tick");
-    all_hibernate(&mut world);
-    assert_eq!(world.sum(|counters| &counters.elections_won), 1);
+    wait_for_hibernation(&mut world);
+    assert_eq!(world.sum_counter(|counters| &counters.elections_won), 1);
 }
 
 #[test]
 fn a_voter_whose_responses_are_lost_is_announced_as_in_sync() {
-    let mut world = world_with_a_slow_returner();
+    let mut world = world_with_a_slow_restarted_follower();
     world.held.clear();
     world.release();
-    all_hibernate(&mut world);
+    wait_for_hibernation(&mut world);
     assert_eq!(announced_isr(&mut world), Some(3));
-    assert_eq!(world.sum(|counters| &counters.elections_won), 1);
+    assert_eq!(world.sum_counter(|counters| &counters.elections_won), 1);
 }
 
 #[test]
 fn an_isr_that_changes_between_turns_requests_a_turn() {
-    let mut world = World::elected();
+    let mut world = World::with_leader();
     world.isolate(3);
     world.produce(1, batch(&["a"])).unwrap();
     world.ticks(10);
@@ -71,26 +71,27 @@ fn an_isr_that_changes_between_turns_requests_a_turn() {
 }
 
 #[test]
-fn a_group_does_not_hibernate_before_it_has_reported_a_finished_move() {
-    let mut world = World::elected();
-    all_hibernate(&mut world);
-    let known = world.view(1).applied.0;
+fn a_group_does_not_hibernate_before_it_reports_a_completed_reassignment() {
+    let mut world = World::with_leader();
+    wait_for_hibernation(&mut world);
+    let old_commit = world.view(1).applied.0;
     // Responses that show the removal as committed are slow, so that the leader sees only older ones.
     world.hold = Some(Box::new(
-        move |flight| matches!(&flight.message, ReplicaMessage::Raft(message) if flight.to == NodeId(1) && message.commit > known),
+        move |envelope| matches!(&envelope.message, ReplicaMessage::Raft(message) if envelope.to == NodeId(1) && message.commit > old_commit),
     ));
     world.set_target(&[(1, 0), (2, 0)]);
-    world.until("node 3 is removed", |world| world.voters(1) == [1, 2]);
-    let is_heartbeat_response = |flight: &Flight| {
-        matches!(&flight.message, ReplicaMessage::Raft(message)
-            if message.get_msg_type() == MessageType::MsgHeartbeatResponse && flight.from == NodeId(2))
+    world.tick_until("node 3 is removed", |world| world.voters(1) == [1, 2]);
+    let is_heartbeat_response = |envelope: &Envelope| {
+        matches!(&envelope.message, ReplicaMessage::Raft(message)
+            if message.get_msg_type() == MessageType::MsgHeartbeatResponse && envelope.from == NodeId(2))
     };
     for _ in 0..10 {
         world.tick();
-        if let Some(mut outdated) = world.held.iter().find(|flight| is_heartbeat_response(flight)).cloned()
+        if let Some(mut outdated) =
+            world.held.iter().find(|envelope| is_heartbeat_response(envelope)).cloned()
             && let ReplicaMessage::Raft(message) = &mut outdated.message
         {
-            message.commit = known;
+            message.commit = old_commit;
             world.deliver(outdated);
         }
     }
@@ -104,7 +105,7 @@ fn a_group_does_not_hibernate_before_it_has_reported_a_finished_move() {
 /// A background compaction fails at `node` while the group hibernates.
 fn world_with_a_stop_in_hibernation(node: i32, is_notice_lost: bool) -> World {
     let mut world = World::new(3);
-    world.log = Arc::new(LogConfig { segment_bytes: 500, ..LogConfig::default() });
+    world.log_config = Arc::new(LogConfig { segment_bytes: 500, ..LogConfig::default() });
     let compaction = Some(CompactionRules::default());
     let settings = TopicSettings { compaction, replica_lag_max_ms: 300, ..TopicSettings::default() };
     world.create_all(KEY, settings);
@@ -113,7 +114,7 @@ fn world_with_a_stop_in_hibernation(node: i32, is_notice_lost: bool) -> World {
     }
     world.node(node).hold_compactions = true;
     world.host(1).run_compaction(2_000);
-    all_hibernate(&mut world);
+    wait_for_hibernation(&mut world);
     let scope = FileScope::everywhere();
     world.node(node).disk.inject(FaultPlan { fault: DiskFault::Write, scope, skip: 0, times: 1 });
     world.node(node).hold_compactions = false;
@@ -123,7 +124,7 @@ fn world_with_a_stop_in_hibernation(node: i32, is_notice_lost: bool) -> World {
     world.settle();
     assert!(world.view(node).stopped);
     if is_notice_lost {
-        world.recover();
+        world.heal_network();
         world.host(node).run_compaction(2_000);
     }
     world
@@ -133,7 +134,7 @@ fn world_with_a_stop_in_hibernation(node: i32, is_notice_lost: bool) -> World {
 fn a_leader_that_stops_in_hibernation_is_replaced() {
     for is_notice_lost in [false, true] {
         let mut world = world_with_a_stop_in_hibernation(1, is_notice_lost);
-        world.until("another node leads", |world| world.confirmed_leader(KEY).is_some());
+        world.tick_until("another node leads", |world| world.confirmed_leader(KEY).is_some());
     }
 }
 
@@ -142,14 +143,14 @@ fn a_follower_that_stops_in_hibernation_leaves_the_isr() {
     for is_notice_lost in [false, true] {
         let mut world = world_with_a_stop_in_hibernation(3, is_notice_lost);
         world.settle();
-        world.until("the leader hibernates again", |world| is_hibernating(world, 1));
+        world.tick_until("the leader hibernates again", |world| is_hibernating(world, 1));
         assert_eq!(announced_isr(&mut world), Some(2));
     }
 }
 
 #[test]
-fn a_log_start_that_a_full_disk_did_not_take_is_written_later() {
-    let mut world = World::elected();
+fn a_log_start_write_that_fails_on_a_full_disk_is_retried() {
+    let mut world = World::with_leader();
     world.produce(1, batch(&["a", "b"])).unwrap();
     let (fault, scope) = (DiskFault::FullOnOverwrite, FileScope::everywhere());
     world.node(3).disk.inject(FaultPlan { fault, scope, skip: 0, times: 1 });
@@ -163,7 +164,7 @@ fn a_log_start_that_a_full_disk_did_not_take_is_written_later() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    killed(
+    assert_mutant_killed(
         chronik_mutants::Mutant::MissingVoterHibernates,
         a_voter_whose_responses_are_lost_is_announced_as_in_sync,
     );

@@ -23,7 +23,7 @@ fn a_sync_that_panics_or_never_runs_is_a_failed_sync() {
     };
     let keys = (0..9).map(|partition| PartitionKey { partition: PartitionIndex(partition), ..KEY });
     for run in [abandon, panic, panic_on_threads] {
-        let disk = Panicking::default();
+        let disk = PanickingDisk::default();
         let config = HostConfig { sync: SyncMode::Deferred, ..HostConfig::for_test(NodeId(1)) };
         let counters = Arc::new(ReplicaCounters::default());
         let mut host = Host::new(config, Arc::new(disk.clone()), counters, Arc::new(|| {}));
@@ -42,7 +42,7 @@ fn a_sync_that_panics_or_never_runs_is_a_failed_sync() {
 
 /// A disk whose file syncs panic when told.
 #[derive(Clone, Debug, Default)]
-struct Panicking {
+struct PanickingDisk {
     disk: MemDisk,
     panics: Arc<AtomicBool>,
 }
@@ -53,13 +53,13 @@ struct PanickingFile {
     panics: Arc<AtomicBool>,
 }
 
-impl Panicking {
+impl PanickingDisk {
     fn wrap(&self, file: Result<Arc<dyn DiskFile>, DiskError>) -> Result<Arc<dyn DiskFile>, DiskError> {
         Ok(Arc::new(PanickingFile { file: file?, panics: Arc::clone(&self.panics) }))
     }
 }
 
-impl Disk for Panicking {
+impl Disk for PanickingDisk {
     fn list_dirs(&self) -> Result<Vec<String>, DiskError> {
         self.disk.list_dirs()
     }

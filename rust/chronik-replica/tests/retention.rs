@@ -9,9 +9,9 @@ use chronik_replica::*;
 use chronik_wire::types::Offset;
 
 /// One node, whose tasks wait.
-fn with_closed_segments(sync: SyncMode) -> World {
-    let mut world = World::with(1, |config| HostConfig { sync, ..config });
-    world.log = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
+fn world_with_closed_segments(sync: SyncMode) -> World {
+    let mut world = World::with_config(1, |config| HostConfig { sync, ..config });
+    world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
     world.node(1).hold_compactions = true;
     world.node(1).hold_snapshots = true;
     world.create_all(KEY, TopicSettings::default());
@@ -21,7 +21,7 @@ fn with_closed_segments(sync: SyncMode) -> World {
     world
 }
 
-fn files(world: &mut World, suffix: &str) -> usize {
+fn count_files(world: &mut World, suffix: &str) -> usize {
     let dir = world.host(1).replica(KEY).unwrap().log().dir().to_owned();
     world.node(1).disk.list(&dir).unwrap().iter().filter(|name| name.ends_with(suffix)).count()
 }
@@ -35,43 +35,43 @@ fn run_short_tasks(world: &mut World) {
 #[test]
 fn no_turn_waits_for_a_sync_or_a_removal_when_segments_are_closed_or_dropped() {
     // No sync is one of entries.
-    let mut world = with_closed_segments(SyncMode::Never);
-    let segments = files(&mut world, ".log");
+    let mut world = world_with_closed_segments(SyncMode::Never);
+    let segments = count_files(&mut world, ".log");
     assert!(segments > 5);
     assert_eq!(world.node(1).disk.sync_count(), 0);
     run_short_tasks(&mut world);
-    assert_eq!(files(&mut world, ".bin"), segments - 1);
+    assert_eq!(count_files(&mut world, ".bin"), segments - 1);
 
     let syncs = world.node(1).disk.sync_count();
     world.host(1).move_log_start(KEY, Offset(29)).unwrap();
     world.settle();
     assert_eq!(world.view(1).log_start, Offset(29));
-    assert_eq!((world.node(1).disk.sync_count(), files(&mut world, ".log")), (syncs, segments));
+    assert_eq!((world.node(1).disk.sync_count(), count_files(&mut world, ".log")), (syncs, segments));
     run_short_tasks(&mut world);
-    assert_eq!((files(&mut world, ".log"), files(&mut world, ".bin")), (1, 1));
+    assert_eq!((count_files(&mut world, ".log"), count_files(&mut world, ".bin")), (1, 1));
 }
 
 #[test]
-fn space_is_given_back_while_a_long_task_is_under_way() {
-    let mut world = with_closed_segments(SyncMode::Deferred);
+fn segments_are_deleted_while_a_long_task_is_in_progress() {
+    let mut world = world_with_closed_segments(SyncMode::Deferred);
     let _long = world.host(1).take_log_task(LogTaskKind::Long).expect("segments want index files");
     world.host(1).move_log_start(KEY, Offset(29)).unwrap();
     run_short_tasks(&mut world);
-    assert_eq!(files(&mut world, ".log"), 1);
+    assert_eq!(count_files(&mut world, ".log"), 1);
 }
 
 #[test]
-fn a_host_that_ends_leaves_no_dropped_segment_behind() {
-    let mut world = with_closed_segments(SyncMode::Deferred);
+fn a_clean_shutdown_finishes_pending_segment_deletions() {
+    let mut world = world_with_closed_segments(SyncMode::Deferred);
     world.host(1).move_log_start(KEY, Offset(29)).unwrap();
     world.settle();
-    world.host(1).index_logs(|| true);
-    assert_eq!(files(&mut world, ".log"), 1);
+    world.host(1).write_index_files(|| true);
+    assert_eq!(count_files(&mut world, ".log"), 1);
 }
 
 #[test]
-fn what_a_killed_node_had_yet_to_drop_goes_after_its_start() {
-    let mut world = with_closed_segments(SyncMode::Deferred);
+fn segment_deletions_interrupted_by_a_kill_finish_after_the_restart() {
+    let mut world = world_with_closed_segments(SyncMode::Deferred);
     world.host(1).move_log_start(KEY, Offset(29)).unwrap();
     world.settle();
     let mut task = world.host(1).take_log_task(LogTaskKind::Short).unwrap();
@@ -79,5 +79,5 @@ fn what_a_killed_node_had_yet_to_drop_goes_after_its_start() {
     world.kill(1);
     world.restart(1);
     run_short_tasks(&mut world);
-    assert_eq!(files(&mut world, ".log"), 1);
+    assert_eq!(count_files(&mut world, ".log"), 1);
 }

@@ -7,10 +7,10 @@ mod script;
 use std::path::{Path, PathBuf};
 
 use chronik_replica::GateMode;
-use script::{Script, Variant};
+use script::{RunOptions, Script};
 
 /// Scripts whose stories are about the read gate: without it they end differently.
-const ABOUT_THE_GATE: [&str; 7] = [
+const READ_GATE_SCRIPTS: [&str; 7] = [
     "append_and_follower_read",
     "cut_off_leader_is_asked",
     "new_leader_is_asked_before_its_own_commit",
@@ -20,7 +20,7 @@ const ABOUT_THE_GATE: [&str; 7] = [
     "sleep_and_wake",
 ];
 
-fn scripts() -> Vec<PathBuf> {
+fn script_paths() -> Vec<PathBuf> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     let mut paths: Vec<PathBuf> =
         std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
@@ -38,33 +38,33 @@ fn is_update() -> bool {
 }
 
 #[test]
-fn every_script_leaves_its_trace() {
+fn every_script_matches_its_golden_trace() {
     let mut differences = Vec::new();
-    for path in scripts() {
+    for path in script_paths() {
         let script = Script::read(&path);
-        let played = script.play(Variant::default());
-        assert_eq!(played, script.play(Variant::default()), "{} is not deterministic", path.display());
+        let actual = script.run(RunOptions::default());
+        assert_eq!(actual, script.run(RunOptions::default()), "{} is not deterministic", path.display());
         if is_update() {
-            std::fs::write(&path, played.write()).unwrap();
+            std::fs::write(&path, actual.to_text()).unwrap();
         } else {
-            differences.extend(script.difference(name_of(&path), &played));
+            differences.extend(script.first_difference(name_of(&path), &actual));
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n\n"));
 }
 
 #[test]
-fn without_the_gate_its_stories_end_differently() {
+fn read_gate_scripts_produce_different_traces_without_the_gate() {
     if is_update() {
         // The files are being written.
         return;
     }
-    let paths = scripts();
-    for name in ABOUT_THE_GATE {
+    let paths = script_paths();
+    for name in READ_GATE_SCRIPTS {
         let path =
             paths.iter().find(|path| name_of(path) == name).unwrap_or_else(|| panic!("no script {name}"));
-        let played = |gate| Script::read(path).play(Variant { gate });
-        let difference = played(GateMode::On).difference(name, &played(GateMode::Off));
+        let run_with = |gate| Script::read(path).run(RunOptions { gate });
+        let difference = run_with(GateMode::On).first_difference(name, &run_with(GateMode::Off));
         assert!(difference.is_some(), "{name} does not notice that the gate is off");
     }
 }
@@ -74,7 +74,7 @@ fn without_the_gate_its_stories_end_differently() {
 #[test]
 fn the_stories_kill_their_bugs() {
     use chronik_mutants::Mutant;
-    use harness::killed;
+    use harness::assert_mutant_killed;
 
     for mutant in [
         Mutant::FollowerUngated,
@@ -88,6 +88,6 @@ fn the_stories_kill_their_bugs() {
         Mutant::AckBeforeSync,
         Mutant::OpenFateCalledFailed,
     ] {
-        killed(mutant, every_script_leaves_its_trace);
+        assert_mutant_killed(mutant, every_script_matches_its_golden_trace);
     }
 }

@@ -16,30 +16,30 @@ const END: Offset = Offset(40);
 
 /// Node 3 is isolated and needs a snapshot of some dozen chunks.
 fn world_with_a_follower_behind() -> World {
-    let mut world = World::with(3, |config| HostConfig {
+    let mut world = World::with_config(3, |config| HostConfig {
         snapshot_chunk_bytes: CHUNK_BYTES,
         snapshot_message_bytes_max: 100,
         ..config
     });
-    world.log = Arc::new(LogConfig { segment_bytes: 1_000, ..LogConfig::default() });
+    world.log_config = Arc::new(LogConfig { segment_bytes: 1_000, ..LogConfig::default() });
     world.create_all(KEY, TopicSettings::default());
-    world.until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
     world.isolate(3);
     for producer in 0..END.0 {
-        world.produce(1, numbered(producer, 0, 0, "value")).unwrap();
+        world.produce(1, idempotent_batch(producer, 0, 0, "value")).unwrap();
     }
     world.host(1).move_log_start(KEY, Offset(35)).unwrap();
-    world.until("the log start moved", |world| world.view(2).log_start == Offset(35));
+    world.tick_until("the log start moved", |world| world.view(2).log_start == Offset(35));
     world
 }
 
 fn assert_catches_up(world: &mut World) {
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == END);
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == END);
     assert_eq!(world.values(3), world.values(2));
 }
 
-fn chunk_position(flight: &Flight) -> Option<usize> {
-    match flight.message {
+fn chunk_position(envelope: &Envelope) -> Option<usize> {
+    match envelope.message {
         ReplicaMessage::SnapshotChunk { position, .. } => Some(position),
         _ => None,
     }
@@ -47,9 +47,9 @@ fn chunk_position(flight: &Flight) -> Option<usize> {
 
 /// Lets the first `count` chunks pass and holds the next window.
 fn stall_after(world: &mut World, count: usize) {
-    world.hold = Some(Box::new(move |flight| chunk_position(flight) >= Some(count * CHUNK_BYTES)));
-    world.recover();
-    world.until("chunks are held", |world| !world.held.is_empty());
+    world.hold = Some(Box::new(move |envelope| chunk_position(envelope) >= Some(count * CHUNK_BYTES)));
+    world.heal_network();
+    world.tick_until("chunks are held", |world| !world.held.is_empty());
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn the_follower_limits_the_chunks_in_flight() {
 fn duplicated_chunks_are_ignored() {
     let mut world = world_with_a_follower_behind();
     world.duplicate_percent = 100;
-    world.recover();
+    world.heal_network();
     assert_catches_up(&mut world);
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
 }
@@ -80,7 +80,7 @@ fn loss_reordering_and_crashes_only_delay_the_transfer() {
     for seed in 1..=6 {
         let mut world = world_with_a_follower_behind();
         world.seed(seed);
-        world.recover();
+        world.heal_network();
         (world.drop_percent, world.duplicate_percent, world.delay_percent) = (15, 15, 15);
         world.ticks(30);
         world.crash(3, UnsyncedPolicy::Torn { seed });
@@ -109,17 +109,18 @@ fn a_new_leader_continues_the_transfer() {
     world.crash(1, UnsyncedPolicy::Drop);
     (world.hold, world.held, world.journal) = (None, Vec::new(), Some(Vec::new()));
     assert_catches_up(&mut world);
-    let positions = world.journal.iter().flatten().filter_map(|(_, flight)| chunk_position(flight));
+    let positions = world.journal.iter().flatten().filter_map(|(_, envelope)| chunk_position(envelope));
     assert_eq!(positions.min(), Some(10 * CHUNK_BYTES));
 }
 
 #[test]
 fn an_installed_snapshot_is_not_fetched_again_when_its_acknowledgement_is_lost() {
     let mut world = world_with_a_follower_behind();
-    world.hold =
-        Some(Box::new(|flight| flight.from == NodeId(3) && flight.message.as_durable_response().is_some()));
-    world.recover();
-    world.until("node 3 installed it", |world| world.counters(3).snapshots_installed.get() == 1);
+    world.hold = Some(Box::new(|envelope| {
+        envelope.from == NodeId(3) && envelope.message.as_durable_response().is_some()
+    }));
+    world.heal_network();
+    world.tick_until("node 3 installed it", |world| world.counters(3).snapshots_installed.get() == 1);
     let chunks = world.counters(1).snapshot_chunks_sent.get();
     (world.hold, world.held) = (None, Vec::new());
     assert_catches_up(&mut world);
@@ -130,8 +131,8 @@ fn an_installed_snapshot_is_not_fetched_again_when_its_acknowledgement_is_lost()
 fn level_1_reports_a_snapshot_that_is_too_large_and_level_2_sends_it() {
     let mut world = world_with_a_follower_behind();
     (1..=3).for_each(|node| world.host(node).set_level(Level::V1));
-    world.recover();
-    world.until("it is reported", |world| world.counters(1).snapshots_too_large.get() >= 2);
+    world.heal_network();
+    world.tick_until("it is reported", |world| world.counters(1).snapshots_too_large.get() >= 2);
     assert_eq!(world.counters(1).snapshots_sent.get(), 0);
     // The follower has not heard of the new level yet.
     world.host(1).set_level(Level::V2);
@@ -141,5 +142,5 @@ fn level_1_reports_a_snapshot_that_is_too_large_and_level_2_sends_it() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
-    killed(chronik_mutants::Mutant::SnapshotChunksUnordered, duplicated_chunks_are_ignored);
+    assert_mutant_killed(chronik_mutants::Mutant::SnapshotChunksUnordered, duplicated_chunks_are_ignored);
 }

@@ -12,10 +12,10 @@ use chronik_replica::*;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 use raft::eraftpb::MessageType;
 
-fn deferred() -> World {
-    let mut world = World::with(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
+fn world_with_deferred_sync() -> World {
+    let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
     world.create_all(KEY, TopicSettings::default());
-    world.until("a leader", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("a leader", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
     world
 }
 
@@ -23,18 +23,18 @@ fn small_segments() -> Arc<LogConfig> {
     Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() })
 }
 
-fn big() -> String {
+fn kilobyte_value() -> String {
     "x".repeat(1_000)
 }
 
 #[test]
-fn a_followers_promise_leaves_after_its_sync() {
-    let mut world = deferred();
+fn a_follower_acknowledges_only_after_its_sync() {
+    let mut world = world_with_deferred_sync();
     world.node(2).hold_syncs = true;
     world.node(3).hold_syncs = true;
     let mut response = world.append(1, batch(&["a"]));
     world.settle();
-    assert!(is_open(&mut response));
+    assert!(is_pending(&mut response));
     assert_eq!(world.view(1).high_watermark, Offset(0), "two members wrote it and promised nothing");
     world.node(2).hold_syncs = false;
     world.settle();
@@ -43,15 +43,15 @@ fn a_followers_promise_leaves_after_its_sync() {
 
 #[test]
 fn a_leader_sends_before_its_own_sync_and_acks_after_it() {
-    let mut world = deferred();
+    let mut world = world_with_deferred_sync();
     world.node(1).hold_syncs = true;
-    let mut leader = world.host(1).append(KEY, batch(&["a"]), Acks::Leader, LATE);
+    let mut leader = world.host(1).append(KEY, batch(&["a"]), Acks::Leader, NO_DEADLINE);
     let mut all = world.append(1, batch(&["b"]));
     world.settle();
     assert_eq!(world.view(2).log_start, Offset(0));
     let at_follower = world.host(2).replica(KEY).unwrap().log().log_end();
     assert_eq!(at_follower, Offset(2), "the followers have it already");
-    assert!(is_open(&mut leader) && is_open(&mut all));
+    assert!(is_pending(&mut leader) && is_pending(&mut all));
     world.node(1).hold_syncs = false;
     world.settle();
     assert_eq!(leader.try_recv().unwrap(), ok(0));
@@ -59,17 +59,17 @@ fn a_leader_sends_before_its_own_sync_and_acks_after_it() {
 }
 
 #[test]
-fn what_comes_during_a_sync_shares_the_next_one() {
-    let mut world = deferred();
+fn appends_that_arrive_during_a_sync_share_the_next_sync() {
+    let mut world = world_with_deferred_sync();
     world.create_all(key(3), TopicSettings::default());
-    world.until("a second leader", |world| world.confirmed_leader(key(3)) == Some(NodeId(1)));
+    world.tick_until("a second leader", |world| world.confirmed_leader(key(3)) == Some(NodeId(1)));
     let before = world.node(1).disk.sync_count();
     world.node(1).hold_syncs = true;
     let mut responses = vec![world.append(1, batch(&["first"]))];
     world.settle();
     for _ in 0..50 {
         responses.push(world.append(1, batch(&["later"])));
-        responses.push(world.host(1).append(key(3), batch(&["other"]), Acks::All, LATE));
+        responses.push(world.host(1).append(key(3), batch(&["other"]), Acks::All, NO_DEADLINE));
         world.settle();
     }
     world.node(1).hold_syncs = false;
@@ -82,8 +82,8 @@ fn what_comes_during_a_sync_shares_the_next_one() {
 }
 
 #[test]
-fn a_vote_is_durable_before_it_leaves() {
-    let mut world = deferred();
+fn a_vote_is_durable_before_it_is_sent() {
+    let mut world = world_with_deferred_sync();
     world.isolate(1);
     world.node(2).hold_syncs = true;
     world.node(3).hold_syncs = true;
@@ -98,38 +98,40 @@ fn a_vote_is_durable_before_it_leaves() {
     // A member that won with an early vote may have stepped down again, so the role alone proves nothing.
     assert_eq!([2, 3].map(|node| world.counters(node).elections_won.get()), [0, 0]);
     world.node(3).hold_syncs = false;
-    world.until("a leader", |world| world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1)));
+    world.tick_until("a leader", |world| {
+        world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1))
+    });
 }
 
 #[test]
-fn a_reader_waits_for_what_is_committed_and_not_yet_persisted_here() {
-    let mut world = deferred();
+fn a_read_waits_until_committed_entries_are_synced_locally() {
+    let mut world = world_with_deferred_sync();
     world.node(3).hold_syncs = true;
     world.produce(1, batch(&["a"])).unwrap();
     world.ticks(5);
-    let mut reader = world.enter(3);
+    let mut reader = world.enter_gate(3);
     world.ticks(1);
     assert_eq!(world.view(3).high_watermark, Offset(0), "written and not persisted, so not applied");
-    assert!(is_open(&mut reader));
+    assert!(is_pending(&mut reader));
     world.node(3).hold_syncs = false;
     assert!(world.wait(&mut reader).is_ok());
     assert_eq!(world.view(3).high_watermark, Offset(1));
 }
 
 /// Votes that node 3 gives candidate `from` for `term`.
-fn votes_for(world: &mut World, from: i32, term: u64) -> usize {
+fn request_vote_from_node_3(world: &mut World, from: i32, term: u64) -> usize {
     let log = world.host(3).replica(KEY).unwrap().log();
     let last = log.last_index();
     let mut request = raft::eraftpb::Message::default();
     request.set_msg_type(MessageType::MsgRequestVote);
     (request.from, request.to) = (from as u64 + 1, 4);
     (request.term, request.index, request.log_term) = (term, last.0, log.term(last).unwrap().0);
-    world.recover();
+    world.heal_network();
     world.hold = Some(Box::new(|_| true));
     world.host(3).on_message(NodeId(from), KEY, ReplicaMessage::Raft(request));
     world.settle();
-    let granted = |flight: &Flight| matches!(&flight.message, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgRequestVoteResponse && !message.reject);
-    let votes = world.held.iter().filter(|flight| granted(flight)).count();
+    let granted = |envelope: &Envelope| matches!(&envelope.message, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgRequestVoteResponse && !message.reject);
+    let votes = world.held.iter().filter(|envelope| granted(envelope)).count();
     world.held.clear();
     world.hold = None;
     world.isolate(3);
@@ -137,40 +139,40 @@ fn votes_for(world: &mut World, from: i32, term: u64) -> usize {
 }
 
 #[test]
-fn nobody_votes_twice_in_a_term_though_it_crashed_in_between() {
-    let mut world = deferred();
+fn a_replica_votes_once_per_term_even_across_a_crash() {
+    let mut world = world_with_deferred_sync();
     world.isolate(3);
-    world.until("node 3 knows no leader", |world| world.view(3).leader.is_none());
-    assert_eq!(votes_for(&mut world, 1, 99), 1);
+    world.tick_until("node 3 knows no leader", |world| world.view(3).leader.is_none());
+    assert_eq!(request_vote_from_node_3(&mut world, 1, 99), 1);
     world.crash(3, UnsyncedPolicy::Drop);
     world.restart(3);
-    assert_eq!(votes_for(&mut world, 2, 99), 0, "it gave its vote away");
-    assert_eq!(votes_for(&mut world, 2, 100), 1, "in another term it has another one");
+    assert_eq!(request_vote_from_node_3(&mut world, 2, 99), 0, "it gave its vote away");
+    assert_eq!(request_vote_from_node_3(&mut world, 2, 100), 1, "in another term it has another one");
 }
 
 #[test]
-fn a_vote_that_only_the_system_remembers_does_not_leave_after_a_restart() {
-    let mut world = deferred();
+fn a_vote_recovered_from_the_page_cache_is_synced_before_it_is_sent() {
+    let mut world = world_with_deferred_sync();
     world.isolate(3);
-    world.until("node 3 knows no leader", |world| world.view(3).leader.is_none());
+    world.tick_until("node 3 knows no leader", |world| world.view(3).leader.is_none());
     world.node(3).hold_syncs = true;
-    assert_eq!(votes_for(&mut world, 1, 99), 0);
+    assert_eq!(request_vote_from_node_3(&mut world, 1, 99), 0);
     world.kill(3);
     world.restart(3);
-    assert_eq!(votes_for(&mut world, 1, 99), 0, "a power cut could still take it back");
+    assert_eq!(request_vote_from_node_3(&mut world, 1, 99), 0, "a power cut could still take it back");
     world.node(3).hold_syncs = false;
-    assert_eq!(votes_for(&mut world, 1, 99), 2, "with the one that waited");
+    assert_eq!(request_vote_from_node_3(&mut world, 1, 99), 2, "with the one that waited");
 }
 
 #[test]
-fn what_was_never_committed_is_not_visible_after_a_restart() {
-    let mut world = deferred();
+fn uncommitted_records_are_not_visible_after_a_restart() {
+    let mut world = world_with_deferred_sync();
     world.produce(1, batch(&["a"])).unwrap();
     world.ticks(2);
     world.isolate(1);
-    let mut open = world.append(1, batch(&["b"]));
+    let mut pending = world.append(1, batch(&["b"]));
     world.settle();
-    assert!(is_open(&mut open));
+    assert!(is_pending(&mut pending));
     world.crash(1, UnsyncedPolicy::Keep);
     world.restart(1);
     world.ticks(5);
@@ -179,20 +181,20 @@ fn what_was_never_committed_is_not_visible_after_a_restart() {
 
 #[test]
 fn a_failed_deferred_sync_stops_the_replica() {
-    let mut world = deferred();
+    let mut world = world_with_deferred_sync();
     let disk = world.node(3).disk.clone();
     disk.fail_next_syncs(1);
     world.produce(1, batch(&["a"])).unwrap();
     assert!(world.view(3).stopped);
     assert_eq!(world.produce(1, batch(&["b"])), ok(1));
-    assert_eq!(world.enter(3).try_recv().unwrap().unwrap_err().kind, GateErrorKind::Stopped);
+    assert_eq!(world.enter_gate(3).try_recv().unwrap().unwrap_err().kind, GateErrorKind::Stopped);
     assert_eq!(world.counters(3).sync_failures.get(), 1);
 }
 
 #[test]
-fn a_torn_tail_is_cut_and_damage_before_it_refused() {
-    let mut world = deferred();
-    world.log = small_segments();
+fn a_torn_tail_is_truncated_but_corruption_of_synced_data_is_an_error() {
+    let mut world = world_with_deferred_sync();
+    world.log_config = small_segments();
     world.produce(1, batch(&["a"])).unwrap();
     world.node(3).hold_syncs = true;
     world.produce(1, batch(&["b"])).unwrap();
@@ -207,12 +209,12 @@ fn a_torn_tail_is_cut_and_damage_before_it_refused() {
     world.crash(3, UnsyncedPolicy::Keep);
     world.restart(3);
     assert_eq!(world.counters(3).torn_tails_cut.get(), 1);
-    world.until("it has what it lost again", |world| world.view(3).high_watermark == Offset(2));
+    world.tick_until("it has what it lost again", |world| world.view(3).high_watermark == Offset(2));
 
     world.crash(3, UnsyncedPolicy::Keep);
     assert!(disk.flip_bit(&dir, &segment, 100, 1), "in an entry that was synced");
     let spec = world.spec(KEY, TopicSettings::default());
-    world.node(3).keys.clear();
+    world.node(3).partitions.clear();
     world.restart(3);
     let error = world.host(3).create_replica(spec).unwrap_err();
     assert!(matches!(error, ReplicaError::Log { source: LogError::Corrupt { .. }, .. }), "{error}");
@@ -220,13 +222,13 @@ fn a_torn_tail_is_cut_and_damage_before_it_refused() {
 }
 
 /// Random writes, crashes and power cuts; whatever was acknowledged must be there at the end, once.
-fn crashes(seed: u64, sync: SyncMode) {
-    let mut world = World::with(3, |config| HostConfig { sync, ..config });
-    world.log = small_segments();
+fn run_with_random_crashes(seed: u64, sync: SyncMode) {
+    let mut world = World::with_config(3, |config| HostConfig { sync, ..config });
+    world.log_config = small_segments();
     world.create_all(KEY, TopicSettings::default());
     world.seed(seed);
     let (mut acked, mut sent) = (Vec::<(i64, String)>::new(), 0);
-    let mut open: Vec<(String, AppendReceiver)> = Vec::new();
+    let mut pending: Vec<(String, AppendReceiver)> = Vec::new();
     for step in 0..400 {
         if step % 25 == 24 {
             let policy = if world.random(2) == 0 {
@@ -255,12 +257,12 @@ fn crashes(seed: u64, sync: SyncMode) {
                 let value = format!("{sent}-{}", "y".repeat(world.random(300) as usize));
                 let deadline_ms = world.now_ms + 1_000;
                 if let Some(response) = world.try_append(node, batch(&[&value]), deadline_ms) {
-                    open.push((value, response));
+                    pending.push((value, response));
                 }
             }
         }
         world.tick();
-        open.retain_mut(|(value, response)| match response.try_recv() {
+        pending.retain_mut(|(value, response)| match response.try_recv() {
             Ok(Ok(appended)) => {
                 acked.push((appended.base_offset.0, value.clone()));
                 false
@@ -273,10 +275,10 @@ fn crashes(seed: u64, sync: SyncMode) {
     for node in 1..=3 {
         world.node(node).hold_syncs = false;
     }
-    world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
     let last = world.produce(leader, batch(&["end"])).unwrap().base_offset;
-    world.until("all are equal", |world| {
+    world.tick_until("all are equal", |world| {
         (1..=3).all(|node| world.view(node).high_watermark == Offset(last.0 + 1))
     });
     let values = world.values(1);
@@ -292,20 +294,20 @@ fn crashes(seed: u64, sync: SyncMode) {
 #[test]
 fn crashes_with_unsynced_bytes_lose_nothing_acknowledged() {
     for seed in 1..=10 {
-        crashes(seed, SyncMode::Inline);
-        crashes(seed, SyncMode::Deferred);
+        run_with_random_crashes(seed, SyncMode::Inline);
+        run_with_random_crashes(seed, SyncMode::Deferred);
     }
 }
 
 /// Fills several segments, moves the log start past some of them while node 3 is away.
-fn world_with_a_moved_start() -> World {
+fn world_with_a_moved_log_start() -> World {
     let mut world = World::new(3);
-    world.log = small_segments();
+    world.log_config = small_segments();
     world.create_all(KEY, TopicSettings::default());
-    world.produce(1, numbered(9, 0, 0, "first")).unwrap();
+    world.produce(1, idempotent_batch(9, 0, 0, "first")).unwrap();
     world.isolate(3);
     for sequence in 1..40 {
-        world.produce(1, numbered(9, 0, sequence, &big())).unwrap();
+        world.produce(1, idempotent_batch(9, 0, sequence, &kilobyte_value())).unwrap();
     }
     world.host(1).move_log_start(KEY, Offset(30)).unwrap();
     world.settle();
@@ -318,10 +320,10 @@ fn world_with_a_moved_start() -> World {
 
 #[test]
 fn a_follower_behind_the_log_start_catches_up_by_snapshot() {
-    let mut world = world_with_a_moved_start();
+    let mut world = world_with_a_moved_log_start();
     assert_eq!(world.view(3).high_watermark, Offset(1));
-    world.recover();
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
+    world.heal_network();
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
     assert_eq!(world.view(3).log_start, Offset(30));
     assert_eq!(world.values(3), world.values(1));
@@ -331,54 +333,54 @@ fn a_follower_behind_the_log_start_catches_up_by_snapshot() {
     // Producer state came with the snapshot: a retry at node 3 as leader is recognised.
     world.host(1).transfer_leader(KEY, NodeId(3)).unwrap();
     world.settle();
-    let again = world.produce(3, numbered(9, 0, 39, &big())).unwrap();
-    assert_eq!((again.base_offset, again.duplicate), (Offset(39), true));
-    assert!(world.produce(3, numbered(9, 0, 40, "next")).is_ok());
+    let retry = world.produce(3, idempotent_batch(9, 0, 39, &kilobyte_value())).unwrap();
+    assert_eq!((retry.base_offset, retry.duplicate), (Offset(39), true));
+    assert!(world.produce(3, idempotent_batch(9, 0, 40, "next")).is_ok());
     assert!(matches!(
-        world.produce(3, numbered(9, 0, 5, "old")),
+        world.produce(3, idempotent_batch(9, 0, 5, "old")),
         Err(AppendError::OutOfOrderSequence { .. })
     ));
 }
 
 #[test]
-fn a_snapshot_knows_the_producers_of_dropped_records() {
+fn a_snapshot_keeps_the_producer_state_of_deleted_records() {
     let mut world = World::new(3);
-    world.log = small_segments();
+    world.log_config = small_segments();
     world.create_all(KEY, TopicSettings::default());
     world.isolate(3);
-    world.produce(1, numbered(8, 0, 0, "once")).unwrap();
+    world.produce(1, idempotent_batch(8, 0, 0, "once")).unwrap();
     for sequence in 0..39 {
-        world.produce(1, numbered(9, 0, sequence, &big())).unwrap();
+        world.produce(1, idempotent_batch(9, 0, sequence, &kilobyte_value())).unwrap();
     }
     world.host(1).move_log_start(KEY, Offset(30)).unwrap();
     world.settle();
-    world.recover();
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
+    world.heal_network();
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
     world.host(1).transfer_leader(KEY, NodeId(3)).unwrap();
     world.settle();
-    let again = world.produce(3, numbered(8, 0, 0, "once")).unwrap();
-    assert_eq!((again.base_offset, again.duplicate), (Offset(0), true));
+    let retry = world.produce(3, idempotent_batch(8, 0, 0, "once")).unwrap();
+    assert_eq!((retry.base_offset, retry.duplicate), (Offset(0), true));
 }
 
 #[test]
 fn a_snapshot_that_cannot_be_opened_now_is_sent_later() {
-    let mut world = world_with_a_moved_start();
+    let mut world = world_with_a_moved_log_start();
     let scope = FileScope::everywhere().ending(".bin");
     world.node(1).disk.inject(FaultPlan { fault: DiskFault::Open, scope, skip: 0, times: 2 });
-    world.recover();
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
+    world.heal_network();
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
     assert_eq!(world.node(1).disk.faults_played(DiskFault::Open), 2);
     assert!(!world.view(1).stopped);
 }
 
 #[test]
-fn a_leader_that_cannot_read_its_snapshot_stops_and_another_one_sends_it() {
-    let mut world = world_with_a_moved_start();
+fn a_leader_that_cannot_read_its_snapshot_stops_and_its_successor_sends_one() {
+    let mut world = world_with_a_moved_log_start();
     let scope = FileScope::everywhere().ending(".bin");
     world.node(1).disk.inject(FaultPlan { fault: DiskFault::Read, scope, skip: 0, times: 1 });
-    world.recover();
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
+    world.heal_network();
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
     let reason = world.host(1).replica(KEY).unwrap().stop_reason().unwrap().to_owned();
     assert!(reason.starts_with("log read failed: "), "{reason}");
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(2)));
@@ -386,46 +388,46 @@ fn a_leader_that_cannot_read_its_snapshot_stops_and_another_one_sends_it() {
 
 #[test]
 fn a_lost_snapshot_is_sent_again() {
-    let mut world = world_with_a_moved_start();
-    world.recover();
+    let mut world = world_with_a_moved_log_start();
+    world.heal_network();
     world.hold = Some(Box::new(
-        |flight| matches!(&flight.message, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgSnapshot),
+        |envelope| matches!(&envelope.message, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgSnapshot),
     ));
-    world.until("a snapshot was sent", |world| world.counters(1).snapshots_sent.get() == 1);
+    world.tick_until("a snapshot was sent", |world| world.counters(1).snapshots_sent.get() == 1);
     world.settle();
     world.held.clear();
     world.hold = None;
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
     assert!(world.counters(1).snapshots_sent.get() >= 2);
 }
 
 #[test]
-fn a_damaged_snapshot_is_not_installed() {
-    let mut world = world_with_a_moved_start();
-    world.recover();
+fn a_corrupt_snapshot_is_not_installed() {
+    let mut world = world_with_a_moved_log_start();
+    world.heal_network();
     world.hold = Some(Box::new(
-        |flight| matches!(&flight.message, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgSnapshot),
+        |envelope| matches!(&envelope.message, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgSnapshot),
     ));
-    world.until("a snapshot was sent", |world| world.counters(1).snapshots_sent.get() == 1);
-    let mut flight = world.held.pop().unwrap();
-    if let ReplicaMessage::Raft(message) = &mut flight.message {
+    world.tick_until("a snapshot was sent", |world| world.counters(1).snapshots_sent.get() == 1);
+    let mut envelope = world.held.pop().unwrap();
+    if let ReplicaMessage::Raft(message) = &mut envelope.message {
         let mut data = message.get_snapshot().data.to_vec();
         let at = data.len() - 3;
         data[at] ^= 1;
         message.mut_snapshot().data = Bytes::from(data);
     }
     world.hold = None;
-    world.deliver(flight);
+    world.deliver(envelope);
     world.settle();
     assert_eq!(world.counters(3).snapshots_installed.get(), 0);
     assert!(!world.view(3).stopped);
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
 }
 
 #[test]
-fn a_restarted_replica_restores_and_replays_and_knows_its_producers() {
-    let mut world = world_with_a_moved_start();
-    world.recover();
+fn a_restarted_replica_rebuilds_producer_state_from_snapshot_and_log() {
+    let mut world = world_with_a_moved_log_start();
+    world.heal_network();
     world.ticks(2);
     for node in 1..=3 {
         world.crash(node, UnsyncedPolicy::Keep);
@@ -433,26 +435,26 @@ fn a_restarted_replica_restores_and_replays_and_knows_its_producers() {
     for node in 1..=3 {
         world.restart(node);
     }
-    world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
     assert_eq!(world.view(leader).high_watermark, Offset(40));
     assert_eq!(world.view(leader).log_start, Offset(30));
-    let again = world.produce(leader, numbered(9, 0, 38, &big())).unwrap();
-    assert_eq!((again.base_offset, again.duplicate), (Offset(38), true));
+    let retry = world.produce(leader, idempotent_batch(9, 0, 38, &kilobyte_value())).unwrap();
+    assert_eq!((retry.base_offset, retry.duplicate), (Offset(38), true));
     let follower = world.ids().into_iter().find(|node| node.0 != leader).unwrap().0;
-    world.pass(follower).unwrap();
+    world.pass_gate(follower).unwrap();
     assert!(world.view(follower).high_watermark >= Offset(40));
 }
 
 #[test]
-fn retention_is_proposed_by_the_leader_and_obeyed_by_all() {
+fn retention_is_proposed_by_the_leader_and_applied_by_all_replicas() {
     let mut world = World::new(3);
-    world.log = small_segments();
+    world.log_config = small_segments();
     let settings =
         TopicSettings { retention_ms: None, retention_bytes: Some(8 * 1024), ..TopicSettings::default() };
     world.create_all(KEY, settings);
     for _ in 0..40 {
-        world.produce(1, batch(&[&big()])).unwrap();
+        world.produce(1, batch(&[&kilobyte_value()])).unwrap();
     }
     for node in 1..=3 {
         world.host(node).run_retention(2_000_000);
@@ -477,13 +479,13 @@ fn retention_is_proposed_by_the_leader_and_obeyed_by_all() {
 #[test]
 fn a_log_start_that_a_later_snapshot_covers_survives_a_crash() {
     let mut world = World::new(3);
-    world.log = small_segments();
+    world.log_config = small_segments();
     world.create_all(KEY, TopicSettings::default());
     world.produce(1, batch(&["a", "b", "c"])).unwrap();
     world.host(1).move_log_start(KEY, Offset(2)).unwrap();
     world.settle();
     for _ in 0..10 {
-        world.produce(1, batch(&[&big()])).unwrap();
+        world.produce(1, batch(&[&kilobyte_value()])).unwrap();
     }
     for node in 1..=3 {
         let newest = world.host(node).replica(KEY).unwrap().log().newest_snapshot().unwrap().unwrap();
@@ -491,15 +493,15 @@ fn a_log_start_that_a_later_snapshot_covers_survives_a_crash() {
         world.crash(node, UnsyncedPolicy::Drop);
         world.restart(node);
     }
-    world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     for node in 1..=3 {
         assert_eq!(world.view(node).log_start, Offset(2));
     }
 }
 
 #[test]
-fn an_emptied_partition_goes_on() {
-    let mut world = World::elected();
+fn offsets_continue_after_all_records_are_deleted() {
+    let mut world = World::with_leader();
     for _ in 0..5 {
         world.produce(1, batch(&["x"])).unwrap();
     }
@@ -514,18 +516,18 @@ fn an_emptied_partition_goes_on() {
         world.crash(node, UnsyncedPolicy::Drop);
         world.restart(node);
     }
-    world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["z"])).unwrap().base_offset, Offset(6));
-    world.until("all applied", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(7)));
+    world.tick_until("all applied", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(7)));
     for node in 1..=3 {
         assert_eq!(world.values(node), ["y", "z"]);
     }
 }
 
 #[test]
-fn epochs_and_times_are_looked_up_among_applied_entries() {
-    let mut world = World::elected();
+fn a_follower_looks_up_offsets_by_leader_epoch_and_timestamp() {
+    let mut world = World::with_leader();
     world.produce(1, batch(&["a", "b"])).unwrap();
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
     world.settle();
@@ -547,8 +549,8 @@ struct Recorder(Rc<RefCell<Vec<Applied>>>);
 
 type Applied = (i64, Vec<String>);
 
-impl Machine for Recorder {
-    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), MachineError> {
+impl StateMachine for Recorder {
+    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), StateMachineError> {
         self.0.borrow_mut().push((base_offset.0, values_of(batch)));
         Ok(())
     }
@@ -559,8 +561,8 @@ impl Machine for Recorder {
         Bytes::from(lines.join("\n"))
     }
 
-    fn restore(&mut self, snapshot: &Bytes) -> Result<(), MachineError> {
-        let text = std::str::from_utf8(snapshot).map_err(|error| MachineError(error.to_string()))?;
+    fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
+        let text = std::str::from_utf8(snapshot).map_err(|error| StateMachineError(error.to_string()))?;
         let line = |line: &str| {
             let (offset, values) = line.split_once(' ').unwrap();
             (offset.parse().unwrap(), values.split(',').map(str::to_owned).collect())
@@ -571,31 +573,33 @@ impl Machine for Recorder {
 }
 
 #[test]
-fn a_seated_machine_sees_every_batch_once_over_snapshot_and_restart() {
+fn a_state_machine_applies_every_batch_once_across_snapshot_and_restart() {
     let mut world = World::new(3);
-    world.log = small_segments();
+    world.log_config = small_segments();
     let mut machines = Vec::new();
     for id in world.ids() {
         let recorder = Recorder::default();
         machines.push(recorder.clone());
-        let spec =
-            ReplicaSpec { machine: Some(Box::new(recorder)), ..world.spec(KEY, TopicSettings::default()) };
+        let spec = ReplicaSpec {
+            state_machine: Some(Box::new(recorder)),
+            ..world.spec(KEY, TopicSettings::default())
+        };
         world.host(id.0).create_replica(spec).unwrap();
     }
     world.settle();
     world.isolate(3);
     for value in 0..20 {
-        world.produce(1, batch(&[&value.to_string(), &big()])).unwrap();
+        world.produce(1, batch(&[&value.to_string(), &kilobyte_value()])).unwrap();
     }
     world.host(1).move_log_start(KEY, Offset(30)).unwrap();
     world.settle();
-    world.recover();
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
+    world.heal_network();
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
-    world.produce(1, transactional(7, 0, 0, "part")).unwrap();
-    world.end(1, ending(7, 0, true)).unwrap();
+    world.produce(1, transactional_batch(7, 0, 0, "part")).unwrap();
+    world.end_transaction(1, end_marker(7, 0, true)).unwrap();
     world.ticks(2);
-    let plain = (0..20).map(|value| (value * 2, vec![value.to_string(), big()]));
+    let plain = (0..20).map(|value| (value * 2, vec![value.to_string(), kilobyte_value()]));
     let ended = [(40, vec!["part".to_owned()]), (41, vec!["commit of 7".to_owned()])];
     let expected: Vec<Applied> = plain.chain(ended).collect();
     for machine in &machines {
@@ -606,18 +610,18 @@ fn a_seated_machine_sees_every_batch_once_over_snapshot_and_restart() {
     world.restart(2);
     let recorder = Recorder::default();
     let spec = ReplicaSpec {
-        machine: Some(Box::new(recorder.clone())),
+        state_machine: Some(Box::new(recorder.clone())),
         ..world.spec(KEY, TopicSettings::default())
     };
     world.host(2).create_replica(spec).unwrap();
-    world.until("node 2 is back", |world| world.view(2).high_watermark == Offset(42));
+    world.tick_until("node 2 is back", |world| world.view(2).high_watermark == Offset(42));
     assert!(*recorder.0.borrow() == expected);
 }
 
 #[test]
-fn without_fsync_the_order_is_the_same() {
-    let mut world = World::with(3, |config| HostConfig { sync: SyncMode::Never, ..config });
-    world.log = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
+fn the_hosts_sync_mode_decides_whether_the_log_is_synced() {
+    let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Never, ..config });
+    world.log_config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
     world.create_all(KEY, TopicSettings::default());
     for value in 0..10 {
         assert_eq!(world.produce(1, batch(&["x"])), ok(value));
@@ -628,38 +632,38 @@ fn without_fsync_the_order_is_the_same() {
         world.crash(node, UnsyncedPolicy::Keep);
         world.restart(node);
     }
-    world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["y"])).unwrap().base_offset, Offset(10));
     // The host's mode decides: a log that says otherwise is synced under a deferred one.
-    let mut world = World::with(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
-    world.log = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
+    let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
+    world.log_config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
     world.create_all(KEY, TopicSettings::default());
     assert_eq!(world.produce(1, batch(&["x"])), ok(0));
     assert!(world.node(1).disk.sync_count() > 0);
 }
 
 /// Node 3 restarts and opening its replica fails as `broken` says; the others go on.
-fn unopened(break_disk: impl FnOnce(&chronik_log::MemDisk)) -> (World, ReplicaError) {
-    let mut world = World::elected();
+fn world_with_an_unopened_replica(break_disk: impl FnOnce(&chronik_log::MemDisk)) -> (World, ReplicaError) {
+    let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
     world.ticks(5);
     world.crash(3, UnsyncedPolicy::Keep);
     break_disk(&world.node(3).disk);
-    world.node(3).keys.clear();
+    world.node(3).partitions.clear();
     world.restart(3);
     let spec = world.spec(KEY, TopicSettings::default());
     let error = world.host(3).create_replica(spec).unwrap_err();
     (world, error)
 }
 
-fn flip_a_segment(disk: &chronik_log::MemDisk) {
+fn corrupt_a_segment(disk: &chronik_log::MemDisk) {
     disk.flip_random_bit(1, &FileScope::everywhere().ending(".log")).unwrap();
 }
 
 #[test]
-fn a_partition_whose_log_is_damaged_is_refused_as_stopped_and_the_others_go_on() {
-    let (mut world, error) = unopened(flip_a_segment);
+fn a_partition_with_a_corrupt_log_is_stopped_without_affecting_others() {
+    let (mut world, error) = world_with_an_unopened_replica(corrupt_a_segment);
     assert!(matches!(error, ReplicaError::Log { source: LogError::Corrupt { .. }, .. }), "{error}");
     assert!(!error.is_transient(), "damage does not pass");
     world.produce(1, batch(&["b"])).unwrap();
@@ -668,73 +672,73 @@ fn a_partition_whose_log_is_damaged_is_refused_as_stopped_and_the_others_go_on()
     assert!(matches!(host.view(KEY), Err(ReplicaError::Stopped { .. })));
     assert!(matches!(host.read(KEY, Offset(0), Offset(1), 1, true), Err(ReadError::Stopped(_))));
     assert!(matches!(host.step_down(KEY), Err(ReplicaError::Stopped { .. })));
-    let mut gate = host.enter_gate(KEY, LATE);
+    let mut gate = host.enter_gate(KEY, NO_DEADLINE);
     assert_eq!(gate.try_recv().unwrap().unwrap_err().kind, GateErrorKind::Stopped);
     assert_eq!(world.append(3, batch(&["c"])).try_recv().unwrap(), Err(AppendError::Storage));
     assert_eq!(world.counters(3).early_messages_kept.get(), 0, "nobody will ever read them");
     assert_eq!(world.values(1), ["a", "b"]);
-    world.open(NodeId(3), key(1), TopicSettings::default());
+    world.open_replica(NodeId(3), key(1), TopicSettings::default());
     assert!(world.host(3).view(key(1)).is_ok(), "the node serves its other partitions");
 }
 
 #[test]
-fn data_of_a_replica_that_could_not_be_opened_stays_until_the_partition_goes() {
-    let (mut world, _) = unopened(flip_a_segment);
+fn data_of_an_unopened_replica_is_kept_until_the_partition_is_removed() {
+    let (mut world, _) = world_with_an_unopened_replica(corrupt_a_segment);
     world.node(3).disk.create_dir("nobody's").unwrap();
     assert_eq!(world.host(3).unused_directories().unwrap(), ["nobody's"], "the other is no orphan");
     world.node(3).disk.remove_dir("nobody's").unwrap();
     assert!(remove_with_data(world.host(3)));
     assert!(world.node(3).disk.list_dirs().unwrap().is_empty());
     assert!(matches!(world.host(3).view(KEY), Err(ReplicaError::NotHosted(_))));
-    world.open(NodeId(3), KEY, TopicSettings::default());
+    world.open_replica(NodeId(3), KEY, TopicSettings::default());
 }
 
 #[test]
-fn an_opening_that_found_no_descriptor_succeeds_the_next_time() {
-    let (mut world, error) = unopened(|disk| {
+fn opening_a_replica_can_be_retried_after_file_descriptor_exhaustion() {
+    let (mut world, error) = world_with_an_unopened_replica(|disk| {
         let scope = FileScope::everywhere();
         disk.inject(FaultPlan { fault: DiskFault::Open, scope, skip: 1, times: 1 });
     });
     assert!(error.is_transient(), "{error}");
     assert!(matches!(world.host(3).view(KEY), Err(ReplicaError::Stopped { .. })));
-    world.open(NodeId(3), KEY, TopicSettings::default());
+    world.open_replica(NodeId(3), KEY, TopicSettings::default());
     world.produce(1, batch(&["b"])).unwrap();
     world.ticks(5);
     assert_eq!(world.values(3), ["a", "b"]);
 }
 
 #[test]
-fn a_host_that_ends_leaves_the_next_one_little_to_read() {
+fn index_files_written_at_shutdown_avoid_a_log_scan_at_restart() {
     for reads_all in [true, false] {
-        let mut world = World::elected();
+        let mut world = World::with_leader();
         for value in 0..100 {
-            world.produce(1, batch(&[&format!("{value} {}", big())])).unwrap();
+            world.produce(1, batch(&[&format!("{value} {}", kilobyte_value())])).unwrap();
         }
         if !reads_all {
-            world.host(2).index_logs(|| true);
+            world.host(2).write_index_files(|| true);
         }
         world.crash(2, UnsyncedPolicy::Keep);
         world.restart(2);
         assert_eq!(world.counters(2).segments_unread.get() == 0, reads_all);
         let begins_at = world.view(2).high_watermark;
         assert_eq!(begins_at, if reads_all { Offset(0) } else { Offset(100) }, "the state was stored, too");
-        world.until("all applied", |world| world.view(2).high_watermark == Offset(100));
+        world.tick_until("all applied", |world| world.view(2).high_watermark == Offset(100));
         assert_eq!(world.values(2).len(), 100);
     }
 }
 
 #[test]
-fn a_host_that_ends_is_held_up_by_no_log_with_many_segments() {
+fn indexing_at_shutdown_can_stop_between_the_segments_of_one_log() {
     let mut world = World::new(3);
-    world.log = small_segments();
+    world.log_config = small_segments();
     world.create_all(KEY, TopicSettings::default());
     world.node(2).hold_compactions = true;
     for _ in 0..30 {
-        world.produce(1, batch(&[&big()])).unwrap();
+        world.produce(1, batch(&[&kilobyte_value()])).unwrap();
     }
     let calls = std::cell::Cell::new(0);
     let indexed = world.counters(2).segments_indexed.get();
-    world.host(2).index_logs(|| calls.replace(calls.get() + 1) < 2);
+    world.host(2).write_index_files(|| calls.replace(calls.get() + 1) < 2);
     assert_eq!(
         world.counters(2).segments_indexed.get(),
         indexed + 1,
@@ -743,14 +747,14 @@ fn a_host_that_ends_is_held_up_by_no_log_with_many_segments() {
 }
 
 #[test]
-fn a_log_that_grows_all_the_time_keeps_no_other_from_its_index_files() {
+fn index_tasks_alternate_between_logs() {
     let mut world = World::new(1);
-    world.log = small_segments();
+    world.log_config = small_segments();
     world.node(1).hold_compactions = true;
     for key in [KEY, key(1)] {
         world.create_all(key, TopicSettings::default());
         for _ in 0..30 {
-            let mut response = world.host(1).append(key, batch(&[&big()]), Acks::All, LATE);
+            let mut response = world.host(1).append(key, batch(&[&kilobyte_value()]), Acks::All, NO_DEADLINE);
             world.wait(&mut response).unwrap();
         }
     }
@@ -764,8 +768,8 @@ fn a_log_that_grows_all_the_time_keeps_no_other_from_its_index_files() {
 }
 
 #[test]
-fn settings_that_switch_syncs_off_strand_no_promise() {
-    let mut world = deferred();
+fn disabling_fsync_in_the_log_config_does_not_strand_pending_acks() {
+    let mut world = world_with_deferred_sync();
     world.node(2).hold_syncs = true;
     world.node(3).hold_syncs = true;
     let mut response = world.append(1, batch(&["a"]));
@@ -775,7 +779,7 @@ fn settings_that_switch_syncs_off_strand_no_promise() {
     }
     let mut later = world.append(1, batch(&["b"]));
     world.settle();
-    assert!(is_open(&mut response) && is_open(&mut later), "the host syncs, whatever the settings say");
+    assert!(is_pending(&mut response) && is_pending(&mut later), "the host syncs, whatever the settings say");
     world.node(2).hold_syncs = false;
     world.settle();
     assert_eq!(response.try_recv().unwrap(), ok(0));
@@ -783,41 +787,41 @@ fn settings_that_switch_syncs_off_strand_no_promise() {
 }
 
 /// Node 3 lags behind what node 1 keeps in memory, and node 1's disk fails as told when it reads for node 3.
-fn read_for_a_lagging_follower(fault: DiskFault) -> World {
-    let mut world = World::elected();
-    world.log = Arc::new(LogConfig { tail_bytes: 0, segment_bytes: 2048, ..LogConfig::default() });
+fn world_with_a_failed_catch_up_read(fault: DiskFault) -> World {
+    let mut world = World::with_leader();
+    world.log_config = Arc::new(LogConfig { tail_bytes: 0, segment_bytes: 2048, ..LogConfig::default() });
     for node in 1..=3 {
-        let log = Arc::clone(&world.log);
+        let log = Arc::clone(&world.log_config);
         world.host(node).set_log_config(KEY, log);
     }
     world.crash(3, UnsyncedPolicy::Drop);
     for _ in 0..10 {
-        world.produce(1, batch(&[&big()])).unwrap();
+        world.produce(1, batch(&[&kilobyte_value()])).unwrap();
     }
     let scope = FileScope::everywhere().ending(".log");
     world.node(1).disk.inject(FaultPlan { fault, scope, skip: 0, times: 1 });
     world.restart(3);
-    world.until("the fault", |world| world.nodes[&NodeId(1)].disk.faults_played(fault) == 1);
+    world.tick_until("the fault", |world| world.nodes[&NodeId(1)].disk.faults_played(fault) == 1);
     world
 }
 
 #[test]
-fn a_leader_that_cannot_read_its_log_stops_and_another_one_feeds_the_follower() {
+fn a_leader_that_cannot_read_its_log_stops_and_the_follower_still_catches_up() {
     for fault in [DiskFault::Read, DiskFault::MisdirectedRead] {
-        let mut world = read_for_a_lagging_follower(fault);
-        world.until("another leader", |world| {
+        let mut world = world_with_a_failed_catch_up_read(fault);
+        world.tick_until("another leader", |world| {
             world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1))
         });
         let reason = world.host(1).replica(KEY).unwrap().stop_reason().unwrap().to_owned();
         assert!(reason.starts_with("log read failed"), "raft must not see it: {reason}");
-        world.until("node 3 has all", |world| world.view(3).high_watermark == Offset(10));
+        world.tick_until("node 3 has all", |world| world.view(3).high_watermark == Offset(10));
     }
 }
 
 #[test]
-fn a_leader_without_a_descriptor_reads_its_log_later() {
-    let mut world = read_for_a_lagging_follower(DiskFault::Open);
-    world.until("node 3 has all", |world| world.view(3).high_watermark == Offset(10));
+fn a_leader_out_of_file_descriptors_retries_the_log_read() {
+    let mut world = world_with_a_failed_catch_up_read(DiskFault::Open);
+    world.tick_until("node 3 has all", |world| world.view(3).high_watermark == Offset(10));
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
 }
 
@@ -827,24 +831,36 @@ fn a_leader_without_a_descriptor_reads_its_log_later() {
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
-    killed(Mutant::AckBeforeSync, a_followers_promise_leaves_after_its_sync);
-    killed(Mutant::UncommittedVisible, a_followers_promise_leaves_after_its_sync);
-    killed(Mutant::WrittenCountsAsPersisted, a_leader_sends_before_its_own_sync_and_acks_after_it);
-    killed(Mutant::VoteBeforeSync, a_vote_is_durable_before_it_leaves);
-    killed(Mutant::VoteForgotten, nobody_votes_twice_in_a_term_though_it_crashed_in_between);
-    killed(Mutant::CommittedNotApplied, a_reader_waits_for_what_is_committed_and_not_yet_persisted_here);
-    killed(Mutant::TailTakenForCommitted, what_was_never_committed_is_not_visible_after_a_restart);
-    killed(Mutant::CorruptionTruncated, a_torn_tail_is_cut_and_damage_before_it_refused);
-    killed(Mutant::ProducersNotSaved, a_snapshot_knows_the_producers_of_dropped_records);
-    killed(Mutant::ProducersNotReplayed, a_restarted_replica_restores_and_replays_and_knows_its_producers);
-    killed(Mutant::LogStartMovedAlone, a_follower_behind_the_log_start_catches_up_by_snapshot);
+    assert_mutant_killed(Mutant::AckBeforeSync, a_follower_acknowledges_only_after_its_sync);
+    assert_mutant_killed(Mutant::UncommittedVisible, a_follower_acknowledges_only_after_its_sync);
+    assert_mutant_killed(
+        Mutant::WrittenCountsAsPersisted,
+        a_leader_sends_before_its_own_sync_and_acks_after_it,
+    );
+    assert_mutant_killed(Mutant::VoteBeforeSync, a_vote_is_durable_before_it_is_sent);
+    assert_mutant_killed(Mutant::VoteForgotten, a_replica_votes_once_per_term_even_across_a_crash);
+    assert_mutant_killed(
+        Mutant::CommittedNotApplied,
+        a_read_waits_until_committed_entries_are_synced_locally,
+    );
+    assert_mutant_killed(Mutant::TailTakenForCommitted, uncommitted_records_are_not_visible_after_a_restart);
+    assert_mutant_killed(
+        Mutant::CorruptionTruncated,
+        a_torn_tail_is_truncated_but_corruption_of_synced_data_is_an_error,
+    );
+    assert_mutant_killed(Mutant::ProducersNotSaved, a_snapshot_keeps_the_producer_state_of_deleted_records);
+    assert_mutant_killed(
+        Mutant::ProducersNotReplayed,
+        a_restarted_replica_rebuilds_producer_state_from_snapshot_and_log,
+    );
+    assert_mutant_killed(Mutant::LogStartMovedAlone, a_follower_behind_the_log_start_catches_up_by_snapshot);
 }
 
 #[test]
 fn the_logs_of_a_host_share_one_budget_for_recent_entries() {
     const BUDGET_BYTES: usize = 64 * 1024;
-    let mut world = World::with(3, |config| HostConfig { tail_bytes_max: BUDGET_BYTES, ..config });
-    let held = |world: &mut World| {
+    let mut world = World::with_config(3, |config| HostConfig { tail_bytes_max: BUDGET_BYTES, ..config });
+    let cached_bytes = |world: &mut World| {
         let host = world.host(1);
         let logs = host.keys().collect::<Vec<_>>().into_iter().filter_map(|key| host.replica(key));
         logs.map(|replica| replica.log().tail_bytes()).sum::<usize>()
@@ -853,12 +869,12 @@ fn the_logs_of_a_host_share_one_budget_for_recent_entries() {
     let keys = (0..30).map(|number| key(3 * number));
     for (number, key) in keys.clone().enumerate() {
         world.create_all(key, TopicSettings::default());
-        let mut response = world.host(1).append(key, batch(&[&"x".repeat(10_000)]), Acks::All, LATE);
+        let mut response = world.host(1).append(key, batch(&[&"x".repeat(10_000)]), Acks::All, NO_DEADLINE);
         assert!(world.wait(&mut response).is_ok());
-        let held = held(&mut world);
+        let cached_bytes = cached_bytes(&mut world);
         assert!(
-            held <= BUDGET_BYTES && (number < 6 || held > BUDGET_BYTES / 2),
-            "{held} bytes of {number} logs"
+            cached_bytes <= BUDGET_BYTES && (number < 6 || cached_bytes > BUDGET_BYTES / 2),
+            "{cached_bytes} bytes of {number} logs"
         );
     }
     for key in keys {
@@ -869,41 +885,42 @@ fn the_logs_of_a_host_share_one_budget_for_recent_entries() {
         );
         assert_eq!(read.unwrap().len(), 1, "the segments hold everything");
     }
-    world.until("all sleep", |world| {
+    world.tick_until("all sleep", |world| {
         world.nodes.values().all(|node| !node.host.as_ref().unwrap().needs_ticks())
     });
-    assert_eq!(held(&mut world), 0, "idle partitions let go");
+    assert_eq!(cached_bytes(&mut world), 0, "idle partitions let go");
 }
 
 #[test]
-fn a_leader_does_not_wait_for_the_disk_to_feed_a_member_that_lags() {
-    let mut world = World::with(3, |config| HostConfig { tail_bytes_max: 0, ..config });
+fn a_leader_reads_cold_entries_for_a_lagging_follower_without_blocking() {
+    let mut world = World::with_config(3, |config| HostConfig { tail_bytes_max: 0, ..config });
     world.create_all(KEY, TopicSettings::default());
     world.isolate(3);
     for value in 0..50 {
-        world.produce(1, batch(&[&value.to_string(), &big()])).unwrap();
+        world.produce(1, batch(&[&value.to_string(), &kilobyte_value()])).unwrap();
     }
     let cold = FaultPlan { fault: DiskFault::ColdRead, scope: FileScope::everywhere(), skip: 0, times: 20 };
     world.node(1).disk.inject(cold);
-    world.recover();
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(100));
+    world.heal_network();
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(100));
     assert!(world.node(1).disk.faults_played(DiskFault::ColdRead) > 0);
 }
 
 #[test]
-fn a_leader_that_cannot_read_what_a_member_lacks_stops() {
-    let mut world = World::with(3, |config| HostConfig { tail_bytes_max: 0, ..config });
+fn a_leader_stops_if_a_cold_read_for_a_follower_fails() {
+    let mut world = World::with_config(3, |config| HostConfig { tail_bytes_max: 0, ..config });
     world.create_all(KEY, TopicSettings::default());
     world.isolate(3);
     for value in 0..5 {
-        world.produce(1, batch(&[&value.to_string(), &big()])).unwrap();
+        world.produce(1, batch(&[&value.to_string(), &kilobyte_value()])).unwrap();
     }
     // The bytes are never in memory, and the disk fails whoever waits for it.
     for fault in [DiskFault::ColdRead, DiskFault::Read] {
         let scope = FileScope::everywhere().ending(".log");
         world.node(1).disk.inject(FaultPlan { fault, scope, skip: 0, times: u32::MAX });
     }
-    world.recover();
-    world.until("node 1 stopped", |world| world.view(1).stopped);
-    world.until("another leads", |world| world.confirmed_leader(KEY).is_some_and(|leader| leader.0 != 1));
+    world.heal_network();
+    world.tick_until("node 1 stopped", |world| world.view(1).stopped);
+    world
+        .tick_until("another leads", |world| world.confirmed_leader(KEY).is_some_and(|leader| leader.0 != 1));
 }

@@ -30,13 +30,13 @@ struct Transaction {
 }
 
 /// A batch on its way: not sent, waiting behind its verification, or sent.
-struct Write {
+struct PendingWrite {
     epoch: i16,
     sequence: i32,
     value: String,
     guard: Option<VerificationGuard>,
     /// Its transaction has been decided: the coordinator vouches for it no more.
-    late: bool,
+    is_late: bool,
     /// Steps that the way to the leader takes after the verification.
     delay: u64,
     response: Option<AppendReceiver>,
@@ -50,7 +50,7 @@ struct Producer {
     bumps_epoch: bool,
     coordinator_epoch: i32,
     transaction: usize,
-    write: Option<Write>,
+    write: Option<PendingWrite>,
     marker: Option<(EndMarker, Option<AppendReceiver>)>,
 }
 
@@ -58,13 +58,13 @@ struct Producer {
 #[derive(Default)]
 struct Workload {
     transactions: Vec<Transaction>,
-    late_writes: Vec<(i64, Write)>,
+    late_writes: Vec<(i64, PendingWrite)>,
     late_markers: Vec<(u64, EndMarker)>,
-    quiet: bool,
-    ended: u64,
+    is_draining: bool,
+    ended_count: u64,
 }
 
-fn target(world: &mut World) -> i32 {
+fn pick_node(world: &mut World) -> i32 {
     let known = world.confirmed_leader(KEY).map(|leader| leader.0);
     match known {
         Some(leader) if world.random(8) > 0 => leader,
@@ -72,7 +72,7 @@ fn target(world: &mut World) -> i32 {
     }
 }
 
-impl Write {
+impl PendingWrite {
     /// One step on its way; the offset once it is acknowledged, an error that is final.
     fn step(&mut self, world: &mut World, producer: i64) -> Option<Result<i64, AppendError>> {
         match self.response.as_mut().map(AppendReceiver::try_recv) {
@@ -86,17 +86,17 @@ impl Write {
             Some(Err(TryRecvError::Empty)) => return None,
             None => {}
         }
-        let node = target(world);
+        let node = pick_node(world);
         let deadline_ms = world.now_ms + TIMEOUT_MS;
-        let slow = world.random(6);
+        let delay = world.random(6);
         let host = world.node(node).host.as_mut()?;
         if self.guard.is_none() {
             self.guard = host.begin_verification(KEY, producer, self.epoch);
-            if self.guard.is_some() && self.late {
+            if self.guard.is_some() && self.is_late {
                 return Some(Err(AppendError::Unverified { producer }));
             }
             if self.guard.is_some() {
-                self.delay = slow;
+                self.delay = delay;
                 return None;
             }
         }
@@ -104,7 +104,7 @@ impl Write {
             self.delay -= 1;
             return None;
         }
-        let batch = transactional(producer, self.epoch, self.sequence, &self.value);
+        let batch = transactional_batch(producer, self.epoch, self.sequence, &self.value);
         self.response = Some(host.append_verified(KEY, batch, Acks::All, deadline_ms, self.guard, true));
         None
     }
@@ -127,16 +127,16 @@ impl Producer {
 
     fn step(&mut self, world: &mut World, workload: &mut Workload, seed: u64) {
         if self.marker.is_some() {
-            return self.end(world, workload, seed);
+            return self.send_marker(world, workload, seed);
         }
         let Some(write) = &mut self.write else {
-            return self.go_on(world, workload);
+            return self.write_or_decide(world, workload);
         };
         match write.step(world, self.id) {
-            None if world.random(40) == 0 && !workload.quiet => {
+            None if world.random(40) == 0 && !workload.is_draining => {
                 // The client gives up, or is timed out; the batch goes on without it.
                 let write = self.write.take().unwrap();
-                workload.late_writes.push((self.id, Write { late: true, ..write }));
+                workload.late_writes.push((self.id, PendingWrite { is_late: true, ..write }));
                 self.decide(world, workload, false);
             }
             None => {}
@@ -149,27 +149,34 @@ impl Producer {
         }
     }
 
-    fn go_on(&mut self, world: &mut World, workload: &mut Workload) {
+    fn write_or_decide(&mut self, world: &mut World, workload: &mut Workload) {
         let written = workload.transactions[self.transaction].records.len();
-        if written >= 5 || (written > 0 && (workload.quiet || world.random(4) == 0)) {
+        if written >= 5 || (written > 0 && (workload.is_draining || world.random(4) == 0)) {
             let commit = world.random(2) == 0;
             return self.decide(world, workload, commit);
         }
-        if !workload.quiet {
+        if !workload.is_draining {
             let value = format!("{}-{}-{}", self.id, self.transaction, written);
             let (epoch, sequence) = (self.epoch, self.next_sequence);
-            self.write =
-                Some(Write { epoch, sequence, value, guard: None, late: false, delay: 0, response: None });
+            self.write = Some(PendingWrite {
+                epoch,
+                sequence,
+                value,
+                guard: None,
+                is_late: false,
+                delay: 0,
+                response: None,
+            });
         }
     }
 
     fn decide(&mut self, world: &mut World, workload: &mut Workload, commit: bool) {
         workload.transactions[self.transaction].commit = Some(commit);
         // With an unknown batch left behind, the next transaction has an epoch of its own in any case.
-        let given_up = !commit
+        let has_abandoned_batch = !commit
             && workload.late_writes.iter().any(|(id, write)| (*id, write.epoch) == (self.id, self.epoch));
         let marker_epoch = self.epoch + i16::from(self.bumps_epoch);
-        if self.bumps_epoch || given_up {
+        if self.bumps_epoch || has_abandoned_batch {
             self.epoch += 1;
             self.next_sequence = 0;
         }
@@ -184,7 +191,7 @@ impl Producer {
         self.marker = Some((marker, None));
     }
 
-    fn end(&mut self, world: &mut World, workload: &mut Workload, seed: u64) {
+    fn send_marker(&mut self, world: &mut World, workload: &mut Workload, seed: u64) {
         let (marker, response) = self.marker.as_mut().unwrap();
         match response.as_mut().map(AppendReceiver::try_recv) {
             Some(Ok(Ok(_))) => {
@@ -196,7 +203,7 @@ impl Producer {
                 }
                 workload.transactions[self.transaction].ended = true;
                 workload.transactions.push(Transaction::default());
-                workload.ended += 1;
+                workload.ended_count += 1;
                 self.transaction = workload.transactions.len() - 1;
                 return;
             }
@@ -214,7 +221,7 @@ impl Producer {
             Some(Err(TryRecvError::Empty)) => return,
             None => {}
         }
-        let (node, deadline_ms) = (target(world), world.now_ms + TIMEOUT_MS);
+        let (node, deadline_ms) = (pick_node(world), world.now_ms + TIMEOUT_MS);
         if let Some(host) = &mut world.node(node).host {
             *response = Some(host.append_marker(KEY, *marker, deadline_ms));
         }
@@ -238,7 +245,7 @@ impl Workload {
             *delay > 0
         });
         for marker in due {
-            let node = target(world);
+            let node = pick_node(world);
             if let Some(host) = &mut world.node(node).host {
                 drop(host.append_marker(KEY, marker, deadline_ms));
             }
@@ -252,19 +259,19 @@ impl Workload {
         (0..self.transactions.len()).filter(is_committed).collect()
     }
 
-    /// Compares what a node shows with what was decided; `floor` was committed before the reader came.
-    fn check(&self, world: &mut World, node: i32, floor: &[usize], seed: u64) {
+    /// Compares what a node shows with what was decided; `must_see` was committed before the reader came.
+    fn check(&self, world: &mut World, node: i32, must_see: &[usize], seed: u64) {
         let view = world.view(node);
         // What was committed behind a transaction that is open still waits with it.
         let shown = view.log_start.0..view.last_stable_offset.0;
         let mut seen = BTreeMap::new();
-        for value in world.committed(node) {
+        for value in world.committed_values(node) {
             let transaction: usize = value.split('-').nth(1).unwrap().parse().unwrap();
             let decided = self.transactions[transaction].commit;
             assert_eq!(decided, Some(true), "seed {seed}: node {node} shows {value}");
             assert!(seen.insert(value.clone(), ()).is_none(), "seed {seed}: {value} is there twice");
         }
-        for (offset, value) in floor.iter().flat_map(|index| &self.transactions[*index].records) {
+        for (offset, value) in must_see.iter().flat_map(|index| &self.transactions[*index].records) {
             let is_there = seen.contains_key(value) || !shown.contains(offset);
             assert!(is_there, "seed {seed}: node {node} lacks {value}, which was committed at {offset}");
         }
@@ -276,8 +283,8 @@ type Reader = (i32, u64, i64, Vec<usize>, GateReceiver);
 
 #[derive(Default)]
 struct Readers {
-    open: Vec<Reader>,
-    stable: i64,
+    pending: Vec<Reader>,
+    max_observed_lso: i64,
     passes: u64,
 }
 
@@ -286,23 +293,23 @@ impl Readers {
         let node = 1 + world.random(3) as i32;
         let deadline_ms = world.now_ms + 300;
         if world.node(node).host.is_some() {
-            let gate = world.enter_until(node, deadline_ms);
+            let gate = world.enter_gate_until(node, deadline_ms);
             let incarnation = world.node(node).config.incarnation;
-            self.open.push((node, incarnation, self.stable, workload.committed(), gate));
+            self.pending.push((node, incarnation, self.max_observed_lso, workload.committed(), gate));
         }
-        for (node, incarnation, stable, floor, mut gate) in std::mem::take(&mut self.open) {
+        for (node, incarnation, stable, must_see, mut gate) in std::mem::take(&mut self.pending) {
             match gate.try_recv() {
                 Ok(Ok(_)) => {
                     let is_alive = world.node(node).host.is_some();
                     if is_alive && world.node(node).config.incarnation == incarnation {
                         let shown = world.view(node).last_stable_offset.0;
                         assert!(shown >= stable, "seed {seed}: node {node} shows {shown} after {stable}");
-                        self.stable = self.stable.max(shown);
-                        workload.check(world, node, &floor, seed);
+                        self.max_observed_lso = self.max_observed_lso.max(shown);
+                        workload.check(world, node, &must_see, seed);
                         self.passes += 1;
                     }
                 }
-                Err(TryRecvError::Empty) => self.open.push((node, incarnation, stable, floor, gate)),
+                Err(TryRecvError::Empty) => self.pending.push((node, incarnation, stable, must_see, gate)),
                 Ok(Err(_)) | Err(TryRecvError::Closed) => {}
             }
         }
@@ -310,15 +317,16 @@ impl Readers {
 }
 
 fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
-    let mut world = World::with(3, |config| HostConfig { sync, seed, hibernate_after_ticks: 12, ..config });
-    world.log = Arc::new(LogConfig { segment_bytes: 2 * 1024, ..LogConfig::default() });
+    let mut world =
+        World::with_config(3, |config| HostConfig { sync, seed, hibernate_after_ticks: 12, ..config });
+    world.log_config = Arc::new(LogConfig { segment_bytes: 2 * 1024, ..LogConfig::default() });
     world.create_all(KEY, TopicSettings { replica_lag_max_ms: 200, ..TopicSettings::default() });
     world.seed(seed);
     let (mut workload, mut readers) = (Workload::default(), Readers::default());
     let mut producers: Vec<Producer> = (0..4).map(|id| Producer::new(id, &mut workload)).collect();
     for step in 0..600 {
         if step % 40 == 39 {
-            faults::new(&mut world);
+            faults::inject_random(&mut world);
         }
         for producer in &mut producers {
             producer.step(&mut world, &mut workload, seed);
@@ -327,13 +335,13 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
         readers.step(&mut world, &workload, seed);
         world.tick();
     }
-    get_well(&mut world, &mut workload, &mut producers, seed);
-    (readers.passes, workload.ended)
+    heal_and_check(&mut world, &mut workload, &mut producers, seed);
+    (readers.passes, workload.ended_count)
 }
 
-fn get_well(world: &mut World, workload: &mut Workload, producers: &mut [Producer], seed: u64) {
+fn heal_and_check(world: &mut World, workload: &mut Workload, producers: &mut [Producer], seed: u64) {
     faults::heal(world);
-    workload.quiet = true;
+    workload.is_draining = true;
     let is_idle = |producer: &Producer, workload: &Workload| {
         producer.write.is_none()
             && producer.marker.is_none()
@@ -352,13 +360,13 @@ fn get_well(world: &mut World, workload: &mut Workload, producers: &mut [Produce
     }
     assert!(producers.iter().all(|producer| is_idle(producer, workload)), "seed {seed}: not finished");
     world.ticks(50);
-    let floor = workload.committed();
+    let must_see = workload.committed();
     for node in 1..=3 {
-        world.pass(node).unwrap_or_else(|error| panic!("seed {seed}: node {node} is not well: {error}"));
+        world.pass_gate(node).unwrap_or_else(|error| panic!("seed {seed}: node {node} is not well: {error}"));
         let view = world.view(node);
         assert!(!view.stopped, "seed {seed}");
         assert_eq!(view.last_stable_offset, view.high_watermark, "seed {seed}: something stays open");
-        workload.check(world, node, &floor, seed);
+        workload.check(world, node, &must_see, seed);
         let known = world.host(node).producers(KEY).unwrap();
         assert!(known.iter().all(|producer| producer.open_since.is_none()), "seed {seed}");
         let aborted = |world: &mut World, node| {
@@ -370,7 +378,7 @@ fn get_well(world: &mut World, workload: &mut Workload, producers: &mut [Produce
 }
 
 #[test]
-fn faults_of_all_kinds_tear_no_transaction() {
+fn transactions_stay_atomic_under_random_faults() {
     let (mut passes, mut ended) = (0, 0);
     for seed in 1..=20 {
         for sync in [SyncMode::Inline, SyncMode::Deferred] {
@@ -384,7 +392,7 @@ fn faults_of_all_kinds_tear_no_transaction() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn chance_meets_the_planted_bugs() {
+fn random_faults_detect_the_transaction_mutants() {
     use chronik_mutants::Mutant;
     for mutant in [
         Mutant::OpenTransactionsVisible,
@@ -394,7 +402,7 @@ fn chance_meets_the_planted_bugs() {
         Mutant::OpenTransactionsNotSaved,
     ] {
         let mutant_guard = chronik_mutants::inject(mutant);
-        let outcome = std::panic::catch_unwind(faults_of_all_kinds_tear_no_transaction);
+        let outcome = std::panic::catch_unwind(transactions_stay_atomic_under_random_faults);
         drop(mutant_guard);
         assert!(outcome.is_err(), "{} survives", mutant.name());
     }

@@ -99,12 +99,12 @@ def transact(bootstrap: str, topic: str, id: str) -> None:
         for number in range(2):
             producer.send(topic, f"{name}-{number}".encode(), partition=0)
         producer.flush()
-        end(producer, is_kept)
+        end_transaction(producer, is_kept)
         say("ended", how="commit" if is_kept else "abort")
     producer.close()
 
 
-def end(producer: KafkaProducer, is_kept: bool) -> None:
+def end_transaction(producer: KafkaProducer, is_kept: bool) -> None:
     if is_kept:
         producer.commit_transaction()
     else:

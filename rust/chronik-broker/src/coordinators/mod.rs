@@ -25,7 +25,7 @@ use chronik_coordinator::groups::GroupsState;
 use chronik_coordinator::share::ShareStates;
 use chronik_coordinator::transactions::TransactionsState;
 use chronik_metadata::Topic;
-use chronik_replica::Machine;
+use chronik_replica::StateMachine;
 use chronik_wire::types::PartitionKey;
 
 use crate::cluster::shared_view::SharedView;
@@ -87,7 +87,7 @@ impl Coordinators {
     }
 
     /// The state machine for a partition of an internal topic that is about to be opened; `None` for any other topic.
-    pub(crate) fn machine_for(&self, topic: &Topic, key: PartitionKey) -> Option<Box<dyn Machine>> {
+    pub(crate) fn machine_for(&self, topic: &Topic, key: PartitionKey) -> Option<Box<dyn StateMachine>> {
         Some(match InternalTopic::by_name(&topic.name)? {
             InternalTopic::ConsumerOffsets => self.groups.machine_of(key),
             InternalTopic::TransactionState => self.transactions.machine_of(key),

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_coordinator::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
 use chronik_log::Index;
-use chronik_replica::{Machine, MachineError};
+use chronik_replica::{StateMachine, StateMachineError};
 use chronik_wire::batch::{BatchView, ControlMarker};
 use chronik_wire::codec::DecodeErrorKind;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
@@ -45,7 +45,7 @@ impl<S> Default for CoordinatorPartitions<S> {
 
 impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
     /// The machine for a replica that is about to be opened, with an empty state.
-    pub(crate) fn machine_of(&self, key: PartitionKey) -> Box<dyn Machine> {
+    pub(crate) fn machine_of(&self, key: PartitionKey) -> Box<dyn StateMachine> {
         let partition = Rc::new(CoordinatorPartition::default());
         self.0.borrow_mut().insert(key, Rc::clone(&partition));
         Box::new(PartitionMachine { key, partition })
@@ -121,10 +121,10 @@ impl<S: CoordinatorState> PartitionMachine<S> {
     }
 }
 
-impl<S: CoordinatorState> Machine for PartitionMachine<S> {
-    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), MachineError> {
+impl<S: CoordinatorState> StateMachine for PartitionMachine<S> {
+    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), StateMachineError> {
         self.apply_batch(batch).map_err(|error| {
-            MachineError(format!("cannot decode the coordinator batch at offset {base_offset}: {error}"))
+            StateMachineError(format!("cannot decode the coordinator batch at offset {base_offset}: {error}"))
         })
     }
 
@@ -132,9 +132,9 @@ impl<S: CoordinatorState> Machine for PartitionMachine<S> {
         self.partition.state.borrow().snapshot()
     }
 
-    fn restore(&mut self, snapshot: &Bytes) -> Result<(), MachineError> {
+    fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
         let restored = S::restore(snapshot)
-            .map_err(|error| MachineError(format!("cannot decode the coordinator snapshot: {error}")))?;
+            .map_err(|error| StateMachineError(format!("cannot decode the coordinator snapshot: {error}")))?;
         self.partition.state.replace(restored);
         Ok(())
     }

@@ -142,7 +142,7 @@ struct CoordinatorRunner<K: Kind> {
     key: PartitionKey,
     /// The epoch in which it leads.
     epoch: LeaderEpoch,
-    machine: K,
+    state_machine: K,
     inbox: mpsc::Receiver<QueuedRequest<K>>,
     markers: mpsc::UnboundedReceiver<MarkerApplied>,
     images: watch::Receiver<Arc<MetaImage>>,
@@ -180,7 +180,7 @@ impl<K: Kind> CoordinatorRunner<K> {
         let mut images = shard.metadata.subscribe();
         images.mark_unchanged();
         let (state, markers) = partition.follow();
-        let machine = K::lead(state, K::config(&shard.config, &shard.metadata.image()), shard.inputs());
+        let state_machine = K::lead(state, K::config(&shard.config, &shard.metadata.image()), shard.inputs());
         let (handle, inbox) = mpsc::channel(limits::COORDINATOR_REQUESTS_QUEUED_MAX);
         K::active(&shard.active).open(key, handle);
         // Wakes the requests that wait for this coordinator to start.
@@ -189,7 +189,7 @@ impl<K: Kind> CoordinatorRunner<K> {
             shard: Rc::clone(shard),
             key,
             epoch,
-            machine,
+            state_machine,
             inbox,
             markers,
             images,
@@ -222,7 +222,7 @@ impl<K: Kind> CoordinatorRunner<K> {
     /// Takes whatever comes next.
     async fn step(&mut self) -> Next {
         let shard = Rc::clone(&self.shard);
-        let deadline_ms = self.machine.next_deadline_ms();
+        let deadline_ms = self.state_machine.next_deadline_ms();
         // Deadlines that have passed come before requests, in portions between which appends can complete.
         let is_due = deadline_ms.is_some_and(|deadline_ms| deadline_ms <= shard.runtime.clock_ms());
         let may_expire = self.pending.len() < limits::COORDINATOR_PENDING_BEFORE_EXPIRY_MAX;
@@ -230,7 +230,7 @@ impl<K: Kind> CoordinatorRunner<K> {
             biased;
             marker = self.markers.recv() => match marker {
                 Some(MarkerApplied { transaction, committed }) => {
-                    let output = self.machine.on_marker(transaction, committed, shard.inputs());
+                    let output = self.state_machine.on_marker(transaction, committed, shard.inputs());
                     self.carry_out(output)
                 }
                 None => Next::Close,
@@ -239,7 +239,7 @@ impl<K: Kind> CoordinatorRunner<K> {
             // Before requests: whoever asks may know the newest metadata.
             changed = self.images.changed() => match changed {
                 Ok(()) => {
-                    self.machine.configure(K::config(&shard.config, &shard.metadata.image()));
+                    self.state_machine.configure(K::config(&shard.config, &shard.metadata.image()));
                     Next::Serve
                 }
                 Err(_) => Next::Close,
@@ -249,7 +249,7 @@ impl<K: Kind> CoordinatorRunner<K> {
                 None => Next::Close,
             },
             () = clock_reaches(&*shard.runtime, deadline_ms), if may_expire => {
-                let output = self.machine.on_time(shard.inputs());
+                let output = self.state_machine.on_time(shard.inputs());
                 self.carry_out(output)
             }
         }
@@ -260,7 +260,7 @@ impl<K: Kind> CoordinatorRunner<K> {
         let inputs = self.shard.inputs();
         // A deadline may have passed while this coordinator waited for the request. Without this check, a heartbeat
         // could renew a session that has already expired, and EndTxn could commit a transaction that has timed out.
-        if self.machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= inputs.now_ms) {
+        if self.state_machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= inputs.now_ms) {
             self.deferred = Some(queued);
             return Next::Serve;
         }
@@ -283,18 +283,18 @@ impl<K: Kind> CoordinatorRunner<K> {
         self.last_request_id += 1;
         let request_id = RequestId(self.last_request_id);
         assert!(self.waiting.insert(request_id, reply).is_none(), "{request_id:?} was given twice");
-        let output = self.machine.handle(request_id, request, inputs);
+        let output = self.state_machine.handle(request_id, request, inputs);
         self.report_rejection();
         self.carry_out(output)
     }
 
     /// Counts and logs a request that was rejected because of the size of the state.
     fn report_rejection(&mut self) {
-        let Some(full) = self.machine.take_rejection() else { return };
+        let Some(full) = self.state_machine.take_rejection() else { return };
         count(&self.shard.counters.state_limit_rejections);
         let now_ms = self.shard.runtime.now_ms();
         if now_ms >= self.next_limit_notice_ms {
-            self.next_limit_notice_ms = now_ms + chronik_replica::limits::LIMIT_NOTICE_MS;
+            self.next_limit_notice_ms = now_ms + chronik_replica::limits::LIMIT_LOG_INTERVAL_MS;
             tracing::warn!(
                 topic = K::TOPIC.name(),
                 partition = self.key.partition.0,
@@ -333,7 +333,7 @@ impl<K: Kind> CoordinatorRunner<K> {
             let proof = Proof::Append(outcome);
             self.pending.push_back(Pending { proof, replies: Vec::new(), orders: Vec::new() });
         }
-        let (mut replies, mut orders) = (output.replies, self.machine.take_markers());
+        let (mut replies, mut orders) = (output.replies, self.state_machine.take_markers());
         let early = if appends { Mutant::CoordinatorRespondsEarly } else { Mutant::CoordinatorUngated };
         if is_injected(early) {
             self.send_replies(std::mem::take(&mut replies));

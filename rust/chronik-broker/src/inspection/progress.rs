@@ -24,7 +24,7 @@ pub(crate) async fn all_progress(node: &NodeState, hosts: &Hosts) -> Vec<WorkPro
 fn of_followers(host: &Host, image: &MetaImage, live: &[NodeId]) -> Vec<WorkProgress> {
     let mut found = Vec::new();
     for key in host.keys() {
-        let Some(replica) = host.replica(key).filter(|replica| replica.leads()) else { continue };
+        let Some(replica) = host.replica(key).filter(|replica| replica.is_leader()) else { continue };
         let Some(topic) = image.topic_by_id(key.topic) else { continue };
         let (Some(assignment), Ok(view)) = (topic.partition(key.partition), host.view(key)) else { continue };
         // What retention has dropped is not sent.

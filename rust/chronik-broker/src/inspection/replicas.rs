@@ -19,7 +19,7 @@ pub struct ReplicaFacts {
     /// The offset after the last record that it knows to be committed.
     pub high_watermark: Offset,
     /// Whether it leads.
-    pub leads: bool,
+    pub is_leader: bool,
     /// Whether its group is quiet and gets no ticks.
     pub is_hibernating: bool,
     /// Whether it has stopped after a fault.
@@ -56,7 +56,7 @@ fn facts(host: &mut Host) -> Vec<ReplicaFacts> {
         log_start: replica.log().log_start(),
         log_end: replica.log().log_end(),
         high_watermark: replica.high_watermark(),
-        leads: replica.leads(),
+        is_leader: replica.is_leader(),
         is_hibernating: replica.is_hibernating(),
         is_stopped: replica.stop_reason().is_some(),
     });

@@ -217,7 +217,7 @@ impl PeerMessage {
                 let mut head = BytesMut::with_capacity(HEAD_CAPACITY);
                 head.put_u8(KIND_REPLICA);
                 put_key(&mut head, *key);
-                message.encode_behind(head)
+                message.encode_with_header(head)
             }
             PeerMessage::Node(message) => message.encode(),
         }

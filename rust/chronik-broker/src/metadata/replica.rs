@@ -40,10 +40,10 @@ pub(crate) fn open(
         dir: directory_of(PartitionKey::META, 0),
         log: Arc::new(LogConfig::default()),
         settings: TopicSettings { min_insync_replicas: 1, retention_ms: None, ..TopicSettings::default() },
-        machine: Some(undecodable.watch(Box::new(machine))),
+        state_machine: Some(undecodable.watch(Box::new(machine))),
     };
     let log = host.log_recovery(spec.key, &spec.dir, &spec.log).existing().run();
-    host.create_replica_on(spec, log)?;
+    host.create_replica_with_log(spec, log)?;
     let log_is_empty = |replica: &Replica| replica.log().last_index() == Index::ZERO;
     if !host.replica(PartitionKey::META).is_none_or(log_is_empty) {
         membership.start.set_had_metadata();

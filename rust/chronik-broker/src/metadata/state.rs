@@ -9,7 +9,7 @@ use bytes::Bytes;
 use chronik_log::Index;
 use chronik_metadata::{Action, Command, CommandId, CommandReply, Controller, ItemError, MetaImage};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::{Machine, MachineError};
+use chronik_replica::{StateMachine, StateMachineError};
 use chronik_wire::batch::BatchView;
 use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
@@ -97,14 +97,14 @@ impl MetadataMachine {
     }
 }
 
-impl Machine for MetadataMachine {
-    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), MachineError> {
+impl StateMachine for MetadataMachine {
+    fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), StateMachineError> {
         let commands = match self.decode(batch) {
             Ok(commands) => commands,
             Err(_) if is_injected(Mutant::UnknownCommandSkipped) => return Ok(()),
             Err(error) => {
                 let problem = format!("cannot decode the metadata command at offset {base_offset}: {error}");
-                return Err(MachineError(problem));
+                return Err(StateMachineError(problem));
             }
         };
         let mut controller = self.state.controller.lock();
@@ -130,8 +130,9 @@ impl Machine for MetadataMachine {
         self.state.controller.lock().snapshot()
     }
 
-    fn restore(&mut self, snapshot: &Bytes) -> Result<(), MachineError> {
-        let failed = |error: String| MachineError(format!("cannot decode the metadata snapshot: {error}"));
+    fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
+        let failed =
+            |error: String| StateMachineError(format!("cannot decode the metadata snapshot: {error}"));
         let restored = Controller::restore(snapshot).map_err(|error| failed(error.to_string()))?;
         let image = restored.image();
         self.check_level(image.level).map_err(failed)?;

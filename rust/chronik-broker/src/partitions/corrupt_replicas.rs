@@ -72,7 +72,7 @@ impl CorruptReplicas {
     }
 
     /// A replica could not be opened because its data is damaged.
-    pub(crate) fn note(&self, key: PartitionKey, generation: u32) {
+    pub(crate) fn record(&self, key: PartitionKey, generation: u32) {
         let known = self.due.borrow_mut().insert(key, PendingReplacement { generation, led: None });
         if known.is_none() {
             self.report_if_irreplaceable(key);
@@ -109,7 +109,7 @@ impl CorruptReplicas {
         let mut host = self.hosts.own().borrow_mut();
         for key in host.take_corrupt_replicas() {
             if let Some(replica) = host.replica(key) {
-                self.note(key, replica.member().generation);
+                self.record(key, replica.member().generation);
             }
         }
         drop(host);

@@ -81,16 +81,16 @@ impl Partitions {
     ) -> Result<(), ReplicaError> {
         let NewReplica { topic, mut spec, target } = new;
         let (key, generation) = (spec.key, spec.generation);
-        spec.machine =
+        spec.state_machine =
             self.coordinators.machine_for(&topic, key).map(|machine| self.undecodable.watch(machine));
         let mut host = self.hosts.own().borrow_mut();
         let log = log.unwrap_or_else(|| host.log_recovery(key, &spec.dir, &spec.log).existing().run());
-        let created = host.create_replica_on(spec, log);
+        let created = host.create_replica_with_log(spec, log);
         if let Err(error) = &created {
             tracing::error!(node = self.config.node.0, topic = %topic.name, partition = key.partition.0, %error,
                 "cannot open replica; this node does not serve the partition");
             if error.is_corruption() {
-                self.corrupt_replicas.note(key, generation);
+                self.corrupt_replicas.record(key, generation);
             }
         }
         if let Some(target) = target {

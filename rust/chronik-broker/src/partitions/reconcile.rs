@@ -204,8 +204,10 @@ impl Partitions {
     /// Says who shall belong to the metadata group.
     fn set_metadata_group_target(&self, image: &MetaImage) {
         let target = image.target_quorum(&self.config.voters);
-        let named =
-            |(member, votes): (chronik_metadata::Member, bool)| TargetMember { id: id_of(&member), votes };
+        let named = |(member, is_voter): (chronik_metadata::Member, bool)| TargetMember {
+            id: id_of(&member),
+            is_voter,
+        };
         let target = target.into_iter().map(named).collect();
         self.hosts.own().borrow_mut().set_target(PartitionKey::META, target);
     }
@@ -227,7 +229,7 @@ impl Partitions {
         for key in keys {
             self.coordinators.remove(key);
             if let Some(timeline) = &self.config.timeline
-                && let Some(replica) = host.replica(key).filter(|replica| replica.leads())
+                && let Some(replica) = host.replica(key).filter(|replica| replica.is_leader())
             {
                 let change =
                     LeaderChange { key, leader: None, epoch: replica.leader_epoch(), isr: Vec::new() };
@@ -291,7 +293,7 @@ impl Partitions {
                 dir,
                 log: Arc::clone(&log),
                 settings: settings.clone(),
-                machine: None,
+                state_machine: None,
             };
             let target = done.is_current.then(|| target_members(assignment));
             missing.push(NewReplica { topic: Arc::clone(topic), spec, target });
@@ -327,7 +329,7 @@ fn id_of(member: &chronik_metadata::Member) -> MemberId {
 
 /// The members that a partition's group shall have. All of them vote.
 fn target_members(assignment: &Assignment) -> Vec<TargetMember> {
-    assignment.target_members().map(|member| TargetMember { id: id_of(member), votes: true }).collect()
+    assignment.target_members().map(|member| TargetMember { id: id_of(member), is_voter: true }).collect()
 }
 
 /// Directories are named by topic id: a recreated topic never meets its predecessor's files. A replica that was added

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use chronik_log::{Disk, LogError, ReplicaId, ReplicaRegistry, Shortage};
 use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::limits::{SPACE_RELEASED_BYTES_MIN, SPACE_SET_ASIDE_BYTES};
+use chronik_replica::limits::{PREALLOCATED_RESERVE_BYTES, RESERVE_RELEASE_OVERHEAD_BYTES};
 use chronik_replica::{SyncMode, VoterStatus};
 use chronik_wire::types::PartitionKey;
 
@@ -93,8 +93,8 @@ fn add_using_reserve(
     disk: &dyn Disk,
 ) -> Result<(), LogError> {
     let release = || {
-        disk.reserved_bytes() > SPACE_SET_ASIDE_BYTES / 4 + SPACE_RELEASED_BYTES_MIN
-            && disk.release_reserved(SPACE_RELEASED_BYTES_MIN)
+        disk.reserved_bytes() > PREALLOCATED_RESERVE_BYTES / 4 + RESERVE_RELEASE_OVERHEAD_BYTES
+            && disk.release_reserved(RESERVE_RELEASE_OVERHEAD_BYTES)
     };
     loop {
         match registry.add(replicas) {

@@ -30,7 +30,7 @@ pub(crate) async fn led_here(
         partitions.iter().map(|(topic, partition)| (TopicName::Id(*topic), *partition)).collect();
     let broker = &context.broker;
     let enter = |_, _: &_, target: crate::metadata::lookup::Target| {
-        (target.key, enter(&broker.hosts, target.key, deadline_ms))
+        (target.key, enter_gate(&broker.hosts, target.key, deadline_ms))
     };
     let gates = broker.lookup.find(deadline_ms, &requested, enter).await;
     let mut led = Vec::with_capacity(gates.len());
@@ -64,7 +64,7 @@ pub(crate) fn share_hints(
     (hints, endpoints(&context.broker.node.image(), &named, context.connection.listener.as_deref()))
 }
 
-fn enter(hosts: &Hosts, key: PartitionKey, deadline_ms: u64) -> Gate {
+fn enter_gate(hosts: &Hosts, key: PartitionKey, deadline_ms: u64) -> Gate {
     hosts.with(key, move |host| {
         let view = host.view(key).map_err(|error| errors::replica(&error))?;
         if view.role != Role::Leader {

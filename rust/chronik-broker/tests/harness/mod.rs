@@ -538,7 +538,7 @@ fn try_start_node(
 
 /// Runs a scenario as it is and then with a bug planted, when it must fail.
 #[cfg(feature = "mutants")]
-pub fn killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
+pub fn assert_mutant_killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
     scenario();
     let injected = chronik_mutants::inject(mutant);
     let outcome = std::panic::catch_unwind(scenario);

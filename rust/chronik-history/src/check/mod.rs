@@ -45,10 +45,10 @@ pub fn check(history: &History) -> CheckReport {
     let mut dependencies = Dependencies::new(&subjects, &transactions);
     // What readers were shown of a transaction in one partition counts in the others: values of all partitions first.
     let mut values: Vec<Values<'_>> = Vec::new();
-    for key in &subjects.keys {
+    for key in &subjects.partitions {
         values.push(Values::new(&mut findings, &subjects, &mut transactions, key));
     }
-    for (key, values) in subjects.keys.iter().zip(&mut values) {
+    for (key, values) in subjects.partitions.iter().zip(&mut values) {
         check_partition(&mut findings, &subjects, &transactions, &mut dependencies, key, values);
     }
     codes::check_codes_and_latency(&mut findings, &subjects);
@@ -83,7 +83,7 @@ fn check_partition(
 fn statistics(history: &History, subjects: &Subjects<'_>) -> Statistics {
     let mut statistics = Statistics {
         events: history.events.len() as u64,
-        keys: subjects.keys.len() as u64,
+        partitions: subjects.partitions.len() as u64,
         has_final_phase: subjects.final_phase_ns.is_some(),
         ..Statistics::default()
     };

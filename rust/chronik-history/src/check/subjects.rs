@@ -47,7 +47,7 @@ pub(super) struct Subjects<'a> {
     /// All events ascending in time of invocation.
     pub(super) in_order: Vec<EventId>,
     /// In the order in which the keys appear.
-    pub(super) keys: Vec<KeyEvents>,
+    pub(super) partitions: Vec<KeyEvents>,
     /// Topics that were created compacted, by id.
     pub(super) compacted: BTreeMap<&'a str, EventId>,
     /// Deletions that may have happened, by topic id; the earliest invoked of each.
@@ -65,7 +65,7 @@ impl<'a> Subjects<'a> {
         let mut subjects = Self {
             events,
             in_order: Vec::new(),
-            keys: Vec::new(),
+            partitions: Vec::new(),
             compacted: BTreeMap::new(),
             deleted: BTreeMap::new(),
             final_phase_ns: None,
@@ -96,10 +96,10 @@ impl<'a> Subjects<'a> {
             return;
         }
         let index = *known.entry(event.key.as_str()).or_insert_with(|| {
-            self.keys.push(KeyEvents { key: event.key.clone(), ..KeyEvents::default() });
-            self.keys.len() - 1
+            self.partitions.push(KeyEvents { key: event.key.clone(), ..KeyEvents::default() });
+            self.partitions.len() - 1
         });
-        let Some(key) = self.keys.get_mut(index) else { return };
+        let Some(key) = self.partitions.get_mut(index) else { return };
         match &event.operation {
             Operation::Send(_) => key.sends.push(id),
             Operation::Fetch(_) => key.fetches.push(id),

@@ -106,7 +106,7 @@ impl Client {
             && let Some(transaction) = open.take()
         {
             world.now_ns = world.now_ns.max(self.free_ns) + 1_000;
-            self.end(world, transaction, true, Status::Ok);
+            self.end_transaction(world, transaction, true, Status::Ok);
         }
     }
 
@@ -169,7 +169,7 @@ impl Client {
             Some(transaction) if world.random.chance(40) => {
                 let commit = world.random.chance(60);
                 let status = if world.random.chance(10) { Status::Info } else { Status::Ok };
-                self.end(world, transaction, commit, status);
+                self.end_transaction(world, transaction, commit, status);
                 *open = None;
             }
             Some(transaction) => self.send(world, Some((present, sequences)), Some(transaction)),
@@ -186,8 +186,8 @@ impl Client {
         id
     }
 
-    fn end(&mut self, world: &mut World, transaction: usize, commit: bool, status: Status) {
-        world.partitions.iter_mut().for_each(|partition| partition.end(transaction, commit));
+    fn end_transaction(&mut self, world: &mut World, transaction: usize, commit: bool, status: Status) {
+        world.partitions.iter_mut().for_each(|partition| partition.end_transaction(transaction, commit));
         let Some(name) = world.transactions.get(transaction).cloned() else { return };
         let args = EndArgs { transaction: name, commit, bound_ms: None };
         world.record(self, &Text::default(), Operation::End(Call::new(args)), status, 0);

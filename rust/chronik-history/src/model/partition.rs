@@ -66,7 +66,7 @@ impl Partition {
     }
 
     /// Ends a transaction by a marker, if it wrote here.
-    pub(super) fn end(&mut self, transaction: usize, commit: bool) {
+    pub(super) fn end_transaction(&mut self, transaction: usize, commit: bool) {
         let before = self.open.len();
         self.open.retain(|(open, _)| *open != transaction);
         if self.open.len() == before {

@@ -130,7 +130,7 @@ fn write_inventory(out: &mut Exposition, context: &RequestContext<'_>, inventory
         out.add_with(SIZE, &labels, &replica.bytes);
         out.add_with(START, &labels, &replica.log_start.0);
         out.add_with(END, &labels, &replica.log_end.0);
-        if replica.leads {
+        if replica.is_leader {
             out.add_with(HIGH_WATERMARK, &labels, &replica.high_watermark.0);
         }
     }

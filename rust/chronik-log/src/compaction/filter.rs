@@ -113,7 +113,7 @@ pub(super) fn note_keys(newest: &mut NewestOffsets, aborted: &Aborted, batch: &B
     let _ = visit_records(batch, |record| {
         turns.pass();
         if let Some(key) = record.key {
-            newest.note(key, record.offset);
+            newest.insert(key, record.offset);
         }
     });
 }

@@ -86,7 +86,7 @@ pub struct CompactionJob {
     noted_to: Offset,
     /// Files that earlier passes of this job wrote.
     intermediate: Vec<String>,
-    moved_bytes: u64,
+    processed_bytes: u64,
 }
 
 impl std::fmt::Debug for CompactionJob {
@@ -113,7 +113,7 @@ impl CompactionJob {
             newest: NewestOffsets::default(),
             noted_to,
             intermediate: Vec::new(),
-            moved_bytes: 0,
+            processed_bytes: 0,
         }
     }
 
@@ -123,8 +123,8 @@ impl CompactionJob {
     }
 
     /// Bytes that it has read, passed over and written so far.
-    pub fn moved_bytes(&self) -> u64 {
-        self.moved_bytes
+    pub fn processed_bytes(&self) -> u64 {
+        self.processed_bytes
     }
 
     /// How many bytes of its files the present pass has read, and how many it will: the part that is not compacted yet
@@ -158,15 +158,15 @@ impl CompactionJob {
     }
 
     fn work(&mut self, bytes: u64) -> Result<CompactionProgress, LogError> {
-        let enough = self.moved_bytes + bytes;
-        while self.moved_bytes < enough {
+        let enough = self.processed_bytes + bytes;
+        while self.processed_bytes < enough {
             let done = match &self.stage {
                 Stage::Keys => self.note_next()?,
                 Stage::Copy { .. } => self.copy_next()?,
                 Stage::Ended => return Ok(CompactionProgress::Working),
             };
             match done {
-                Moved::Bytes(moved) => self.moved_bytes += moved,
+                Moved::Bytes(moved) => self.processed_bytes += moved,
                 Moved::AllKeys => self.begin_copy(),
                 Moved::AllBatches => {
                     if let Some(done) = self.end_pass()? {

@@ -59,7 +59,7 @@ pub(super) struct NewestOffsets {
 
 impl NewestOffsets {
     /// The key was met at `offset`.
-    pub(super) fn note(&mut self, key: &[u8], offset: Offset) {
+    pub(super) fn insert(&mut self, key: &[u8], offset: Offset) {
         let newest = self.by_key.entry(Fingerprint::of(key)).or_insert(offset);
         *newest = offset.max(*newest);
     }
@@ -88,7 +88,7 @@ mod tests {
     fn the_newest_offset_counts_in_whatever_order_it_comes() {
         let mut newest = NewestOffsets::default();
         for (key, offset) in [(&b"a"[..], 5), (b"b", 6), (b"a", 9), (b"a", 2), (b"", 1)] {
-            newest.note(key, Offset(offset));
+            newest.insert(key, Offset(offset));
         }
         assert_eq!(newest.len(), 3);
         assert!(newest.supersedes(b"a", Offset(5)) && !newest.supersedes(b"a", Offset(9)));
@@ -99,7 +99,7 @@ mod tests {
     fn keys_that_look_alike_are_told_apart() {
         let mut newest = NewestOffsets::default();
         for number in 0..50_000_u32 {
-            newest.note(&number.to_be_bytes(), Offset(i64::from(number)));
+            newest.insert(&number.to_be_bytes(), Offset(i64::from(number)));
         }
         assert_eq!(newest.len(), 50_000);
     }

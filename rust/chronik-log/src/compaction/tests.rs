@@ -163,7 +163,7 @@ fn snapshot_at(log: &PartitionLog, index: Index) -> Snapshot {
         next_offset: log.offset_after_index(index).unwrap(),
         log_start: log.log_start(),
         conf_state: Bytes::new(),
-        machine: Bytes::from_static(b"state"),
+        state_machine: Bytes::from_static(b"state"),
         prefix: Bytes::new(),
     }
 }
@@ -173,13 +173,13 @@ fn compact(log: &mut PartitionLog, history: &History, plan: CompactionPlan) -> R
         return Ok(false);
     };
     loop {
-        let before = job.moved_bytes();
+        let before = job.processed_bytes();
         if let CompactionProgress::Done(done) = job.step(300)? {
             let counts = log.finish_compaction(done)?;
             return log.run_snapshot_jobs().map(|()| counts);
         }
         // Whoever bounds its speed counts on this.
-        assert!(job.moved_bytes() >= before + 300, "a step does what it is asked for");
+        assert!(job.processed_bytes() >= before + 300, "a step does what it is asked for");
     }
 }
 

@@ -205,7 +205,7 @@ fn a_log_without_entries_begins_and_ends_at_its_snapshot() {
         next_offset: Offset(6),
         log_start: Offset(6),
         conf_state: Default::default(),
-        machine: Default::default(),
+        state_machine: Default::default(),
         prefix: Default::default(),
     };
     written(&disk, 2).install_snapshot(&snapshot).unwrap();

@@ -49,7 +49,7 @@ fn compacted() -> MemDisk {
             next_offset: Offset(index.0 as i64),
             log_start: Offset::ZERO,
             conf_state: Bytes::new(),
-            machine: Bytes::new(),
+            state_machine: Bytes::new(),
             prefix: Bytes::new(),
         };
         log.save_snapshot(&snapshot).unwrap();

@@ -50,7 +50,7 @@ pub(super) fn state_at(log: &PartitionLog, index: u64) -> Snapshot {
         next_offset: log.offset_after_index(Index(index)).unwrap(),
         log_start: log.log_start(),
         conf_state: Bytes::from_static(b"voters"),
-        machine: Bytes::from(format!("state at {index}")),
+        state_machine: Bytes::from(format!("state at {index}")),
         prefix: Bytes::new(),
     }
 }
@@ -444,7 +444,7 @@ fn retention_drops_whole_segments_once_their_boundary_has_a_snapshot() {
         assert!(matches!(log.entries(boundary, boundary.next(), 1), Err(LogError::Compacted { .. })));
     }
     let log = open(&disk).unwrap();
-    assert_eq!(log.snapshot().unwrap().unwrap().machine, format!("state at {boundary}"));
+    assert_eq!(log.snapshot().unwrap().unwrap().state_machine, format!("state at {boundary}"));
     assert_eq!(log.newest_snapshot().unwrap(), log.snapshot().unwrap());
 }
 
@@ -482,7 +482,7 @@ fn an_installed_snapshot_replaces_the_log_and_survives_a_power_cut() {
         next_offset: Offset(900),
         log_start: Offset(100),
         conf_state: Bytes::new(),
-        machine: Bytes::from_static(b"machine"),
+        state_machine: Bytes::from_static(b"machine"),
         prefix: Bytes::new(),
     };
     log.install_snapshot(&snapshot).unwrap();

@@ -108,7 +108,7 @@ impl Cluster {
 
     /// The groups of all coordinators that are active now.
     fn known_groups(&self) -> Result<Vec<String>, ClusterError> {
-        let quorums = Quorums::of(&self.runner)?;
+        let quorums = Quorums::capture(&self.runner)?;
         let deadline = Instant::now() + limits::ADMIN_TIMEOUT;
         let mut groups = Vec::new();
         let keys = LocalCoordinator::group_partitions(&quorums.image);

@@ -47,7 +47,7 @@ impl Cluster {
     /// The topic does not exist, is not compacted, or has a partition without a quorum.
     pub fn compact(&self, topic: &str) -> Result<(), ClusterError> {
         self.nodes.partition(topic, 0)?;
-        let quorums = Quorums::of(&self.runner)?;
+        let quorums = Quorums::capture(&self.runner)?;
         let (Some(found), Some(state)) = (quorums.image.topic(topic), self.nodes.awake().pop()) else {
             return Err(ClusterError::NoLiveNode);
         };

@@ -26,7 +26,7 @@ pub(super) struct Quorums {
 impl Quorums {
     /// # Errors
     /// [`ClusterError::NoLiveNode`] if every node is down or frozen.
-    pub(super) fn of(runner: &NodeRunner) -> Result<Quorums, ClusterError> {
+    pub(super) fn capture(runner: &NodeRunner) -> Result<Quorums, ClusterError> {
         let image = runner.nodes.image().ok_or(ClusterError::NoLiveNode)?;
         let voters = runner.nodes.awake().into_iter().filter(|state| state.membership.has_vote());
         let voters = voters.map(|state| (state.config.node, state)).collect();
@@ -93,7 +93,7 @@ pub(super) fn poll<T>(
 ) -> Result<Option<T>, ClusterError> {
     let mut pause = limits::SETTLE_PAUSE_MIN;
     loop {
-        let found = check(&Quorums::of(runner)?)?;
+        let found = check(&Quorums::capture(runner)?)?;
         if found.is_some() || Instant::now() >= deadline {
             return Ok(found);
         }

@@ -22,7 +22,7 @@ pub(crate) struct Travelling {
 pub(crate) struct Delayed {
     by_arrival: BTreeMap<(u64, u64), Travelling>,
     links: BTreeMap<(NodeId, NodeId), InFlightOnLink>,
-    next: u64,
+    next_sequence: u64,
 }
 
 /// One link's messages under way.
@@ -42,8 +42,8 @@ impl Delayed {
         let in_flight = self.links.entry(link).or_default();
         let arrival = now_ms.saturating_add(delay_ms).max(in_flight.last_arrival);
         *in_flight = InFlightOnLink { count: in_flight.count + 1, last_arrival: arrival };
-        self.by_arrival.insert((arrival, self.next), travelling);
-        self.next += 1;
+        self.by_arrival.insert((arrival, self.next_sequence), travelling);
+        self.next_sequence += 1;
         true
     }
 

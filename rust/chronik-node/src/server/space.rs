@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chronik_log::{Disk, DiskError};
-use chronik_replica::limits::{DISK_RESERVE_BYTES, SPACE_SET_ASIDE_BYTES};
+use chronik_replica::limits::{DISK_RESERVE_BYTES, PREALLOCATED_RESERVE_BYTES};
 
 use crate::limits::SPACE_CHECK_INTERVAL;
 
 /// Free bytes from which on space is set aside: records are still taken then.
-const PLENTY_BYTES: u64 = DISK_RESERVE_BYTES + 2 * SPACE_SET_ASIDE_BYTES;
+const PLENTY_BYTES: u64 = DISK_RESERVE_BYTES + 2 * PREALLOCATED_RESERVE_BYTES;
 
 /// A node's volume.
 pub(super) struct Space {
@@ -45,8 +45,8 @@ impl Space {
             self.short = !self.short;
             self.report(free_bytes);
         }
-        if free_bytes >= PLENTY_BYTES && self.disk.reserved_bytes() < SPACE_SET_ASIDE_BYTES {
-            self.note_reserve(self.disk.reserve(SPACE_SET_ASIDE_BYTES));
+        if free_bytes >= PLENTY_BYTES && self.disk.reserved_bytes() < PREALLOCATED_RESERVE_BYTES {
+            self.note_reserve(self.disk.reserve(PREALLOCATED_RESERVE_BYTES));
         }
     }
 
@@ -73,7 +73,7 @@ impl Space {
 
 /// Goes by a little more than the bound where things become better, so that nothing flutters.
 fn is_short(free_bytes: u64, was_short: bool) -> bool {
-    free_bytes < DISK_RESERVE_BYTES + if was_short { SPACE_SET_ASIDE_BYTES } else { 0 }
+    free_bytes < DISK_RESERVE_BYTES + if was_short { PREALLOCATED_RESERVE_BYTES } else { 0 }
 }
 
 #[cfg(test)]

@@ -68,13 +68,14 @@ impl Worker {
     /// Runs a task to its end. False if the owner has gone meanwhile.
     fn run(&self, mut task: LogTask) -> bool {
         loop {
-            let (began, moved_bytes) = (Instant::now(), task.moved_bytes());
+            let (began, moved_bytes) = (Instant::now(), task.processed_bytes());
             let progress = task.compaction_progress();
             if progress.is_some() {
                 self.long_work.note_compaction(task.key(), progress);
             }
             let report = task.step(limits::LOG_TASK_STEP_BYTES);
-            let pause = pause_after(task.is_check(), task.moved_bytes() - moved_bytes, began.elapsed());
+            let pause =
+                pause_after(task.is_verification(), task.processed_bytes() - moved_bytes, began.elapsed());
             let is_over = report.is_some();
             if let Some(report) = report {
                 if progress.is_some() {

@@ -202,7 +202,8 @@ impl Shard {
         let (Carrier::Tcp, PeerMessage::Replica(key, message)) = (self.config.carrier, message) else {
             return Departure::AtOnce;
         };
-        let is_spare = || from.host.borrow().replica(*key).is_some_and(|replica| replica.commits_without(to));
+        let is_spare =
+            || from.host.borrow().replica(*key).is_some_and(|replica| replica.can_commit_without(to));
         if message.is_empty_append() || (message.is_append() && is_spare()) {
             Departure::WithNext
         } else {

@@ -28,7 +28,7 @@ pub(crate) fn transfer_leaderships(shard: Rc<Shard>, node: NodeId) -> LocalFutur
 pub(crate) fn index_logs(shard: Rc<Shard>, node: NodeId, deadline: Instant) -> LocalFuture<()> {
     Box::pin(async move {
         if let Some(hosted) = shard.hosted(node) {
-            hosted.host.borrow_mut().index_logs(|| Instant::now() < deadline);
+            hosted.host.borrow_mut().write_index_files(|| Instant::now() < deadline);
         }
     })
 }

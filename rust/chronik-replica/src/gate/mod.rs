@@ -11,7 +11,7 @@ use chronik_log::Index;
 use chronik_wire::types::NodeId;
 
 pub(crate) use read_index_queue::{ReadIndexOrigin, ReadIndexQueue, ReadIndexRequest};
-pub(crate) use waiters::{ReadGate, RoundTarget, Settled};
+pub(crate) use waiters::{GateResults, ReadGate, RoundTarget};
 
 /// The gate opened: every record acknowledged before the request arrived is applied here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -33,7 +33,7 @@ pub(crate) struct ReadIndexRequest {
 
 /// A request in the queue; its time runs from the first turn after it came.
 #[derive(Clone, Copy, Debug)]
-struct Held {
+struct QueuedRequest {
     request: ReadIndexRequest,
     expires_ms: Option<u64>,
 }
@@ -41,9 +41,9 @@ struct Held {
 /// Barrier requests held by one partition's leader.
 #[derive(Debug, Default)]
 pub(crate) struct ReadIndexQueue {
-    waiting: VecDeque<Held>,
-    contexts: BTreeMap<u64, Vec<Held>>,
-    held: usize,
+    waiting: VecDeque<QueuedRequest>,
+    contexts: BTreeMap<u64, Vec<QueuedRequest>>,
+    request_count: usize,
 }
 
 impl ReadIndexQueue {
@@ -52,25 +52,25 @@ impl ReadIndexQueue {
     /// # Errors
     /// Gives it back when the queue is full; the caller refuses it.
     pub(crate) fn submit(&mut self, request: ReadIndexRequest) -> Result<(), ReadIndexRequest> {
-        if self.held >= limits::READ_INDEX_REQUESTS_MAX {
+        if self.request_count >= limits::READ_INDEX_REQUESTS_MAX {
             return Err(request);
         }
-        self.held += 1;
-        self.waiting.push_back(Held { request, expires_ms: None });
+        self.request_count += 1;
+        self.waiting.push_back(QueuedRequest { request, expires_ms: None });
         Ok(())
     }
 
     /// Starts the clock of requests that came since the last turn. A host that slept learns the time only by the
     /// turn, so a request cannot be dated when it comes.
-    pub(crate) fn date(&mut self, now_ms: u64) {
-        for held in &mut self.waiting {
-            held.expires_ms.get_or_insert(now_ms.saturating_add(held.request.wait_ms));
+    pub(crate) fn start_timeouts(&mut self, now_ms: u64) {
+        for queued in &mut self.waiting {
+            queued.expires_ms.get_or_insert(now_ms.saturating_add(queued.request.wait_ms));
         }
     }
 
     /// Whether nothing is held.
     pub(crate) fn is_idle(&self) -> bool {
-        self.held == 0
+        self.request_count == 0
     }
 
     /// Whether requests wait for a context that may be opened now.
@@ -89,25 +89,25 @@ impl ReadIndexQueue {
     /// Raft answered context `number`: the requests it serves. Unknown contexts serve nobody.
     pub(crate) fn on_read_state(&mut self, number: u64) -> Option<Vec<ReadIndexRequest>> {
         let requests = self.contexts.remove(&number)?;
-        self.held -= requests.len();
-        Some(requests.into_iter().map(|held| held.request).collect())
+        self.request_count -= requests.len();
+        Some(requests.into_iter().map(|queued| queued.request).collect())
     }
 
     /// Role or term changed, or the replica stops: every request leaves and must be refused.
-    pub(crate) fn drop_all(&mut self) -> Vec<ReadIndexRequest> {
-        self.held = 0;
+    pub(crate) fn take_all(&mut self) -> Vec<ReadIndexRequest> {
+        self.request_count = 0;
         let in_contexts = std::mem::take(&mut self.contexts).into_values().flatten();
         let all = std::mem::take(&mut self.waiting).into_iter().chain(in_contexts);
-        all.map(|held| held.request).collect()
+        all.map(|queued| queued.request).collect()
     }
 
     /// Requests past their time leave, to be refused; contexts nobody waits for are forgotten.
     pub(crate) fn on_tick(&mut self, now_ms: u64) -> Vec<ReadIndexRequest> {
         let mut expired = Vec::new();
-        let mut keep = |held: &Held| {
-            let alive = held.expires_ms.is_none_or(|expires_ms| expires_ms > now_ms);
+        let mut keep = |queued: &QueuedRequest| {
+            let alive = queued.expires_ms.is_none_or(|expires_ms| expires_ms > now_ms);
             if !alive {
-                expired.push(held.request);
+                expired.push(queued.request);
             }
             alive
         };
@@ -116,7 +116,7 @@ impl ReadIndexQueue {
             requests.retain(&mut keep);
         }
         self.contexts.retain(|_, requests| !requests.is_empty());
-        self.held -= expired.len();
+        self.request_count -= expired.len();
         expired
     }
 }
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn one_context_serves_all_that_came_before_it() {
+    fn context_serves_only_requests_queued_before_it_was_opened() {
         let mut read_index_queue = ReadIndexQueue::default();
         read_index_queue.submit(request(1, 1, 100)).unwrap();
         read_index_queue.submit(request(2, 1, 100)).unwrap();
@@ -143,17 +143,17 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_dropped_in_silence() {
+    fn expired_and_cancelled_requests_are_returned_to_the_caller() {
         let mut read_index_queue = ReadIndexQueue::default();
         read_index_queue.submit(request(1, 1, 50)).unwrap();
         assert!(read_index_queue.on_tick(1_000).is_empty(), "time runs from the first turn on");
-        read_index_queue.date(0);
+        read_index_queue.start_timeouts(0);
         read_index_queue.open_context(1);
         read_index_queue.submit(request(1, 2, 60)).unwrap();
         read_index_queue.submit(request(2, 3, 90)).unwrap();
-        read_index_queue.date(0);
+        read_index_queue.start_timeouts(0);
         assert_eq!(read_index_queue.on_tick(60), vec![request(1, 2, 60), request(1, 1, 50)]);
-        assert_eq!(read_index_queue.drop_all(), vec![request(2, 3, 90)]);
+        assert_eq!(read_index_queue.take_all(), vec![request(2, 3, 90)]);
         assert!(read_index_queue.is_idle());
     }
 

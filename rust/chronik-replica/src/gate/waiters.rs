@@ -25,10 +25,10 @@ pub(crate) enum RoundTarget {
 }
 
 /// Requests that leave the gate, with their outcome.
-pub(crate) type Settled<W> = Vec<(W, Result<GatePass, GateErrorKind>)>;
+pub(crate) type GateResults<W> = Vec<(W, Result<GatePass, GateErrorKind>)>;
 
 #[derive(Debug)]
-struct Waiting<W> {
+struct GateWaiter<W> {
     handle: W,
     deadline_ms: u64,
 }
@@ -38,20 +38,20 @@ struct Round<W> {
     id: u64,
     target: RoundTarget,
     expires_ms: u64,
-    waiters: Vec<Waiting<W>>,
+    waiters: Vec<GateWaiter<W>>,
 }
 
 /// One partition's read gate at one replica.
 #[derive(Debug)]
 pub(crate) struct ReadGate<W> {
-    next: Vec<Waiting<W>>,
+    next_round: Vec<GateWaiter<W>>,
     round: Option<Round<W>>,
     /// Answered and waiting to be applied. An answer stays good for ever, whatever the term does.
-    awaiting_apply: BTreeMap<Index, Vec<Waiting<W>>>,
+    awaiting_apply: BTreeMap<Index, Vec<GateWaiter<W>>>,
     /// A refused round rests until then, unless the leader changes first.
-    resting_until_ms: Option<u64>,
+    backoff_until_ms: Option<u64>,
     /// Rounds lost in a row; each doubles the patience, so that a slow leader is not asked for ever in vain.
-    lost: u32,
+    consecutive_timeouts: u32,
     round_timeout_ms: u64,
     earliest_deadline_ms: u64,
 }
@@ -61,11 +61,11 @@ impl<W> ReadGate<W> {
     /// a refusal.
     pub(crate) fn new(round_timeout_ms: u64) -> Self {
         ReadGate {
-            next: Vec::new(),
+            next_round: Vec::new(),
             round: None,
             awaiting_apply: BTreeMap::new(),
-            resting_until_ms: None,
-            lost: 0,
+            backoff_until_ms: None,
+            consecutive_timeouts: 0,
             round_timeout_ms,
             earliest_deadline_ms: u64::MAX,
         }
@@ -76,56 +76,56 @@ impl<W> ReadGate<W> {
     /// # Errors
     /// Gives the handle back when the gate is full.
     pub(crate) fn enter(&mut self, handle: W, deadline_ms: u64) -> Result<(), W> {
-        if self.waiting() >= limits::GATE_WAITERS_MAX {
+        if self.waiter_count() >= limits::GATE_WAITERS_MAX {
             return Err(handle);
         }
         self.earliest_deadline_ms = self.earliest_deadline_ms.min(deadline_ms);
         if is_injected(Mutant::RoundInFlightJoined)
             && let Some(round) = &mut self.round
         {
-            round.waiters.push(Waiting { handle, deadline_ms });
+            round.waiters.push(GateWaiter { handle, deadline_ms });
             return Ok(());
         }
-        self.next.push(Waiting { handle, deadline_ms });
+        self.next_round.push(GateWaiter { handle, deadline_ms });
         Ok(())
     }
 
     /// Nobody who still waits for a round stays beyond `latest_ms`. Asked in every turn: only then the time is
     /// known to be fresh, since a sleeping host is not told the time.
     pub(crate) fn clamp_deadlines(&mut self, latest_ms: u64) {
-        for waiting in &mut self.next {
-            waiting.deadline_ms = waiting.deadline_ms.min(latest_ms);
+        for waiter in &mut self.next_round {
+            waiter.deadline_ms = waiter.deadline_ms.min(latest_ms);
         }
-        if !self.next.is_empty() {
+        if !self.next_round.is_empty() {
             self.earliest_deadline_ms = self.earliest_deadline_ms.min(latest_ms);
         }
     }
 
     /// Requests in the gate.
-    pub(crate) fn waiting(&self) -> usize {
+    pub(crate) fn waiter_count(&self) -> usize {
         let in_round = self.round.as_ref().map_or(0, |round| round.waiters.len());
-        self.next.len() + in_round + self.awaiting_apply.values().map(Vec::len).sum::<usize>()
+        self.next_round.len() + in_round + self.awaiting_apply.values().map(Vec::len).sum::<usize>()
     }
 
     /// Whether nobody waits.
     pub(crate) fn is_idle(&self) -> bool {
-        self.next.is_empty() && self.round.is_none() && self.awaiting_apply.is_empty()
+        self.next_round.is_empty() && self.round.is_none() && self.awaiting_apply.is_empty()
     }
 
     /// Whether a round should be started now, given that a leader is known.
     pub(crate) fn should_start_round(&self, now_ms: u64) -> bool {
         self.round.is_none()
-            && !self.next.is_empty()
-            && self.resting_until_ms.is_none_or(|until| until <= now_ms)
+            && !self.next_round.is_empty()
+            && self.backoff_until_ms.is_none_or(|until| until <= now_ms)
     }
 
     /// Sends the waiting set off as one round under a fresh id. Returns when it counts as lost.
     pub(crate) fn start_round(&mut self, id: u64, target: RoundTarget, now_ms: u64) -> u64 {
         assert!(self.round.is_none(), "one round in flight per partition and node");
-        let timeout_ms = self.round_timeout_ms << self.lost.min(8);
+        let timeout_ms = self.round_timeout_ms << self.consecutive_timeouts.min(8);
         let expires_ms = now_ms + timeout_ms.min(limits::ROUND_TIMEOUT_MS_MAX);
-        let waiters = std::mem::take(&mut self.next);
-        self.resting_until_ms = None;
+        let waiters = std::mem::take(&mut self.next_round);
+        self.backoff_until_ms = None;
         self.round = Some(Round { id, target, expires_ms, waiters });
         expires_ms
     }
@@ -136,13 +136,13 @@ impl<W> ReadGate<W> {
     }
 
     /// The answer to round `id`. Returns `None` for an unknown id, else the requests that pass at once.
-    pub(crate) fn on_response(&mut self, id: u64, index: Index, applied: Index) -> Option<Settled<W>> {
+    pub(crate) fn on_response(&mut self, id: u64, index: Index, applied: Index) -> Option<GateResults<W>> {
         let round =
             self.round.take_if(|round| round.id == id || is_injected(Mutant::ResponseMatchesAnyRound))?;
-        self.lost = 0;
+        self.consecutive_timeouts = 0;
         if index <= applied || is_injected(Mutant::ApplyNotAwaited) {
             let pass = GatePass { waited: false, index };
-            return Some(round.waiters.into_iter().map(|waiting| (waiting.handle, Ok(pass))).collect());
+            return Some(round.waiters.into_iter().map(|waiter| (waiter.handle, Ok(pass))).collect());
         }
         self.awaiting_apply.entry(index).or_default().extend(round.waiters);
         Some(Vec::new())
@@ -151,24 +151,24 @@ impl<W> ReadGate<W> {
     /// The asked node refused round `id`: its waiters rest, unless the leader changes first. Returns whether the
     /// id was known.
     pub(crate) fn on_rejection(&mut self, id: u64, now_ms: u64) -> bool {
-        let known = self.round.as_ref().is_some_and(|round| round.id == id);
-        if known {
+        let is_in_flight = self.round.as_ref().is_some_and(|round| round.id == id);
+        if is_in_flight {
             self.fail_round();
-            self.resting_until_ms = Some(now_ms + self.round_timeout_ms);
+            self.backoff_until_ms = Some(now_ms + self.round_timeout_ms);
         }
-        known
+        is_in_flight
     }
 
     /// Role, leader or term changed: the round in flight is void and its waiters may move at once. Returns whether
     /// there was a round.
     pub(crate) fn on_leader_change(&mut self) -> bool {
-        self.lost = 0;
-        self.resting_until_ms = None;
+        self.consecutive_timeouts = 0;
+        self.backoff_until_ms = None;
         self.fail_round()
     }
 
     /// This replica applied up to `applied`.
-    pub(crate) fn on_applied(&mut self, applied: Index) -> Settled<W> {
+    pub(crate) fn on_applied(&mut self, applied: Index) -> GateResults<W> {
         let mut passed = Vec::new();
         while let Some(entry) = self.awaiting_apply.first_entry() {
             if *entry.key() > applied {
@@ -176,60 +176,60 @@ impl<W> ReadGate<W> {
             }
             let (index, waiters) = entry.remove_entry();
             let pass = GatePass { waited: true, index };
-            passed.extend(waiters.into_iter().map(|waiting| (waiting.handle, Ok(pass))));
+            passed.extend(waiters.into_iter().map(|waiter| (waiter.handle, Ok(pass))));
         }
         passed
     }
 
     /// Time passes: a lost round fails, and requests past their deadline leave. Returns those and whether a round
     /// was lost.
-    pub(crate) fn on_tick(&mut self, now_ms: u64, leader_known: bool) -> (Settled<W>, bool) {
-        let lost = self.round.as_ref().is_some_and(|round| round.expires_ms <= now_ms);
-        if lost {
-            self.lost += 1;
+    pub(crate) fn on_tick(&mut self, now_ms: u64, leader_known: bool) -> (GateResults<W>, bool) {
+        let round_timed_out = self.round.as_ref().is_some_and(|round| round.expires_ms <= now_ms);
+        if round_timed_out {
+            self.consecutive_timeouts += 1;
             self.fail_round();
         }
         if now_ms < self.earliest_deadline_ms {
-            return (Vec::new(), lost);
+            return (Vec::new(), round_timed_out);
         }
         let no_response_error = if leader_known { GateErrorKind::Behind } else { GateErrorKind::NoLeader };
         let mut expired = Vec::new();
         let mut earliest = u64::MAX;
-        let mut sift = |waiters: &mut Vec<Waiting<W>>, kind| {
-            for waiting in std::mem::take(waiters) {
-                if waiting.deadline_ms <= now_ms {
-                    expired.push((waiting.handle, Err(kind)));
+        let mut remove_expired = |waiters: &mut Vec<GateWaiter<W>>, kind| {
+            for waiter in std::mem::take(waiters) {
+                if waiter.deadline_ms <= now_ms {
+                    expired.push((waiter.handle, Err(kind)));
                 } else {
-                    earliest = earliest.min(waiting.deadline_ms);
-                    waiters.push(waiting);
+                    earliest = earliest.min(waiter.deadline_ms);
+                    waiters.push(waiter);
                 }
             }
         };
-        sift(&mut self.next, no_response_error);
+        remove_expired(&mut self.next_round, no_response_error);
         if let Some(round) = &mut self.round {
-            sift(&mut round.waiters, no_response_error);
+            remove_expired(&mut round.waiters, no_response_error);
         }
         for waiters in self.awaiting_apply.values_mut() {
-            sift(waiters, GateErrorKind::Behind);
+            remove_expired(waiters, GateErrorKind::Behind);
         }
         self.awaiting_apply.retain(|_, waiters| !waiters.is_empty());
         self.earliest_deadline_ms = earliest;
-        (expired, lost)
+        (expired, round_timed_out)
     }
 
     /// The replica is gone or stopped: everybody leaves.
-    pub(crate) fn fail_all(&mut self, kind: GateErrorKind) -> Settled<W> {
+    pub(crate) fn fail_all(&mut self, kind: GateErrorKind) -> GateResults<W> {
         self.fail_round();
         let awaiting_apply = std::mem::take(&mut self.awaiting_apply).into_values().flatten();
-        let all = std::mem::take(&mut self.next).into_iter().chain(awaiting_apply);
-        all.map(|waiting| (waiting.handle, Err(kind))).collect()
+        let all = std::mem::take(&mut self.next_round).into_iter().chain(awaiting_apply);
+        all.map(|waiter| (waiter.handle, Err(kind))).collect()
     }
 
     /// Moves the waiters of the round in flight to the next one.
     fn fail_round(&mut self) -> bool {
         let Some(round) = self.round.take() else { return false };
-        let arrived_later = std::mem::replace(&mut self.next, round.waiters);
-        self.next.extend(arrived_later);
+        let arrived_later = std::mem::replace(&mut self.next_round, round.waiters);
+        self.next_round.extend(arrived_later);
         true
     }
 }
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answered_request_waits_for_apply_only() {
+    fn request_waits_only_for_apply_after_the_leaders_response() {
         let mut gate = gate();
         gate.enter(1, 1_000).unwrap();
         gate.start_round(1, RoundTarget::Remote(NodeId(1)), 0);
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_moves_waiters_to_a_new_round_and_old_answers_are_ignored() {
+    fn failed_round_is_retried_and_its_late_response_is_ignored() {
         let mut gate = gate();
         gate.enter(1, 1_000).unwrap();
         gate.start_round(1, RoundTarget::Remote(NodeId(1)), 0);
@@ -300,11 +300,11 @@ mod tests {
         gate.start_round(4, RoundTarget::Remote(NodeId(2)), 250);
         assert!(!gate.on_tick(449, true).1, "the patience doubles");
         assert!(gate.on_tick(450, true).1);
-        assert_eq!(gate.waiting(), 1);
+        assert_eq!(gate.waiter_count(), 1);
     }
 
     #[test]
-    fn deadlines_belong_to_waiters_and_name_the_cause() {
+    fn each_request_expires_at_its_own_deadline_with_the_right_error() {
         let mut gate = gate();
         gate.enter(1, 50).unwrap();
         gate.start_round(1, RoundTarget::Remote(NodeId(1)), 0);
@@ -328,8 +328,8 @@ mod tests {
         }
         assert_eq!(gate.enter(9, 10), Err(9));
         gate.start_round(1, RoundTarget::Local, 0);
-        let left = gate.fail_all(GateErrorKind::Removed);
-        assert_eq!(left.len(), limits::GATE_WAITERS_MAX);
+        let failed = gate.fail_all(GateErrorKind::Removed);
+        assert_eq!(failed.len(), limits::GATE_WAITERS_MAX);
         assert!(gate.is_idle());
     }
 }

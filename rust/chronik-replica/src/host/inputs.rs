@@ -19,7 +19,7 @@ impl Host {
         self.early.on_tick(now_ms, &shared.env.counters);
         // Raft's time must not run faster than turns come round: votes and heartbeats would be too late before they
         // leave, and each election would cause the next. The metadata group has a place in every turn.
-        if shared.queues.dirty.is_behind() {
+        if shared.queues.dirty.has_backlog() {
             shared.env.counters.ticks_skipped.increment();
             if shared.queues.awake.contains(PartitionKey::META) {
                 self.replicas.with(PartitionKey::META, |replica, shared| replica.tick(shared));
@@ -28,7 +28,7 @@ impl Host {
         }
         shared.queues.record_tick(&shared.env);
         self.pending_peer_events.deliver_next_batch(&mut self.replicas);
-        self.feed_followers();
+        self.grant_catch_up_slots();
         for key in self.replicas.shared.queues.awake.take_due() {
             self.replicas.with(key, |replica, shared| replica.tick(shared));
         }
@@ -43,7 +43,7 @@ impl Host {
         env.disk_space.check(&*env.disk, env.config.disk_reserve_bytes, env.now_ms);
         let (node, space) = (env.config.node, env.disk_space.space());
         if std::mem::replace(&mut self.published_space, space) != space {
-            self.pending_peer_events.spread(node, PeerEvent::DiskSpaceChanged, &mut self.replicas);
+            self.pending_peer_events.broadcast(node, PeerEvent::DiskSpaceChanged, &mut self.replicas);
         }
     }
 
@@ -55,14 +55,14 @@ impl Host {
     /// A message from another node's replica. Messages for a group that does not exist here yet are kept for a
     /// moment; those for one that could not be opened are lost, as they are at a node that is down.
     pub fn on_message(&mut self, from: NodeId, key: PartitionKey, message: ReplicaMessage) {
-        if let Some(held) = self.held.as_mut().filter(|held| held.holds(from)) {
+        if let Some(held) = self.held.as_mut().filter(|held| held.should_hold(from)) {
             return held.push(from, key, message);
         }
         if self.unopened.contains(key) {
             return;
         }
         if !self.replicas.contains(key) {
-            return self.early.keep(key, from, message, &self.replicas.shared.env.counters);
+            return self.early.push(key, from, message, &self.replicas.shared.env.counters);
         }
         self.replicas.with(key, |replica, shared| replica.on_message(from, message, shared));
     }
@@ -82,13 +82,13 @@ impl Host {
         let shared = &mut self.replicas.shared;
         shared.env.down.insert(node);
         shared.queues.catch_up.forget_node(node);
-        self.pending_peer_events.spread(node, PeerEvent::Down { certain }, &mut self.replicas);
+        self.pending_peer_events.broadcast(node, PeerEvent::Down { certain }, &mut self.replicas);
     }
 
     /// Another node is up, or up again.
     pub fn on_peer_up(&mut self, node: NodeId) {
         self.replicas.shared.env.down.remove(&node);
-        self.pending_peer_events.spread(node, PeerEvent::Up, &mut self.replicas);
+        self.pending_peer_events.broadcast(node, PeerEvent::Up, &mut self.replicas);
     }
 
     /// A sync job ended. Reports of jobs that are not under way are ignored.
@@ -103,33 +103,33 @@ impl Host {
 
     /// Whether [`take_log_task`](Self::take_log_task) may bring something.
     pub fn has_pending_log_task(&self, kind: LogTaskKind) -> bool {
-        self.log_task.has_pending(kind, &self.replicas.shared.queues)
+        self.log_tasks.has_pending(kind, &self.replicas.shared.queues)
     }
 
     /// The next task of a kind; `None` if there is nothing to do or one is under way.
     pub fn take_log_task(&mut self, kind: LogTaskKind) -> Option<LogTask> {
-        self.log_task.take(kind, &mut self.replicas)
+        self.log_tasks.take(kind, &mut self.replicas)
     }
 
     /// A task ended. Reports of those that are not under way any more are ignored.
     pub fn on_log_task_done(&mut self, report: LogTaskReport) {
-        self.log_task.on_done(report, &mut self.replicas);
+        self.log_tasks.on_done(report, &mut self.replicas);
     }
 
-    /// Writes the index files that the logs lack, as far as `goes_on` lets it, so that the next start has little to
+    /// Writes the index files that the logs lack, as far as `should_continue` lets it, so that the next start has little to
     /// read. Blocks on the disk: for a host that is about to end.
-    pub fn index_logs(&mut self, goes_on: impl Fn() -> bool) {
-        self.log_task.index_logs(&goes_on, &mut self.replicas);
+    pub fn write_index_files(&mut self, should_continue: impl Fn() -> bool) {
+        self.log_tasks.write_index_files(&should_continue, &mut self.replicas);
     }
 
     /// Followers whose turn has come are sent entries.
-    pub(super) fn feed_followers(&mut self) {
+    pub(super) fn grant_catch_up_slots(&mut self) {
         let replicas = &mut self.replicas;
         while let Some((key, follower)) =
-            replicas.shared.queues.catch_up.begin_turn(replicas.shared.env.now_ms)
+            replicas.shared.queues.catch_up.grant_next_slot(replicas.shared.env.now_ms)
         {
             replicas.with(key, |replica, shared| {
-                replica.raft_member().feed(follower, &shared.env, &mut shared.queues)
+                replica.raft_member().resume_catch_up(follower, &shared.env, &mut shared.queues)
             });
         }
     }

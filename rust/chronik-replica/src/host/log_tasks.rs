@@ -34,11 +34,11 @@ impl LogTaskKind {
 pub struct LogTask {
     key: PartitionKey,
     id: u64,
-    work: Work,
+    job: LogJob,
 }
 
 #[derive(Debug)]
-enum Work {
+enum LogJob {
     Compaction(CompactionJob),
     Segment(SegmentJob),
     Snapshot(SnapshotJob),
@@ -50,11 +50,11 @@ pub struct LogTaskReport {
     key: PartitionKey,
     id: u64,
     kind: LogTaskKind,
-    result: Result<Done, LogError>,
+    result: Result<LogJobOutput, LogError>,
 }
 
 #[derive(Debug)]
-enum Done {
+enum LogJobOutput {
     Compaction(CompactionDone),
     Segment(SegmentReport),
     Snapshot(SnapshotReport),
@@ -68,38 +68,38 @@ impl LogTask {
 
     /// Which kind it is of.
     pub fn kind(&self) -> LogTaskKind {
-        match self.work {
-            Work::Compaction(_) | Work::Segment(_) => LogTaskKind::Long,
-            Work::Snapshot(_) => LogTaskKind::Short,
+        match self.job {
+            LogJob::Compaction(_) | LogJob::Segment(_) => LogTaskKind::Long,
+            LogJob::Snapshot(_) => LogTaskKind::Short,
         }
     }
 
     /// Whether it only reads, for no purpose but to find damage. Nobody waits for that.
-    pub fn is_check(&self) -> bool {
-        matches!(&self.work, Work::Segment(job) if job.is_check())
+    pub fn is_verification(&self) -> bool {
+        matches!(&self.job, LogJob::Segment(job) if job.is_verification())
     }
 
     /// Bytes that it has read, passed over and written so far.
-    pub fn moved_bytes(&self) -> u64 {
-        match &self.work {
-            Work::Compaction(job) => job.moved_bytes(),
-            Work::Segment(job) => job.moved_bytes(),
-            Work::Snapshot(_) => 0,
+    pub fn processed_bytes(&self) -> u64 {
+        match &self.job {
+            LogJob::Compaction(job) => job.processed_bytes(),
+            LogJob::Segment(job) => job.moved_bytes(),
+            LogJob::Snapshot(_) => 0,
         }
     }
 
     /// Of a compaction: how many bytes it has read, and how many it will.
     pub fn compaction_progress(&self) -> Option<(u64, u64)> {
-        match &self.work {
-            Work::Compaction(job) => Some(job.read_and_total_bytes()),
-            Work::Segment(_) | Work::Snapshot(_) => None,
+        match &self.job {
+            LogJob::Compaction(job) => Some(job.read_and_total_bytes()),
+            LogJob::Segment(_) | LogJob::Snapshot(_) => None,
         }
     }
 
     /// Reads and writes `bytes`, and to the end of the batch at hand; blocks on the disk. The report, once it is over.
     /// A panic is a failure of the disk.
     pub fn step(&mut self, bytes: u64) -> Option<LogTaskReport> {
-        let result = match catch_unwind(AssertUnwindSafe(|| self.work.step(bytes))) {
+        let result = match catch_unwind(AssertUnwindSafe(|| self.job.step(bytes))) {
             Ok(None) => return None,
             Ok(Some(result)) => result,
             Err(panic) => Err(LogError::Disk(DiskError::Io {
@@ -112,51 +112,51 @@ impl LogTask {
     }
 }
 
-impl Work {
-    fn step(&mut self, bytes: u64) -> Option<Result<Done, LogError>> {
+impl LogJob {
+    fn step(&mut self, bytes: u64) -> Option<Result<LogJobOutput, LogError>> {
         match self {
-            Work::Compaction(job) => match job.step(bytes) {
+            LogJob::Compaction(job) => match job.step(bytes) {
                 Ok(CompactionProgress::Working) => None,
-                Ok(CompactionProgress::Done(done)) => Some(Ok(Done::Compaction(done))),
+                Ok(CompactionProgress::Done(done)) => Some(Ok(LogJobOutput::Compaction(done))),
                 Err(error) => Some(Err(error)),
             },
-            Work::Segment(job) => job.step(bytes).map(|report| Ok(Done::Segment(report))),
-            Work::Snapshot(job) => job.step().map(|report| Ok(Done::Snapshot(report))),
+            LogJob::Segment(job) => job.step(bytes).map(|report| Ok(LogJobOutput::Segment(report))),
+            LogJob::Snapshot(job) => job.step().map(|report| Ok(LogJobOutput::Snapshot(report))),
         }
     }
 }
 
 /// The host's view of its tasks.
 #[derive(Debug, Default)]
-pub(super) struct LogTaskState {
+pub(super) struct LogTaskScheduler {
     /// Whose tasks are under way.
     in_progress: BTreeMap<LogTaskKind, (PartitionKey, u64)>,
-    started: u64,
+    last_task_id: u64,
     /// Who was last asked for an index file. Logs that grow all the time must not keep the others from theirs.
-    indexed_last: Option<PartitionKey>,
+    last_indexed: Option<PartitionKey>,
     /// The same for snapshots.
-    snapshotted_last: Option<PartitionKey>,
+    last_snapshotted: Option<PartitionKey>,
 }
 
-impl LogTaskState {
+impl LogTaskScheduler {
     /// A replica is gone: what its tasks bring is nobody's.
     pub(super) fn forget(&mut self, key: PartitionKey) {
         self.in_progress.retain(|_, (running, _)| *running != key);
     }
 
-    fn begin(&mut self, key: PartitionKey, work: Work) -> LogTask {
-        self.started += 1;
-        let task = LogTask { key, id: self.started, work };
+    fn begin(&mut self, key: PartitionKey, job: LogJob) -> LogTask {
+        self.last_task_id += 1;
+        let task = LogTask { key, id: self.last_task_id, job };
         self.in_progress.insert(task.kind(), (key, task.id));
         task
     }
 
     /// Whether [`take`](Self::take) may bring something.
     pub(super) fn has_pending(&self, kind: LogTaskKind, queues: &WorkQueues) -> bool {
-        let WorkQueues { uncompacted, closed_segments, unread_segments, snapshotting, .. } = queues;
+        let WorkQueues { uncompacted, closed_segments, unverified_segments, snapshotting, .. } = queues;
         let idle = match kind {
             LogTaskKind::Long => {
-                uncompacted.is_empty() && closed_segments.is_empty() && unread_segments.is_empty()
+                uncompacted.is_empty() && closed_segments.is_empty() && unverified_segments.is_empty()
             }
             LogTaskKind::Short => snapshotting.is_empty(),
         };
@@ -173,10 +173,10 @@ impl LogTaskState {
     }
 
     fn take_short(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
-        while let Some(key) = take_next(&mut replicas.shared.queues.snapshotting, self.snapshotted_last) {
-            self.snapshotted_last = Some(key);
+        while let Some(key) = take_next(&mut replicas.shared.queues.snapshotting, self.last_snapshotted) {
+            self.last_snapshotted = Some(key);
             if let Some(job) = replicas.with(key, |replica, _| replica.take_snapshot_job()).flatten() {
-                return Some(self.begin(key, Work::Snapshot(job)));
+                return Some(self.begin(key, LogJob::Snapshot(job)));
             }
         }
         None
@@ -188,35 +188,37 @@ impl LogTaskState {
             if let Some(job) =
                 replicas.with(key, |replica, shared| replica.take_compaction_job(shared)).flatten()
             {
-                return Some(self.begin(key, Work::Compaction(job)));
+                return Some(self.begin(key, LogJob::Compaction(job)));
             }
         }
-        while let Some(key) = take_next(&mut replicas.shared.queues.closed_segments, self.indexed_last) {
-            self.indexed_last = Some(key);
+        while let Some(key) = take_next(&mut replicas.shared.queues.closed_segments, self.last_indexed) {
+            self.last_indexed = Some(key);
             match replicas.with(key, |replica, shared| replica.take_segment_job(shared.env.level)).flatten() {
-                Some(job) if job.is_check() => drop(replicas.shared.queues.unread_segments.insert(key)),
-                Some(job) => return Some(self.begin(key, Work::Segment(job))),
+                Some(job) if job.is_verification() => {
+                    drop(replicas.shared.queues.unverified_segments.insert(key))
+                }
+                Some(job) => return Some(self.begin(key, LogJob::Segment(job))),
                 None => {}
             }
         }
-        while let Some(key) = replicas.shared.queues.unread_segments.pop_first() {
+        while let Some(key) = replicas.shared.queues.unverified_segments.pop_first() {
             if let Some(job) =
                 replicas.with(key, |replica, shared| replica.take_segment_job(shared.env.level)).flatten()
             {
-                return Some(self.begin(key, Work::Segment(job)));
+                return Some(self.begin(key, LogJob::Segment(job)));
             }
         }
         None
     }
 
-    /// Writes the index files that the logs lack, as far as `goes_on` lets it.
-    pub(super) fn index_logs(&self, goes_on: &dyn Fn() -> bool, replicas: &mut Replicas) {
+    /// Writes the index files that the logs lack, as far as `should_continue` lets it.
+    pub(super) fn write_index_files(&self, should_continue: &dyn Fn() -> bool, replicas: &mut Replicas) {
         let is_busy = |key: &PartitionKey| self.in_progress.values().any(|(running, _)| running == key);
         for key in replicas.keys().filter(|key| !is_busy(key)).collect::<Vec<_>>() {
-            if !goes_on() {
+            if !should_continue() {
                 return;
             }
-            replicas.with(key, |replica, shared| replica.index_log(goes_on, shared));
+            replicas.with(key, |replica, shared| replica.write_missing_indexes(should_continue, shared));
         }
     }
 
@@ -228,9 +230,9 @@ impl LogTaskState {
         }
         self.in_progress.remove(&kind);
         replicas.with(key, |replica, shared| match result {
-            Ok(Done::Compaction(done)) => replica.on_compaction_done(Ok(done), shared),
-            Ok(Done::Segment(report)) => replica.on_segment_job_done(report, shared),
-            Ok(Done::Snapshot(report)) => replica.on_snapshot_job_done(report, shared),
+            Ok(LogJobOutput::Compaction(done)) => replica.on_compaction_done(Ok(done), shared),
+            Ok(LogJobOutput::Segment(report)) => replica.on_segment_job_done(report, shared),
+            Ok(LogJobOutput::Snapshot(report)) => replica.on_snapshot_job_done(report, shared),
             // The other jobs report their own errors, panics apart.
             Err(error) => replica.on_compaction_done(Err(error), shared),
         });
@@ -239,7 +241,7 @@ impl LogTaskState {
 
 /// Takes the key behind `last` out of the set; after the largest comes the smallest.
 fn take_next(keys: &mut BTreeSet<PartitionKey>, last: Option<PartitionKey>) -> Option<PartitionKey> {
-    let behind = last.and_then(|last| keys.range((Bound::Excluded(last), Bound::Unbounded)).next());
-    let next = *behind.or(keys.first())?;
+    let after_last = last.and_then(|last| keys.range((Bound::Excluded(last), Bound::Unbounded)).next());
+    let next = *after_last.or(keys.first())?;
     keys.take(&next)
 }

@@ -6,8 +6,8 @@
 //! Must not: know requests, sockets or threads.
 
 mod cold_reads;
-mod early;
-mod held;
+mod early_messages;
+mod held_messages;
 mod inputs;
 mod log_tasks;
 mod peer_events;
@@ -35,13 +35,13 @@ use crate::error::ReplicaError;
 use crate::message::ReplicaMessage;
 use crate::replica::Replica;
 use crate::shared::{LeaderChange, Shared};
-use early::EarlyMessages;
-use replicas::{Replicas, broken_invariant};
+use early_messages::EarlyMessages;
+use replicas::{Replicas, panic_stop_reason};
 
 pub use cold_reads::ColdRead;
 pub use log_tasks::{LogTask, LogTaskKind, LogTaskReport};
 pub use recovery::{LogRecovery, RecoveredLog};
-pub use sync::{LogSync, LogSynced, SyncId, SyncJob, SyncReport};
+pub use sync::{LogSync, LogSyncResult, SyncId, SyncJob, SyncReport};
 
 /// What a turn sends out.
 #[derive(Debug, Default)]
@@ -60,11 +60,11 @@ pub struct Host {
     replicas: Replicas,
     early: EarlyMessages,
     /// `None` if this start needs no confirmation of its disk.
-    held: Option<held::HeldMessages>,
-    unopened: unopened::Unopened,
+    held: Option<held_messages::HeldMessages>,
+    unopened: unopened::UnopenedReplicas,
     sync: sync::SyncState,
-    log_task: log_tasks::LogTaskState,
-    tails: tails::Tails,
+    log_tasks: log_tasks::LogTaskScheduler,
+    tails: tails::TailBudget,
     pending_peer_events: peer_events::PendingPeerEvents,
     /// The disk space of which the replicas were last notified.
     published_space: DiskSpace,
@@ -83,10 +83,10 @@ impl Host {
             replicas: Replicas::new(Shared::new(config, disk, counters, wake)),
             early: EarlyMessages::default(),
             held: None,
-            unopened: unopened::Unopened::default(),
+            unopened: unopened::UnopenedReplicas::default(),
             sync: sync::SyncState::default(),
-            log_task: log_tasks::LogTaskState::default(),
-            tails: tails::Tails::default(),
+            log_tasks: log_tasks::LogTaskScheduler::default(),
+            tails: tails::TailBudget::default(),
             pending_peer_events: peer_events::PendingPeerEvents::default(),
             published_space: DiskSpace::default(),
         }
@@ -103,7 +103,7 @@ impl Host {
             return Err(ReplicaError::AlreadyHosted(spec.key));
         }
         let log = self.log_recovery(spec.key, &spec.dir, &spec.log).run();
-        self.create_replica_on(spec, log)
+        self.create_replica_with_log(spec, log)
     }
 
     /// The part of [`Host::create_replica`] that waits for the disk, for a partition that is not hosted here.
@@ -115,7 +115,11 @@ impl Host {
     ///
     /// # Errors
     /// Those of [`Host::create_replica`].
-    pub fn create_replica_on(&mut self, spec: ReplicaSpec, log: RecoveredLog) -> Result<(), ReplicaError> {
+    pub fn create_replica_with_log(
+        &mut self,
+        spec: ReplicaSpec,
+        log: RecoveredLog,
+    ) -> Result<(), ReplicaError> {
         let (key, dir) = (spec.key, spec.dir.clone());
         if self.replicas.contains(key) {
             return Err(ReplicaError::AlreadyHosted(key));
@@ -124,12 +128,12 @@ impl Host {
         let opened =
             catch_unwind(AssertUnwindSafe(|| Replica::open(spec, log.0, &shared.env, &mut shared.queues)));
         let stopped = |panic: Box<dyn Any + Send>| {
-            Err(ReplicaError::Stopped { key, reason: broken_invariant(panic.as_ref()) })
+            Err(ReplicaError::Stopped { key, reason: panic_stop_reason(panic.as_ref()) })
         };
         let replica = opened.unwrap_or_else(stopped).inspect_err(|error| {
             self.replicas.shared.forget(key);
             self.early.take(key);
-            self.unopened.note(key, dir, error);
+            self.unopened.insert(key, dir, error);
         })?;
         self.unopened.forget(key);
         self.forget_jobs(key);
@@ -154,7 +158,7 @@ impl Host {
     /// What is under way for a replica says nothing about the next one of that name.
     fn forget_jobs(&mut self, key: PartitionKey) {
         self.sync.forget(key);
-        self.log_task.forget(key);
+        self.log_tasks.forget(key);
         self.tails.forget(key);
     }
 
@@ -222,23 +226,23 @@ impl Host {
         !self.replicas.shared.queues.awake.is_empty()
             || !self.early.is_empty()
             || !self.pending_peer_events.is_empty()
-            || self.replicas.shared.queues.catch_up.is_waited_for()
+            || self.replicas.shared.queues.catch_up.has_waiting_followers()
     }
 
     /// Handles everything that came in: one pass over the dirty replicas.
     pub fn turn(&mut self, now_ms: u64) -> TurnOutput {
         self.replicas.shared.env.advance_clock(now_ms);
-        self.feed_followers();
+        self.grant_catch_up_slots();
         let mut cold_reads = Vec::new();
         for key in self.replicas.shared.queues.begin_turn() {
             self.replicas.with(key, |replica, shared| replica.turn(shared));
             self.replicas.with(key, |replica, _| {
-                self.tails.note(key, replica.log().tail_bytes());
+                self.tails.record(key, replica.log().tail_bytes());
                 cold_reads
                     .extend(replica.raft_member().take_cold_read().map(|bytes| ColdRead::new(key, bytes)));
             });
         }
-        self.tails.bound(&mut self.replicas);
+        self.tails.enforce(&mut self.replicas);
         let sync = self.sync.start(&mut self.replicas);
         TurnOutput { messages: self.replicas.shared.end_turn(), sync, cold_reads }
     }

@@ -33,11 +33,11 @@ impl PendingPeerEvents {
         self.0.is_empty()
     }
 
-    pub(super) fn spread(&mut self, node: NodeId, event: PeerEvent, replicas: &mut Replicas) {
+    pub(super) fn broadcast(&mut self, node: NodeId, event: PeerEvent, replicas: &mut Replicas) {
         // There is something newer to say of the node.
         self.0.retain(|(_, other), _| *other != node);
         for key in replicas.keys().collect::<Vec<_>>() {
-            if replicas.get(key).is_some_and(|replica| replica.is_to_wake(node)) {
+            if replicas.get(key).is_some_and(|replica| replica.would_wake_for(node)) {
                 self.0.insert((key, node), event);
             } else {
                 deliver(key, node, event, replicas);
@@ -48,7 +48,7 @@ impl PendingPeerEvents {
 
     /// As many sleeping groups as may wake at a time hear what they have not heard yet.
     pub(super) fn deliver_next_batch(&mut self, replicas: &mut Replicas) {
-        for _ in 0..limits::SLEEPERS_TOLD_PER_TICK_MAX {
+        for _ in 0..limits::PEER_EVENTS_PER_TICK_MAX {
             let Some(((key, node), event)) = self.0.pop_first() else { return };
             deliver(key, node, event, replicas);
         }

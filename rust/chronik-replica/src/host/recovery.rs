@@ -7,7 +7,7 @@ use std::sync::Arc;
 use chronik_log::{Disk, LogConfig, PartitionLog};
 use chronik_wire::types::PartitionKey;
 
-use super::replicas::broken_invariant;
+use super::replicas::panic_stop_reason;
 use crate::error::ReplicaError;
 use crate::shared::Environment;
 
@@ -21,7 +21,7 @@ pub struct LogRecovery {
     must_exist: bool,
 }
 
-/// What came of a [`LogRecovery`], for [`Host::create_replica_on`](super::Host::create_replica_on).
+/// What came of a [`LogRecovery`], for [`Host::create_replica_with_log`](super::Host::create_replica_with_log).
 #[derive(Debug)]
 pub struct RecoveredLog(pub(super) Result<PartitionLog, ReplicaError>);
 
@@ -48,7 +48,7 @@ impl LogRecovery {
         let open = if must_exist { PartitionLog::open_existing } else { PartitionLog::open };
         RecoveredLog(match catch_unwind(AssertUnwindSafe(|| open(disk, &dir, config))) {
             Ok(opened) => opened.map_err(|source| ReplicaError::Log { key, source }),
-            Err(panic) => Err(ReplicaError::Stopped { key, reason: broken_invariant(panic.as_ref()) }),
+            Err(panic) => Err(ReplicaError::Stopped { key, reason: panic_stop_reason(panic.as_ref()) }),
         })
     }
 }

@@ -60,7 +60,7 @@ impl Replicas {
         match catch_unwind(AssertUnwindSafe(|| f(replica, shared))) {
             Ok(result) => Some(result),
             Err(panic) => {
-                let reason = broken_invariant(panic.as_ref());
+                let reason = panic_stop_reason(panic.as_ref());
                 let stopped = catch_unwind(AssertUnwindSafe(|| replica.stop(reason, shared)));
                 if stopped.is_err() {
                     // Not even its waiters can be answered in order; dropping it answers them.
@@ -80,7 +80,7 @@ impl Replicas {
 }
 
 /// Why a replica that panicked is stopped.
-pub(super) fn broken_invariant(panic: &(dyn std::any::Any + Send)) -> String {
+pub(super) fn panic_stop_reason(panic: &(dyn std::any::Any + Send)) -> String {
     format!("broken invariant: {}", panic_text(panic))
 }
 

@@ -30,8 +30,8 @@ impl Host {
         acks: Acks,
         deadline_ms: u64,
     ) -> AppendReceiver {
-        self.appending(key, |replica, shared| {
-            let condition = AppendCondition::Plain;
+        self.run_append(key, |replica, shared| {
+            let condition = AppendCondition::Unconditional;
             replica.append(
                 AppendRequest { batch, acks, condition, deadline_ms },
                 &shared.env,
@@ -64,7 +64,7 @@ impl Host {
     }
 
     /// As [`Host::append`], for a client's batch of a transaction. It is refused as unverified if its transaction is
-    /// not open here and the guard, if there is one, is not in force any more. `from_zero`: the transaction is one of
+    /// not open here and the guard, if there is one, is not in force any more. `requires_sequence_zero`: the transaction is one of
     /// version 2, whose first sequence number is 0.
     pub fn append_verified(
         &mut self,
@@ -73,11 +73,11 @@ impl Host {
         acks: Acks,
         deadline_ms: u64,
         guard: Option<VerificationGuard>,
-        from_zero: bool,
+        requires_sequence_zero: bool,
     ) -> AppendReceiver {
-        let condition = AppendCondition::Verified { guard, from_zero };
+        let condition = AppendCondition::Verified { guard, requires_sequence_zero };
         let request = AppendRequest { batch, acks, condition, deadline_ms };
-        self.appending(key, |replica, shared| replica.append(request, &shared.env, &mut shared.queues))
+        self.run_append(key, |replica, shared| replica.append(request, &shared.env, &mut shared.queues))
     }
 
     /// Writes the end of a producer's transaction into a partition; answered like an append with `acks=all`. A marker
@@ -88,12 +88,12 @@ impl Host {
         marker: EndMarker,
         deadline_ms: u64,
     ) -> AppendReceiver {
-        self.appending(key, |replica, shared| {
+        self.run_append(key, |replica, shared| {
             replica.append(marker.to_request(deadline_ms), &shared.env, &mut shared.queues)
         })
     }
 
-    fn appending(
+    fn run_append(
         &mut self,
         key: PartitionKey,
         append: impl FnOnce(&mut Replica, &mut Shared) -> AppendReceiver,
@@ -101,7 +101,7 @@ impl Host {
         let hosted = self.replicas.contains(key) || self.unopened.contains(key);
         self.replicas.with(key, append).unwrap_or_else(|| {
             let error = if hosted { AppendError::Storage } else { AppendError::NotHosted(key) };
-            ready(Err(error))
+            resolved_receiver(Err(error))
         })
     }
 
@@ -118,7 +118,10 @@ impl Host {
         entered.unwrap_or_else(|| {
             let stopped = self.unopened.contains(key);
             let kind = if stopped { GateErrorKind::Stopped } else { GateErrorKind::Removed };
-            ready(Err(GateError { kind, leader: self.replicas.get(key).and_then(Replica::leader) }))
+            resolved_receiver(Err(GateError {
+                kind,
+                leader: self.replicas.get(key).and_then(Replica::leader),
+            }))
         })
     }
 
@@ -144,7 +147,7 @@ impl Host {
         max_bytes: usize,
         at_least_one: bool,
     ) -> Result<Vec<Bytes>, ReadError> {
-        self.reading(key)?;
+        self.replica_for_read(key)?;
         let read = self.replicas.with(key, |replica, _| replica.read(from, up_to, max_bytes, at_least_one));
         let read = read.unwrap_or(Err(ReadError::Stopped(key)));
         self.check_for_corruption(key, read)
@@ -176,7 +179,7 @@ impl Host {
         from: Offset,
         up_to: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        self.reading(key)?.aborted_transactions(from, up_to)
+        self.replica_for_read(key)?.aborted_transactions(from, up_to)
     }
 
     /// What is known of the partition's producers, by id.
@@ -184,7 +187,7 @@ impl Host {
     /// # Errors
     /// Not hosted, or stopped.
     pub fn producers(&self, key: PartitionKey) -> Result<Vec<ProducerState>, ReadError> {
-        self.reading(key)?.producers()
+        self.replica_for_read(key)?.producers()
     }
 
     /// The first batch below `up_to` whose largest timestamp is at least `timestamp_ms`.
@@ -214,7 +217,7 @@ impl Host {
         from: Offset,
         up_to: Offset,
     ) -> Result<Option<BatchAt>, ReadError> {
-        let found = self.reading(key)?.offset_for_timestamp(timestamp_ms, from, up_to);
+        let found = self.replica_for_read(key)?.offset_for_timestamp(timestamp_ms, from, up_to);
         self.check_for_corruption(key, found)
     }
 
@@ -223,7 +226,7 @@ impl Host {
     /// # Errors
     /// Not hosted, stopped, or damaged bytes.
     pub fn max_timestamp(&mut self, key: PartitionKey, up_to: Offset) -> Result<Option<BatchAt>, ReadError> {
-        let found = self.reading(key)?.max_timestamp(up_to);
+        let found = self.replica_for_read(key)?.max_timestamp(up_to);
         self.check_for_corruption(key, found)
     }
 
@@ -236,7 +239,7 @@ impl Host {
         key: PartitionKey,
         epoch: LeaderEpoch,
     ) -> Result<Option<EpochEnd>, ReadError> {
-        self.reading(key)?.epoch_end_offset(epoch)
+        self.replica_for_read(key)?.epoch_end_offset(epoch)
     }
 
     /// Parks a waiter: it is woken when the high watermark, the log start, role or leader change, and when the
@@ -255,7 +258,7 @@ impl Host {
     /// # Errors
     /// Not hosted, stopped, not led here, or `to` is no voter or has a full disk.
     pub fn transfer_leader(&mut self, key: PartitionKey, to: NodeId) -> Result<(), ReplicaError> {
-        self.commanding(key, |replica, shared| replica.transfer_leader(to, &shared.env, &mut shared.queues))
+        self.run_command(key, |replica, shared| replica.transfer_leader(to, &shared.env, &mut shared.queues))
     }
 
     /// Hands leadership to the live member closest to the log end.
@@ -263,7 +266,7 @@ impl Host {
     /// # Errors
     /// Not hosted, stopped, or not led here.
     pub fn step_down(&mut self, key: PartitionKey) -> Result<(), ReplicaError> {
-        self.commanding(key, |replica, shared| replica.step_down(&shared.env, &mut shared.queues))
+        self.run_command(key, |replica, shared| replica.step_down(&shared.env, &mut shared.queues))
     }
 
     /// Hands every leadership of this host over, before a graceful stop.
@@ -279,7 +282,7 @@ impl Host {
     /// # Errors
     /// Not hosted, stopped, not led here, or `to` lies above the high watermark.
     pub fn move_log_start(&mut self, key: PartitionKey, to: Offset) -> Result<(), ReplicaError> {
-        self.commanding(key, |replica, shared| replica.move_log_start(to, &shared.env, &mut shared.queues))
+        self.run_command(key, |replica, shared| replica.move_log_start(to, &shared.env, &mut shared.queues))
     }
 
     /// Lets every leader of this host propose what retention and the age of producers ask for at this wall-clock
@@ -335,14 +338,14 @@ impl Host {
         self.replicas.with(key, |replica, shared| replica.set_log_config(config, shared));
     }
 
-    fn reading(&self, key: PartitionKey) -> Result<&Replica, ReadError> {
+    fn replica_for_read(&self, key: PartitionKey) -> Result<&Replica, ReadError> {
         let missing = || {
             if self.unopened.contains(key) { ReadError::Stopped(key) } else { ReadError::NotHosted(key) }
         };
         self.replicas.get(key).ok_or_else(missing)
     }
 
-    fn commanding(
+    fn run_command(
         &mut self,
         key: PartitionKey,
         f: impl FnOnce(&mut Replica, &mut Shared) -> Result<(), ReplicaError>,
@@ -358,7 +361,7 @@ impl Host {
     }
 }
 
-fn ready<T>(value: T) -> oneshot::Receiver<T> {
+fn resolved_receiver<T>(value: T) -> oneshot::Receiver<T> {
     let (sender, receiver) = oneshot::channel();
     // The receiver is right here.
     let _ = sender.send(value);

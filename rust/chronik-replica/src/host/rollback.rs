@@ -7,7 +7,7 @@
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::Host;
-use super::held::HeldMessages;
+use super::held_messages::HeldMessages;
 use crate::replica::Replica;
 use crate::shared::DiskActivity;
 

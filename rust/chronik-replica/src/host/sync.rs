@@ -30,7 +30,7 @@ pub struct SyncJob {
 #[derive(Debug)]
 pub struct SyncReport {
     id: SyncId,
-    logs: Vec<LogSynced>,
+    logs: Vec<LogSyncResult>,
 }
 
 /// One log of a job. Any thread may sync it.
@@ -42,7 +42,7 @@ pub struct LogSync {
 
 /// What became of one log.
 #[derive(Debug)]
-pub struct LogSynced {
+pub struct LogSyncResult {
     key: PartitionKey,
     result: Result<SyncDone, LogError>,
 }
@@ -67,9 +67,9 @@ impl SyncJob {
 
     /// The report of a job that can never run: no log of it is synced, and its replicas must stop.
     pub fn abandon(self, reason: &str) -> SyncReport {
-        let abandoned = |LogSync { key, batch }| LogSynced {
+        let abandoned = |LogSync { key, batch }| LogSyncResult {
             key,
-            result: Err(not_synced(batch.dir().to_owned(), reason.to_owned())),
+            result: Err(sync_error(batch.dir().to_owned(), reason.to_owned())),
         };
         SyncReport { id: self.id, logs: self.logs.into_iter().map(abandoned).collect() }
     }
@@ -78,22 +78,22 @@ impl SyncJob {
 impl LogSync {
     /// Syncs the log. Blocks on the disk. A panic in the disk is this log's failed sync: without a report its promises
     /// would wait for ever.
-    pub fn run(self) -> LogSynced {
+    pub fn run(self) -> LogSyncResult {
         let LogSync { key, batch } = self;
         let dir = batch.dir().to_owned();
         let synced = catch_unwind(AssertUnwindSafe(|| batch.sync()));
-        let result = synced.unwrap_or_else(|panic| Err(not_synced(dir, panic_text(panic.as_ref()))));
-        LogSynced { key, result }
+        let result = synced.unwrap_or_else(|panic| Err(sync_error(dir, panic_text(panic.as_ref()))));
+        LogSyncResult { key, result }
     }
 }
 
-fn not_synced(dir: String, reason: String) -> LogError {
+fn sync_error(dir: String, reason: String) -> LogError {
     LogError::Disk(DiskError::Io { file: dir, action: "sync", source: std::io::Error::other(reason) })
 }
 
 impl SyncReport {
     /// The report of a job of which every log has been synced, or has failed to.
-    pub fn new(id: SyncId, logs: Vec<LogSynced>) -> SyncReport {
+    pub fn new(id: SyncId, logs: Vec<LogSyncResult>) -> SyncReport {
         SyncReport { id, logs }
     }
 
@@ -112,7 +112,7 @@ impl SyncReport {
 #[derive(Debug, Default)]
 pub(super) struct SyncState {
     in_flight: Option<SyncId>,
-    started: u64,
+    last_job_id: u64,
     /// Replicas removed since the job started: its report says nothing about a successor of the same name.
     removed: BTreeSet<PartitionKey>,
 }
@@ -146,8 +146,8 @@ impl SyncState {
             schedule_next_job(&mut replicas.shared.queues);
             return None;
         }
-        self.started += 1;
-        let id = SyncId(self.started);
+        self.last_job_id += 1;
+        let id = SyncId(self.last_job_id);
         self.in_flight = Some(id);
         Some(SyncJob { id, logs })
     }
@@ -159,7 +159,8 @@ impl SyncState {
         }
         self.in_flight = None;
         let removed = std::mem::take(&mut self.removed);
-        for LogSynced { key, result } in report.logs.into_iter().filter(|log| !removed.contains(&log.key)) {
+        for LogSyncResult { key, result } in report.logs.into_iter().filter(|log| !removed.contains(&log.key))
+        {
             replicas.with(key, |replica, shared| replica.on_synced(result, shared));
         }
         schedule_next_job(&mut replicas.shared.queues);
@@ -172,9 +173,9 @@ fn take_unsynced(replicas: &mut Replicas) -> BTreeSet<PartitionKey> {
     let mut keys = std::mem::take(&mut replicas.shared.queues.unsynced);
     if keys.len() > limits::IDLE_LOGS_PER_SYNC_MAX {
         let idle = keys.iter().copied().filter(|key| !replicas.get(*key).is_some_and(Replica::is_in_use));
-        let left: BTreeSet<PartitionKey> = idle.skip(limits::IDLE_LOGS_PER_SYNC_MAX).collect();
-        keys.retain(|key| !left.contains(key));
-        replicas.shared.queues.unsynced = left;
+        let postponed: BTreeSet<PartitionKey> = idle.skip(limits::IDLE_LOGS_PER_SYNC_MAX).collect();
+        keys.retain(|key| !postponed.contains(key));
+        replicas.shared.queues.unsynced = postponed;
     }
     keys
 }

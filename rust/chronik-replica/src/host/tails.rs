@@ -10,26 +10,26 @@ use super::replicas::Replicas;
 
 /// The recent entries of one log, as of its replica's last turn.
 #[derive(Clone, Copy, Debug)]
-struct Tail {
+struct TailUsage {
     bytes: usize,
     turn: u64,
 }
 
 /// The logs that hold some, and the sum.
 #[derive(Debug, Default)]
-pub(super) struct Tails {
-    by_key: BTreeMap<PartitionKey, Tail>,
+pub(super) struct TailBudget {
+    by_key: BTreeMap<PartitionKey, TailUsage>,
     bytes: usize,
     turn: u64,
 }
 
-impl Tails {
+impl TailBudget {
     /// A replica has had its turn, and its log holds so many bytes.
-    pub(super) fn note(&mut self, key: PartitionKey, bytes: usize) {
+    pub(super) fn record(&mut self, key: PartitionKey, bytes: usize) {
         if bytes == 0 {
             return self.forget(key);
         }
-        let before = self.by_key.insert(key, Tail { bytes, turn: self.turn });
+        let before = self.by_key.insert(key, TailUsage { bytes, turn: self.turn });
         self.bytes = self.bytes + bytes - before.map_or(0, |tail| tail.bytes);
     }
 
@@ -39,15 +39,15 @@ impl Tails {
 
     /// The end of a turn. Beyond the budget the logs that were used longest ago let go, until a quarter of it is free:
     /// then as much has to be written before the replicas are gone through again.
-    pub(super) fn bound(&mut self, replicas: &mut Replicas) {
+    pub(super) fn enforce(&mut self, replicas: &mut Replicas) {
         self.turn += 1;
         let max_bytes = replicas.shared.env.config.tail_bytes_max;
         if self.bytes <= max_bytes || is_injected(Mutant::TailsUnbounded) {
             return;
         }
-        let mut holders: Vec<_> = self.by_key.iter().map(|(key, tail)| (tail.turn, *key)).collect();
-        holders.sort_unstable();
-        for (_, key) in holders {
+        let mut by_last_use: Vec<_> = self.by_key.iter().map(|(key, tail)| (tail.turn, *key)).collect();
+        by_last_use.sort_unstable();
+        for (_, key) in by_last_use {
             if self.bytes <= max_bytes / 4 * 3 {
                 break;
             }

@@ -10,20 +10,20 @@ use chronik_wire::types::PartitionKey;
 use crate::error::ReplicaError;
 
 #[derive(Debug)]
-struct Failure {
+struct OpenFailure {
     dir: String,
     reason: String,
 }
 
 /// What could not be opened, and why.
 #[derive(Debug, Default)]
-pub(super) struct Unopened {
-    failures: BTreeMap<PartitionKey, Failure>,
+pub(super) struct UnopenedReplicas {
+    failures: BTreeMap<PartitionKey, OpenFailure>,
 }
 
-impl Unopened {
-    pub(super) fn note(&mut self, key: PartitionKey, dir: String, error: &ReplicaError) {
-        self.failures.insert(key, Failure { dir, reason: error.to_string() });
+impl UnopenedReplicas {
+    pub(super) fn insert(&mut self, key: PartitionKey, dir: String, error: &ReplicaError) {
+        self.failures.insert(key, OpenFailure { dir, reason: error.to_string() });
     }
 
     /// Forgets a replica, because it is there now or belongs here no more. Its directory, if it was known.

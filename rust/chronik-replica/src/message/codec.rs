@@ -12,7 +12,7 @@ use chronik_wire::codec::{DecodeError, DecodeErrorKind, Reader, put_unsigned_var
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::{ConfState, Entry, EntryType, Message, MessageType, Snapshot};
 
-use super::{Comparison, ReadIndexOutcome, ReplicaMessage};
+use super::{ChecksumComparison, ReadIndexOutcome, ReplicaMessage};
 use crate::checksum::Checkpoint;
 use crate::entry;
 use crate::limits;
@@ -22,7 +22,7 @@ const RAFT: u8 = 1;
 const READ_INDEX_REQUEST: u8 = 2;
 const READ_INDEX_RESPONSE: u8 = 3;
 const HIBERNATE: u8 = 4;
-const LEARNER: u8 = 5;
+const LEARNER_RESPONSE: u8 = 5;
 const PREFIX_REQUEST: u8 = 6;
 const PREFIX_CHUNK: u8 = 7;
 const CHECKSUM: u8 = 8;
@@ -47,10 +47,10 @@ const SNAPSHOT: u8 = 2;
 
 const DATA: u8 = 0;
 const CONTROL: u8 = 1;
-const MEMBERS: u8 = 2;
+const MEMBER_CHANGE: u8 = 2;
 
 /// Raft's message types and their bytes. What is missing here is never sent and never accepted.
-const TYPES: [(MessageType, u8); 10] = [
+const RAFT_MESSAGE_TYPES: [(MessageType, u8); 10] = [
     (MessageType::MsgAppend, 1),
     (MessageType::MsgAppendResponse, 2),
     (MessageType::MsgRequestVote, 3),
@@ -65,19 +65,19 @@ const TYPES: [(MessageType, u8); 10] = [
 
 /// Whether a raft message may leave this node.
 pub(crate) fn is_sendable(kind: MessageType) -> bool {
-    TYPES.iter().any(|(known, _)| *known == kind)
+    RAFT_MESSAGE_TYPES.iter().any(|(known, _)| *known == kind)
 }
 
 impl ReplicaMessage {
     /// The message as pieces: the head first, then the payloads as they are, not copied. A receiver decodes their
     /// concatenation.
     pub fn encode(&self) -> Vec<Bytes> {
-        self.encode_behind(BytesMut::new())
+        self.encode_with_header(BytesMut::new())
     }
 
-    /// The same with a first piece that begins with `head`.
-    pub fn encode_behind(&self, head: BytesMut) -> Vec<Bytes> {
-        encode(self, head)
+    /// The same with a first piece that begins with `header`.
+    pub fn encode_with_header(&self, header: BytesMut) -> Vec<Bytes> {
+        encode(self, header)
     }
 
     /// Decodes one whole message. Payloads are slices of `bytes`.
@@ -89,83 +89,87 @@ impl ReplicaMessage {
     }
 }
 
-fn encode(message: &ReplicaMessage, mut head: BytesMut) -> Vec<Bytes> {
+fn encode(message: &ReplicaMessage, mut header: BytesMut) -> Vec<Bytes> {
     // The head's place, and room for one payload.
     let mut buffers = Vec::with_capacity(2);
     buffers.push(Bytes::new());
     match message {
-        ReplicaMessage::Raft(message) => encode_raft(RAFT, message, &mut head, &mut buffers),
-        ReplicaMessage::Learner(message) => encode_raft(LEARNER, message, &mut head, &mut buffers),
+        ReplicaMessage::Raft(message) => encode_raft(RAFT, message, &mut header, &mut buffers),
+        ReplicaMessage::LearnerResponse(message) => {
+            encode_raft(LEARNER_RESPONSE, message, &mut header, &mut buffers)
+        }
         ReplicaMessage::ReadIndexRequest { request_id, wait_ms } => {
-            head.put_u8(READ_INDEX_REQUEST);
-            put_unsigned_varlong(&mut head, *request_id);
-            put_unsigned_varlong(&mut head, u64::from(*wait_ms));
+            header.put_u8(READ_INDEX_REQUEST);
+            put_unsigned_varlong(&mut header, *request_id);
+            put_unsigned_varlong(&mut header, u64::from(*wait_ms));
         }
         ReplicaMessage::ReadIndexResponse { request_id, outcome } => {
-            head.put_u8(READ_INDEX_RESPONSE);
-            put_unsigned_varlong(&mut head, *request_id);
-            encode_outcome(outcome, &mut head);
+            header.put_u8(READ_INDEX_RESPONSE);
+            put_unsigned_varlong(&mut header, *request_id);
+            encode_outcome(outcome, &mut header);
         }
         ReplicaMessage::SnapshotOffer { message, id } => {
-            encode_raft(SNAPSHOT_OFFER, message, &mut head, &mut buffers);
+            encode_raft(SNAPSHOT_OFFER, message, &mut header, &mut buffers);
             assert_eq!(buffers.len(), 1, "an offer has no payload");
-            encode_snapshot_id(id, &mut head);
+            encode_snapshot_id(id, &mut header);
         }
         ReplicaMessage::SnapshotRequest { id, position, length } => {
-            head.put_u8(SNAPSHOT_REQUEST);
-            encode_chunk_head(id, *position, *length, &mut head);
+            header.put_u8(SNAPSHOT_REQUEST);
+            encode_chunk_header(id, *position, *length, &mut header);
         }
         ReplicaMessage::SnapshotChunk { id, position, bytes } => {
-            head.put_u8(SNAPSHOT_CHUNK);
-            encode_chunk_head(id, *position, bytes.len(), &mut head);
+            header.put_u8(SNAPSHOT_CHUNK);
+            encode_chunk_header(id, *position, bytes.len(), &mut header);
             buffers.push(bytes.clone());
         }
         ReplicaMessage::PrefixRequest { position: prefix_position } => {
-            head.put_u8(PREFIX_REQUEST);
-            encode_prefix_position(prefix_position, &mut head);
+            header.put_u8(PREFIX_REQUEST);
+            encode_prefix_position(prefix_position, &mut header);
         }
         ReplicaMessage::PrefixChunk { position: prefix_position, bytes } => {
-            head.put_u8(PREFIX_CHUNK);
-            encode_prefix_position(prefix_position, &mut head);
-            put_unsigned_varlong(&mut head, bytes.len() as u64);
+            header.put_u8(PREFIX_CHUNK);
+            encode_prefix_position(prefix_position, &mut header);
+            put_unsigned_varlong(&mut header, bytes.len() as u64);
             if !bytes.is_empty() {
                 buffers.push(bytes.clone());
             }
         }
         ReplicaMessage::Checksum { term, checkpoint, wants_reply } => {
-            head.put_u8(CHECKSUM);
-            put_unsigned_varlong(&mut head, term.0);
-            encode_checkpoint(checkpoint, &mut head);
-            head.put_u8(u8::from(*wants_reply));
+            header.put_u8(CHECKSUM);
+            put_unsigned_varlong(&mut header, term.0);
+            encode_checkpoint(checkpoint, &mut header);
+            header.put_u8(u8::from(*wants_reply));
         }
         ReplicaMessage::ChecksumReply { term, member, index, result } => {
-            head.put_u8(CHECKSUM_REPLY);
-            [term.0, *member, index.0].into_iter().for_each(|number| put_unsigned_varlong(&mut head, number));
-            head.put_u8(match result {
-                Comparison::Match => MATCH,
-                Comparison::Mismatch => MISMATCH,
-                Comparison::Unknown => UNKNOWN,
+            header.put_u8(CHECKSUM_REPLY);
+            [term.0, *member, index.0]
+                .into_iter()
+                .for_each(|number| put_unsigned_varlong(&mut header, number));
+            header.put_u8(match result {
+                ChecksumComparison::Match => MATCH,
+                ChecksumComparison::Mismatch => MISMATCH,
+                ChecksumComparison::Unknown => UNKNOWN,
             });
         }
         ReplicaMessage::Diverged { member } => {
-            head.put_u8(DIVERGED);
-            put_unsigned_varlong(&mut head, *member);
+            header.put_u8(DIVERGED);
+            put_unsigned_varlong(&mut header, *member);
         }
         ReplicaMessage::Hibernate { term, index, checksum } => {
-            head.put_u8(if checksum.is_some() { HIBERNATE_WITH_CHECKSUM } else { HIBERNATE });
-            put_unsigned_varlong(&mut head, term.0);
-            put_unsigned_varlong(&mut head, index.0);
-            checksum.iter().for_each(|checksum| head.put_u64(*checksum));
+            header.put_u8(if checksum.is_some() { HIBERNATE_WITH_CHECKSUM } else { HIBERNATE });
+            put_unsigned_varlong(&mut header, term.0);
+            put_unsigned_varlong(&mut header, index.0);
+            checksum.iter().for_each(|checksum| header.put_u64(*checksum));
         }
     }
-    buffers[0] = head.freeze();
+    buffers[0] = header.freeze();
     buffers
 }
 
-fn encode_snapshot_id(id: &SnapshotId, head: &mut BytesMut) {
-    put_unsigned_varlong(head, id.index.0);
-    put_unsigned_varlong(head, id.length as u64);
-    head.put_u32(id.crc);
+fn encode_snapshot_id(id: &SnapshotId, header: &mut BytesMut) {
+    put_unsigned_varlong(header, id.index.0);
+    put_unsigned_varlong(header, id.length as u64);
+    header.put_u32(id.crc);
 }
 
 fn decode_snapshot_id(reader: &mut Reader) -> Result<SnapshotId, DecodeError> {
@@ -177,13 +181,13 @@ fn decode_snapshot_id(reader: &mut Reader) -> Result<SnapshotId, DecodeError> {
     })
 }
 
-fn encode_chunk_head(id: &SnapshotId, position: usize, length: usize, head: &mut BytesMut) {
-    encode_snapshot_id(id, head);
-    put_unsigned_varlong(head, position as u64);
-    put_unsigned_varlong(head, length as u64);
+fn encode_chunk_header(id: &SnapshotId, position: usize, length: usize, header: &mut BytesMut) {
+    encode_snapshot_id(id, header);
+    put_unsigned_varlong(header, position as u64);
+    put_unsigned_varlong(header, length as u64);
 }
 
-fn decode_chunk_head(reader: &mut Reader) -> Result<(SnapshotId, usize, usize), DecodeError> {
+fn decode_chunk_header(reader: &mut Reader) -> Result<(SnapshotId, usize, usize), DecodeError> {
     let id = decode_snapshot_id(reader)?;
     reader.at("snapshot chunk");
     Ok((id, reader.read_bounded(id.length)?, reader.read_bounded(limits::SNAPSHOT_CHUNK_BYTES_MAX)?))
@@ -202,11 +206,11 @@ fn decode_offer(reader: &mut Reader) -> Result<ReplicaMessage, DecodeError> {
     Ok(ReplicaMessage::SnapshotOffer { message, id })
 }
 
-fn encode_prefix_position(prefix_position: &PrefixPosition, head: &mut BytesMut) {
-    put_varlong(head, prefix_position.up_to.0);
-    put_varlong(head, prefix_position.tombstones_below.0);
-    put_unsigned_varlong(head, u64::from(prefix_position.file));
-    put_unsigned_varlong(head, prefix_position.position);
+fn encode_prefix_position(prefix_position: &PrefixPosition, header: &mut BytesMut) {
+    put_varlong(header, prefix_position.up_to.0);
+    put_varlong(header, prefix_position.tombstones_below.0);
+    put_unsigned_varlong(header, u64::from(prefix_position.file));
+    put_unsigned_varlong(header, prefix_position.position);
 }
 
 fn decode_prefix_position(reader: &mut Reader) -> Result<PrefixPosition, DecodeError> {
@@ -219,38 +223,38 @@ fn decode_prefix_position(reader: &mut Reader) -> Result<PrefixPosition, DecodeE
     })
 }
 
-fn encode_checkpoint(checkpoint: &Checkpoint, head: &mut BytesMut) {
-    put_unsigned_varlong(head, checkpoint.index.0);
-    head.put_u64(checkpoint.checksum);
+fn encode_checkpoint(checkpoint: &Checkpoint, header: &mut BytesMut) {
+    put_unsigned_varlong(header, checkpoint.index.0);
+    header.put_u64(checkpoint.checksum);
 }
 
 fn decode_checkpoint(reader: &mut Reader) -> Result<Checkpoint, DecodeError> {
     Ok(Checkpoint { index: Index(reader.read_unsigned_varlong()?), checksum: reader.read_u64()? })
 }
 
-fn encode_outcome(outcome: &ReadIndexOutcome, head: &mut BytesMut) {
+fn encode_outcome(outcome: &ReadIndexOutcome, header: &mut BytesMut) {
     match outcome {
         ReadIndexOutcome::Ok { index, term, checkpoint } => {
-            head.put_u8(if checkpoint.is_some() { OK_WITH_CHECKPOINT } else { OK });
-            put_unsigned_varlong(head, index.0);
-            put_unsigned_varlong(head, term.0);
-            checkpoint.iter().for_each(|checkpoint| encode_checkpoint(checkpoint, head));
+            header.put_u8(if checkpoint.is_some() { OK_WITH_CHECKPOINT } else { OK });
+            put_unsigned_varlong(header, index.0);
+            put_unsigned_varlong(header, term.0);
+            checkpoint.iter().for_each(|checkpoint| encode_checkpoint(checkpoint, header));
         }
         ReadIndexOutcome::NotLeader { hint } => {
-            head.put_u8(NOT_LEADER);
-            put_varlong(head, hint.map_or(-1, |node| i64::from(node.0)));
+            header.put_u8(NOT_LEADER);
+            put_varlong(header, hint.map_or(-1, |node| i64::from(node.0)));
         }
-        ReadIndexOutcome::NotReady => head.put_u8(NOT_READY),
+        ReadIndexOutcome::NotReady => header.put_u8(NOT_READY),
     }
 }
 
-fn encode_raft(mark: u8, message: &Message, head: &mut BytesMut, buffers: &mut Vec<Bytes>) {
+fn encode_raft(message_kind: u8, message: &Message, header: &mut BytesMut, buffers: &mut Vec<Bytes>) {
     let kind = message.get_msg_type();
-    let byte = TYPES.iter().find(|(known, _)| *known == kind).map(|(_, byte)| *byte);
+    let byte = RAFT_MESSAGE_TYPES.iter().find(|(known, _)| *known == kind).map(|(_, byte)| *byte);
     let has_snapshot = kind == MessageType::MsgSnapshot;
-    head.put_u8(mark);
-    head.put_u8(byte.expect("only sendable raft messages reach the codec"));
-    head.put_u8(if message.reject { REJECT } else { 0 } | if has_snapshot { SNAPSHOT } else { 0 });
+    header.put_u8(message_kind);
+    header.put_u8(byte.expect("only sendable raft messages reach the codec"));
+    header.put_u8(if message.reject { REJECT } else { 0 } | if has_snapshot { SNAPSHOT } else { 0 });
     for number in [
         message.to,
         message.from,
@@ -262,12 +266,12 @@ fn encode_raft(mark: u8, message: &Message, head: &mut BytesMut, buffers: &mut V
         message.reject_hint,
         message.request_snapshot,
     ] {
-        put_unsigned_varlong(head, number);
+        put_unsigned_varlong(header, number);
     }
-    put_varlong(head, message.priority);
-    put_unsigned_varlong(head, message.context.len() as u64);
-    head.put_slice(&message.context);
-    put_unsigned_varlong(head, message.get_entries().len() as u64);
+    put_varlong(header, message.priority);
+    put_unsigned_varlong(header, message.context.len() as u64);
+    header.put_slice(&message.context);
+    put_unsigned_varlong(header, message.get_entries().len() as u64);
     for (position, entry) in message.get_entries().iter().enumerate() {
         assert_eq!(entry.index, message.index + 1 + position as u64, "entries of an append are contiguous");
         assert_eq!(
@@ -275,13 +279,13 @@ fn encode_raft(mark: u8, message: &Message, head: &mut BytesMut, buffers: &mut V
             EntryType::EntryNormal,
             "raft never sees a change of members as one"
         );
-        head.put_u8(match entry {
+        header.put_u8(match entry {
             entry if entry::is_control(entry) => CONTROL,
-            entry if entry::is_members(entry) => MEMBERS,
+            entry if entry::is_member_change(entry) => MEMBER_CHANGE,
             _ => DATA,
         });
-        put_unsigned_varlong(head, entry.term);
-        put_unsigned_varlong(head, entry.data.len() as u64);
+        put_unsigned_varlong(header, entry.term);
+        put_unsigned_varlong(header, entry.data.len() as u64);
         if !entry.data.is_empty() {
             buffers.push(entry.data.clone());
         }
@@ -290,13 +294,13 @@ fn encode_raft(mark: u8, message: &Message, head: &mut BytesMut, buffers: &mut V
         let snapshot = message.get_snapshot();
         let metadata = snapshot.get_metadata();
         let state = metadata.get_conf_state();
-        put_unsigned_varlong(head, metadata.index);
-        put_unsigned_varlong(head, metadata.term);
+        put_unsigned_varlong(header, metadata.index);
+        put_unsigned_varlong(header, metadata.term);
         for members in [state.get_voters(), state.get_learners()] {
-            put_unsigned_varlong(head, members.len() as u64);
-            members.iter().for_each(|member| put_unsigned_varlong(head, *member));
+            put_unsigned_varlong(header, members.len() as u64);
+            members.iter().for_each(|member| put_unsigned_varlong(header, *member));
         }
-        put_unsigned_varlong(head, snapshot.data.len() as u64);
+        put_unsigned_varlong(header, snapshot.data.len() as u64);
         if !snapshot.data.is_empty() {
             buffers.push(snapshot.data.clone());
         }
@@ -312,7 +316,7 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
     reader.at("message");
     let message = match reader.read_u8()? {
         RAFT => ReplicaMessage::Raft(decode_raft(&mut reader)?),
-        LEARNER => ReplicaMessage::Learner(decode_raft(&mut reader)?),
+        LEARNER_RESPONSE => ReplicaMessage::LearnerResponse(decode_raft(&mut reader)?),
         READ_INDEX_REQUEST => ReplicaMessage::ReadIndexRequest {
             request_id: reader.read_unsigned_varlong()?,
             wait_ms: reader.read_unsigned_varint()?,
@@ -323,11 +327,11 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
         },
         SNAPSHOT_OFFER => decode_offer(&mut reader)?,
         SNAPSHOT_REQUEST => {
-            let (id, position, length) = decode_chunk_head(&mut reader)?;
+            let (id, position, length) = decode_chunk_header(&mut reader)?;
             ReplicaMessage::SnapshotRequest { id, position, length }
         }
         SNAPSHOT_CHUNK => {
-            let (id, position, length) = decode_chunk_head(&mut reader)?;
+            let (id, position, length) = decode_chunk_header(&mut reader)?;
             ReplicaMessage::SnapshotChunk { id, position, bytes: reader.take(length)? }
         }
         PREFIX_REQUEST => ReplicaMessage::PrefixRequest { position: decode_prefix_position(&mut reader)? },
@@ -346,9 +350,9 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
             member: reader.read_unsigned_varlong()?,
             index: Index(reader.read_unsigned_varlong()?),
             result: match reader.read_u8()? {
-                MATCH => Comparison::Match,
-                MISMATCH => Comparison::Mismatch,
-                UNKNOWN => Comparison::Unknown,
+                MATCH => ChecksumComparison::Match,
+                MISMATCH => ChecksumComparison::Mismatch,
+                UNKNOWN => ChecksumComparison::Unknown,
                 other => return Err(DecodeError::unknown("checksum comparison", other)),
             },
         },
@@ -384,7 +388,7 @@ fn decode_outcome(reader: &mut Reader) -> Result<ReadIndexOutcome, DecodeError> 
 fn decode_raft(reader: &mut Reader) -> Result<Message, DecodeError> {
     reader.at("raft message");
     let byte = reader.read_u8()?;
-    let kind = TYPES.iter().find(|(_, known)| *known == byte).map(|(kind, _)| *kind);
+    let kind = RAFT_MESSAGE_TYPES.iter().find(|(_, known)| *known == byte).map(|(kind, _)| *kind);
     let kind = kind.ok_or(DecodeError::unknown("raft message type", byte))?;
     let flags = reader.read_u8()?;
     if flags & !(REJECT | SNAPSHOT) != 0 || (flags & SNAPSHOT != 0) != (kind == MessageType::MsgSnapshot) {
@@ -409,8 +413,8 @@ fn decode_raft(reader: &mut Reader) -> Result<Message, DecodeError> {
     message.priority = reader.read_varlong()?;
     let context_bytes = reader.read_bounded(limits::MESSAGE_CONTEXT_BYTES_MAX)?;
     message.context = reader.take(context_bytes)?;
-    let mut entries = decode_entry_heads(reader, message.index)?;
-    let snapshot = if flags & SNAPSHOT != 0 { Some(decode_snapshot_head(reader)?) } else { None };
+    let mut entries = decode_entry_headers(reader, message.index)?;
+    let snapshot = if flags & SNAPSHOT != 0 { Some(decode_snapshot_header(reader)?) } else { None };
     for (entry, len) in &mut entries {
         entry.data = reader.take(*len)?;
     }
@@ -422,28 +426,31 @@ fn decode_raft(reader: &mut Reader) -> Result<Message, DecodeError> {
     Ok(message)
 }
 
-fn decode_entry_heads(reader: &mut Reader, before: u64) -> Result<Vec<(Entry, usize)>, DecodeError> {
-    const HEAD_BYTES_MIN: usize = 3;
-    let count = reader.read_count(limits::MESSAGE_ENTRIES_MAX, HEAD_BYTES_MIN)?;
+fn decode_entry_headers(
+    reader: &mut Reader,
+    previous_index: u64,
+) -> Result<Vec<(Entry, usize)>, DecodeError> {
+    const HEADER_BYTES_MIN: usize = 3;
+    let count = reader.read_count(limits::MESSAGE_ENTRIES_MAX, HEADER_BYTES_MIN)?;
     let mut entries = Vec::with_capacity(count);
     for position in 0..count as u64 {
         let mut entry = Entry::default();
         match reader.read_u8()? {
             DATA => {}
             CONTROL => entry::mark_control(&mut entry),
-            MEMBERS => entry::mark_members(&mut entry),
+            MEMBER_CHANGE => entry::mark_member_change(&mut entry),
             other => return Err(DecodeError::unknown("entry kind", other)),
         }
         entry.term = reader.read_unsigned_varlong()?;
-        let index = before.checked_add(1 + position);
-        entry.index = index.ok_or(DecodeError::unknown("index before the entries", before))?;
+        let index = previous_index.checked_add(1 + position);
+        entry.index = index.ok_or(DecodeError::unknown("index before the entries", previous_index))?;
         let len = reader.read_bounded(limits::MESSAGE_BYTES_MAX)?;
         entries.push((entry, len));
     }
     Ok(entries)
 }
 
-fn decode_snapshot_head(reader: &mut Reader) -> Result<(Snapshot, usize), DecodeError> {
+fn decode_snapshot_header(reader: &mut Reader) -> Result<(Snapshot, usize), DecodeError> {
     let mut snapshot = Snapshot::default();
     snapshot.mut_metadata().index = reader.read_unsigned_varlong()?;
     snapshot.mut_metadata().term = reader.read_unsigned_varlong()?;
@@ -466,12 +473,12 @@ mod tests {
 
     fn round_trip(message: ReplicaMessage) {
         let buffers = message.encode();
-        let whole: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.to_vec()).collect();
-        assert_eq!(ReplicaMessage::decode(Bytes::from(whole.clone())).unwrap(), message);
-        for cut in 0..whole.len() {
-            assert!(ReplicaMessage::decode(Bytes::from(whole[..cut].to_vec())).is_err(), "cut at {cut}");
+        let encoded: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.to_vec()).collect();
+        assert_eq!(ReplicaMessage::decode(Bytes::from(encoded.clone())).unwrap(), message);
+        for cut in 0..encoded.len() {
+            assert!(ReplicaMessage::decode(Bytes::from(encoded[..cut].to_vec())).is_err(), "cut at {cut}");
         }
-        let mut longer = whole;
+        let mut longer = encoded;
         longer.push(0);
         assert!(ReplicaMessage::decode(Bytes::from(longer)).is_err());
     }
@@ -490,19 +497,19 @@ mod tests {
         (noop.index, noop.term) = (1_000_003, 301);
         let mut members = Entry::default();
         (members.index, members.term, members.data) = (1_000_004, 301, Bytes::from_static(b"members"));
-        entry::mark_members(&mut members);
+        entry::mark_member_change(&mut members);
         message.set_entries(vec![batch, control, noop, members].into());
         message
     }
 
     #[test]
-    fn every_message_round_trips_and_no_prefix_decodes() {
+    fn every_message_round_trips_and_truncated_ones_are_rejected() {
         round_trip(ReplicaMessage::Raft(append()));
         let mut reply = Message::default();
         reply.set_msg_type(MessageType::MsgHeartbeatResponse);
         (reply.reject, reply.reject_hint, reply.priority) = (true, 7, -3);
         reply.context = Bytes::from_static(&[9; 24]);
-        round_trip(ReplicaMessage::Learner(reply.clone()));
+        round_trip(ReplicaMessage::LearnerResponse(reply.clone()));
         round_trip(ReplicaMessage::Raft(reply));
         let mut install = Message::default();
         install.set_msg_type(MessageType::MsgSnapshot);
@@ -521,7 +528,7 @@ mod tests {
         let outcome = ReadIndexOutcome::Ok { index: Index(5), term: Term(6), checkpoint: Some(checkpoint) };
         round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
         round_trip(ReplicaMessage::Checksum { term: Term(6), checkpoint, wants_reply: true });
-        for result in [Comparison::Match, Comparison::Mismatch, Comparison::Unknown] {
+        for result in [ChecksumComparison::Match, ChecksumComparison::Mismatch, ChecksumComparison::Unknown] {
             round_trip(ReplicaMessage::ChecksumReply { term: Term(6), member: 2, index: Index(4), result });
         }
         round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: Some(7) });
@@ -544,7 +551,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_keep_their_bytes() {
+    fn wire_format_is_stable() {
         let encoded = |message: ReplicaMessage| message.encode().concat();
         let mut install = Message::default();
         install.set_msg_type(MessageType::MsgSnapshot);
@@ -561,7 +568,7 @@ mod tests {
               \x02\x05\x01\xac\x02\x07\x00\xad\x02\x00\x02\xad\x02\x07batchcontrolmembers"
         );
         assert_eq!(
-            encoded(ReplicaMessage::Learner(install)),
+            encoded(ReplicaMessage::LearnerResponse(install)),
             b"\x05\x05\x02\x00\x00\x00\x00\x00\x00\x00\xc8\x01\x00\x05\x07context\x00M\x00\x03\x01\x02\
               \x83\x80\x80\x80\x10\x00\x05state"
         );
@@ -607,10 +614,10 @@ mod tests {
         #[test]
         fn garbled_appends_never_panic(at in 0usize..40, byte in any::<u8>()) {
             let buffers = ReplicaMessage::Raft(append()).encode();
-            let mut whole: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.to_vec()).collect();
-            let at = at % whole.len();
-            whole[at] = byte;
-            let _ = ReplicaMessage::decode(Bytes::from(whole));
+            let mut encoded: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.to_vec()).collect();
+            let at = at % encoded.len();
+            encoded[at] = byte;
+            let _ = ReplicaMessage::decode(Bytes::from(encoded));
         }
     }
 }

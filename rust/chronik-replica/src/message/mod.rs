@@ -44,7 +44,7 @@ pub enum ReadIndexOutcome {
 
 /// The result of comparing a leader's log with a follower's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Comparison {
+pub enum ChecksumComparison {
     /// The logs are equal up to the index.
     Match,
     /// The logs differ at or before the index.
@@ -60,7 +60,7 @@ pub enum ReplicaMessage {
     Raft(Message),
     /// The answer of a member without a vote to an append or a heartbeat: it tells the leader what to send next and
     /// counts towards no quorum.
-    Learner(Message),
+    LearnerResponse(Message),
     /// "What is the commit index, and do you still lead?"
     ReadIndexRequest {
         /// Chosen by the asker, never used twice.
@@ -130,7 +130,7 @@ pub enum ReplicaMessage {
         /// The last entry compared.
         index: Index,
         /// The result.
-        result: Comparison,
+        result: ChecksumComparison,
     },
     /// The log of a member differs from that of the majority. Sent to that member, and by it once it has stopped.
     Diverged {
@@ -157,7 +157,7 @@ pub enum DurableResponse {
         term: Term,
     },
     /// It has persisted the receiver's log.
-    Holds {
+    Acknowledgement {
         /// In this term.
         term: Term,
         /// Up to this entry.
@@ -178,7 +178,7 @@ impl ReplicaMessage {
                 ..
             } => Level::V2,
             ReplicaMessage::Raft(_)
-            | ReplicaMessage::Learner(_)
+            | ReplicaMessage::LearnerResponse(_)
             | ReplicaMessage::ReadIndexRequest { .. }
             | ReplicaMessage::ReadIndexResponse { .. }
             | ReplicaMessage::PrefixRequest { .. }
@@ -221,7 +221,7 @@ impl ReplicaMessage {
             ReplicaMessage::Raft(message) => {
                 !matches!(message.get_msg_type(), MessageType::MsgAppend | MessageType::MsgSnapshot)
             }
-            ReplicaMessage::Learner(_)
+            ReplicaMessage::LearnerResponse(_)
             | ReplicaMessage::SnapshotRequest { .. }
             | ReplicaMessage::ReadIndexRequest { .. }
             | ReplicaMessage::ChecksumReply { .. }
@@ -244,7 +244,7 @@ impl ReplicaMessage {
             _ if message.reject => None,
             MessageType::MsgRequestVoteResponse => Some(DurableResponse::Vote { term }),
             MessageType::MsgAppendResponse => {
-                Some(DurableResponse::Holds { term, index: Index(message.index) })
+                Some(DurableResponse::Acknowledgement { term, index: Index(message.index) })
             }
             _ => None,
         }
@@ -252,16 +252,16 @@ impl ReplicaMessage {
 
     /// About how many bytes the message holds; exact enough for bounds.
     pub fn size_bytes(&self) -> usize {
-        const HEAD: usize = 64;
+        const HEADER_BYTES: usize = 64;
         match self {
-            ReplicaMessage::Raft(message) | ReplicaMessage::Learner(message) => {
+            ReplicaMessage::Raft(message) | ReplicaMessage::LearnerResponse(message) => {
                 let entries: usize = message.get_entries().iter().map(|entry| entry.data.len() + 16).sum();
-                HEAD + entries + message.get_snapshot().data.len()
+                HEADER_BYTES + entries + message.get_snapshot().data.len()
             }
             ReplicaMessage::PrefixChunk { bytes, .. } | ReplicaMessage::SnapshotChunk { bytes, .. } => {
-                HEAD + bytes.len()
+                HEADER_BYTES + bytes.len()
             }
-            _ => HEAD,
+            _ => HEADER_BYTES,
         }
     }
 }

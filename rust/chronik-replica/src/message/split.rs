@@ -11,12 +11,12 @@ use crate::limits;
 
 /// What an entry counts beside its data. Portions of empty entries stay below
 /// [`MESSAGE_ENTRIES_MAX`](limits::MESSAGE_ENTRIES_MAX), too.
-const ENTRY_HEAD_BYTES: u64 = 16;
+const ENTRY_OVERHEAD_BYTES: u64 = 16;
 
 /// Whether a message has several entries and exceeds [`APPEND_MESSAGE_BYTES_MAX`](limits::APPEND_MESSAGE_BYTES_MAX).
 pub(crate) fn is_oversized(message: &Message) -> bool {
     let entries = message.get_entries();
-    entries.len() > 1 && entries.iter().map(cost).sum::<u64>() > limits::APPEND_MESSAGE_BYTES_MAX
+    entries.len() > 1 && entries.iter().map(entry_size).sum::<u64>() > limits::APPEND_MESSAGE_BYTES_MAX
 }
 
 /// Splits an append into consecutive appends that are not oversized.
@@ -25,22 +25,22 @@ pub(crate) fn split_append(mut message: Message) -> Vec<Message> {
     let mut chunk = Vec::new();
     let mut chunk_bytes = 0;
     for entry in message.take_entries() {
-        if !chunk.is_empty() && chunk_bytes + cost(&entry) > limits::APPEND_MESSAGE_BYTES_MAX {
+        if !chunk.is_empty() && chunk_bytes + entry_size(&entry) > limits::APPEND_MESSAGE_BYTES_MAX {
             chunks.push(next_chunk(&mut message, std::mem::take(&mut chunk)));
             chunk_bytes = 0;
         }
-        chunk_bytes += cost(&entry);
+        chunk_bytes += entry_size(&entry);
         chunk.push(entry);
     }
     chunks.push(next_chunk(&mut message, chunk));
     chunks
 }
 
-/// An append of `entries`, which follow the position of `head`; the head moves behind them.
-fn next_chunk(head: &mut Message, entries: Vec<Entry>) -> Message {
-    let mut chunk = head.clone();
+/// An append of `entries`, which follow the position of `template`; the head moves behind them.
+fn next_chunk(template: &mut Message, entries: Vec<Entry>) -> Message {
+    let mut chunk = template.clone();
     if let Some(last) = entries.last() {
-        (head.index, head.log_term) = (last.index, last.term);
+        (template.index, template.log_term) = (last.index, last.term);
     }
     chunk.set_entries(entries.into());
     chunk
@@ -61,8 +61,8 @@ pub(super) fn merge(first: &mut Message, next: &mut Message) -> bool {
     follows
 }
 
-fn cost(entry: &Entry) -> u64 {
-    entry.data.len() as u64 + ENTRY_HEAD_BYTES
+fn entry_size(entry: &Entry) -> u64 {
+    entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES
 }
 
 #[cfg(test)]
@@ -83,40 +83,40 @@ mod tests {
     }
 
     #[test]
-    fn a_small_append_and_a_single_large_entry_stay_whole() {
+    fn small_append_or_single_large_entry_is_not_oversized() {
         for message in [append(&[]), append(&[10, 20]), append(&[3 << 20])] {
             assert!(!is_oversized(&message));
         }
     }
 
     #[test]
-    fn portions_follow_each_other_and_say_the_same() {
-        let whole = append(&[600 << 10, 400 << 10, 300 << 10, 2 << 20, 0, 5]);
-        let chunks = split_append(whole.clone());
-        assert!(is_oversized(&whole) && !chunks.iter().any(is_oversized));
+    fn split_appends_are_consecutive_and_contain_all_entries() {
+        let original = append(&[600 << 10, 400 << 10, 300 << 10, 2 << 20, 0, 5]);
+        let chunks = split_append(original.clone());
+        assert!(is_oversized(&original) && !chunks.iter().any(is_oversized));
         let lengths: Vec<usize> = chunks.iter().map(|chunk| chunk.get_entries().len()).collect();
         assert_eq!(lengths, [2, 1, 1, 2]);
-        let mut before = (whole.index, whole.log_term);
+        let mut before = (original.index, original.log_term);
         for chunk in &chunks {
             assert_eq!((chunk.index, chunk.log_term), before);
-            assert_eq!((chunk.term, chunk.commit), (whole.term, whole.commit));
+            assert_eq!((chunk.term, chunk.commit), (original.term, original.commit));
             let last = chunk.get_entries().last().unwrap();
             before = (last.index, last.term);
         }
         let entries: Vec<Entry> = chunks.iter().flat_map(|chunk| chunk.get_entries().to_vec()).collect();
-        assert_eq!(entries, whole.get_entries());
+        assert_eq!(entries, original.get_entries());
     }
 
     #[test]
     fn only_appends_that_follow_each_other_are_merged() {
-        let whole = Message { msg_type: MessageType::MsgAppend, ..append(&[600 << 10, 600 << 10]) };
-        let [first, next] = <[Message; 2]>::try_from(split_append(whole.clone())).unwrap();
+        let original = Message { msg_type: MessageType::MsgAppend, ..append(&[600 << 10, 600 << 10]) };
+        let [first, next] = <[Message; 2]>::try_from(split_append(original.clone())).unwrap();
         let merged = |first: &Message, mut next: Message| {
             let mut first = first.clone();
             merge(&mut first, &mut next).then_some(first)
         };
         let later = Message { commit: 10, ..next.clone() };
-        assert_eq!(merged(&first, later), Some(Message { commit: 10, ..whole }));
+        assert_eq!(merged(&first, later), Some(Message { commit: 10, ..original }));
         assert_eq!(merged(&next, first.clone()), None);
         assert_eq!(merged(&first, first.clone()), None, "a repetition");
         assert_eq!(merged(&first, Message { term: 6, ..next.clone() }), None);

@@ -9,44 +9,45 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong, put_varlong};
 use chronik_wire::types::Offset;
 
-use super::table::{Producer, Producers};
-use super::{Aborted, AbortedTransactions, Accepted, Numbers, Stand};
+use super::table::{AppliedProducers, ProducerEntry};
+use super::{AbortedRange, AbortedTransactions, AcceptedBatch, ProducerStatus, SequenceRange};
 use crate::limits;
 
-impl Producers {
+impl AppliedProducers {
     /// Appends the whole table.
     pub(crate) fn encode(&self, out: &mut BytesMut) {
         put_varlong(out, self.clock_ms);
-        out.put_u8(u8::from(self.forgot_some));
+        out.put_u8(u8::from(self.has_removed_producers));
         put_unsigned_varlong(out, self.by_id.len() as u64);
         for (id, producer) in &self.by_id {
             put_varlong(out, *id);
-            encode_stand(out, producer.stand);
+            encode_status(out, producer.status);
             put_varlong(out, producer.timestamp_ms);
-            put_unsigned_varlong(out, producer.used_at.0);
-            put_optional(out, producer.used_ms);
+            put_unsigned_varlong(out, producer.last_used_index.0);
+            put_optional(out, producer.last_used_ms);
             put_unsigned_varlong(out, producer.batches.len() as u64);
             for batch in &producer.batches {
-                put_varlong(out, i64::from(batch.numbers.first));
-                put_varlong(out, i64::from(batch.numbers.last));
+                put_varlong(out, i64::from(batch.sequences.first));
+                put_varlong(out, i64::from(batch.sequences.last));
                 put_varlong(out, batch.base_offset.0);
             }
         }
     }
 
-    /// Reads what [`Producers::encode`] wrote.
-    pub(crate) fn decode(reader: &mut Reader) -> Result<Producers, DecodeError> {
+    /// Reads what [`AppliedProducers::encode`] wrote.
+    pub(crate) fn decode(reader: &mut Reader) -> Result<AppliedProducers, DecodeError> {
         const PRODUCER_BYTES_MIN: usize = 8;
         reader.at("producers");
-        let (clock_ms, forgot_some) = (reader.read_varlong()?, reader.read_u8()? != 0);
+        let (clock_ms, has_removed_producers) = (reader.read_varlong()?, reader.read_u8()? != 0);
         let count = reader.read_count(limits::PRODUCERS_MAX, PRODUCER_BYTES_MIN)?;
-        let mut producers = Producers { clock_ms, forgot_some, ..Producers::default() };
+        let mut producers =
+            AppliedProducers { clock_ms, has_removed_producers, ..AppliedProducers::default() };
         for _ in 0..count {
             let id = reader.read_varlong()?;
             let producer = decode_producer(reader)?;
-            match producer.stand.open_since {
-                Some(began) => drop(producers.open.insert(began, id)),
-                None => drop(producers.by_use.insert(producer.used_at, id)),
+            match producer.status.transaction_start {
+                Some(start) => drop(producers.open.insert(start, id)),
+                None => drop(producers.by_last_use.insert(producer.last_used_index, id)),
             }
             producers.by_id.insert(id, producer);
         }
@@ -58,13 +59,13 @@ impl AbortedTransactions {
     /// Appends the whole list. Markers ascend, so each is told by its distance from the one before.
     pub(crate) fn encode(&self, out: &mut BytesMut) {
         put_unsigned_varlong(out, self.0.len() as u64);
-        let mut before = Offset::ZERO;
+        let mut previous = Offset::ZERO;
         for aborted in &self.0 {
             put_varlong(out, aborted.producer);
-            put_unsigned_varlong(out, (aborted.last.0 - before.0) as u64);
+            put_unsigned_varlong(out, (aborted.last.0 - previous.0) as u64);
             put_varlong(out, aborted.last.0 - aborted.first.0);
-            put_varlong(out, aborted.last.0 - aborted.stable.0);
-            before = aborted.last;
+            put_varlong(out, aborted.last.0 - aborted.last_stable.0);
+            previous = aborted.last;
         }
     }
 
@@ -84,40 +85,41 @@ impl AbortedTransactions {
             let next = last.checked_add_unsigned(distance).filter(|next| *next > last || list.is_empty());
             last = next.ok_or(overflow)?;
             let first = Offset(last.saturating_sub(reader.read_varlong()?));
-            let stable = Offset(last.saturating_sub(reader.read_varlong()?));
-            list.push_back(Aborted { producer, first, last: Offset(last), stable });
+            let last_stable = Offset(last.saturating_sub(reader.read_varlong()?));
+            list.push_back(AbortedRange { producer, first, last: Offset(last), last_stable });
         }
         Ok(AbortedTransactions(list))
     }
 }
 
-fn encode_stand(out: &mut BytesMut, stand: Stand) {
-    put_varlong(out, i64::from(stand.epoch));
-    put_varlong(out, i64::from(stand.coordinator_epoch));
-    let open_since = stand.open_since.filter(|_| !is_injected(Mutant::OpenTransactionsNotSaved));
-    put_optional(out, open_since.map(|offset| offset.0));
+fn encode_status(out: &mut BytesMut, status: ProducerStatus) {
+    put_varlong(out, i64::from(status.epoch));
+    put_varlong(out, i64::from(status.coordinator_epoch));
+    let transaction_start =
+        status.transaction_start.filter(|_| !is_injected(Mutant::OpenTransactionsNotSaved));
+    put_optional(out, transaction_start.map(|offset| offset.0));
 }
 
-fn decode_stand(reader: &mut Reader) -> Result<Stand, DecodeError> {
-    Ok(Stand {
+fn decode_status(reader: &mut Reader) -> Result<ProducerStatus, DecodeError> {
+    Ok(ProducerStatus {
         epoch: read_narrow(reader)?,
         coordinator_epoch: read_narrow(reader)?,
-        open_since: read_optional(reader)?.map(Offset),
+        transaction_start: read_optional(reader)?.map(Offset),
     })
 }
 
-fn decode_producer(reader: &mut Reader) -> Result<Producer, DecodeError> {
-    let stand = decode_stand(reader)?;
+fn decode_producer(reader: &mut Reader) -> Result<ProducerEntry, DecodeError> {
+    let status = decode_status(reader)?;
     let timestamp_ms = reader.read_varlong()?;
-    let used_at = Index(reader.read_unsigned_varlong()?);
-    let used_ms = read_optional(reader)?;
+    let last_used_index = Index(reader.read_unsigned_varlong()?);
+    let last_used_ms = read_optional(reader)?;
     let count = reader.read_count(limits::PRODUCER_BATCHES_MAX, 3)?;
     let mut batches = VecDeque::with_capacity(count);
     for _ in 0..count {
-        let numbers = Numbers { first: read_narrow(reader)?, last: read_narrow(reader)? };
-        batches.push_back(Accepted { numbers, base_offset: Offset(reader.read_varlong()?) });
+        let sequences = SequenceRange { first: read_narrow(reader)?, last: read_narrow(reader)? };
+        batches.push_back(AcceptedBatch { sequences, base_offset: Offset(reader.read_varlong()?) });
     }
-    Ok(Producer { stand, batches, timestamp_ms, used_at, used_ms })
+    Ok(ProducerEntry { status, batches, timestamp_ms, last_used_index, last_used_ms })
 }
 
 fn put_optional(out: &mut BytesMut, value: Option<i64>) {
@@ -144,16 +146,16 @@ fn read_narrow<T: TryFrom<i64>>(reader: &mut Reader) -> Result<T, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::producers::{Marker, ProducerBatch};
+    use crate::producers::{ProducerBatch, TransactionMarker};
 
     fn batch(producer: i64, epoch: i16, first: i32) -> ProducerBatch {
-        let numbers = Some(Numbers { first, last: first });
-        ProducerBatch { producer, epoch, numbers, transactional: producer % 3 == 0 }
+        let sequences = Some(SequenceRange { first, last: first });
+        ProducerBatch { producer, epoch, sequences, transactional: producer % 3 == 0 }
     }
 
     #[test]
-    fn a_snapshot_continues_identically() {
-        let mut producers = Producers::default();
+    fn producer_table_round_trips() {
+        let mut producers = AppliedProducers::default();
         for id in 0..20 {
             for first in 0..(id % 7) {
                 let offset = i64::from(id * 10 + first + 1);
@@ -162,35 +164,35 @@ mod tests {
             }
         }
         producers.apply_clock(100, 0);
-        let marker = Marker { producer: 6, epoch: 2, commit: false, coordinator_epoch: 9 };
+        let marker = TransactionMarker { producer: 6, epoch: 2, commit: false, coordinator_epoch: 9 };
         producers.apply_marker(&marker, 7, Index(998));
         producers.apply_batch(&batch(3, 1, 3), Offset(99), 8, Index(999));
         assert!(producers.open_count() > 0);
         let mut out = BytesMut::new();
         producers.encode(&mut out);
         let mut reader = Reader::new(out.freeze());
-        let copy = Producers::decode(&mut reader).unwrap();
+        let copy = AppliedProducers::decode(&mut reader).unwrap();
         reader.finish().unwrap();
         assert_eq!(copy, producers);
     }
 
     #[test]
-    fn the_list_of_aborted_transactions_comes_back_and_must_ascend() {
-        let aborted = |first, last| Aborted {
+    fn aborted_transactions_round_trip_and_must_be_in_ascending_order() {
+        let aborted = |first, last| AbortedRange {
             producer: first,
             first: Offset(first),
             last: Offset(last),
-            stable: Offset(last + 1 - first % 2),
+            last_stable: Offset(last + 1 - first % 2),
         };
         let list = AbortedTransactions(VecDeque::from([aborted(0, 0), aborted(3, 90), aborted(2, 91)]));
         let mut out = BytesMut::new();
         list.encode(&mut out);
-        let whole = out.freeze();
-        let mut reader = Reader::new(whole.clone());
+        let encoded = out.freeze();
+        let mut reader = Reader::new(encoded.clone());
         assert_eq!(AbortedTransactions::decode(&mut reader), Ok(list));
         reader.finish().unwrap();
-        for cut in 0..whole.len() {
-            assert!(AbortedTransactions::decode(&mut Reader::new(whole.slice(..cut))).is_err(), "{cut}");
+        for cut in 0..encoded.len() {
+            assert!(AbortedTransactions::decode(&mut Reader::new(encoded.slice(..cut))).is_err(), "{cut}");
         }
         let mut out = BytesMut::new();
         AbortedTransactions(VecDeque::from([aborted(0, 5), aborted(1, 5)])).encode(&mut out);

@@ -6,72 +6,72 @@ use chronik_log::Index;
 use chronik_wire::types::Offset;
 
 use super::check::check_batch;
-use super::{Accepted, BatchDecision, Marker, ProducerBatch, Stand};
+use super::{AcceptedBatch, BatchDecision, ProducerBatch, ProducerStatus, TransactionMarker};
 use crate::limits;
 
 /// One producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Producer {
-    pub(super) stand: Stand,
+pub(super) struct ProducerEntry {
+    pub(super) status: ProducerStatus,
     /// The newest batches of its epoch, oldest first.
-    pub(super) batches: VecDeque<Accepted>,
+    pub(super) batches: VecDeque<AcceptedBatch>,
     /// Largest timestamp of its newest batch or marker, in milliseconds.
     pub(super) timestamp_ms: i64,
     /// Index of its newest batch or marker: the smallest one makes room when there are too many producers.
-    pub(super) used_at: Index,
+    pub(super) last_used_index: Index,
     /// Wall clock at the first clock entry after its newest batch; `None` until that entry.
-    pub(super) used_ms: Option<i64>,
+    pub(super) last_used_ms: Option<i64>,
 }
 
 /// All producers of one partition, as of the applied index.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Producers {
-    pub(super) by_id: BTreeMap<i64, Producer>,
+pub(crate) struct AppliedProducers {
+    pub(super) by_id: BTreeMap<i64, ProducerEntry>,
     /// Those that may be forgotten: a producer with an open transaction is not among them.
-    pub(super) by_use: BTreeMap<Index, i64>,
+    pub(super) by_last_use: BTreeMap<Index, i64>,
     /// Where the open transactions begin, and whose they are.
     pub(super) open: BTreeMap<Offset, i64>,
     /// The newest clock entry.
     pub(super) clock_ms: i64,
     /// A producer was forgotten once. Until then a transaction of version 2 must start at sequence 0 where its producer
     /// is unknown: anything else is a batch whose predecessor got lost on its way here.
-    pub(super) forgot_some: bool,
+    pub(super) has_removed_producers: bool,
 }
 
-impl Producers {
+impl AppliedProducers {
     /// A table that has forgotten everybody: whatever comes first is accepted.
-    pub(crate) fn forgetful() -> Producers {
-        Producers { forgot_some: true, ..Producers::default() }
+    pub(crate) fn all_expired() -> AppliedProducers {
+        AppliedProducers { has_removed_producers: true, ..AppliedProducers::default() }
     }
 
     /// Judges a batch against the applied state alone.
     pub(crate) fn check(&self, batch: &ProducerBatch) -> BatchDecision {
         if let Some(producer) = self.by_id.get(&batch.producer) {
-            return check_batch(batch, producer.stand, producer.batches.iter());
+            return check_batch(batch, producer.status, producer.batches.iter());
         }
         BatchDecision::Append
     }
 
     /// Whether a producer that is unknown here may have been known once.
-    pub(crate) fn forgot_some(&self) -> bool {
-        self.forgot_some
+    pub(crate) fn has_removed_producers(&self) -> bool {
+        self.has_removed_producers
     }
 
     /// Where a producer stands.
-    pub(crate) fn stand(&self, producer: i64) -> Option<Stand> {
-        self.by_id.get(&producer).map(|producer| producer.stand)
+    pub(crate) fn status(&self, producer: i64) -> Option<ProducerStatus> {
+        self.by_id.get(&producer).map(|producer| producer.status)
     }
 
     /// The remembered batches of a producer's newest epoch, oldest first.
-    pub(super) fn batches(&self, producer: i64) -> impl Iterator<Item = &Accepted> {
+    pub(super) fn batches(&self, producer: i64) -> impl Iterator<Item = &AcceptedBatch> {
         self.by_id.get(&producer).into_iter().flat_map(|producer| &producer.batches)
     }
 
     /// Every producer, by id: where it stands, its last sequence number, its last timestamp.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, Stand, Option<i32>, i64)> + '_ {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, ProducerStatus, Option<i32>, i64)> + '_ {
         self.by_id.iter().map(|(id, producer)| {
-            let last = producer.batches.back().map(|batch| batch.numbers.last);
-            (*id, producer.stand, last, producer.timestamp_ms)
+            let last = producer.batches.back().map(|batch| batch.sequences.last);
+            (*id, producer.status, last, producer.timestamp_ms)
         })
     }
 
@@ -83,14 +83,14 @@ impl Producers {
         timestamp_ms: i64,
         index: Index,
     ) {
-        let before = self.stand(batch.producer).unwrap_or_else(|| Stand::new(batch.epoch));
+        let before = self.status(batch.producer).unwrap_or_else(|| ProducerStatus::new(batch.epoch));
         let after = before.after_batch(batch, base_offset);
-        let producer = self.set_stand(batch.producer, after, timestamp_ms, index);
-        if let Some(numbers) = batch.numbers {
+        let producer = self.update_status(batch.producer, after, timestamp_ms, index);
+        if let Some(sequences) = batch.sequences {
             if producer.batches.len() >= limits::PRODUCER_BATCHES_MAX {
                 producer.batches.pop_front();
             }
-            producer.batches.push_back(Accepted { numbers, base_offset });
+            producer.batches.push_back(AcceptedBatch { sequences, base_offset });
         }
         self.evict_least_recently_used();
     }
@@ -98,14 +98,14 @@ impl Producers {
     /// Records an applied marker. Returns where the transaction began that it ended, if one was open.
     pub(crate) fn apply_marker(
         &mut self,
-        marker: &Marker,
+        marker: &TransactionMarker,
         timestamp_ms: i64,
         index: Index,
     ) -> Option<Offset> {
-        let before = self.stand(marker.producer).unwrap_or_else(|| Stand::new(marker.epoch));
-        self.set_stand(marker.producer, before.after_marker(marker), timestamp_ms, index);
+        let before = self.status(marker.producer).unwrap_or_else(|| ProducerStatus::new(marker.epoch));
+        self.update_status(marker.producer, before.after_marker(marker), timestamp_ms, index);
         self.evict_least_recently_used();
-        before.open_since
+        before.transaction_start
     }
 
     /// Where the oldest open transaction begins.
@@ -123,16 +123,16 @@ impl Producers {
     pub(crate) fn apply_clock(&mut self, now_ms: i64, forget_before_ms: i64) {
         self.clock_ms = self.clock_ms.max(now_ms);
         let before = self.by_id.len();
-        let by_use = &mut self.by_use;
+        let by_last_use = &mut self.by_last_use;
         self.by_id.retain(|_, producer| {
-            let used_ms = *producer.used_ms.get_or_insert(now_ms);
-            let keep = used_ms >= forget_before_ms || producer.stand.open_since.is_some();
+            let last_used_ms = *producer.last_used_ms.get_or_insert(now_ms);
+            let keep = last_used_ms >= forget_before_ms || producer.status.transaction_start.is_some();
             if !keep {
-                by_use.remove(&producer.used_at);
+                by_last_use.remove(&producer.last_used_index);
             }
             keep
         });
-        self.forgot_some |= self.by_id.len() < before;
+        self.has_removed_producers |= self.by_id.len() < before;
     }
 
     /// The time of the newest clock entry.
@@ -146,35 +146,41 @@ impl Producers {
     }
 
     /// Puts a producer where it stands after the entry at `index`, and keeps the two other tables in step.
-    fn set_stand(&mut self, id: i64, after: Stand, timestamp_ms: i64, index: Index) -> &mut Producer {
-        let producer = self.by_id.entry(id).or_insert_with(|| Producer {
-            stand: Stand::new(after.epoch),
+    fn update_status(
+        &mut self,
+        id: i64,
+        after: ProducerStatus,
+        timestamp_ms: i64,
+        index: Index,
+    ) -> &mut ProducerEntry {
+        let producer = self.by_id.entry(id).or_insert_with(|| ProducerEntry {
+            status: ProducerStatus::new(after.epoch),
             batches: VecDeque::new(),
             timestamp_ms,
-            used_at: Index::ZERO,
-            used_ms: None,
+            last_used_index: Index::ZERO,
+            last_used_ms: None,
         });
-        if producer.stand.epoch != after.epoch {
+        if producer.status.epoch != after.epoch {
             producer.batches.clear();
         }
-        self.by_use.remove(&producer.used_at);
-        if let Some(began) = producer.stand.open_since {
-            self.open.remove(&began);
+        self.by_last_use.remove(&producer.last_used_index);
+        if let Some(start) = producer.status.transaction_start {
+            self.open.remove(&start);
         }
-        match after.open_since {
-            Some(began) => drop(self.open.insert(began, id)),
-            None => drop(self.by_use.insert(index, id)),
+        match after.transaction_start {
+            Some(start) => drop(self.open.insert(start, id)),
+            None => drop(self.by_last_use.insert(index, id)),
         }
-        (producer.stand, producer.timestamp_ms) = (after, timestamp_ms);
-        (producer.used_at, producer.used_ms) = (index, None);
+        (producer.status, producer.timestamp_ms) = (after, timestamp_ms);
+        (producer.last_used_index, producer.last_used_ms) = (index, None);
         producer
     }
 
     fn evict_least_recently_used(&mut self) {
         while self.by_id.len() > limits::PRODUCERS_MAX {
-            let Some((_, oldest)) = self.by_use.pop_first() else { return };
+            let Some((_, oldest)) = self.by_last_use.pop_first() else { return };
             self.by_id.remove(&oldest);
-            self.forgot_some = true;
+            self.has_removed_producers = true;
         }
     }
 }
@@ -182,33 +188,34 @@ impl Producers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::producers::Numbers;
+    use crate::producers::SequenceRange;
 
     fn batch(producer: i64, first: i32) -> ProducerBatch {
-        let numbers = Some(Numbers { first, last: first });
-        ProducerBatch { producer, epoch: 0, numbers, transactional: false }
+        let sequences = Some(SequenceRange { first, last: first });
+        ProducerBatch { producer, epoch: 0, sequences, transactional: false }
     }
 
-    fn within(producer: i64, first: i32) -> ProducerBatch {
+    fn transactional_batch(producer: i64, first: i32) -> ProducerBatch {
         ProducerBatch { transactional: true, ..batch(producer, first) }
     }
 
-    fn end(producer: i64) -> Marker {
-        Marker { producer, epoch: 0, commit: true, coordinator_epoch: 1 }
+    fn commit_marker(producer: i64) -> TransactionMarker {
+        TransactionMarker { producer, epoch: 0, commit: true, coordinator_epoch: 1 }
     }
 
-    fn apply(producers: &mut Producers, batch: &ProducerBatch, base_offset: i64, index: u64) {
+    fn apply(producers: &mut AppliedProducers, batch: &ProducerBatch, base_offset: i64, index: u64) {
         producers.apply_batch(batch, Offset(base_offset), 1_000, Index(index));
     }
 
     #[test]
     fn five_batches_are_remembered() {
-        let mut producers = Producers::default();
+        let mut producers = AppliedProducers::default();
         for sequence in 0..6 {
             assert_eq!(producers.check(&batch(1, sequence)), BatchDecision::Append);
             apply(&mut producers, &batch(1, sequence), i64::from(sequence) * 10, sequence as u64 + 1);
         }
-        let original = Accepted { numbers: Numbers { first: 1, last: 1 }, base_offset: Offset(10) };
+        let original =
+            AcceptedBatch { sequences: SequenceRange { first: 1, last: 1 }, base_offset: Offset(10) };
         assert_eq!(producers.check(&batch(1, 1)), BatchDecision::Duplicate(original));
         assert_eq!(
             producers.check(&batch(1, 0)),
@@ -218,22 +225,22 @@ mod tests {
     }
 
     #[test]
-    fn an_unused_producer_is_forgotten_and_may_begin_anywhere() {
-        let mut producers = Producers::default();
-        assert!(!producers.forgot_some());
+    fn unused_producer_expires_and_may_restart_at_any_sequence() {
+        let mut producers = AppliedProducers::default();
+        assert!(!producers.has_removed_producers());
         apply(&mut producers, &batch(1, 0), 0, 1);
         producers.apply_clock(1_000, 0);
         apply(&mut producers, &batch(2, 0), 1, 3);
         producers.apply_clock(5_000, 2_000);
         assert_eq!(producers.len(), 1, "producer 1 was last used at 1000, producer 2 at 5000");
-        assert!(producers.forgot_some());
+        assert!(producers.has_removed_producers());
         assert_eq!(producers.check(&batch(1, 3)), BatchDecision::Append);
         assert_eq!(producers.clock_ms(), 5_000);
     }
 
     #[test]
-    fn the_table_is_bounded_and_the_longest_unused_producer_goes() {
-        let mut producers = Producers::default();
+    fn full_table_evicts_the_least_recently_used_producer() {
+        let mut producers = AppliedProducers::default();
         let count = limits::PRODUCERS_MAX as i64;
         for id in 0..count {
             apply(&mut producers, &batch(id, 0), id, id as u64 + 1);
@@ -242,47 +249,51 @@ mod tests {
         assert_eq!(producers.len(), limits::PRODUCERS_MAX);
         apply(&mut producers, &batch(count, 0), count + 1, count as u64 + 2);
         assert_eq!(producers.len(), limits::PRODUCERS_MAX);
-        assert!(producers.stand(1).is_none(), "producer 0 was used again, so producer 1 goes");
-        assert!(producers.stand(0).is_some());
-        assert_eq!(producers.by_use.len(), producers.by_id.len());
+        assert!(producers.status(1).is_none(), "producer 0 was used again, so producer 1 goes");
+        assert!(producers.status(0).is_some());
+        assert_eq!(producers.by_last_use.len(), producers.by_id.len());
     }
 
     #[test]
     fn a_transaction_is_open_from_its_first_batch_to_its_marker() {
-        let mut producers = Producers::default();
-        apply(&mut producers, &within(1, 0), 10, 1);
-        apply(&mut producers, &within(2, 0), 20, 2);
-        apply(&mut producers, &within(1, 1), 30, 3);
+        let mut producers = AppliedProducers::default();
+        apply(&mut producers, &transactional_batch(1, 0), 10, 1);
+        apply(&mut producers, &transactional_batch(2, 0), 20, 2);
+        apply(&mut producers, &transactional_batch(1, 1), 30, 3);
         assert_eq!((producers.first_open(), producers.open_count()), (Some(Offset(10)), 2));
-        assert_eq!(producers.apply_marker(&end(1), 1_000, Index(4)), Some(Offset(10)));
+        assert_eq!(producers.apply_marker(&commit_marker(1), 1_000, Index(4)), Some(Offset(10)));
         assert_eq!(producers.first_open(), Some(Offset(20)));
-        assert_eq!(producers.apply_marker(&end(1), 1_000, Index(5)), None, "nothing is open any more");
         assert_eq!(
-            producers.check(&within(1, 2)),
+            producers.apply_marker(&commit_marker(1), 1_000, Index(5)),
+            None,
+            "nothing is open any more"
+        );
+        assert_eq!(
+            producers.check(&transactional_batch(1, 2)),
             BatchDecision::Append,
             "sequence numbers go on over the marker"
         );
-        let bumped = Marker { epoch: 1, ..end(2) };
+        let bumped = TransactionMarker { epoch: 1, ..commit_marker(2) };
         assert_eq!(producers.apply_marker(&bumped, 1_000, Index(6)), Some(Offset(20)));
-        assert_eq!(producers.check(&within(2, 1)), BatchDecision::Fenced(1));
-        let next = ProducerBatch { epoch: 1, ..within(2, 0) };
+        assert_eq!(producers.check(&transactional_batch(2, 1)), BatchDecision::Fenced(1));
+        let next = ProducerBatch { epoch: 1, ..transactional_batch(2, 0) };
         assert_eq!(producers.check(&next), BatchDecision::Append, "and begin anew with a new epoch");
         assert_eq!((producers.first_open(), producers.open_count()), (None, 0));
     }
 
     #[test]
-    fn a_producer_with_an_open_transaction_is_not_forgotten() {
-        let mut producers = Producers::default();
-        apply(&mut producers, &within(0, 0), 0, 1);
+    fn producer_with_an_open_transaction_is_never_removed() {
+        let mut producers = AppliedProducers::default();
+        apply(&mut producers, &transactional_batch(0, 0), 0, 1);
         for id in 1..=limits::PRODUCERS_MAX as i64 {
             apply(&mut producers, &batch(id, 0), id, id as u64 + 1);
         }
-        assert!(producers.stand(0).is_some() && producers.stand(1).is_none());
+        assert!(producers.status(0).is_some() && producers.status(1).is_none());
         producers.apply_clock(1_000, 0);
         producers.apply_clock(9_000, 5_000);
         assert_eq!((producers.len(), producers.open_count()), (1, 1));
-        assert!(producers.by_use.is_empty());
-        producers.apply_marker(&end(0), 1_000, Index(1 << 20));
+        assert!(producers.by_last_use.is_empty());
+        producers.apply_marker(&commit_marker(0), 1_000, Index(1 << 20));
         producers.apply_clock(9_001, 5_000);
         producers.apply_clock(99_000, 50_000);
         assert_eq!(producers.len(), 0, "once it is closed it ages like the others");

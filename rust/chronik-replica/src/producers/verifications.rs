@@ -38,7 +38,7 @@ impl Verifications {
     }
 
     /// Whether no marker came since.
-    pub(crate) fn is_in_force(&self, producer: i64, guard: VerificationGuard) -> bool {
+    pub(crate) fn is_valid(&self, producer: i64, guard: VerificationGuard) -> bool {
         self.by_producer.get(&producer) == Some(&guard)
     }
 
@@ -55,26 +55,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_guard_is_shared_by_its_producers_questions_and_ends_with_a_marker() {
+    fn verifications_of_a_producer_share_one_guard_until_a_marker() {
         let mut verifications = Verifications::default();
         let guard = verifications.begin(7, VerificationGuard(1));
         assert_eq!(verifications.begin(7, VerificationGuard(2)), guard);
-        assert!(verifications.is_in_force(7, guard) && !verifications.is_in_force(8, guard));
+        assert!(verifications.is_valid(7, guard) && !verifications.is_valid(8, guard));
         verifications.end(7);
-        assert!(!verifications.is_in_force(7, guard));
+        assert!(!verifications.is_valid(7, guard));
         assert_ne!(verifications.begin(7, VerificationGuard(3)), guard);
     }
 
     #[test]
-    fn the_oldest_guard_makes_room() {
+    fn oldest_guard_is_evicted_at_the_limit() {
         let mut verifications = Verifications::default();
         let count = limits::VERIFICATIONS_MAX as i64;
         for producer in 0..=count {
             verifications.begin(producer, VerificationGuard(producer as u64));
         }
-        assert!(!verifications.is_in_force(0, VerificationGuard(0)));
-        assert!(verifications.is_in_force(1, VerificationGuard(1)));
-        assert!(verifications.is_in_force(count, VerificationGuard(count as u64)));
+        assert!(!verifications.is_valid(0, VerificationGuard(0)));
+        assert!(verifications.is_valid(1, VerificationGuard(1)));
+        assert!(verifications.is_valid(count, VerificationGuard(count as u64)));
         assert_eq!(verifications.by_guard.len(), verifications.by_producer.len());
     }
 }

@@ -15,10 +15,10 @@ use super::open::restore_error;
 use super::{Replica, segments, snapshots};
 use crate::batch::{self, ProducerEffect};
 use crate::checksum::LogChecksum;
-use crate::config::MachineError;
+use crate::config::StateMachineError;
 use crate::entry::{self, Control};
 use crate::members::{MemberChange, Members};
-use crate::producers::{Aborted, Marker};
+use crate::producers::{AbortedRange, TransactionMarker};
 use crate::shared::{Environment, Shared, WorkQueues};
 
 impl Replica {
@@ -31,17 +31,17 @@ impl Replica {
             assert_eq!(entry.index, self.applied().0 + 1, "entries are applied in order, each exactly once");
             // A segment is closed by the entry that does not fit any more, after its last entry was applied: so
             // the state at its end is taken here, before the next entry changes it.
-            if let Err(error) = self.save_boundary(&shared.env, &mut shared.queues) {
-                return self.stop_after("cannot save snapshot", &error, shared);
+            if let Err(error) = self.save_boundary_snapshot(&shared.env, &mut shared.queues) {
+                return self.stop_on_log_error("cannot save snapshot", &error, shared);
             }
             if let Err(reason) = self.apply_entry(&entry, shared) {
                 return self.stop(format!("cannot apply entry {}: {reason}", entry.index), shared);
             }
-            self.compare_applied(&shared.env, &mut shared.outbox);
+            self.run_due_checksum_checks(&shared.env, &mut shared.outbox);
         }
         // The last move of the log start may have closed the active segment.
-        if let Err(error) = self.save_boundary(&shared.env, &mut shared.queues) {
-            return self.stop_after("cannot save snapshot", &error, shared);
+        if let Err(error) = self.save_boundary_snapshot(&shared.env, &mut shared.queues) {
+            return self.stop_on_log_error("cannot save snapshot", &error, shared);
         }
         self.member.advance_apply(Index(last));
         self.after_apply(visible_before, shared);
@@ -74,30 +74,46 @@ impl Replica {
         Ok(())
     }
 
-    fn apply_batch(&mut self, data: &Bytes, base_offset: Offset, index: Index) -> Result<(), MachineError> {
-        if let Some(fields) = batch::fields(data) {
+    fn apply_batch(
+        &mut self,
+        data: &Bytes,
+        base_offset: Offset,
+        index: Index,
+    ) -> Result<(), StateMachineError> {
+        if let Some(fields) = batch::parse_fields(data) {
             match fields.effect {
                 ProducerEffect::Nothing => {}
                 ProducerEffect::Records(batch) => {
                     self.state.producers.apply_batch(&batch, base_offset, fields.timestamp_ms, index);
                     self.appends.on_producer_applied(batch.producer, index);
                 }
-                ProducerEffect::End(marker) => {
+                ProducerEffect::TransactionEnd(marker) => {
                     self.apply_marker(&marker, base_offset, fields.timestamp_ms, index);
                 }
             }
         }
-        self.state.machine.as_mut().map_or(Ok(()), |machine| machine.apply(data, base_offset, index))
+        self.state.state_machine.as_mut().map_or(Ok(()), |machine| machine.apply(data, base_offset, index))
     }
 
     /// The transaction is decided here: readers of committed records may go on behind its first record.
-    fn apply_marker(&mut self, marker: &Marker, at: Offset, timestamp_ms: i64, index: Index) {
+    fn apply_marker(
+        &mut self,
+        marker: &TransactionMarker,
+        marker_offset: Offset,
+        timestamp_ms: i64,
+        index: Index,
+    ) {
         let state = &mut self.state;
-        let began = state.producers.apply_marker(marker, timestamp_ms, index);
+        let first_offset = state.producers.apply_marker(marker, timestamp_ms, index);
         self.appends.on_producer_applied(marker.producer, index);
-        if let Some(first) = began.filter(|_| !marker.commit) {
-            let stable = state.producers.first_open().unwrap_or(Offset(at.0 + 1));
-            state.aborted.push(Aborted { producer: marker.producer, first, last: at, stable });
+        if let Some(first) = first_offset.filter(|_| !marker.commit) {
+            let last_stable = state.producers.first_open().unwrap_or(Offset(marker_offset.0 + 1));
+            state.aborted.push(AbortedRange {
+                producer: marker.producer,
+                first,
+                last: marker_offset,
+                last_stable,
+            });
         }
     }
 
@@ -138,7 +154,7 @@ impl Replica {
         match log.set_log_start(offset).and_then(|()| log.drop_segments_below_log_start()) {
             Ok(_) => {}
             Err(error) if is_disk_full(&error) => {
-                member.disk_budget.note_full(env);
+                member.disk_budget.record_disk_full(env);
                 self.unwritten_log_start = Some(offset);
             }
             Err(error) => return Err(error),
@@ -155,14 +171,14 @@ impl Replica {
             next_offset: self.high_watermark,
             log_start: member.log().log_start(),
             conf_state: member.members().encode(),
-            machine: self.state.encode(member.checksum.current().filter(|_| level >= Level::V2)),
+            state_machine: self.state.encode(member.checksum.current().filter(|_| level >= Level::V2)),
             prefix: Bytes::new(),
         }
     }
 
     /// Saves the state as of the applied index, if a segment ends there. A full disk costs the chance to drop
     /// segments, nothing else.
-    pub(super) fn save_boundary(
+    pub(super) fn save_boundary_snapshot(
         &mut self,
         env: &Environment,
         queues: &mut WorkQueues,
@@ -178,7 +194,7 @@ impl Replica {
             if env.should_log_limit() {
                 tracing::error!(
                     key = ?self.key(),
-                    bytes = snapshot.machine.len(),
+                    bytes = snapshot.state_machine.len(),
                     limit = chronik_log::limits::SNAPSHOT_BYTES_MAX,
                     "partition state is too large for a snapshot, so its log keeps growing; delete unused groups or settings"
                 );
@@ -189,7 +205,7 @@ impl Replica {
             Err(error) if !is_disk_full(&error) => return Err(error),
             _ => snapshots::schedule_job(&mut self.member, env, queues)?,
         }
-        self.keep_to_size(env, queues);
+        self.enforce_retention_bytes(env, queues);
         segments::request_segment_job(&self.member, queues);
         Ok(())
     }
@@ -204,7 +220,7 @@ impl Replica {
         let visible_before = (self.high_watermark, self.log().log_start());
         let member = &mut self.member;
         member.log_mut().install_snapshot(&stored)?;
-        match self.state.restore(stored.machine.clone()) {
+        match self.state.restore(stored.state_machine.clone()) {
             Ok(checksum) => member.checksum = LogChecksum::restored(stored.index, checksum),
             Err(error) => {
                 let error = restore_error(member.key(), error);
@@ -218,7 +234,7 @@ impl Replica {
         member.set_applied(stored.index, stored.term);
         self.high_watermark = stored.next_offset;
         shared.env.counters.snapshots_installed.increment();
-        self.compare_applied(&shared.env, &mut shared.outbox);
+        self.run_due_checksum_checks(&shared.env, &mut shared.outbox);
         self.appends.on_snapshot_applied(stored.index, &shared.env);
         self.request_compaction_job(&mut shared.queues);
         self.request_snapshot_job(shared);
@@ -233,7 +249,7 @@ impl Replica {
             self.wake_parked();
         }
         let lag_max_ms = self.settings.replica_lag_max_ms;
-        self.followers.notice_confirmation(
+        self.followers.announce_if_newly_confirmed(
             lag_max_ms,
             &self.member,
             &shared.env,

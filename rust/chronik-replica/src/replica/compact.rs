@@ -14,7 +14,7 @@ use crate::shared::{Shared, WorkQueues};
 impl Replica {
     /// Asks for a job if the plan in force is not carried out here.
     pub(super) fn request_compaction_job(&self, queues: &mut WorkQueues) {
-        if !self.member.is_stopped() && !self.state.compaction.is_carried_out(self.log()) {
+        if !self.member.is_stopped() && !self.state.compaction.is_plan_executed(self.log()) {
             queues.uncompacted.insert(self.key());
         }
     }
@@ -23,12 +23,12 @@ impl Replica {
     pub(crate) fn take_compaction_job(&mut self, shared: &mut Shared) -> Option<CompactionJob> {
         let member = &self.member;
         // A member with a full disk may never finish, and must not stop compaction here.
-        let is_fetched =
+        let is_prefix_in_transfer =
             member.snapshot_receivers().any(|node| member.space_of(node) == DiskSpace::Available);
-        if member.is_stopped() || is_fetched {
+        if member.is_stopped() || is_prefix_in_transfer {
             return None;
         }
-        let plan = self.state.compaction.decided()?;
+        let plan = self.state.compaction.current_plan()?;
         let aborted = self.state.aborted.in_range(Offset::ZERO, plan.up_to).map(|aborted| AbortedRecords {
             producer_id: aborted.producer,
             first: aborted.first,
@@ -37,7 +37,7 @@ impl Replica {
         match self.log().begin_compaction(plan, aborted) {
             Ok(job) => job,
             Err(error) => {
-                self.stop_after("cannot start compaction", &error, shared);
+                self.stop_on_log_error("cannot start compaction", &error, shared);
                 None
             }
         }
@@ -66,8 +66,8 @@ impl Replica {
             Err(LogError::Disk(DiskError::NotFound { file })) => {
                 self.recheck_segment(&file, &mut shared.queues)
             }
-            Err(error) if is_disk_full(&error) => member.disk_budget.note_full(&shared.env),
-            Err(error) => self.stop_after("background log task failed", &error, shared),
+            Err(error) if is_disk_full(&error) => member.disk_budget.record_disk_full(&shared.env),
+            Err(error) => self.stop_on_log_error("background log task failed", &error, shared),
         }
     }
 
@@ -75,9 +75,11 @@ impl Replica {
     /// here and wherever a snapshot of this state is installed together with this log. Or else the list would only
     /// grow.
     fn forget_compacted_aborts(&mut self) {
-        let gone_below = self.log().compacted().map(|compacted| compacted.tombstones_below);
-        if let Some(gone_below) = gone_below.filter(|_| !is_injected(Mutant::CompactedAbortsReported)) {
-            self.state.aborted.forget_below(gone_below);
+        let tombstones_below = self.log().compacted().map(|compacted| compacted.tombstones_below);
+        if let Some(tombstones_below) =
+            tombstones_below.filter(|_| !is_injected(Mutant::CompactedAbortsReported))
+        {
+            self.state.aborted.forget_below(tombstones_below);
         }
     }
 }

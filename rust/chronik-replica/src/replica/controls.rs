@@ -11,14 +11,14 @@ use crate::entry::{self, Control};
 
 /// One kind of control entry.
 #[derive(Debug, Default)]
-struct Slot {
+struct ControlSlot {
     /// Waits to be proposed.
     waiting: Option<Control>,
     /// The index of the last one that was proposed.
     proposed_at: Index,
 }
 
-impl Slot {
+impl ControlSlot {
     fn is_pending(&self, applied: Index) -> bool {
         self.waiting.is_some() || applied < self.proposed_at
     }
@@ -26,14 +26,14 @@ impl Slot {
 
 /// The control entries of one leadership.
 #[derive(Debug, Default)]
-pub(super) struct Controls {
-    log_start: Slot,
-    producer_clock: Slot,
-    compaction: Slot,
-    checksum_restart: Slot,
+pub(super) struct PendingControls {
+    log_start: ControlSlot,
+    producer_clock: ControlSlot,
+    compaction: ControlSlot,
+    checksum_restart: ControlSlot,
 }
 
-impl Controls {
+impl PendingControls {
     /// Queues an entry. It replaces a waiting one of the same kind, except that the log start never moves back.
     pub(super) fn request(&mut self, control: Control) {
         let slot = match control {

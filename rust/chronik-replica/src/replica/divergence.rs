@@ -4,7 +4,7 @@
 //!    every ReadIndex response. A follower compares it when it has applied that entry, before any waiting read passes.
 //! 2. A follower that finds a mismatch, or a conflicting append (see `raft_member/conflicts`), is *in conflict*. It
 //!    rejects reads, ignores that leader, and reports the mismatch. It changes nothing on its disk.
-//! 3. The leader then has all followers compare, and keeps a [`Tally`]. Whichever side is in the minority has
+//! 3. The leader then has all followers compare, and keeps a [`ChecksumTally`]. Whichever side is in the minority has
 //!    *diverged*: it stops, and is replaced like a corrupt replica, but its directory is kept.
 //! 4. A conflict ends when the replica's log matches that of a later leader.
 //!
@@ -22,28 +22,28 @@ use crate::entry::Control;
 use crate::gate::GateErrorKind;
 use crate::ids::node_of;
 use crate::limits;
-use crate::message::{Comparison, ReplicaMessage};
+use crate::message::{ChecksumComparison, ReplicaMessage};
 use crate::shared::{Environment, Outbox, Shared, WorkQueues};
-use crate::tally::Tally;
+use crate::tally::ChecksumTally;
 
 /// A leader in one term.
 #[derive(Clone, Copy, Debug)]
-struct Leader {
+struct LeaderTerm {
     id: u64,
     term: Term,
 }
 
 /// A leader's checkpoint, to be compared with this log.
 #[derive(Clone, Copy, Debug)]
-struct Check {
-    leader: Leader,
+struct ChecksumCheck {
+    leader: LeaderTerm,
     checkpoint: Checkpoint,
     wants_reply: bool,
 }
 
 /// This log differs from that of a leader, at or before `index`.
 #[derive(Clone, Copy, Debug)]
-struct Conflict {
+struct LogConflict {
     leader: u64,
     index: Index,
 }
@@ -52,17 +52,17 @@ struct Conflict {
 #[derive(Debug, Default)]
 pub(super) struct Divergence {
     /// Checks whose entries are not applied yet.
-    pending: Vec<Check>,
-    conflict: Option<Conflict>,
+    pending: Vec<ChecksumCheck>,
+    conflict: Option<LogConflict>,
     has_diverged: bool,
     /// Used only while this replica leads.
-    tally: Tally,
+    tally: ChecksumTally,
     ticks_until_check: usize,
 }
 
 impl Divergence {
     pub(super) fn on_leader_change(&mut self) {
-        (self.tally, self.ticks_until_check) = (Tally::default(), 0);
+        (self.tally, self.ticks_until_check) = (ChecksumTally::default(), 0);
     }
 
     /// Whether this replica must reject reads.
@@ -72,7 +72,7 @@ impl Divergence {
 
     /// Whether a difference is known and no majority has decided it yet.
     pub(super) fn is_undecided(&self) -> bool {
-        self.conflict.is_some() || self.tally.is_open()
+        self.conflict.is_some() || self.tally.has_undecided_mismatch()
     }
 
     /// Whether this leader knows that the log of a member differs from its own.
@@ -96,11 +96,11 @@ impl Replica {
             return !self.divergence.differs_from(message.from);
         }
         let known = self.divergence.conflict.filter(|conflict| conflict.leader == message.from);
-        let index = known.map(|conflict| conflict.index).or_else(|| self.member.conflict_with(message));
+        let index = known.map(|conflict| conflict.index).or_else(|| self.member.find_conflict(message));
         let Some(index) = index.filter(|_| !is_injected(Mutant::DivergenceIgnored)) else { return true };
         // Reporting it for every message makes up for lost reports.
         self.enter_conflict(
-            Leader { id: message.from, term: Term(message.term) },
+            LeaderTerm { id: message.from, term: Term(message.term) },
             index,
             &shared.env,
             &mut shared.outbox,
@@ -123,9 +123,9 @@ impl Replica {
         if term < self.term() || id == raft::INVALID_ID {
             return;
         }
-        let check = Check { leader: Leader { id, term }, checkpoint, wants_reply };
+        let check = ChecksumCheck { leader: LeaderTerm { id, term }, checkpoint, wants_reply };
         if checkpoint.index <= self.applied() {
-            return self.compare(check, env, outbox);
+            return self.compare_checksum(check, env, outbox);
         }
         // The oldest checks stay, so that a follower that always lags still reaches one.
         self.divergence.pending.truncate(limits::PENDING_CHECKPOINTS_MAX - 1);
@@ -133,18 +133,18 @@ impl Replica {
     }
 
     /// Runs the checks that waited for the entry that was just applied.
-    pub(super) fn compare_applied(&mut self, env: &Environment, outbox: &mut Outbox) {
+    pub(super) fn run_due_checksum_checks(&mut self, env: &Environment, outbox: &mut Outbox) {
         let applied = self.applied();
-        let is_due = |check: &Check| check.checkpoint.index <= applied;
+        let is_due = |check: &ChecksumCheck| check.checkpoint.index <= applied;
         while let Some(position) = self.divergence.pending.iter().position(is_due) {
             let check = self.divergence.pending.remove(position);
-            self.compare(check, env, outbox);
+            self.compare_checksum(check, env, outbox);
         }
     }
 
-    fn compare(
+    fn compare_checksum(
         &mut self,
-        Check { leader, checkpoint, wants_reply }: Check,
+        ChecksumCheck { leader, checkpoint, wants_reply }: ChecksumCheck,
         env: &Environment,
         outbox: &mut Outbox,
     ) {
@@ -155,7 +155,7 @@ impl Replica {
         let index = checkpoint.index;
         let Some(own) = self.member.checksum.at(index) else {
             if self.member.checksum.current().is_none() {
-                self.reply(leader, index, Comparison::Unknown, env, outbox);
+                self.send_comparison(leader, index, ChecksumComparison::Unknown, env, outbox);
             }
             return;
         };
@@ -168,15 +168,15 @@ impl Replica {
             self.end_conflict();
         }
         if wants_reply {
-            self.reply(leader, index, Comparison::Match, env, outbox);
+            self.send_comparison(leader, index, ChecksumComparison::Match, env, outbox);
         }
     }
 
-    fn reply(
+    fn send_comparison(
         &self,
-        leader: Leader,
+        leader: LeaderTerm,
         index: Index,
-        result: Comparison,
+        result: ChecksumComparison,
         env: &Environment,
         outbox: &mut Outbox,
     ) {
@@ -191,8 +191,8 @@ impl Replica {
         }
     }
 
-    fn enter_conflict(&mut self, leader: Leader, index: Index, env: &Environment, outbox: &mut Outbox) {
-        if self.divergence.conflict.replace(Conflict { leader: leader.id, index }).is_none() {
+    fn enter_conflict(&mut self, leader: LeaderTerm, index: Index, env: &Environment, outbox: &mut Outbox) {
+        if self.divergence.conflict.replace(LogConflict { leader: leader.id, index }).is_none() {
             env.counters.log_conflicts.increment();
             tracing::error!(
                 key = ?self.key(),
@@ -205,7 +205,7 @@ impl Replica {
             );
             self.read_index.fail_all(GateErrorKind::Stopped, &self.member, env);
         }
-        self.reply(leader, index, Comparison::Mismatch, env, outbox);
+        self.send_comparison(leader, index, ChecksumComparison::Mismatch, env, outbox);
     }
 
     fn end_conflict(&mut self) {
@@ -216,7 +216,7 @@ impl Replica {
     /// A leader's tick.
     pub(super) fn tick_checksums(&mut self, shared: &mut Shared) {
         let is_undecided = self.divergence.is_undecided();
-        if !self.member.leads()
+        if !self.member.is_leader()
             || shared.env.level < Level::V2
             || !(self.member.is_confirmed() || is_undecided)
         {
@@ -262,19 +262,19 @@ impl Replica {
         &mut self,
         (from, term): (NodeId, Term),
         (member, index): (u64, Index),
-        result: Comparison,
+        result: ChecksumComparison,
         shared: &mut Shared,
     ) {
-        if !self.member.leads() || term != self.term() || member != self.member.id_of(from) {
+        if !self.member.is_leader() || term != self.term() || member != self.member.id_of(from) {
             return;
         }
         match result {
-            Comparison::Match => {
+            ChecksumComparison::Match => {
                 self.divergence.tally.record_match(member, index);
-                self.decide(shared);
+                self.resolve_conflicts(shared);
             }
-            Comparison::Mismatch => self.record_mismatch(member, index, shared),
-            Comparison::Unknown => self.restart_checksum(index, &shared.env, &mut shared.queues),
+            ChecksumComparison::Mismatch => self.record_mismatch(member, index, shared),
+            ChecksumComparison::Unknown => self.restart_checksum(index, &shared.env, &mut shared.queues),
         }
     }
 
@@ -292,12 +292,12 @@ impl Replica {
             );
             self.member.wake_up(&shared.env, &mut shared.queues);
             self.send_checksums(&shared.env, &mut shared.outbox);
-            self.decide(shared);
+            self.resolve_conflicts(shared);
         }
     }
 
     /// Stops the members that the tally shows to be in the minority.
-    fn decide(&mut self, shared: &mut Shared) {
+    fn resolve_conflicts(&mut self, shared: &mut Shared) {
         let Replica { member, divergence, .. } = self;
         let (tally, voters) = (&mut divergence.tally, member.members().voters());
         if tally.is_leader_outvoted(voters) {
@@ -313,7 +313,7 @@ impl Replica {
                 );
             }
         }
-        let is_supported = |conflict: Conflict| {
+        let is_supported = |conflict: LogConflict| {
             member.is_confirmed() && tally.is_leader_supported(voters, conflict.index.min(member.applied()))
         };
         if divergence.conflict.is_some_and(is_supported) {

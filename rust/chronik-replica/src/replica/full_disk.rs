@@ -7,7 +7,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 
 use super::Replica;
-use super::lead::closest;
+use super::leader::best_successor;
 use crate::disk_space::DiskSpace;
 use crate::limits;
 use crate::shared::{Environment, Shared, WorkQueues};
@@ -37,23 +37,23 @@ impl Replica {
             followers.isr.contains(*node, settings.replica_lag_max_ms, env.now_ms)
                 && reassignment.keeps_voter(member.id_of(*node))
         };
-        closest(member.other_voters().filter(has_more_space).filter(is_eligible), member)
+        best_successor(member.other_voters().filter(has_more_space).filter(is_eligible), member)
     }
 
     /// A leader's tick: starts the transfer if one is due.
-    pub(super) fn hand_over_if_full(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.member.transferee().is_some() || env.now_ms < self.followers.next_handover_ms {
+    pub(super) fn transfer_leadership_if_full(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        if self.member.transferee().is_some() || env.now_ms < self.followers.next_transfer_ms {
             return;
         }
         let Some(successor) = self.successor_with_space(env, queues) else { return };
         let interval_ms = limits::FULL_DISK_TRANSFER_INTERVAL_TIMEOUTS * env.config.election_timeout_ms();
-        self.followers.next_handover_ms = env.now_ms + interval_ms;
+        self.followers.next_transfer_ms = env.now_ms + interval_ms;
         env.counters.disk_full_transfers.increment();
         self.member.transfer_leader(successor, env, queues);
     }
 
     /// Wakes a hibernating leader that has a transfer to start.
-    pub(super) fn wake_to_hand_over(&mut self, env: &Environment, queues: &mut WorkQueues) {
+    pub(super) fn wake_for_full_disk_transfer(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.is_hibernating() && self.successor_with_space(env, queues).is_some() {
             self.member.wake_up(env, queues);
         }
@@ -61,7 +61,7 @@ impl Replica {
 
     /// This node's disk has become full, or has space again. Groups that are awake notice that without this call.
     pub(crate) fn on_space_changed(&mut self, shared: &mut Shared) {
-        self.wake_to_hand_over(&shared.env, &mut shared.queues);
+        self.wake_for_full_disk_transfer(&shared.env, &mut shared.queues);
         self.member.report_changed_space(&shared.env, &mut shared.outbox);
     }
 }

@@ -19,14 +19,14 @@ impl Replica {
         if self.is_idle(env) {
             queues.awake.slow_down(self.key(), &env.config);
         }
-        if env.config.hibernate_after_ticks == 0 || !self.member.leads() {
+        if env.config.hibernate_after_ticks == 0 || !self.member.is_leader() {
             return;
         }
         if !self.is_quiet(env, queues) {
-            return self.member.hibernation.end_quiet();
+            return self.member.hibernation.reset_quiet_ticks();
         }
         let quiet_ticks = self.member.hibernation.count_quiet_tick(env.now_ms);
-        if quiet_ticks >= env.config.hibernate_after_ticks || self.has_nothing_to_wait_for(env) {
+        if quiet_ticks >= env.config.hibernate_after_ticks || self.may_hibernate_early(env) {
             self.member.hibernation.set_due();
             self.member.mark_dirty(queues);
         }
@@ -34,7 +34,7 @@ impl Replica {
 
     /// Whether a client has wanted something of the group since it last slept, or it is one of the cluster's own.
     pub(crate) fn is_in_use(&self) -> bool {
-        self.member.hibernation.is_in_use() || self.state.machine.is_some()
+        self.member.hibernation.is_in_use() || self.state.state_machine.is_some()
     }
 
     /// Whether nobody uses this replica, and it has no leader to replace.
@@ -45,7 +45,7 @@ impl Replica {
     /// Whether no client has wanted anything of a quiet group, which was only elected or moved, and a heartbeat has
     /// shown that everybody is there. Thousands may be elected at a time: a host that ticks them all has time for
     /// nothing else.
-    fn has_nothing_to_wait_for(&self, env: &Environment) -> bool {
+    fn may_hibernate_early(&self, env: &Environment) -> bool {
         let (hibernation, isr) = (&self.member.hibernation, &self.followers.isr);
         let quiet_ms = hibernation.quiet_ms(env.now_ms);
         !hibernation.is_in_use()
@@ -58,23 +58,25 @@ impl Replica {
     /// The end of a turn: the word to sleep follows the turn's own messages, else it would be taken back by them.
     pub(super) fn hibernate_if_due(&mut self, shared: &mut Shared) {
         let due = self.member.hibernation.take_due();
-        if !due || !self.member.leads() || !self.is_quiet(&shared.env, &shared.queues) {
+        if !due || !self.member.is_leader() || !self.is_quiet(&shared.env, &shared.queues) {
             return;
         }
         let Replica { member, followers, settings, .. } = self;
         let (lag_max_ms, now_ms) = (settings.replica_lag_max_ms, shared.env.now_ms);
-        followers.isr.freeze(lag_max_ms, now_ms);
+        followers.isr.pause(lag_max_ms, now_ms);
         let checksum = member.checksum.current().filter(|_| shared.env.level >= Level::V2);
         let message = ReplicaMessage::Hibernate { term: member.term(), index: member.applied(), checksum };
         // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.
-        for node in member.others().filter(|node| !followers.is_missing(*node, lag_max_ms, member, now_ms)) {
+        for node in
+            member.others().filter(|node| !followers.is_out_of_sync_voter(*node, lag_max_ms, member, now_ms))
+        {
             shared.outbox.send(node, member.key(), message.clone(), shared.env.level);
         }
         self.hibernate(&shared.env, &mut shared.queues);
     }
 
     /// Wakes a hibernating leader for a response from a voter that it had given up on, so that the voter rejoins the ISR.
-    pub(super) fn wake_for_missing_voter(
+    pub(super) fn wake_for_out_of_sync_voter(
         &mut self,
         from: NodeId,
         env: &Environment,
@@ -82,8 +84,8 @@ impl Replica {
     ) {
         let Replica { member, followers, settings, .. } = self;
         if member.hibernation.is_hibernating()
-            && member.leads()
-            && followers.is_missing(from, settings.replica_lag_max_ms, member, env.now_ms)
+            && member.is_leader()
+            && followers.is_out_of_sync_voter(from, settings.replica_lag_max_ms, member, env.now_ms)
         {
             member.wake_up(env, queues);
         }
@@ -95,22 +97,24 @@ impl Replica {
         let last = member.last_index();
         let (lag_max_ms, contact_timeout_ms) =
             (self.settings.replica_lag_max_ms, queues.unresponsive_timeout_ms(env));
-        let has_open_work = !self.controls.is_empty()
-            || self.reassignment.is_moving()
+        let has_pending_work = !self.controls.is_empty()
+            || self.reassignment.is_in_progress()
             || self.reassignment.is_completion_unreported()
             || member.is_sending_snapshots()
             || self.successor_with_space(env, queues).is_some();
-        self.is_settled(last)
+        self.is_drained_at(last)
             && member.is_confirmed()
             && member.transferee().is_none()
-            && !has_open_work
+            && !has_pending_work
             && member.others().all(|node| {
                 if let Some(has_responded) =
                     followers.learners.has_responded_within(node, contact_timeout_ms, env.now_ms)
                 {
                     // Whoever waits for its turn is called when it comes.
-                    let waits = queues.catch_up.waits(member.key(), node);
-                    return !has_responded || waits || followers.learners.holds(node) == Some(last);
+                    let waits_for_slot = queues.catch_up.is_waiting(member.key(), node);
+                    return !has_responded
+                        || waits_for_slot
+                        || followers.learners.last_index_of(node) == Some(last);
                 }
                 if !member.is_voter(node) {
                     // Heartbeats keep feeding a follower that is there and behind.
@@ -122,7 +126,7 @@ impl Replica {
                 if env.down.contains(&node) || !isr.has_responded_within(node, contact_timeout_ms, env.now_ms)
                 {
                     // One that is only cut off from here would win an election among sleepers.
-                    !isr.awaits(node, lag_max_ms, env.now_ms)
+                    !isr.is_in_sync_or_suspected(node, lag_max_ms, env.now_ms)
                 } else {
                     member.matched(node) == last
                 }
@@ -130,7 +134,7 @@ impl Replica {
     }
 
     /// Whether this replica has applied exactly up to `last`, its last entry, and nobody waits for anything.
-    fn is_settled(&self, last: Index) -> bool {
+    fn is_drained_at(&self, last: Index) -> bool {
         let member = &self.member;
         member.last_index() == last
             && member.committed() == last
@@ -159,9 +163,9 @@ impl Replica {
         shared: &mut Shared,
     ) {
         let member = &self.member;
-        let agrees = member.leader() == Some(from) && !member.leads() && member.term() == term;
+        let is_from_leader = member.leader() == Some(from) && !member.is_leader() && member.term() == term;
         // Long polls do not keep a group awake: whatever would answer them arrives as a message.
-        if agrees && (self.is_settled(index) || self.is_idle_lagging_learner(index, &shared.env)) {
+        if is_from_leader && (self.is_drained_at(index) || self.is_idle_lagging_learner(index, &shared.env)) {
             self.hibernate(&shared.env, &mut shared.queues);
             self.member.report_changed_space(&shared.env, &mut shared.outbox);
         }
@@ -180,11 +184,11 @@ impl Replica {
     }
 
     /// Whether news of a node will wake this group: it sleeps, and the node leads it or is looked after from here.
-    pub(crate) fn is_to_wake(&self, node: NodeId) -> bool {
+    pub(crate) fn would_wake_for(&self, node: NodeId) -> bool {
         let member = &self.member;
         member.hibernation.is_hibernating()
             && member.is_voter(node)
-            && (member.leads() || member.leader() == Some(node))
+            && (member.is_leader() || member.leader() == Some(node))
     }
 
     /// A node went down: it is in sync no more. If it is certain and the node led, this member elects without waiting for a
@@ -200,11 +204,11 @@ impl Replica {
         if member.is_stopped() || !member.is_voter(node) {
             return;
         }
-        if member.leads() {
+        if member.is_leader() {
             if certain {
                 self.followers.isr.expel(node);
             } else {
-                self.followers.isr.doubt(node);
+                self.followers.isr.suspect(node);
             }
             // A leader that slept on might be one without a majority.
             return member.wake_up(env, queues);
@@ -212,7 +216,7 @@ impl Replica {
         if member.leader() == Some(node) {
             member.wake_up(env, queues);
             if certain && !self.readies.is_stalled() {
-                member.elect_in_turn(env, queues);
+                member.start_staggered_election(env, queues);
             }
         }
     }
@@ -221,8 +225,8 @@ impl Replica {
     /// member.
     pub(crate) fn on_peer_up(&mut self, node: NodeId, env: &Environment, queues: &mut WorkQueues) {
         let member = &mut self.member;
-        let concerned = member.leads() || member.leader() == Some(node);
-        if !member.is_stopped() && member.is_voter(node) && concerned {
+        let is_affected = member.is_leader() || member.leader() == Some(node);
+        if !member.is_stopped() && member.is_voter(node) && is_affected {
             member.wake_up(env, queues);
         }
     }

@@ -18,11 +18,11 @@ impl HibernationState {
         self.is_hibernating
     }
 
-    pub(super) fn note_use(&mut self) {
+    pub(super) fn mark_in_use(&mut self) {
         self.in_use = true;
     }
 
-    pub(super) fn end_quiet(&mut self) {
+    pub(super) fn reset_quiet_ticks(&mut self) {
         self.quiet_ticks = 0;
     }
 

@@ -20,10 +20,10 @@ use crate::snapshot_transfer::{Reassembly, Reservation, SnapshotId};
 
 /// The snapshot that is being received, if any.
 #[derive(Debug, Default)]
-pub(super) struct IncomingSnapshot(Option<Box<Transfer>>);
+pub(super) struct IncomingSnapshot(Option<Box<SnapshotDownload>>);
 
 #[derive(Debug)]
-struct Transfer {
+struct SnapshotDownload {
     from: NodeId,
     offer: Message,
     id: SnapshotId,
@@ -35,8 +35,8 @@ struct Transfer {
     _memory: Reservation,
 }
 
-impl Transfer {
-    fn request(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
+impl SnapshotDownload {
+    fn request_chunks(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         self.active_ms = env.now_ms;
         for range in self.chunks.take_requests() {
             let request =
@@ -64,7 +64,8 @@ impl IncomingSnapshot {
         if id.index <= member.committed() {
             return Some(empty_append_after(&offer));
         }
-        let is_newer = |current: &Transfer| (current.offer.term, current.id.index) > (offer.term, id.index);
+        let is_newer =
+            |current: &SnapshotDownload| (current.offer.term, current.id.index) > (offer.term, id.index);
         if offer.term < member.term().0 || self.0.as_deref().is_some_and(is_newer) {
             return None;
         }
@@ -77,8 +78,9 @@ impl IncomingSnapshot {
             }
         };
         chunks.forget_requests();
-        let transfer = Transfer { from, offer, id, chunks, active_ms: env.now_ms, retries: 0, _memory };
-        self.0.insert(Box::new(transfer)).request(member, env, outbox);
+        let transfer =
+            SnapshotDownload { from, offer, id, chunks, active_ms: env.now_ms, retries: 0, _memory };
+        self.0.insert(Box::new(transfer)).request_chunks(member, env, outbox);
         None
     }
 
@@ -95,10 +97,10 @@ impl IncomingSnapshot {
         if !transfer.chunks.is_complete() {
             // A duplicate restarts the timeout too: on a slow link, more requests would only lengthen the queue.
             transfer.retries = 0;
-            transfer.request(member, env, outbox);
+            transfer.request_chunks(member, env, outbox);
             return None;
         }
-        let Transfer { from, mut offer, chunks, .. } = *self.0.take()?;
+        let SnapshotDownload { from, mut offer, chunks, .. } = *self.0.take()?;
         offer.mut_snapshot().data = chunks.into_bytes();
         Some((from, offer))
     }
@@ -113,7 +115,7 @@ impl IncomingSnapshot {
             env.counters.snapshot_chunk_retries.increment();
             transfer.retries += 1;
             transfer.chunks.forget_requests();
-            transfer.request(member, env, outbox);
+            transfer.request_chunks(member, env, outbox);
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::shared::{Environment, WorkQueues};
 struct Learner {
     node: NodeId,
     /// The last entry it said it holds.
-    holds: Index,
+    last_index: Index,
     last_contact_ms: u64,
 }
 
@@ -28,8 +28,8 @@ pub(super) struct Learners(SmallVec<[Learner; 1]>);
 
 impl Learners {
     /// What such a member holds; `None` for a voter.
-    pub(super) fn holds(&self, node: NodeId) -> Option<Index> {
-        self.0.iter().find(|learner| learner.node == node).map(|learner| learner.holds)
+    pub(super) fn last_index_of(&self, node: NodeId) -> Option<Index> {
+        self.0.iter().find(|learner| learner.node == node).map(|learner| learner.last_index)
     }
 
     /// Whether such a member was heard within `within_ms`; `None` for a voter.
@@ -38,15 +38,15 @@ impl Learners {
         Some(now_ms.saturating_sub(learner.last_contact_ms) <= within_ms)
     }
 
-    fn note(&mut self, node: NodeId, holds: Option<Index>, now_ms: u64) {
+    fn record_response(&mut self, node: NodeId, last_index: Option<Index>, now_ms: u64) {
         let known = self.0.iter().position(|learner| learner.node == node);
-        let at = known.unwrap_or_else(|| {
-            self.0.push(Learner { node, holds: Index::ZERO, last_contact_ms: now_ms });
+        let position = known.unwrap_or_else(|| {
+            self.0.push(Learner { node, last_index: Index::ZERO, last_contact_ms: now_ms });
             self.0.len() - 1
         });
-        if let Some(learner) = self.0.get_mut(at) {
+        if let Some(learner) = self.0.get_mut(position) {
             learner.last_contact_ms = now_ms;
-            learner.holds = holds.unwrap_or(learner.holds);
+            learner.last_index = last_index.unwrap_or(learner.last_index);
         }
     }
 
@@ -66,54 +66,61 @@ impl Learners {
     ) {
         env.counters.learner_answers.increment();
         let accepted = message.get_msg_type() == MessageType::MsgAppendResponse && !message.reject;
-        let holds = accepted.then(|| Index(message.index).min(member.last_index()));
-        self.note(from, holds, env.now_ms);
-        member.forget_matched(from, env);
+        let last_index = accepted.then(|| Index(message.index).min(member.last_index()));
+        self.record_response(from, last_index, env.now_ms);
+        member.reset_matched(from, env);
         member.set_active(from, true);
-        match (message.get_msg_type(), holds) {
-            (MessageType::MsgAppendResponse, Some(holds)) => member.send_after(from, holds, env, queues),
+        match (message.get_msg_type(), last_index) {
+            (MessageType::MsgAppendResponse, Some(last_index)) => {
+                member.send_entries_after(from, last_index, env, queues)
+            }
             (MessageType::MsgAppendResponse, None) => {
-                member.probe_again(from, message.index);
+                member.restart_probe(from, message.index);
                 member.step(message, env, queues);
             }
             // Without its context it confirms no read. Whoever is level gets nothing, or the group would never sleep.
-            (MessageType::MsgHeartbeatResponse, _) if !self.is_level(from, &message, member) => {
+            (MessageType::MsgHeartbeatResponse, _) if !self.is_caught_up(from, &message, member) => {
                 message.context.clear();
                 member.step(message, env, queues);
             }
             _ => {}
         }
-        self.end_turn_if_level(from, member, queues);
+        self.end_catch_up_if_done(from, member, queues);
         // Raft sends snapshots to active members only, and counts the active ones to see whether it still leads.
         member.set_active(from, false);
     }
 
     /// Whether a learner holds everything and knows that it is committed.
-    fn is_level(&self, node: NodeId, response: &Message, member: &RaftMember) -> bool {
-        self.holds(node) == Some(member.last_index()) && response.commit == member.committed().0
+    fn is_caught_up(&self, node: NodeId, response: &Message, member: &RaftMember) -> bool {
+        self.last_index_of(node) == Some(member.last_index()) && response.commit == member.committed().0
     }
 
     /// A follower answered: whoever holds everything makes room for the next.
-    pub(super) fn end_turn_if_level(&self, follower: NodeId, member: &RaftMember, queues: &mut WorkQueues) {
-        let holds = self.holds(follower).unwrap_or_else(|| member.matched(follower));
-        if holds >= member.last_index() {
-            queues.catch_up.end(member.key(), follower);
+    pub(super) fn end_catch_up_if_done(
+        &self,
+        follower: NodeId,
+        member: &RaftMember,
+        queues: &mut WorkQueues,
+    ) {
+        let last_index = self.last_index_of(follower).unwrap_or_else(|| member.matched(follower));
+        if last_index >= member.last_index() {
+            queues.catch_up.release(member.key(), follower);
         }
     }
 }
 
 /// A voter rejected an append below what it had acknowledged: with durability `os` a power cut takes entries back.
 /// Raft would take the rejection for an old one and never send what is missing.
-pub(super) fn notice_lost_entries(
+pub(super) fn detect_lost_entries(
     from: NodeId,
     message: &Message,
     member: &mut RaftMember,
     env: &Environment,
 ) {
-    let rejects = message.get_msg_type() == MessageType::MsgAppendResponse && message.reject;
-    let present = member.leads() && message.term == member.term().0 && message.request_snapshot == 0;
-    if rejects && present && message.reject_hint < member.matched(from).0 {
-        member.forget_matched(from, env);
-        member.probe_again(from, message.index);
+    let is_rejection = message.get_msg_type() == MessageType::MsgAppendResponse && message.reject;
+    let is_current = member.is_leader() && message.term == member.term().0 && message.request_snapshot == 0;
+    if is_rejection && is_current && message.reject_hint < member.matched(from).0 {
+        member.reset_matched(from, env);
+        member.restart_probe(from, message.index);
     }
 }

@@ -20,9 +20,9 @@ use crate::members::{MemberChange, TargetMember};
 use crate::shared::{Environment, Shared, WorkQueues};
 
 /// The entry that carries a change.
-pub(super) fn entry_of(change: MemberChange) -> Entry {
+pub(super) fn change_to_entry(change: MemberChange) -> Entry {
     let mut entry = Entry { data: change.encode(), ..Entry::default() };
-    entry::mark_members(&mut entry);
+    entry::mark_member_change(&mut entry);
     entry
 }
 
@@ -51,20 +51,20 @@ impl Replica {
     ) -> Result<(), String> {
         self.reassignment.on_change_applied(index);
         self.member.mark_dirty(&mut shared.queues);
-        self.carry_out_member_change(change, shared)?;
+        self.update_membership(change, shared)?;
         let member = &mut self.member;
         match persist_commit_index(member.log_mut(), index)
             .and_then(|()| sync_or_schedule(member, &shared.env, &mut shared.queues))
         {
             Ok(()) => {}
             // The next change writes it again.
-            Err(error) if is_disk_full(&error) => member.disk_budget.note_full(&shared.env),
+            Err(error) if is_disk_full(&error) => member.disk_budget.record_disk_full(&shared.env),
             Err(error) => return Err(error.to_string()),
         }
         Ok(())
     }
 
-    pub(super) fn carry_out_member_change(
+    pub(super) fn update_membership(
         &mut self,
         change: MemberChange,
         shared: &mut Shared,
@@ -92,23 +92,23 @@ impl Replica {
             "Raft group membership changed"
         );
         match change {
-            _ if id != member.id() => self.note_other_member(change, changed.node, shared),
+            _ if id != member.id() => self.update_follower_tracking(change, changed.node, shared),
             MemberChange::Remove(_) if !ignored => self.leave_group(&shared.env),
             _ => member.set_has_left(false),
         }
         Ok(())
     }
 
-    fn note_other_member(&mut self, change: MemberChange, node: NodeId, shared: &mut Shared) {
+    fn update_follower_tracking(&mut self, change: MemberChange, node: NodeId, shared: &mut Shared) {
         let Replica { member, followers, .. } = self;
-        if !member.leads() {
+        if !member.is_leader() {
             return;
         }
         followers.learners.forget(node);
         match change {
             MemberChange::Add(_) => {}
-            MemberChange::Promote(_) => followers.isr.admit(node, member.last_index(), shared.env.now_ms),
-            MemberChange::Remove(_) => followers.isr.dismiss(node),
+            MemberChange::Promote(_) => followers.isr.add_voter(node, member.last_index(), shared.env.now_ms),
+            MemberChange::Remove(_) => followers.isr.remove_voter(node),
         }
         self.announce_isr(shared);
     }

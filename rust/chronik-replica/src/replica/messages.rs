@@ -8,9 +8,9 @@ use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
 use super::Replica;
-use super::learners::notice_lost_entries;
+use super::learners::detect_lost_entries;
 use super::prefix_transfer::send_prefix_chunk;
-use super::raft_member::{Admission, RaftMember};
+use super::raft_member::{MessageAdmission, RaftMember};
 use super::read_index::reject_request_while_stopped;
 use crate::checksum::Checkpoint;
 use crate::config::SyncMode;
@@ -23,10 +23,10 @@ use crate::snapshot;
 impl Replica {
     /// Takes one message of another member in.
     pub(crate) fn on_message(&mut self, from: NodeId, message: ReplicaMessage, shared: &mut Shared) {
-        if matches!(message, ReplicaMessage::Raft(_) | ReplicaMessage::Learner(_)) {
-            self.wake_for_missing_voter(from, &shared.env, &mut shared.queues);
+        if matches!(message, ReplicaMessage::Raft(_) | ReplicaMessage::LearnerResponse(_)) {
+            self.wake_for_out_of_sync_voter(from, &shared.env, &mut shared.queues);
         }
-        let Replica { member, read_index, prefix, .. } = self;
+        let Replica { member, read_index, prefix_transfer, .. } = self;
         if member.is_stopped() {
             reject_request_while_stopped(from, &message, member, &shared.env, &mut shared.outbox);
             return self.announce_if_diverged(&message, &shared.env, &mut shared.outbox);
@@ -45,7 +45,7 @@ impl Replica {
                 self.on_hibernate_message(from, term, index, shared);
             }
             ReplicaMessage::Raft(message) => self.on_raft_message(from, message, shared),
-            ReplicaMessage::Learner(message) => self.on_learner_response(from, message, shared),
+            ReplicaMessage::LearnerResponse(message) => self.on_learner_response(from, message, shared),
             ReplicaMessage::Checksum { term, checkpoint, wants_reply } => {
                 self.on_checkpoint((from, term), checkpoint, wants_reply, &shared.env, &mut shared.outbox);
             }
@@ -57,7 +57,7 @@ impl Replica {
             ReplicaMessage::ReadIndexRequest { .. } if self.divergence.differs_from(member.id_of(from)) => {}
             ReplicaMessage::ReadIndexRequest { request_id, wait_ms } => {
                 member.wake_for_client(&shared.env, &mut shared.queues);
-                shared.queues.catch_up.prefer(member.key(), from);
+                shared.queues.catch_up.prioritize(member.key(), from);
                 read_index.on_request(
                     from,
                     (request_id, wait_ms),
@@ -71,7 +71,7 @@ impl Replica {
                 if let ReadIndexOutcome::Ok { term, checkpoint: Some(checkpoint), .. } = outcome {
                     self.on_checkpoint((from, term), checkpoint, false, &shared.env, &mut shared.outbox);
                 }
-                self.read_index.on_reply(
+                self.read_index.on_response(
                     from,
                     (request_id, outcome),
                     &self.member,
@@ -81,7 +81,7 @@ impl Replica {
             }
             ReplicaMessage::SnapshotOffer { message, id } => {
                 member.resume_ticks(&shared.env, &mut shared.queues);
-                if is_for(member, from, &message, &shared.env)
+                if is_valid_for_member(member, from, &message, &shared.env)
                     && let Some(append) = self.incoming_snapshot.on_offer(
                         from,
                         (message, id),
@@ -111,11 +111,17 @@ impl Replica {
                 member.extend_snapshot_offer(from, &shared.env);
                 if let Err(error) = send_prefix_chunk(from, position, member, &shared.env, &mut shared.outbox)
                 {
-                    self.stop_after("cannot read compacted files", &error, shared);
+                    self.stop_on_log_error("cannot read compacted files", &error, shared);
                 }
             }
             ReplicaMessage::PrefixChunk { position, bytes } => {
-                match prefix.on_chunk(from, (position, bytes), member, &shared.env, &mut shared.outbox) {
+                match prefix_transfer.on_chunk(
+                    from,
+                    (position, bytes),
+                    member,
+                    &shared.env,
+                    &mut shared.outbox,
+                ) {
                     Ok(Some(snapshot)) => self.on_raft_message(from, snapshot, shared),
                     Ok(None) => {}
                     Err(reason) => self.stop(reason, shared),
@@ -127,31 +133,33 @@ impl Replica {
     fn on_raft_message(&mut self, from: NodeId, mut message: Message, shared: &mut Shared) {
         let Replica { member, readies, .. } = self;
         wake_for_message(member, &message, &shared.env, &mut shared.queues);
-        if !is_for(member, from, &message, &shared.env)
+        if !is_valid_for_member(member, from, &message, &shared.env)
             || readies.is_stalled()
-            || !accepts(member, &message, &shared.env)
+            || !can_accept(member, &message, &shared.env)
         {
             return;
         }
         if !self.screen_for_conflicts(&message, shared) {
             return;
         }
-        let Replica { member, prefix, followers, .. } = self;
-        match prefix.holds_back(from, &message, member, &shared.env, &mut shared.outbox) {
+        let Replica { member, prefix_transfer, followers, .. } = self;
+        match prefix_transfer.defer_snapshot(from, &message, member, &shared.env, &mut shared.outbox) {
             Ok(false) => {}
             Ok(true) => return,
             Err(reason) => return self.stop(reason, shared),
         }
-        let lost = match member.admission_of(&mut message, &shared.env) {
-            Admission::Step => None,
-            Admission::NotEligible => return shared.env.counters.votes_refused_unknown_directory.increment(),
-            Admission::Left => return shared.env.counters.votes_refused_left.increment(),
-            Admission::Lost(acknowledged) => Some(acknowledged),
+        let lost_up_to = match member.admit_message(&mut message, &shared.env) {
+            MessageAdmission::Accept => None,
+            MessageAdmission::NotEligible => {
+                return shared.env.counters.votes_refused_unknown_directory.increment();
+            }
+            MessageAdmission::SenderNotMember => return shared.env.counters.votes_refused_left.increment(),
+            MessageAdmission::EntriesLost(acknowledged) => Some(acknowledged),
         };
         add_self_to_snapshot_members(member, &mut message);
-        if member.leads() {
+        if member.is_leader() {
             followers.learners.forget(from);
-            notice_lost_entries(from, &message, member, &shared.env);
+            detect_lost_entries(from, &message, member, &shared.env);
         }
         let is_response = is_replication_response(message.get_msg_type());
         if is_response {
@@ -160,10 +168,10 @@ impl Replica {
         member.step(message, &shared.env, &mut shared.queues);
         if is_response {
             followers.on_response(from, member, &shared.env, &mut shared.queues);
-            self.wake_to_hand_over(&shared.env, &mut shared.queues);
+            self.wake_for_full_disk_transfer(&shared.env, &mut shared.queues);
         }
-        if let Some(acknowledged) = lost {
-            self.on_lost_entries(from, acknowledged, shared);
+        if let Some(acknowledged) = lost_up_to {
+            self.handle_lost_entries(from, acknowledged, shared);
         }
     }
 
@@ -171,10 +179,11 @@ impl Replica {
     fn on_learner_response(&mut self, from: NodeId, message: Message, shared: &mut Shared) {
         let Replica { member, readies, .. } = self;
         wake_for_message(member, &message, &shared.env, &mut shared.queues);
-        let is_for_this = is_for(member, from, &message, &shared.env) && message.from == member.id_of(from);
-        if is_for_this
+        let is_valid =
+            is_valid_for_member(member, from, &message, &shared.env) && message.from == member.id_of(from);
+        if is_valid
             && !readies.is_stalled()
-            && accepts(member, &message, &shared.env)
+            && can_accept(member, &message, &shared.env)
             && self.screen_for_conflicts(&message, shared)
         {
             self.followers.on_learner_response(
@@ -189,12 +198,12 @@ impl Replica {
 
     /// This log ends before an index that its leader knows it acknowledged. With durability `os` a power cut does that: the
     /// leader is told. With synced entries the disk was rolled back, and the replica is suspended.
-    fn on_lost_entries(&mut self, from: NodeId, acknowledged: u64, shared: &mut Shared) {
+    fn handle_lost_entries(&mut self, from: NodeId, acknowledged: u64, shared: &mut Shared) {
         let member = &self.member;
         if shared.env.config.sync == SyncMode::Never {
-            return member.reject_acknowledged(from, acknowledged, &shared.env, &mut shared.outbox);
+            return member.report_lost_entries(from, acknowledged, &shared.env, &mut shared.outbox);
         }
-        self.on_entries_lost(from, acknowledged, shared);
+        self.suspend_for_lost_entries(from, acknowledged, shared);
     }
 }
 
@@ -206,19 +215,19 @@ fn wake_for_message(member: &mut RaftMember, message: &Message, env: &Environmen
 }
 
 /// Whether the message is one that members send, and meant for this one.
-fn is_for(member: &mut RaftMember, from: NodeId, message: &Message, env: &Environment) -> bool {
+fn is_valid_for_member(member: &mut RaftMember, from: NodeId, message: &Message, env: &Environment) -> bool {
     node_of(message.from) == Some(from)
         && is_sendable(message.get_msg_type())
-        && member.is_addressed(message, env)
+        && member.is_recipient(message, env)
 }
 
 /// Whether raft may see this message. What it steps it must be able to persist and install.
-fn accepts(member: &mut RaftMember, message: &Message, env: &Environment) -> bool {
+fn can_accept(member: &mut RaftMember, message: &Message, env: &Environment) -> bool {
     match message.get_msg_type() {
         MessageType::MsgAppend => {
             let has_space = member.disk_budget.has_space_to_replicate(message.get_entries(), env);
             if !has_space {
-                member.disk_budget.note_full(env);
+                member.disk_budget.record_disk_full(env);
             }
             has_space
         }
@@ -230,7 +239,7 @@ fn accepts(member: &mut RaftMember, message: &Message, env: &Environment) -> boo
                     && stored.term.0 == metadata.term
                     && Members::decode(stored.conf_state)
                         .is_ok_and(|members| members.conf_state(None) == *metadata.get_conf_state())
-                    && snapshot::is_valid(stored.machine)
+                    && snapshot::is_valid(stored.state_machine)
             })
         }
         _ => !member.lacks_space_for_transfer(message, env),

@@ -2,9 +2,9 @@
 //!
 //! [`Replica`] puts parts together, each of which owns its state and is told by the others' results what it needs:
 //! [`raft_member`] is raft, its log, and who may vote; [`persist`] holds promises back until what they rest on is
-//! synced; [`appends`] carries batches from request to answer; [`read_index`] is the read gate at work; [`lead`] and
+//! synced; [`appends`] carries batches from request to answer; [`read_index`] is the read gate at work; [`leader`] and
 //! [`learners`] are the other members as their leader sees them; [`reassignment`] and [`members`] are how members come
-//! and go; [`upkeep`] is what a leader proposes because time passed, and [`controls`] tracks those entries until they
+//! and go; [`maintenance`] is what a leader proposes because time passed, and [`controls`] tracks those entries until they
 //! are applied; [`compact`] runs compaction jobs and [`prefix_transfer`] fetches compacted files; [`segments`] sees to
 //! closed segments, and [`snapshots`] to those that go; [`disk_budget`] says who may still write when the disk fills, and
 //! [`full_disk`] who leads then; [`hibernation`] is hibernation; [`divergence`] compares logs between replicas;
@@ -25,8 +25,9 @@ mod full_disk;
 mod hibernation;
 mod hibernation_state;
 mod incoming_snapshot;
-mod lead;
+mod leader;
 mod learners;
+mod maintenance;
 mod members;
 mod messages;
 mod open;
@@ -43,7 +44,6 @@ mod stop;
 mod suspension;
 mod transactions;
 mod turn;
-mod upkeep;
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -65,10 +65,10 @@ use raft_member::RaftMember;
 
 pub use appends::{Acks, AppendReceiver, Appended};
 pub(crate) use appends::{AppendCondition, AppendRequest};
-pub use lead::FollowerProgress;
+pub use leader::FollowerProgress;
+pub use maintenance::Cleanup;
 pub use read::{EpochEnd, ReadView, Role, TimestampedOffset};
 pub use transactions::{AbortedTransaction, EndMarker, ProducerState};
-pub use upkeep::Cleanup;
 
 /// One replica of a partition: a member of its raft group.
 pub struct Replica {
@@ -78,18 +78,18 @@ pub struct Replica {
     settings: TopicSettings,
     dir: String,
     /// Whether this is the member that campaigns at once in a new group.
-    designated: bool,
+    is_designated_leader: bool,
     last_leadership: role::Leadership,
 
-    readies: persist::Readies,
+    readies: persist::PendingReadies,
     appends: appends::Appends,
     read_index: read_index::ReadIndexExchange,
-    followers: lead::Followers,
+    followers: leader::Followers,
     reassignment: reassignment::Reassignment,
-    controls: controls::Controls,
-    prefix: prefix_transfer::PrefixTransfer,
+    controls: controls::PendingControls,
+    prefix_transfer: prefix_transfer::PrefixTransfer,
     incoming_snapshot: incoming_snapshot::IncomingSnapshot,
-    rest: segments::Rest,
+    last_index_sample: segments::LastIndexSample,
     divergence: divergence::Divergence,
     parked: ParkedWaiters,
     /// A log start that is applied, but that the full disk did not take.
@@ -120,8 +120,8 @@ impl Replica {
     }
 
     /// Whether raft says that this replica leads. Only a barrier proves that it still does.
-    pub fn leads(&self) -> bool {
-        self.member.leads()
+    pub fn is_leader(&self) -> bool {
+        self.member.is_leader()
     }
 
     /// The leader as raft knows it here.
@@ -161,12 +161,14 @@ impl Replica {
 
     /// Whether enough other followers are ahead of this one for this leader to acknowledge without it. Of equals, those
     /// with the lower ids count as ahead: so all groups of a node choose alike.
-    pub fn commits_without(&self, follower: NodeId) -> bool {
+    pub fn can_commit_without(&self, follower: NodeId) -> bool {
         let member = &self.member;
         let majority = member.members().voters().len() / 2 + 1;
         let rank = |node| (member.matched(node), Reverse(node));
         let ahead = member.other_voters().filter(|other| rank(*other) > rank(follower)).count();
-        member.leads() && member.transferee().is_none() && 1 + ahead >= majority.max(self.required_in_sync())
+        member.is_leader()
+            && member.transferee().is_none()
+            && 1 + ahead >= majority.max(self.required_in_sync())
     }
 
     /// The partition's log, for inspection.
@@ -181,12 +183,12 @@ impl Replica {
 
     /// The members of the group as applied here.
     pub fn membership(&self) -> Membership {
-        self.member.members().named()
+        self.member.members().to_membership()
     }
 
     /// Whether the group consists of exactly its target members, as applied at this confirmed leader.
     pub fn has_reached_target(&self) -> bool {
-        self.reassignment.is_settled(&self.member)
+        self.reassignment.is_complete(&self.member)
     }
 
     /// Aborted transactions remembered here, for inspection.
@@ -239,7 +241,7 @@ impl Replica {
         queues: &mut WorkQueues,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
         if self.divergence.is_in_conflict() {
-            return read_index::reject(&self.member, env);
+            return read_index::reject_read(&self.member, env);
         }
         self.read_index.enter(deadline_ms, &mut self.member, env, queues)
     }
@@ -278,7 +280,7 @@ impl Replica {
     pub(crate) fn set_settings(&mut self, settings: TopicSettings, shared: &mut Shared) {
         self.settings = settings;
         if !self.member.is_stopped() {
-            self.settle_appends();
+            self.complete_ready_appends();
             self.announce_isr(shared);
         }
     }
@@ -288,14 +290,14 @@ impl Replica {
         if !self.member.is_stopped()
             && let Err(error) = self.member.log_mut().set_config(config)
         {
-            self.stop_after("cannot apply log settings", &error, shared);
+            self.stop_on_log_error("cannot apply log settings", &error, shared);
         }
     }
 
     /// Announces the ISR of a confirmed leader if it has changed.
     fn announce_isr(&mut self, shared: &mut Shared) {
         let Shared { env, outbox, queues } = shared;
-        self.followers.announce(self.settings.replica_lag_max_ms, &self.member, env, outbox, queues);
+        self.followers.announce_isr(self.settings.replica_lag_max_ms, &self.member, env, outbox, queues);
     }
 
     /// Members that must hold an `acks=all` batch: never more than there are, so that a topic with one replica can be
@@ -305,8 +307,8 @@ impl Replica {
     }
 
     /// Answers appends for which enough became true since the last look.
-    fn settle_appends(&mut self) {
+    fn complete_ready_appends(&mut self) {
         let required = self.required_in_sync();
-        self.appends.settle(required, &self.member);
+        self.appends.complete_ready_appends(required, &self.member);
     }
 }

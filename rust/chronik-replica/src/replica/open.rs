@@ -7,17 +7,17 @@ use raft::{Config, RawNode, ReadOnlyOption};
 
 use super::Replica;
 use super::appends::Appends;
-use super::controls::Controls;
+use super::controls::PendingControls;
 use super::divergence::Divergence;
 use super::incoming_snapshot::IncomingSnapshot;
-use super::lead::Followers;
-use super::persist::Readies;
+use super::leader::Followers;
+use super::persist::PendingReadies;
 use super::prefix_transfer::PrefixTransfer;
 use super::raft_member::{MemberSpec, RaftMember};
 use super::read_index::ReadIndexExchange;
 use super::reassignment::Reassignment;
 use super::role::Leadership;
-use super::segments::{self, Rest};
+use super::segments::{self, LastIndexSample};
 use super::snapshots;
 use crate::checksum::LogChecksum;
 use crate::config::{ReplicaSpec, VoterStatus};
@@ -26,7 +26,7 @@ use crate::error::ReplicaError;
 use crate::ids::{MemberId, raft_id};
 use crate::limits;
 use crate::members::Members;
-use crate::producers::Producers;
+use crate::producers::AppliedProducers;
 use crate::shared::{Environment, WorkQueues};
 use crate::snapshot::{ReplicatedState, RestoreError};
 use crate::storage::{LogStorage, term_of};
@@ -40,19 +40,19 @@ impl Replica {
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> Result<Replica, ReplicaError> {
-        check(&spec, env)?;
+        validate_spec(&spec, env)?;
         let key = spec.key;
         let log_error = |source| ReplicaError::Log { key, source };
         count_repairs(&opened, &env.counters);
         let mut log = opened?;
         // The settings may have changed while the log was read.
         log.set_config(env.config.sync.log_config(spec.log)).map_err(log_error)?;
-        let mut state = ReplicatedState { machine: spec.machine, ..ReplicatedState::default() };
-        let mut members = Members::of(spec.voters.iter().copied().map(MemberId::initial));
+        let mut state = ReplicatedState { state_machine: spec.state_machine, ..ReplicatedState::default() };
+        let mut members = Members::from_voters(spec.voters.iter().copied().map(MemberId::initial));
         let mut applied = Index::ZERO;
         let mut checksum = LogChecksum::empty();
         if let Some(stored) = log.newest_snapshot().map_err(log_error)? {
-            let restored = state.restore(stored.machine).map_err(|error| restore_error(key, error))?;
+            let restored = state.restore(stored.state_machine).map_err(|error| restore_error(key, error))?;
             checksum = LogChecksum::restored(stored.index, restored);
             members = Members::decode(stored.conf_state)
                 .map_err(|source| ReplicaError::Snapshot { key, source })?;
@@ -61,40 +61,50 @@ impl Replica {
             // the entry that moved it is not replayed any more.
             log.set_log_start(stored.log_start).map_err(log_error)?;
         }
-        if is_injected(Mutant::ProducersNotReplayed) && state.machine.is_none() {
+        if is_injected(Mutant::ProducersNotReplayed) && state.state_machine.is_none() {
             applied = applied.max(log.hard_state().commit);
-            state.producers = Producers::forgetful();
+            state.producers = AppliedProducers::all_expired();
         }
         let applied_term = term_of(&log, applied).map_err(log_error)?;
         let high_watermark = log.offset_after_index(applied).map_err(log_error)?;
         let node = env.config.node;
         let successor = spec.successor.map(|generation| raft_id(MemberId { node, generation }));
-        let named = raft_id(MemberId { node, generation: spec.generation });
+        let configured_id = raft_id(MemberId { node, generation: spec.generation });
         // A disk that its group took in place of a lost one is that member since.
-        let admitted = successor.filter(|successor| *successor != named && members.contains(*successor));
-        let voter_status = if admitted.is_some() { Some(VoterStatus::Voter) } else { spec.voter_status };
-        let raw = start_raft(LogStorage::new(log, members), admitted.unwrap_or(named), applied, env)
-            .map_err(|error| ReplicaError::InvalidSpec { key, reason: error.to_string() })?;
-        let has_machine = state.machine.is_some();
-        let member =
-            MemberSpec { key, node, successor, voter_status, applied, applied_term, checksum, has_machine };
+        let admitted_id =
+            successor.filter(|successor| *successor != configured_id && members.contains(*successor));
+        let voter_status = if admitted_id.is_some() { Some(VoterStatus::Voter) } else { spec.voter_status };
+        let raw =
+            start_raft(LogStorage::new(log, members), admitted_id.unwrap_or(configured_id), applied, env)
+                .map_err(|error| ReplicaError::InvalidSpec { key, reason: error.to_string() })?;
+        let has_state_machine = state.state_machine.is_some();
+        let member = MemberSpec {
+            key,
+            node,
+            successor,
+            voter_status,
+            applied,
+            applied_term,
+            checksum,
+            has_state_machine,
+        };
         let mut member = RaftMember::new(member, raw, env);
         let mut replica = Replica {
             state,
             high_watermark,
             settings: spec.settings,
             dir: spec.dir,
-            designated: spec.designated == node && spec.generation == 0,
+            is_designated_leader: spec.designated == node && spec.generation == 0,
             last_leadership: Leadership::at_start(&member),
-            readies: Readies::default(),
+            readies: PendingReadies::default(),
             appends: Appends::default(),
             read_index: ReadIndexExchange::new(env.config.round_timeout_ms()),
             followers: Followers::default(),
             reassignment: Reassignment::default(),
-            controls: Controls::default(),
-            prefix: PrefixTransfer::default(),
+            controls: PendingControls::default(),
+            prefix_transfer: PrefixTransfer::default(),
             incoming_snapshot: IncomingSnapshot::default(),
-            rest: Rest::begin(&mut member, env),
+            last_index_sample: LastIndexSample::at_open(&mut member, env),
             divergence: Divergence::default(),
             parked: ParkedWaiters::default(),
             unwritten_log_start: None,
@@ -105,9 +115,9 @@ impl Replica {
         queues.awake.insert(key);
         replica.request_compaction_job(queues);
         segments::request_segment_job(&replica.member, queues);
-        snapshots::resume(&mut replica.member, env, queues).map_err(log_error)?;
-        replica.readies.sync_what_was_read(&mut replica.member, env, queues).map_err(log_error)?;
-        if replica.designated || replica.member.is_sole_voter() {
+        snapshots::resume_segment_deletion(&mut replica.member, env, queues).map_err(log_error)?;
+        replica.readies.sync_recovered_state(&mut replica.member, env, queues).map_err(log_error)?;
+        if replica.is_designated_leader || replica.member.is_sole_voter() {
             replica.member.campaign(env, queues);
         }
         replica.member.mark_dirty(queues);
@@ -130,7 +140,7 @@ fn count_repairs(opened: &Result<PartitionLog, ReplicaError>, counters: &Replica
     }
 }
 
-fn check(spec: &ReplicaSpec, env: &Environment) -> Result<(), ReplicaError> {
+fn validate_spec(spec: &ReplicaSpec, env: &Environment) -> Result<(), ReplicaError> {
     let node = env.config.node;
     let mut sorted = spec.voters.clone();
     sorted.sort_unstable();
@@ -151,12 +161,12 @@ fn check(spec: &ReplicaSpec, env: &Environment) -> Result<(), ReplicaError> {
 
 fn start_raft(
     store: LogStorage,
-    own: u64,
+    own_id: u64,
     applied: Index,
     env: &Environment,
 ) -> raft::Result<RawNode<LogStorage>> {
     let mut config = Config {
-        id: own,
+        id: own_id,
         election_tick: env.config.election_ticks,
         heartbeat_tick: env.config.heartbeat_ticks,
         applied: applied.0,
@@ -182,6 +192,6 @@ fn start_raft(
 pub(super) fn restore_error(key: PartitionKey, error: RestoreError) -> ReplicaError {
     match error {
         RestoreError::Decode(source) => ReplicaError::Snapshot { key, source },
-        RestoreError::Machine(source) => ReplicaError::Machine { key, source },
+        RestoreError::StateMachine(source) => ReplicaError::StateMachine { key, source },
     }
 }

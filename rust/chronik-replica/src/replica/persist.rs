@@ -20,7 +20,7 @@ use crate::shared::{Environment, Outbox, WorkQueues};
 
 /// A ready that is written and waits for its sync.
 #[derive(Debug)]
-struct Unsynced {
+struct UnsyncedReady {
     number: u64,
     needs_sync: bool,
     messages: Vec<Message>,
@@ -28,15 +28,15 @@ struct Unsynced {
 
 /// Readies on their way to the disk.
 #[derive(Default)]
-pub(super) struct Readies {
-    unsynced: VecDeque<Unsynced>,
+pub(super) struct PendingReadies {
+    unsynced: VecDeque<UnsyncedReady>,
     /// Number of the newest ready covered by the sync in flight.
     syncing: Option<u64>,
     /// A ready the full disk did not take. Raft stands still until it does.
     stalled: Option<Box<Ready>>,
 }
 
-impl Readies {
+impl PendingReadies {
     /// Whether everything is written and synced.
     pub(super) fn is_idle(&self) -> bool {
         self.unsynced.is_empty() && self.stalled.is_none()
@@ -68,14 +68,14 @@ impl Readies {
     }
 
     /// The log was just opened, and its last vote may not be on the disk: nothing that rests on it leaves before.
-    pub(super) fn sync_what_was_read(
+    pub(super) fn sync_recovered_state(
         &mut self,
         member: &mut RaftMember,
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> Result<(), LogError> {
         if member.log().dirty() && env.config.sync != SyncMode::Inline {
-            self.unsynced.push_back(Unsynced { number: 0, needs_sync: true, messages: Vec::new() });
+            self.unsynced.push_back(UnsyncedReady { number: 0, needs_sync: true, messages: Vec::new() });
         }
         sync_or_schedule(member, env, queues)
     }
@@ -96,7 +96,7 @@ impl Readies {
         let installed = (!ready.snapshot().is_empty()).then(|| ready.snapshot().get_metadata().index);
         let mut messages = ready.take_persisted_messages();
         if chronik_mutants::AVAILABLE {
-            let (early, kept) = messages.into_iter().partition(leaves_early);
+            let (early, kept) = messages.into_iter().partition(is_sent_early_by_mutant);
             member.send_all(early, env, outbox);
             messages = kept;
         }
@@ -106,7 +106,7 @@ impl Readies {
             needs_sync = false;
         }
         member.on_written(ready);
-        self.unsynced.push_back(Unsynced { number, needs_sync, messages });
+        self.unsynced.push_back(UnsyncedReady { number, needs_sync, messages });
         let inline = env.config.sync == SyncMode::Inline || installed.is_some();
         if inline && member.log().dirty() {
             member.log_mut().sync_now().inspect_err(|_| env.counters.sync_failures.increment())?;
@@ -118,7 +118,7 @@ impl Readies {
             if member.log().dirty() {
                 queues.unsynced.insert(member.key());
             }
-            self.release(member, env, outbox);
+            self.release_synced(member, env, outbox);
         }
         if let Some(index) = installed {
             member.advance_apply(Index(index));
@@ -133,11 +133,11 @@ impl Readies {
                 unsynced.needs_sync = false;
             }
         }
-        self.release(member, env, outbox);
+        self.release_synced(member, env, outbox);
     }
 
     /// Lets go of the promises at the front that wait for nothing.
-    fn release(&mut self, member: &mut RaftMember, env: &Environment, outbox: &mut Outbox) {
+    fn release_synced(&mut self, member: &mut RaftMember, env: &Environment, outbox: &mut Outbox) {
         let mut newest = None;
         while self.unsynced.front().is_some_and(|unsynced| !unsynced.needs_sync) {
             let Some(unsynced) = self.unsynced.pop_front() else { break };
@@ -173,7 +173,7 @@ impl Readies {
 }
 
 /// Writes a ready's entries and hard state, in this order.
-pub(super) fn write(
+pub(super) fn write_entries_and_state(
     ready: &Ready,
     member: &mut RaftMember,
     env: &Environment,
@@ -181,21 +181,21 @@ pub(super) fn write(
 ) -> Result<(), LogError> {
     if !ready.entries().is_empty() {
         let entries: Vec<_> = ready.entries().iter().map(entry::to_log).collect();
-        let replaces = entries.first().is_some_and(|first| first.index <= member.log().last_index());
+        let truncates = entries.first().is_some_and(|first| first.index <= member.log().last_index());
         member.log_mut().append(&entries)?;
-        env.counters.log_truncations.add(u64::from(replaces));
-        member.disk_budget.note_written(env);
+        env.counters.log_truncations.add(u64::from(truncates));
+        member.disk_budget.record_entries_written(env);
         outbox.disk_activity.has_written = true;
         if entries.iter().any(|entry| entry.kind == EntryKind::Batch) {
             // That is how a follower learns of it.
-            member.hibernation.note_use();
+            member.hibernation.mark_in_use();
         }
     }
     if let Some(state) = ready.hs() {
         let state = HardState { term: Term(state.term), vote: state.vote, commit: Index(state.commit) };
         write_hard_state(member.log_mut(), state)?;
     }
-    if ready.entries().iter().any(entry::is_members) {
+    if ready.entries().iter().any(entry::is_member_change) {
         let committed = member.committed();
         persist_commit_index(member.log_mut(), committed)?;
     }
@@ -227,7 +227,7 @@ fn write_hard_state(log: &mut PartitionLog, mut state: HardState) -> Result<(), 
 }
 
 /// Every tick: writes down how far the group has come. A full disk is met by whoever writes next.
-pub(super) fn write_commit(member: &mut RaftMember) -> Result<(), LogError> {
+pub(super) fn write_commit_index(member: &mut RaftMember) -> Result<(), LogError> {
     let (written, applied) = (member.log().hard_state(), member.applied());
     if applied <= written.commit {
         return Ok(());
@@ -255,7 +255,7 @@ pub(super) fn sync_or_schedule(
 }
 
 /// The planted bugs that let a promise leave before its sync.
-fn leaves_early(message: &Message) -> bool {
+fn is_sent_early_by_mutant(message: &Message) -> bool {
     match message.get_msg_type() {
         MessageType::MsgAppendResponse => is_injected(Mutant::AckBeforeSync),
         MessageType::MsgRequestPreVoteResponse | MessageType::MsgRequestVoteResponse => {

@@ -40,18 +40,18 @@ pub(super) fn send_prefix_chunk(
 
 /// A snapshot that waits for the compacted prefix it begins with.
 #[derive(Debug)]
-struct Transfer {
+struct PrefixDownload {
     from: NodeId,
     message: Message,
     requested: PrefixPosition,
     requested_ms: u64,
     /// Times the present piece was asked for again.
-    repeats: u32,
+    retries: u32,
 }
 
 /// The prefix that is being fetched, if one is.
 #[derive(Debug, Default)]
-pub(super) struct PrefixTransfer(Option<Box<Transfer>>);
+pub(super) struct PrefixTransfer(Option<Box<PrefixDownload>>);
 
 impl PrefixTransfer {
     pub(super) fn clear(&mut self) {
@@ -63,7 +63,7 @@ impl PrefixTransfer {
     ///
     /// # Errors
     /// Why they cannot be written: the replica must stop.
-    pub(super) fn holds_back(
+    pub(super) fn defer_snapshot(
         &mut self,
         from: NodeId,
         message: &Message,
@@ -84,12 +84,13 @@ impl PrefixTransfer {
             self.clear();
             return Ok(false);
         }
-        let Some(requested) = settle(received, member, env)? else {
+        let Some(requested) = next_position(received, member, env)? else {
             self.clear();
             return Ok(true);
         };
-        let repeats = |transfer: &Transfer| transfer.requested == requested && transfer.from == from;
-        match self.0.take().filter(|transfer| repeats(transfer)) {
+        let is_same_request =
+            |transfer: &PrefixDownload| transfer.requested == requested && transfer.from == from;
+        match self.0.take().filter(|transfer| is_same_request(transfer)) {
             Some(mut transfer) => {
                 transfer.message = message.clone();
                 self.0 = Some(transfer);
@@ -103,13 +104,14 @@ impl PrefixTransfer {
         &mut self,
         from: NodeId,
         message: Message,
-        (requested, repeats): (PrefixPosition, u32),
+        (requested, retries): (PrefixPosition, u32),
         member: &RaftMember,
         env: &Environment,
         outbox: &mut Outbox,
     ) {
         outbox.send(from, member.key(), ReplicaMessage::PrefixRequest { position: requested }, env.level);
-        self.0 = Some(Box::new(Transfer { from, message, requested, requested_ms: env.now_ms, repeats }));
+        self.0 =
+            Some(Box::new(PrefixDownload { from, message, requested, requested_ms: env.now_ms, retries }));
     }
 
     /// A piece came. With the last one the snapshot that waited for it is returned.
@@ -124,50 +126,53 @@ impl PrefixTransfer {
         env: &Environment,
         outbox: &mut Outbox,
     ) -> Result<Option<Message>, String> {
-        let expected = |transfer: &mut Box<Transfer>| transfer.from == from && transfer.requested == position;
+        let expected =
+            |transfer: &mut Box<PrefixDownload>| transfer.from == from && transfer.requested == position;
         let Some(transfer) = self.0.take_if(expected) else { return Ok(None) };
         if bytes.is_empty() {
             // The prefix was replaced: the leader sends another snapshot when it hears that this one went nowhere.
             return Ok(None);
         }
         if !member.disk_budget.has_space_for_chunk(bytes.len(), env) {
-            member.disk_budget.note_full(env);
+            member.disk_budget.record_disk_full(env);
             return Ok(None);
         }
         let received = member.log_mut().receive_prefix_chunk(position, bytes);
-        let whole = matches!(received, Ok(None));
-        if let Some(requested) = settle(received, member, env)? {
+        let is_complete = matches!(received, Ok(None));
+        if let Some(requested) = next_position(received, member, env)? {
             self.request_chunk(from, transfer.message, (requested, 0), member, env, outbox);
             return Ok(None);
         }
-        Ok(whole.then_some(transfer.message))
+        Ok(is_complete.then_some(transfer.message))
     }
 
     /// Asks again for a piece that did not come, a bounded number of times: the leader may be another by now.
     pub(super) fn tick(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
-        let due_ms = env.config.round_timeout_ms();
-        let due = |transfer: &mut Box<Transfer>| env.now_ms.saturating_sub(transfer.requested_ms) >= due_ms;
-        let Some(transfer) = self.0.take_if(due) else { return };
-        if transfer.repeats < limits::PREFIX_REQUESTS_REPEATED_MAX {
-            let Transfer { from, message, requested, repeats, .. } = *transfer;
-            self.request_chunk(from, message, (requested, repeats + 1), member, env, outbox);
+        let timeout_ms = env.config.round_timeout_ms();
+        let is_timed_out = |transfer: &mut Box<PrefixDownload>| {
+            env.now_ms.saturating_sub(transfer.requested_ms) >= timeout_ms
+        };
+        let Some(transfer) = self.0.take_if(is_timed_out) else { return };
+        if transfer.retries < limits::PREFIX_REQUEST_RETRIES_MAX {
+            let PrefixDownload { from, message, requested, retries, .. } = *transfer;
+            self.request_chunk(from, message, (requested, retries + 1), member, env, outbox);
         }
     }
 }
 
 /// What is wanted next, if something is and the disk is not in the way.
-fn settle(
+fn next_position(
     received: Result<Option<PrefixPosition>, LogError>,
     member: &mut RaftMember,
     env: &Environment,
 ) -> Result<Option<PrefixPosition>, String> {
     match received {
         Ok(requested) => {
-            member.disk_budget.forget_full();
+            member.disk_budget.clear_disk_full();
             Ok(requested)
         }
         Err(error) if is_disk_full(&error) => {
-            member.disk_budget.note_full(env);
+            member.disk_budget.record_disk_full(env);
             Ok(None)
         }
         // What is no manifest comes from a node of another version.

@@ -9,7 +9,7 @@ use chronik_wire::batch::{assert_readable, empty_marker_as_data};
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 
 use super::Replica;
-use super::lead::FollowerProgress;
+use super::leader::FollowerProgress;
 use super::transactions::{AbortedTransaction, ProducerState};
 use crate::config::TopicSettings;
 use crate::error::ReadError;
@@ -74,16 +74,16 @@ pub struct EpochEnd {
 
 impl Replica {
     pub(crate) fn view(&self, env: &Environment) -> ReadView {
-        let leads = self.leads();
+        let is_leader = self.is_leader();
         let lag_max_ms = self.settings.replica_lag_max_ms;
-        let (followers, in_sync) = if leads {
+        let (followers, in_sync) = if is_leader {
             let in_sync = self.followers.isr_members(lag_max_ms, &self.member, env.now_ms);
             (self.followers.progress(lag_max_ms, &self.member, env), in_sync)
         } else {
             Default::default()
         };
         ReadView {
-            role: if leads { Role::Leader } else { Role::Follower },
+            role: if is_leader { Role::Leader } else { Role::Follower },
             leader: self.leader(),
             leader_epoch: self.leader_epoch(),
             confirmed: self.member.is_confirmed(),
@@ -110,9 +110,9 @@ impl Replica {
         if is_injected(Mutant::OpenTransactionsVisible) {
             return end;
         }
-        let undecided = self.state.producers.first_open().unwrap_or(end);
+        let first_unstable = self.state.producers.first_open().unwrap_or(end);
         // Records below the log start are gone, whatever became of their transaction.
-        undecided.max(self.log().log_start()).min(end)
+        first_unstable.max(self.log().log_start()).min(end)
     }
 
     /// Whole batches from the one that holds `from`, up to `up_to` and never past what is applied.
@@ -123,7 +123,7 @@ impl Replica {
         max_bytes: usize,
         at_least_one: bool,
     ) -> Result<Vec<Bytes>, ReadError> {
-        self.must_run()?;
+        self.require_running()?;
         let up_to = up_to.min(self.visible_end());
         if from < self.log().log_start() || from > self.visible_end() {
             return Err(self.out_of_range(from));
@@ -158,18 +158,18 @@ impl Replica {
         from: Offset,
         up_to: Offset,
     ) -> Result<Option<BatchAt>, ReadError> {
-        self.must_run()?;
+        self.require_running()?;
         let up_to = up_to.min(self.high_watermark);
         self.log().offset_for_timestamp(timestamp_ms, from, up_to).map_err(ReadError::Storage)
     }
 
     pub(crate) fn max_timestamp(&self, up_to: Offset) -> Result<Option<BatchAt>, ReadError> {
-        self.must_run()?;
+        self.require_running()?;
         self.log().max_timestamp(up_to.min(self.high_watermark)).map_err(ReadError::Storage)
     }
 
     pub(crate) fn epoch_end_offset(&self, epoch: LeaderEpoch) -> Result<Option<EpochEnd>, ReadError> {
-        self.must_run()?;
+        self.require_running()?;
         let Ok(term) = u64::try_from(epoch.0) else { return Ok(None) };
         let end = self.log().epoch_end_offset(Term(term), self.applied()).map_err(ReadError::Storage)?;
         Ok(end.map(|end| EpochEnd { epoch: epoch_of(end.epoch), end_offset: end.end_offset }))
@@ -180,24 +180,27 @@ impl Replica {
         from: Offset,
         up_to: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        self.must_run()?;
+        self.require_running()?;
         // Whoever is told of a transaction looks for its marker: one that is compacted away must not be told of.
-        let gone_below = self.log().compacted().map_or(Offset::ZERO, |compacted| compacted.tombstones_below);
-        let gone_below = if is_injected(Mutant::CompactedAbortsReported) { Offset::ZERO } else { gone_below };
-        let aborted = self.state.aborted.in_range(from, up_to).filter(|aborted| aborted.last >= gone_below);
+        let tombstones_below =
+            self.log().compacted().map_or(Offset::ZERO, |compacted| compacted.tombstones_below);
+        let tombstones_below =
+            if is_injected(Mutant::CompactedAbortsReported) { Offset::ZERO } else { tombstones_below };
+        let aborted =
+            self.state.aborted.in_range(from, up_to).filter(|aborted| aborted.last >= tombstones_below);
         Ok(aborted.map(AbortedTransaction::from).collect())
     }
 
     pub(crate) fn producers(&self) -> Result<Vec<ProducerState>, ReadError> {
-        self.must_run()?;
+        self.require_running()?;
         let producers = self.state.producers.iter();
-        let to_producer_state = |(producer, stand, last_sequence, last_timestamp_ms)| {
-            ProducerState::new(producer, stand, last_sequence, last_timestamp_ms)
+        let to_producer_state = |(producer, status, last_sequence, last_timestamp_ms)| {
+            ProducerState::new(producer, status, last_sequence, last_timestamp_ms)
         };
         Ok(producers.map(to_producer_state).collect())
     }
 
-    fn must_run(&self) -> Result<(), ReadError> {
+    fn require_running(&self) -> Result<(), ReadError> {
         if self.member.is_stopped() { Err(ReadError::Stopped(self.key())) } else { Ok(()) }
     }
 }

@@ -10,8 +10,8 @@ use tokio::sync::oneshot;
 use super::raft_member::RaftMember;
 use crate::config::GateMode;
 use crate::gate::{
-    GateError, GateErrorKind, GatePass, ReadGate, ReadIndexOrigin, ReadIndexQueue, ReadIndexRequest,
-    RoundTarget, Settled,
+    GateError, GateErrorKind, GatePass, GateResults, ReadGate, ReadIndexOrigin, ReadIndexQueue,
+    ReadIndexRequest, RoundTarget,
 };
 use crate::ids::{context_number, read_context};
 use crate::limits;
@@ -42,8 +42,8 @@ impl ReadIndexExchange {
     }
 
     /// How many wait here.
-    pub(super) fn waiting(&self) -> usize {
-        self.gate.waiting()
+    pub(super) fn waiting_count(&self) -> usize {
+        self.gate.waiter_count()
     }
 
     /// Lets a request into the gate. It is answered in any case, by `deadline_ms` at the latest.
@@ -59,10 +59,10 @@ impl ReadIndexExchange {
             complete_read(sender, Err(GateErrorKind::Stopped), member, env);
         } else if member.has_left() {
             complete_read(sender, Err(GateErrorKind::Removed), member, env);
-        } else if env.config.faults.gate == GateMode::Off || is_ungated(member) {
+        } else if env.config.faults.gate == GateMode::Off || is_bypassed_by_mutant(member) {
             env.counters.read_gate_bypasses.increment();
             complete_read(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
-        } else if member.is_alone_and_current() {
+        } else if member.is_up_to_date_sole_voter() {
             // A group with one voter needs nobody's word.
             env.counters.read_gate_rounds.increment();
             complete_read(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
@@ -96,16 +96,16 @@ impl ReadIndexExchange {
     ) {
         let cap_ms = env.config.gate_cap_ms.min(limits::READ_INDEX_WAIT_MS_MAX);
         self.gate.clamp_deadlines(env.now_ms + cap_ms);
-        self.queue.date(env.now_ms);
+        self.queue.start_timeouts(env.now_ms);
         if self.gate.should_start_round(env.now_ms) {
             self.start_round(member, env, outbox);
         }
-        if self.queue.needs_context() && member.leads() && member.has_committed_in_own_term() {
+        if self.queue.needs_context() && member.is_leader() && member.has_committed_in_own_term() {
             let context = self.open_context(member, env);
             env.counters.read_index_calls.increment();
             member.read_index(context);
         }
-        if is_injected(Mutant::OwnTermNotAwaited) && self.queue.needs_context() && member.leads() {
+        if is_injected(Mutant::OwnTermNotAwaited) && self.queue.needs_context() && member.is_leader() {
             let request_ctx = self.open_context(member, env);
             self.on_read_state(
                 &ReadState { index: member.committed().0, request_ctx },
@@ -128,7 +128,7 @@ impl ReadIndexExchange {
     }
 
     fn start_round(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
-        let target = if member.leads() {
+        let target = if member.is_leader() {
             RoundTarget::Local
         } else {
             match member.other_leader() {
@@ -175,7 +175,7 @@ impl ReadIndexExchange {
             request_id,
             wait_ms: u64::from(wait_ms).min(limits::READ_INDEX_WAIT_MS_MAX),
         };
-        if !member.leads() {
+        if !member.is_leader() {
             return reject_request(
                 request,
                 ReadIndexOutcome::NotLeader { hint: member.leader() },
@@ -194,7 +194,7 @@ impl ReadIndexExchange {
     }
 
     /// The leader answered, or refused. Answers to rounds that are not in flight are ignored.
-    pub(super) fn on_reply(
+    pub(super) fn on_response(
         &mut self,
         from: NodeId,
         (request_id, outcome): (u64, ReadIndexOutcome),
@@ -236,7 +236,7 @@ impl ReadIndexExchange {
         match self.gate.on_response(id, index, reached) {
             Some(passed) => {
                 tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id, index = index.0, term = term.0, "round answered");
-                settle(passed, member, env);
+                complete_reads(passed, member, env);
                 // Later arrivals are waiting for their own round.
                 member.mark_dirty(queues);
             }
@@ -267,8 +267,9 @@ impl ReadIndexExchange {
                     env.counters.barriers_served.increment();
                     let checkpoint = member.checksum.checkpoint(index).filter(|_| env.level >= Level::V2);
                     let outcome = ReadIndexOutcome::Ok { index, term, checkpoint };
-                    let reply = ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };
-                    outbox.send(node, member.key(), reply, env.level);
+                    let response =
+                        ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };
+                    outbox.send(node, member.key(), response, env.level);
                 }
             }
         }
@@ -276,7 +277,7 @@ impl ReadIndexExchange {
 
     /// The applied index moved: whoever waited for it passes.
     pub(super) fn on_applied(&mut self, member: &RaftMember, env: &Environment) {
-        settle(self.gate.on_applied(member.applied()), member, env);
+        complete_reads(self.gate.on_applied(member.applied()), member, env);
     }
 
     /// Time passes in the gate and in the queue.
@@ -290,12 +291,12 @@ impl ReadIndexExchange {
         for request in self.queue.on_tick(env.now_ms) {
             reject_request(request, ReadIndexOutcome::NotReady, member, env, outbox);
         }
-        let (expired, lost) = self.gate.on_tick(env.now_ms, member.leader().is_some());
-        if lost {
+        let (expired, round_timed_out) = self.gate.on_tick(env.now_ms, member.leader().is_some());
+        if round_timed_out {
             env.counters.read_gate_retries.increment();
             tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), "round lost");
         }
-        settle(expired, member, env);
+        complete_reads(expired, member, env);
         if self.gate.should_start_round(env.now_ms) {
             member.mark_dirty(queues);
         }
@@ -303,7 +304,7 @@ impl ReadIndexExchange {
 
     /// Nobody can read here any more.
     pub(super) fn fail_all(&mut self, kind: GateErrorKind, member: &RaftMember, env: &Environment) {
-        settle(self.gate.fail_all(kind), member, env);
+        complete_reads(self.gate.fail_all(kind), member, env);
     }
 
     /// Leadership is not what it was: everything in the queue is refused.
@@ -314,21 +315,21 @@ impl ReadIndexExchange {
         env: &Environment,
         outbox: &mut Outbox,
     ) {
-        for request in self.queue.drop_all() {
+        for request in self.queue.take_all() {
             reject_request(request, ReadIndexOutcome::NotLeader { hint }, member, env, outbox);
         }
     }
 }
 
 /// The planted bugs that let a reader pass as it comes.
-fn is_ungated(member: &RaftMember) -> bool {
-    (is_injected(Mutant::FollowerUngated) && !member.leads())
-        || (is_injected(Mutant::LeaderUngated) && member.leads())
+fn is_bypassed_by_mutant(member: &RaftMember) -> bool {
+    (is_injected(Mutant::FollowerUngated) && !member.is_leader())
+        || (is_injected(Mutant::LeaderUngated) && member.is_leader())
         || (is_injected(Mutant::HibernatingUngated) && member.hibernation.is_hibernating())
 }
 
 /// Fails a read immediately, as a stopped replica does.
-pub(super) fn reject(
+pub(super) fn reject_read(
     member: &RaftMember,
     env: &Environment,
 ) -> oneshot::Receiver<Result<GatePass, GateError>> {
@@ -362,14 +363,14 @@ fn reject_request(
     // The gate of this replica learns of a failed round by itself.
     if let ReadIndexOrigin::Remote(node) = request.origin {
         env.counters.barriers_refused.increment();
-        let reply = ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };
-        outbox.send(node, member.key(), reply, env.level);
+        let response = ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };
+        outbox.send(node, member.key(), response, env.level);
     }
 }
 
 /// Answers requests that leave the gate.
-fn settle(settled: Settled<GateSender>, member: &RaftMember, env: &Environment) {
-    for (sender, outcome) in settled {
+fn complete_reads(results: GateResults<GateSender>, member: &RaftMember, env: &Environment) {
+    for (sender, outcome) in results {
         complete_read(sender, outcome, member, env);
     }
 }

@@ -8,11 +8,11 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 use raft::ProgressState;
 
-use super::lead::{Followers, closest};
+use super::leader::{Followers, best_successor};
 use super::raft_member::RaftMember;
 use crate::ids::{node_of, raft_id};
 use crate::limits;
-use crate::members::{MemberChange, Step, TargetMember};
+use crate::members::{MemberChange, MembershipStep, TargetMember};
 use crate::shared::{Environment, Outbox, WorkQueues};
 
 /// Who shall belong to the group, and how far its leader has come.
@@ -22,20 +22,20 @@ pub(super) struct Reassignment {
     target: Vec<TargetMember>,
     /// The last change of members applied in this incarnation.
     last_change: Index,
-    progress: Progress,
+    progress: ReassignmentProgress,
 }
 
 /// What a leader knows of its own steps.
 #[derive(Debug, Default)]
-struct Progress {
+struct ReassignmentProgress {
     /// A change of members was proposed and not applied.
     is_changing: bool,
     /// That the group has reached its target was told.
     is_completion_reported: bool,
     /// A tick has passed since the last change of members: an heir has heard of it.
-    may_hand_over: bool,
+    may_transfer_leadership: bool,
     /// The group was found to have reached its target, and nothing has changed since.
-    is_settled: bool,
+    has_reached_target: bool,
     /// When this leader began to look for the next step. Only later responses prove that a voter is live, because a
     /// new or waking leader treats all followers as just heard from.
     since_ms: Option<u64>,
@@ -54,9 +54,9 @@ impl Reassignment {
             return;
         }
         self.target = target;
-        (self.progress.is_settled, self.progress.is_completion_reported) = (false, false);
+        (self.progress.has_reached_target, self.progress.is_completion_reported) = (false, false);
         self.progress.since_ms = None;
-        if member.leads() {
+        if member.is_leader() {
             member.wake_up(env, queues);
             member.mark_dirty(queues);
         }
@@ -69,7 +69,7 @@ impl Reassignment {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        if member.leads() {
+        if member.is_leader() {
             self.progress.is_completion_reported = false;
             member.wake_up(env, queues);
             member.mark_dirty(queues);
@@ -78,25 +78,26 @@ impl Reassignment {
 
     /// Records that the membership change at `index` is applied.
     pub(super) fn on_change_applied(&mut self, index: Index) {
-        self.progress = Progress::default();
+        self.progress = ReassignmentProgress::default();
         self.last_change = index;
     }
 
     /// Leadership begins or ends.
     pub(super) fn on_leader_change(&mut self) {
-        self.progress = Progress::default();
+        self.progress = ReassignmentProgress::default();
     }
 
     /// Whether the group consists of exactly its target members, as applied at this confirmed leader.
-    pub(super) fn is_settled(&self, member: &RaftMember) -> bool {
+    pub(super) fn is_complete(&self, member: &RaftMember) -> bool {
         let members = member.members();
-        let settled = member.is_confirmed() && members.contains(member.id()) && members.matches(&self.target);
-        settled && self.is_change_known(member)
+        let matches_target =
+            member.is_confirmed() && members.contains(member.id()) && members.matches(&self.target);
+        matches_target && self.majority_knows_last_change(member)
     }
 
     /// Whether a majority knows that the last change is committed. Until then it could elect a leader only together
     /// with members that have left.
-    fn is_change_known(&self, member: &RaftMember) -> bool {
+    fn majority_knows_last_change(&self, member: &RaftMember) -> bool {
         let voters = member.members().voters();
         let knows = |id: &&u64| {
             let known = |progress: &raft::Progress| progress.committed_index >= self.last_change.0;
@@ -107,31 +108,31 @@ impl Reassignment {
 
     /// A leader's tick: tells once that the group has reached its target.
     pub(super) fn tick(&mut self, member: &RaftMember, outbox: &mut Outbox, queues: &mut WorkQueues) {
-        if !self.progress.is_completion_reported && self.is_settled(member) {
+        if !self.progress.is_completion_reported && self.is_complete(member) {
             self.progress.is_completion_reported = true;
             outbox.completed_reassignments.insert(member.key());
             // The I/O layer collects arrivals after a turn.
             member.mark_dirty(queues);
         }
-        if self.is_moving() {
-            self.progress.may_hand_over = true;
+        if self.is_in_progress() {
+            self.progress.may_transfer_leadership = true;
             member.mark_dirty(queues);
         }
     }
 
     /// Whether this leader has something to do about the members of its group.
-    pub(super) fn is_moving(&self) -> bool {
-        self.progress.is_changing || (!self.target.is_empty() && !self.progress.is_settled)
+    pub(super) fn is_in_progress(&self) -> bool {
+        self.progress.is_changing || (!self.target.is_empty() && !self.progress.has_reached_target)
     }
 
     /// Whether a later tick has to report that the group has reached its target, so that it must not hibernate yet.
     pub(super) fn is_completion_unreported(&self) -> bool {
-        self.progress.is_settled && !self.progress.is_completion_reported
+        self.progress.has_reached_target && !self.progress.is_completion_reported
     }
 
     /// Whether the member with this Raft id remains a voter.
     pub(super) fn keeps_voter(&self, id: u64) -> bool {
-        self.target.is_empty() || self.target.iter().any(|one| one.votes && raft_id(one.id) == id)
+        self.target.is_empty() || self.target.iter().any(|target| target.is_voter && raft_id(target.id) == id)
     }
 
     fn next_step(
@@ -141,15 +142,16 @@ impl Reassignment {
         lag_max_ms: u64,
         env: &Environment,
         queues: &mut WorkQueues,
-    ) -> Step {
+    ) -> MembershipStep {
         let (key, members, now_ms) = (member.key(), member.members(), env.now_ms);
-        let is_catching_up =
-            |node| self.target.iter().any(|one| one.id.node == node && !members.is_voter(raft_id(one.id)));
-        queues.adding_members.retain(key, is_catching_up);
+        let is_catching_up = |node| {
+            self.target.iter().any(|target| target.id.node == node && !members.is_voter(raft_id(target.id)))
+        };
+        queues.new_member_slots.retain(key, is_catching_up);
 
         let waited_ms = now_ms - *self.progress.since_ms.get_or_insert(now_ms);
         let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(queues.unresponsive_timeout_ms(env)));
-        let (down, adding_members) = (&env.down, &mut queues.adding_members);
+        let (down, adding_members) = (&env.down, &mut queues.new_member_slots);
         let is_in_sync = |id: u64| {
             let in_sync = |node| !down.contains(&node) && followers.isr.contains(node, lag_max_ms, now_ms);
             id == member.id() || node_of(id).is_some_and(in_sync)
@@ -178,14 +180,14 @@ impl Reassignment {
     /// Logs the target members that this group waits for because they are down or do not respond.
     fn log_wait(&self, member: &RaftMember, env: &Environment, queues: &mut WorkQueues) {
         let since_ms = self.progress.since_ms.unwrap_or(env.now_ms);
-        let is_overdue = env.now_ms >= since_ms + limits::MOVE_WAIT_UNLOGGED_MS;
+        let is_overdue = env.now_ms >= since_ms + limits::REASSIGNMENT_LOG_DELAY_MS;
         let is_unresponsive =
             |progress: &raft::Progress| progress.state == ProgressState::Probe && !progress.recent_active;
         for target in self.target.iter().filter(|target| target.id.node != member.node()) {
             let peer = target.id.node;
             let is_missing = env.down.contains(&peer)
                 || (is_overdue && member.progress(raft_id(target.id)).is_some_and(is_unresponsive));
-            if is_missing && queues.adding_members.should_log_wait(peer, env.now_ms) {
+            if is_missing && queues.new_member_slots.should_log_wait(peer, env.now_ms) {
                 tracing::warn!(
                     key = ?member.key(),
                     node = %member.node(),
@@ -197,7 +199,7 @@ impl Reassignment {
     }
 
     /// The leader's next step, if it is free to take one: the change to propose.
-    pub(super) fn step(
+    pub(super) fn take_next_step(
         &mut self,
         member: &mut RaftMember,
         followers: &Followers,
@@ -205,27 +207,27 @@ impl Reassignment {
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> Option<MemberChange> {
-        let free = !self.progress.is_changing && member.transferee().is_none();
-        if self.target.is_empty() || self.progress.is_settled || !free || !member.is_confirmed() {
+        let is_free = !self.progress.is_changing && member.transferee().is_none();
+        if self.target.is_empty() || self.progress.has_reached_target || !is_free || !member.is_confirmed() {
             return None;
         }
         match self.next_step(member, followers, lag_max_ms, env, queues) {
-            Step::Settled => {
-                self.progress.is_settled = true;
-                queues.adding_members.release(member.key());
+            MembershipStep::TargetReached => {
+                self.progress.has_reached_target = true;
+                queues.new_member_slots.release(member.key());
                 None
             }
-            Step::Wait => {
+            MembershipStep::Wait => {
                 self.log_wait(member, env, queues);
                 None
             }
             // Who has a change of members yet to apply refuses to campaign.
-            Step::HandOver if !self.progress.may_hand_over => None,
-            Step::HandOver => {
-                self.hand_over_to_target(member, followers, env, queues);
+            MembershipStep::TransferLeadership if !self.progress.may_transfer_leadership => None,
+            MembershipStep::TransferLeadership => {
+                self.transfer_leadership_to_target(member, followers, env, queues);
                 None
             }
-            Step::Propose(change) => {
+            MembershipStep::Propose(change) => {
                 self.progress.is_changing = true;
                 Some(change)
             }
@@ -233,7 +235,7 @@ impl Reassignment {
     }
 
     /// This leader is to leave: the live target voter that is closest to the log end takes over.
-    fn hand_over_to_target(
+    fn transfer_leadership_to_target(
         &self,
         member: &mut RaftMember,
         followers: &Followers,
@@ -242,12 +244,12 @@ impl Reassignment {
     ) {
         let is_target = |node: NodeId| {
             let id = member.id_of(node);
-            self.target.iter().any(|one| one.votes && raft_id(one.id) == id)
+            self.target.iter().any(|target| target.is_voter && raft_id(target.id) == id)
         };
         let may_lead = |node: &NodeId| is_target(*node) && followers.may_lead(*node, env);
-        if let Some(heir) = closest(member.other_voters().filter(may_lead), member) {
+        if let Some(successor) = best_successor(member.other_voters().filter(may_lead), member) {
             env.counters.leaders_leaving.increment();
-            member.transfer_leader(heir, env, queues);
+            member.transfer_leader(successor, env, queues);
         }
     }
 }
@@ -256,8 +258,8 @@ impl Reassignment {
 fn has_caught_up(id: u64, member: &RaftMember, followers: &Followers) -> bool {
     let Some(progress) = member.progress(id) else { return false };
     // A stand-in's acknowledgements are not the member's.
-    let stands_in = node_of(id).is_some_and(|node| followers.learners.holds(node).is_some());
-    let replicates = progress.state == ProgressState::Replicate && progress.recent_active;
+    let is_learner = node_of(id).is_some_and(|node| followers.learners.last_index_of(node).is_some());
+    let is_replicating = progress.state == ProgressState::Replicate && progress.recent_active;
     let lag = member.last_index().0.saturating_sub(progress.matched);
-    !stands_in && replicates && lag <= limits::PROMOTION_LAG_MAX
+    !is_learner && is_replicating && lag <= limits::PROMOTION_LAG_MAX
 }

@@ -8,8 +8,8 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::{NodeId, Offset};
 
 use super::Replica;
-use super::controls::Controls;
-use super::lead::report_leader_change;
+use super::controls::PendingControls;
+use super::leader::report_leader_change;
 use super::raft_member::RaftMember;
 use crate::producers::AbortedTransactions;
 use crate::shared::{Environment, Shared, WorkQueues};
@@ -17,7 +17,7 @@ use crate::shared::{Environment, Shared, WorkQueues};
 /// Role, leader and term as the last turn saw them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Leadership {
-    pub(super) leads: bool,
+    pub(super) is_leader: bool,
     leader: Option<NodeId>,
     term: Term,
 }
@@ -33,25 +33,26 @@ impl Replica {
     /// Compares role, leader and term with the last turn's, and ends what belonged to the past.
     pub(super) fn observe_leadership(&mut self, shared: &mut Shared) {
         let member = &self.member;
-        let now = Leadership { leads: member.leads(), leader: member.leader(), term: member.term() };
-        let before = std::mem::replace(&mut self.last_leadership, now);
-        if now == before {
+        let current =
+            Leadership { is_leader: member.is_leader(), leader: member.leader(), term: member.term() };
+        let previous = std::mem::replace(&mut self.last_leadership, current);
+        if current == previous {
             return;
         }
         self.read_index.on_leader_change(member, &shared.env, &mut shared.outbox);
-        let lost = before.leads && (!now.leads || now.term != before.term);
-        let gained = now.leads && (!before.leads || now.term != before.term);
+        let lost = previous.is_leader && (!current.is_leader || current.term != previous.term);
+        let gained = current.is_leader && (!previous.is_leader || current.term != previous.term);
         if lost {
             shared.env.counters.leaderships_lost.increment();
-            shared.env.counters.reads_at_deposed_leader.add(self.read_index.waiting() as u64);
-            self.end_leadership(now.leader, shared);
+            shared.env.counters.reads_at_deposed_leader.add(self.read_index.waiting_count() as u64);
+            self.end_leadership(current.leader, shared);
         }
         if gained {
             shared.env.counters.elections_won.increment();
             self.begin_leadership(&shared.env);
         }
-        if now.leader.is_some() {
-            self.member.end_hurry();
+        if current.leader.is_some() {
+            self.member.on_leader_known();
         }
         self.member.wake_up(&shared.env, &mut shared.queues);
         self.wake_parked();
@@ -62,7 +63,7 @@ impl Replica {
         if is_injected(Mutant::AbortedListLost) {
             self.state.aborted = AbortedTransactions::default();
         }
-        self.forget_leadership();
+        self.reset_leader_state();
         self.followers.begin_leadership(&self.member, env);
     }
 
@@ -75,9 +76,9 @@ impl Replica {
     fn end_leadership(&mut self, hint: Option<NodeId>, shared: &mut Shared) {
         self.appends.end_leadership(hint, &self.state.producers, &shared.env);
         self.followers.end_leadership();
-        self.forget_leadership();
+        self.reset_leader_state();
         let member = &self.member;
-        shared.queues.adding_members.release(member.key());
+        shared.queues.new_member_slots.release(member.key());
         shared.queues.catch_up.forget(member.key());
         report_leader_change(
             hint.filter(|leader| *leader != member.node()),
@@ -89,8 +90,8 @@ impl Replica {
     }
 
     /// What a leader had under way is nobody's.
-    fn forget_leadership(&mut self) {
-        self.controls = Controls::default();
+    fn reset_leader_state(&mut self) {
+        self.controls = PendingControls::default();
         self.reassignment.on_leader_change();
         self.divergence.on_leader_change();
         self.member.forget_snapshots();
@@ -99,9 +100,9 @@ impl Replica {
 
     /// The node's voter status changed. A group that has never had a leader waits for its designated one.
     pub(crate) fn on_voter_status(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        let Replica { member, designated, .. } = self;
-        let is_untouched = member.term() == Term(0) && member.log().last_index() == Index::ZERO;
-        if !member.is_stopped() && *designated && is_untouched {
+        let Replica { member, is_designated_leader, .. } = self;
+        let is_new_group = member.term() == Term(0) && member.log().last_index() == Index::ZERO;
+        if !member.is_stopped() && *is_designated_leader && is_new_group {
             member.campaign(env, queues);
         }
         member.wake_up(env, queues);

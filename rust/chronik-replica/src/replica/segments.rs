@@ -14,17 +14,17 @@ use crate::shared::{Environment, Shared, WorkQueues};
 
 /// What was written last when the log was last looked at.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Rest {
+pub(super) struct LastIndexSample {
     last_index: Index,
     since_ms: u64,
 }
 
-impl Rest {
+impl LastIndexSample {
     /// What was there when the log was opened is old enough.
-    pub(super) fn begin(member: &mut RaftMember, env: &Environment) -> Rest {
+    pub(super) fn at_open(member: &mut RaftMember, env: &Environment) -> LastIndexSample {
         let opened_at = member.log().last_index();
         member.log_mut().rest_behind(opened_at);
-        Rest { last_index: opened_at, since_ms: env.now_ms }
+        LastIndexSample { last_index: opened_at, since_ms: env.now_ms }
     }
 }
 
@@ -32,11 +32,14 @@ impl Replica {
     /// Index files wait until nobody writes, and in a log that does not sync until the operating system has written the
     /// segments by itself.
     pub(super) fn schedule_delayed_indexing(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        let rested_ms = env.now_ms.saturating_sub(self.rest.since_ms);
-        if rested_ms >= limits::REST_MS {
+        let elapsed_ms = env.now_ms.saturating_sub(self.last_index_sample.since_ms);
+        if elapsed_ms >= limits::WRITEBACK_WAIT_MS {
             let last_index = self.log().last_index();
-            let rested = std::mem::replace(&mut self.rest, Rest { last_index, since_ms: env.now_ms });
-            self.member.log_mut().rest_behind(rested.last_index);
+            let previous = std::mem::replace(
+                &mut self.last_index_sample,
+                LastIndexSample { last_index, since_ms: env.now_ms },
+            );
+            self.member.log_mut().rest_behind(previous.last_index);
             request_segment_job(&self.member, queues);
         }
     }
@@ -50,16 +53,17 @@ impl Replica {
         Some(job)
     }
 
-    /// Writes the index files that the log lacks, at once, as far as `goes_on` lets it: each may have to sync its
+    /// Writes the index files that the log lacks, at once, as far as `should_continue` lets it: each may have to sync its
     /// segment.
-    pub(crate) fn index_log(&mut self, goes_on: &dyn Fn() -> bool, shared: &mut Shared) {
+    pub(crate) fn write_missing_indexes(&mut self, should_continue: &dyn Fn() -> bool, shared: &mut Shared) {
         self.run_snapshot_jobs(shared);
         if self.member.is_stopped() {
             return;
         }
         self.member.log_mut().rest_behind(Index(u64::MAX));
-        while goes_on()
-            && let Some(mut job) = self.take_segment_job(shared.env.level).filter(|job| !job.is_check())
+        while should_continue()
+            && let Some(mut job) =
+                self.take_segment_job(shared.env.level).filter(|job| !job.is_verification())
         {
             let Some(report) = job.step(u64::MAX) else { return };
             let is_done = report.is_done();
@@ -85,11 +89,11 @@ impl Replica {
                 request_segment_job(member, &mut shared.queues);
                 self.request_snapshot_job(shared);
             }
-            Err(error) if is_disk_full(&error) => member.disk_budget.note_full(&shared.env),
+            Err(error) if is_disk_full(&error) => member.disk_budget.record_disk_full(&shared.env),
             Err(error) if error.is_transient() => {
                 tracing::warn!(key = ?member.key(), node = %member.node(), %error, "segment maintenance postponed");
             }
-            Err(error) => self.stop_after("maintenance of a closed segment failed", &error, shared),
+            Err(error) => self.stop_on_log_error("maintenance of a closed segment failed", &error, shared),
         }
     }
 
@@ -101,7 +105,7 @@ impl Replica {
     }
 
     /// Stops after an error of the log. If a file is corrupt or missing, the replica is to be replaced.
-    pub(super) fn stop_after(&mut self, failure: &str, error: &LogError, shared: &mut Shared) {
+    pub(super) fn stop_on_log_error(&mut self, failure: &str, error: &LogError, shared: &mut Shared) {
         let reason = format!("{failure}: {error}");
         if error.corrupt_file().is_some() {
             self.stop_corrupt(&reason, shared);

@@ -32,13 +32,13 @@ pub(super) fn schedule_job(
 ///
 /// # Errors
 /// The disk has failed.
-pub(super) fn resume(
+pub(super) fn resume_segment_deletion(
     member: &mut RaftMember,
     env: &Environment,
     queues: &mut WorkQueues,
 ) -> Result<(), LogError> {
     if let Err(error) = member.log_mut().drop_segments_below_log_start() {
-        wait_if_full(error, member, env)?;
+        tolerate_full_disk(error, member, env)?;
     }
     schedule_job(member, env, queues)
 }
@@ -63,7 +63,7 @@ impl Replica {
         }
         let finished = match member.log_mut().finish_snapshot_job(report) {
             Ok(()) => schedule_job(member, &shared.env, &mut shared.queues),
-            Err(error) => wait_if_full(error, member, &shared.env),
+            Err(error) => tolerate_full_disk(error, member, &shared.env),
         };
         self.stop_on_snapshot_error(finished, shared);
     }
@@ -78,19 +78,19 @@ impl Replica {
 
     fn stop_on_snapshot_error(&mut self, result: Result<(), LogError>, shared: &mut Shared) {
         if let Err(error) = result {
-            self.stop_after("cannot save snapshot or delete old segments", &error, shared);
+            self.stop_on_log_error("cannot save snapshot or delete old segments", &error, shared);
         }
     }
 }
 
 fn run_jobs(member: &mut RaftMember, env: &Environment) -> Result<(), LogError> {
-    member.log_mut().run_snapshot_jobs().or_else(|error| wait_if_full(error, member, env))
+    member.log_mut().run_snapshot_jobs().or_else(|error| tolerate_full_disk(error, member, env))
 }
 
-fn wait_if_full(error: LogError, member: &mut RaftMember, env: &Environment) -> Result<(), LogError> {
+fn tolerate_full_disk(error: LogError, member: &mut RaftMember, env: &Environment) -> Result<(), LogError> {
     if !is_disk_full(&error) {
         return Err(error);
     }
-    member.disk_budget.note_full(env);
+    member.disk_budget.record_disk_full(env);
     Ok(())
 }

@@ -3,7 +3,7 @@
 use chronik_wire::types::NodeId;
 
 use super::Replica;
-use super::lead::report_leader_change;
+use super::leader::report_leader_change;
 use crate::error::AppendError;
 use crate::gate::GateErrorKind;
 use crate::limits;
@@ -32,22 +32,22 @@ impl Replica {
             &shared.env,
             &mut shared.outbox,
         );
-        if std::mem::take(&mut self.last_leadership.leads) {
+        if std::mem::take(&mut self.last_leadership.is_leader) {
             shared.env.counters.leaderships_lost.increment();
             report_leader_change(leader, Vec::new(), &self.member, &mut shared.outbox, &mut shared.queues);
         }
         self.followers.end_leadership();
         self.readies.clear();
-        self.prefix.clear();
+        self.prefix_transfer.clear();
         self.incoming_snapshot.clear();
-        shared.queues.forget_work(self.key());
+        shared.queues.cancel_work(self.key());
     }
 
     /// A periodic check: a stopped replica wakes its group a few more times, in case the first message was lost or the
     /// others were hibernating without it.
     pub(super) fn repeat_stop_notice(&mut self, env: &Environment, outbox: &mut Outbox) {
-        if let Some(left) = self.stop_notices_left.checked_sub(1) {
-            self.stop_notices_left = left;
+        if let Some(remaining) = self.stop_notices_left.checked_sub(1) {
+            self.stop_notices_left = remaining;
             self.member.wake_others(env, outbox);
         }
     }
@@ -60,16 +60,16 @@ impl Replica {
 
     fn fail_waiters(
         &mut self,
-        gate: GateErrorKind,
-        queued: &AppendError,
+        gate_error: GateErrorKind,
+        queued_error: &AppendError,
         hint: Option<NodeId>,
         env: &Environment,
         outbox: &mut Outbox,
     ) {
         let Replica { member, state, read_index, appends, .. } = self;
-        read_index.fail_all(gate, member, env);
+        read_index.fail_all(gate_error, member, env);
         read_index.reject_all_requests(hint, member, env, outbox);
-        appends.fail_all(queued, &state.producers, env);
+        appends.fail_all(queued_error, &state.producers, env);
         self.wake_parked();
     }
 
@@ -80,7 +80,7 @@ impl Replica {
         member.set_has_left(true);
         env.counters.members_left.increment();
         read_index.fail_all(GateErrorKind::Removed, member, env);
-        if member.leads() {
+        if member.is_leader() {
             // Somebody who was elected with its own removal in the log. The others elect again.
             member.forget_leader(env);
         }

@@ -59,7 +59,12 @@ impl Replica {
     }
 
     /// The leader has an acknowledgement for synced entries that this log lacks.
-    pub(super) fn on_entries_lost(&mut self, leader: NodeId, acknowledged: u64, shared: &mut Shared) {
+    pub(super) fn suspend_for_lost_entries(
+        &mut self,
+        leader: NodeId,
+        acknowledged: u64,
+        shared: &mut Shared,
+    ) {
         tracing::error!(
             key = ?self.key(),
             node = %self.member.node(),

@@ -5,7 +5,7 @@ use chronik_wire::batch::{BatchBuilder, ControlMarker};
 use chronik_wire::types::Offset;
 
 use super::appends::{Acks, AppendCondition, AppendRequest};
-use crate::producers::{Aborted, Stand};
+use crate::producers::{AbortedRange, ProducerStatus};
 
 /// The end of one producer's transaction, to be written into a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,8 +49,8 @@ pub struct AbortedTransaction {
     pub first_offset: Offset,
 }
 
-impl From<&Aborted> for AbortedTransaction {
-    fn from(aborted: &Aborted) -> AbortedTransaction {
+impl From<&AbortedRange> for AbortedTransaction {
+    fn from(aborted: &AbortedRange) -> AbortedTransaction {
         AbortedTransaction { producer: aborted.producer, first_offset: aborted.first }
     }
 }
@@ -75,17 +75,17 @@ pub struct ProducerState {
 impl ProducerState {
     pub(super) fn new(
         producer: i64,
-        stand: Stand,
+        status: ProducerStatus,
         last_sequence: Option<i32>,
         last_timestamp_ms: i64,
     ) -> ProducerState {
         ProducerState {
             producer,
-            epoch: stand.epoch,
+            epoch: status.epoch,
             last_sequence,
             last_timestamp_ms,
-            coordinator_epoch: Some(stand.coordinator_epoch).filter(|epoch| *epoch >= 0),
-            open_since: stand.open_since,
+            coordinator_epoch: Some(status.coordinator_epoch).filter(|epoch| *epoch >= 0),
+            open_since: status.transaction_start,
         }
     }
 }

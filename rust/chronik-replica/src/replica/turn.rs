@@ -10,7 +10,7 @@ use raft::Ready;
 
 use super::appends::ProposalContext;
 use super::disk_budget::is_disk_full;
-use super::persist::{self, write_commit};
+use super::persist::{self, write_commit_index};
 use super::{Replica, members};
 use crate::error::AppendError;
 use crate::ids::node_of;
@@ -20,12 +20,12 @@ use crate::shared::{Environment, Shared};
 impl Replica {
     /// Handles everything that came in since the last turn.
     pub(crate) fn turn(&mut self, shared: &mut Shared) {
-        self.thaw(&shared.env);
+        self.thaw_isr(&shared.env);
         self.drain_readies(shared);
         // What came last may have asked the log and left no ready.
         let readable = !self.stop_if_unreadable(shared);
         if readable && !self.member.is_stopped() && !self.readies.is_stalled() {
-            self.settle_appends();
+            self.complete_ready_appends();
             self.hibernate_if_due(shared);
             // A hibernating group gets no tick that could announce a change later.
             self.announce_isr(shared);
@@ -37,8 +37,8 @@ impl Replica {
         if self.member.is_stopped() {
             return;
         }
-        self.thaw(&shared.env);
-        if self.readies.is_stalled() || self.member.storage().has_to_wait() {
+        self.thaw_isr(&shared.env);
+        if self.readies.is_stalled() || self.member.storage().has_postponed_read() {
             self.member.mark_dirty(&mut shared.queues);
         }
         // Raft stands still until the disk takes the ready; only deadlines go on.
@@ -49,11 +49,11 @@ impl Replica {
             }
             self.tick_leader(shared);
             self.tick_checksums(shared);
-            if let Err(error) = write_commit(&mut self.member) {
-                self.stop_after("log write failed", &error, shared);
+            if let Err(error) = write_commit_index(&mut self.member) {
+                self.stop_on_log_error("log write failed", &error, shared);
             }
         }
-        self.prefix.tick(&self.member, &shared.env, &mut shared.outbox);
+        self.prefix_transfer.tick(&self.member, &shared.env, &mut shared.outbox);
         self.incoming_snapshot.tick(&self.member, &shared.env, &mut shared.outbox);
         self.read_index.tick(&self.member, &shared.env, &mut shared.outbox, &mut shared.queues);
         self.appends.tick(&self.member, &shared.env);
@@ -61,23 +61,23 @@ impl Replica {
     }
 
     fn tick_leader(&mut self, shared: &mut Shared) {
-        if self.member.leads() {
+        if self.member.is_leader() {
             self.announce_isr(shared);
             self.member.report_lost_snapshots(&shared.env);
             self.reassignment.tick(&self.member, &mut shared.outbox, &mut shared.queues);
-            self.hand_over_if_full(&shared.env, &mut shared.queues);
+            self.transfer_leadership_if_full(&shared.env, &mut shared.queues);
         }
     }
 
     /// The in-sync set learns the time again, once it is known to be fresh: a sleeping host is not told the time.
-    fn thaw(&mut self, env: &Environment) {
+    fn thaw_isr(&mut self, env: &Environment) {
         if !self.member.hibernation.is_hibernating() {
-            self.followers.isr.thaw(env.now_ms);
+            self.followers.isr.resume(env.now_ms);
         }
     }
 
     fn drain_readies(&mut self, shared: &mut Shared) {
-        self.member.storage().try_again();
+        self.member.storage().clear_postponed_read();
         for _ in 0..limits::READIES_PER_TURN_MAX {
             if self.member.is_stopped() || self.stop_if_unreadable(shared) || !self.retry_stalled(shared) {
                 return;
@@ -94,7 +94,7 @@ impl Replica {
                 return;
             }
             self.handle_ready(shared);
-            if self.member.storage().has_to_wait() {
+            if self.member.storage().has_postponed_read() {
                 // The next tick tries again.
                 return;
             }
@@ -107,21 +107,21 @@ impl Replica {
     /// Stops if raft asked the log for something that it could not read: what raft says now may rest on it.
     fn stop_if_unreadable(&mut self, shared: &mut Shared) -> bool {
         let Some(error) = self.member.storage().fault() else { return false };
-        self.stop_after("log read failed", &error, shared);
+        self.stop_on_log_error("log read failed", &error, shared);
         true
     }
 
     /// Tries a ready again that the full disk did not take. `false` while raft stands still.
     fn retry_stalled(&mut self, shared: &mut Shared) -> bool {
         let Some(ready) = self.readies.take_stalled() else { return true };
-        self.take_ready(ready, shared);
+        self.persist_and_apply(ready, shared);
         !self.readies.is_stalled() && !self.member.is_stopped()
     }
 
     /// Proposes what waits, within the bounds of a ready: batches, control entries, one change of members.
     fn propose(&mut self, shared: &mut Shared) {
         let lag_max_ms = self.settings.replica_lag_max_ms;
-        let change = self.reassignment.step(
+        let change = self.reassignment.take_next_step(
             &mut self.member,
             &self.followers,
             lag_max_ms,
@@ -129,7 +129,7 @@ impl Replica {
             &mut shared.queues,
         );
         if let Some(change) = change.filter(|_| is_injected(Mutant::MembersBeforeCommit)) {
-            let _ = self.carry_out_member_change(change, shared);
+            let _ = self.update_membership(change, shared);
         }
         let required = self.required_in_sync();
         let Replica { member, state, appends, controls, followers, settings, .. } = self;
@@ -143,7 +143,7 @@ impl Replica {
         if !appends.is_queue_empty()
             && !member.disk_budget.has_space_to_append(appends.queued_bytes(), &shared.env)
         {
-            member.disk_budget.note_full(&shared.env);
+            member.disk_budget.record_disk_full(&shared.env);
             shared.env.disk_space.on_rejected(appends.queued_bytes());
             appends.fail_queued(&AppendError::Storage, &state.producers, &shared.env);
         }
@@ -153,7 +153,7 @@ impl Replica {
         let mut entries = std::mem::take(&mut prepared.entries);
         // Even on a full disk: the reserve is for entries like this one, and a move of the log start frees space.
         controls.take_into(&mut entries, member.last_index());
-        entries.extend(change.map(members::entry_of));
+        entries.extend(change.map(members::change_to_entry));
         if !entries.is_empty() {
             member.propose(entries);
         }
@@ -178,11 +178,11 @@ impl Replica {
         }
         let messages = ready.take_messages();
         self.member.send_all(messages, &shared.env, &mut shared.outbox);
-        self.take_ready(ready, shared);
+        self.persist_and_apply(ready, shared);
     }
 
     /// Persists a ready and finishes it, or keeps it while the disk is full.
-    fn take_ready(&mut self, mut ready: Ready, shared: &mut Shared) {
+    fn persist_and_apply(&mut self, mut ready: Ready, shared: &mut Shared) {
         let mut written = self.write_ready(&ready, shared);
         if written.as_ref().is_err_and(|error| {
             self.member.disk_budget.release_reserved_space(ready.entries(), error, &shared.env)
@@ -192,20 +192,20 @@ impl Replica {
         match written {
             Ok(()) => {}
             Err(error) if is_disk_full(&error) => {
-                if shared.env.is_time_to_tell_of_stall() {
+                if shared.env.should_log_stall() {
                     tracing::warn!(node = %self.member.node(), %error, "replica is paused until writes succeed again");
                 }
-                self.member.disk_budget.note_full(&shared.env);
+                self.member.disk_budget.record_disk_full(&shared.env);
                 self.readies.stall(ready);
                 return;
             }
-            Err(error) => return self.stop_after("log write failed", &error, shared),
+            Err(error) => return self.stop_on_log_error("log write failed", &error, shared),
         }
         let committed = ready.take_committed_entries();
         if let Err(error) =
             self.readies.finish(ready, &mut self.member, &shared.env, &mut shared.outbox, &mut shared.queues)
         {
-            return self.stop_after("log sync failed", &error, shared);
+            return self.stop_on_log_error("log sync failed", &error, shared);
         }
         if !self.member.is_stopped() {
             self.apply_entries(committed, shared);
@@ -217,7 +217,7 @@ impl Replica {
         if !ready.snapshot().is_empty() {
             self.install_snapshot(ready.snapshot(), shared)?;
         }
-        persist::write(ready, &mut self.member, &shared.env, &mut shared.outbox)
+        persist::write_entries_and_state(ready, &mut self.member, &shared.env, &mut shared.outbox)
     }
 
     /// The host builds a sync job: this replica's part, if it has one.
@@ -233,12 +233,12 @@ impl Replica {
         match result {
             Ok(done) => {
                 self.readies.on_synced(done, &mut self.member, &shared.env, &mut shared.outbox);
-                self.settle_appends();
+                self.complete_ready_appends();
                 self.member.mark_dirty(&mut shared.queues);
             }
             Err(error) => {
                 shared.env.counters.sync_failures.increment();
-                self.stop_after("log sync failed", &error, shared);
+                self.stop_on_log_error("log sync failed", &error, shared);
             }
         }
     }

@@ -11,7 +11,7 @@ use chronik_wire::types::NodeId;
 use crate::config::{HostConfig, VoterStatus};
 use crate::counters::ReplicaCounters;
 use crate::disk_space::DiskSpaceMonitor;
-use crate::ids::RoundIds;
+use crate::ids::IdGenerator;
 use crate::limits;
 use crate::snapshot_transfer::TransferBudget;
 
@@ -19,7 +19,7 @@ use crate::snapshot_transfer::TransferBudget;
 #[derive(Clone, Copy, Debug, Default)]
 struct CachedFreeSpace {
     /// Free bytes beyond those that others on the same disk may take meanwhile.
-    ample_bytes: u64,
+    usable_bytes: u64,
     until_ms: u64,
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Environment {
     pub(crate) level: Level,
     /// Whether the disk was rolled back, so that replicas open with their votes suspended.
     pub(crate) is_suspended: bool,
-    pub(crate) ids: RoundIds,
+    pub(crate) ids: IdGenerator,
     /// Nodes known to be down.
     pub(crate) down: BTreeSet<NodeId>,
     /// Memory for snapshots that are being sent in chunks.
@@ -45,7 +45,7 @@ pub(crate) struct Environment {
     /// Memory for snapshots that are being received in chunks.
     pub(crate) snapshots_in: TransferBudget,
     /// No log line about a limit before this time.
-    next_limit_notice_ms: Cell<u64>,
+    next_limit_log_ms: Cell<u64>,
     /// How full the disk is.
     pub(crate) disk_space: DiskSpaceMonitor,
     free_space: Cell<CachedFreeSpace>,
@@ -59,7 +59,7 @@ impl Environment {
         disk: Arc<dyn Disk>,
         counters: Arc<ReplicaCounters>,
     ) -> Environment {
-        let ids = RoundIds::of_incarnation(config.incarnation);
+        let ids = IdGenerator::for_incarnation(config.incarnation);
         let mut disk_space = DiskSpaceMonitor::default();
         disk_space.check(&*disk, config.disk_reserve_bytes, 0);
         Environment {
@@ -75,7 +75,7 @@ impl Environment {
             down: BTreeSet::new(),
             snapshots_out: TransferBudget::default(),
             snapshots_in: TransferBudget::default(),
-            next_limit_notice_ms: Cell::new(0),
+            next_limit_log_ms: Cell::new(0),
             disk_space,
             free_space: Cell::default(),
             next_stall_log_ms: 0,
@@ -90,33 +90,34 @@ impl Environment {
     /// Whether the disk has room for `bytes` beside a reserve kept for raft's own records.
     pub(crate) fn has_free_space(&self, bytes: usize, reserve_bytes: u64) -> bool {
         let required_bytes = reserve_bytes.saturating_add(bytes as u64);
-        let known = self.free_space.get();
-        if self.now_ms < known.until_ms && known.ample_bytes >= required_bytes {
-            self.free_space.set(CachedFreeSpace { ample_bytes: known.ample_bytes - bytes as u64, ..known });
+        let cached = self.free_space.get();
+        if self.now_ms < cached.until_ms && cached.usable_bytes >= required_bytes {
+            self.free_space
+                .set(CachedFreeSpace { usable_bytes: cached.usable_bytes - bytes as u64, ..cached });
             return true;
         }
         // A disk that cannot be asked is left to the write, which names the real error.
         let Some(free_bytes) = self.disk.available_bytes().ok().flatten() else { return true };
-        let ample_bytes = free_bytes.saturating_sub(limits::FREE_SPACE_CACHE_MARGIN_BYTES);
+        let usable_bytes = free_bytes.saturating_sub(limits::FREE_SPACE_CACHE_MARGIN_BYTES);
         self.free_space
-            .set(CachedFreeSpace { ample_bytes, until_ms: self.now_ms + limits::FREE_SPACE_CACHE_MS });
+            .set(CachedFreeSpace { usable_bytes, until_ms: self.now_ms + limits::FREE_SPACE_CACHE_MS });
         free_bytes >= required_bytes
     }
 
     /// Thousands of replicas may wait for the disk, and try again with every tick.
-    pub(crate) fn is_time_to_tell_of_stall(&mut self) -> bool {
-        let is_time = self.now_ms >= self.next_stall_log_ms;
-        if is_time {
-            self.next_stall_log_ms = self.now_ms + limits::STALL_NOTICE_MS;
+    pub(crate) fn should_log_stall(&mut self) -> bool {
+        let is_due = self.now_ms >= self.next_stall_log_ms;
+        if is_due {
+            self.next_stall_log_ms = self.now_ms + limits::STALL_LOG_INTERVAL_MS;
         }
-        is_time
+        is_due
     }
 
     /// Whether to log that a limit was reached. Clients and Raft retry, so the same limit is reached many times.
     pub(crate) fn should_log_limit(&self) -> bool {
-        let is_due = self.now_ms >= self.next_limit_notice_ms.get();
+        let is_due = self.now_ms >= self.next_limit_log_ms.get();
         if is_due {
-            self.next_limit_notice_ms.set(self.now_ms + limits::LIMIT_NOTICE_MS);
+            self.next_limit_log_ms.set(self.now_ms + limits::LIMIT_LOG_INTERVAL_MS);
         }
         is_due
     }

@@ -77,7 +77,7 @@ impl Outbox {
     }
 
     /// Notes the newest leadership of a partition, replacing an older note.
-    pub(crate) fn note_leader(&mut self, change: LeaderChange) {
+    pub(crate) fn record_leader_change(&mut self, change: LeaderChange) {
         self.leader_changes.insert(change.key, change);
     }
 

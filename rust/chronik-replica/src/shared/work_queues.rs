@@ -11,7 +11,7 @@ use crate::awake::AwakeReplicas;
 use crate::catch_up::CatchUp;
 use crate::dirty::DirtyReplicas;
 use crate::limits;
-use crate::new_members::NewMembers;
+use crate::new_members::NewMemberSlots;
 
 /// The work that replicas have requested from their host.
 pub(crate) struct WorkQueues {
@@ -20,9 +20,9 @@ pub(crate) struct WorkQueues {
     /// Replicas that want ticks.
     pub(crate) awake: AwakeReplicas,
     /// When the last ticks came, as many as make an election timeout; none while everybody sleeps.
-    ticked_ms: VecDeque<u64>,
+    recent_ticks_ms: VecDeque<u64>,
     /// Groups led here with a new member that catches up.
-    pub(crate) adding_members: NewMembers,
+    pub(crate) new_member_slots: NewMemberSlots,
     /// Followers that are sent entries from the disk.
     pub(crate) catch_up: CatchUp,
     /// Replicas whose logs hold bytes that were not handed to a sync yet.
@@ -34,7 +34,7 @@ pub(crate) struct WorkQueues {
     /// Replicas with segments that something may have to be done about.
     pub(crate) closed_segments: BTreeSet<PartitionKey>,
     /// Those of them with nothing to do but a check, which waits for all others.
-    pub(crate) unread_segments: BTreeSet<PartitionKey>,
+    pub(crate) unverified_segments: BTreeSet<PartitionKey>,
     signal: Arc<TurnSignal>,
 }
 
@@ -43,24 +43,24 @@ impl WorkQueues {
         WorkQueues {
             dirty: DirtyReplicas::new(),
             awake: AwakeReplicas::default(),
-            ticked_ms: VecDeque::new(),
-            adding_members: NewMembers::default(),
+            recent_ticks_ms: VecDeque::new(),
+            new_member_slots: NewMemberSlots::default(),
             catch_up: CatchUp::default(),
             unsynced: BTreeSet::new(),
             snapshotting: BTreeSet::new(),
             uncompacted: BTreeSet::new(),
             closed_segments: BTreeSet::new(),
-            unread_segments: BTreeSet::new(),
+            unverified_segments: BTreeSet::new(),
             signal,
         }
     }
 
     /// A tick came.
     pub(crate) fn record_tick(&mut self, env: &Environment) {
-        if self.ticked_ms.len() >= env.config.election_ticks {
-            self.ticked_ms.pop_front();
+        if self.recent_ticks_ms.len() >= env.config.election_ticks {
+            self.recent_ticks_ms.pop_front();
         }
-        self.ticked_ms.push_back(env.now_ms);
+        self.recent_ticks_ms.push_back(env.now_ms);
     }
 
     /// A replica wants no ticks any more. The last one takes the memory of them along: the next will come after a
@@ -68,7 +68,7 @@ impl WorkQueues {
     pub(crate) fn stop_ticking(&mut self, key: PartitionKey) {
         self.awake.remove(key);
         if self.awake.is_empty() {
-            self.ticked_ms.clear();
+            self.recent_ticks_ms.clear();
         }
     }
 
@@ -77,10 +77,10 @@ impl WorkQueues {
     /// nobody is to blame.
     pub(crate) fn unresponsive_timeout_ms(&self, env: &Environment) -> u64 {
         let configured_ms = env.config.election_timeout_ms();
-        let first_ms = self.ticked_ms.front().copied().unwrap_or(env.now_ms);
-        let taken_ms = env.now_ms.saturating_sub(first_ms);
-        let idle_ms = taken_ms * self.awake.idle_tick_interval(&env.config) as u64;
-        idle_ms.clamp(configured_ms, limits::TICKS_STRETCHED_MAX * configured_ms)
+        let first_ms = self.recent_ticks_ms.front().copied().unwrap_or(env.now_ms);
+        let elapsed_ms = env.now_ms.saturating_sub(first_ms);
+        let idle_ms = elapsed_ms * self.awake.idle_tick_interval(&env.config) as u64;
+        idle_ms.clamp(configured_ms, limits::UNRESPONSIVE_TIMEOUT_FACTOR_MAX * configured_ms)
     }
 
     /// The replica gets a place in the next turn.
@@ -90,21 +90,21 @@ impl WorkQueues {
     }
 
     /// A replica has stopped: nobody works for it any more.
-    pub(crate) fn forget_work(&mut self, key: PartitionKey) {
+    pub(crate) fn cancel_work(&mut self, key: PartitionKey) {
         self.stop_ticking(key);
         self.unsynced.remove(&key);
-        self.adding_members.release(key);
+        self.new_member_slots.release(key);
         self.catch_up.forget(key);
         self.snapshotting.remove(&key);
         self.uncompacted.remove(&key);
         self.closed_segments.remove(&key);
-        self.unread_segments.remove(&key);
+        self.unverified_segments.remove(&key);
     }
 
     /// Starts a turn and returns the replicas that take part. Work that arrives during the turn does not wake the I/O layer.
     pub(crate) fn begin_turn(&mut self) -> Vec<PartitionKey> {
         self.signal.begin_turn();
-        self.dirty.take_turn()
+        self.dirty.take_for_turn()
     }
 
     /// Ends a turn, and requests another one if work is left.
@@ -117,7 +117,7 @@ impl WorkQueues {
 
     /// Removes a replica from all queues.
     pub(super) fn forget(&mut self, key: PartitionKey) {
-        self.forget_work(key);
+        self.cancel_work(key);
         self.dirty.remove(key);
     }
 }

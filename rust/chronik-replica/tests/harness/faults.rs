@@ -6,11 +6,11 @@ use chronik_wire::types::{NodeId, Offset};
 use super::{KEY, World};
 
 /// What was broken is mended, and something else breaks.
-pub fn new(world: &mut World) {
+pub fn inject_random(world: &mut World) {
     world.drop_percent = [0, 0, 5, 30][world.random(4) as usize];
     world.delay_percent = [0, 0, 10, 40][world.random(4) as usize];
     world.duplicate_percent = [0, 20][world.random(2) as usize];
-    world.recover();
+    world.heal_network();
     world.no_ticks.clear();
     for node in 1..=3 {
         world.node(node).frozen = false;
@@ -62,7 +62,7 @@ pub fn new(world: &mut World) {
 /// Everything works again, and everybody is told so.
 pub fn heal(world: &mut World) {
     (world.drop_percent, world.delay_percent, world.duplicate_percent) = (0, 0, 0);
-    world.recover();
+    world.heal_network();
     world.no_ticks.clear();
     for node in 1..=3 {
         world.node(node).frozen = false;

@@ -22,7 +22,7 @@ use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId}
 
 pub const KEY: PartitionKey = PartitionKey::new(TopicId(77), PartitionIndex(0));
 /// A deadline no test reaches.
-pub const LATE: u64 = u64::MAX / 2;
+pub const NO_DEADLINE: u64 = u64::MAX / 2;
 const TURNS_MAX: usize = 100_000;
 
 pub fn key(partition: i32) -> PartitionKey {
@@ -34,9 +34,9 @@ pub struct Node {
     pub disk: MemDisk,
     pub config: HostConfig,
     pub counters: Arc<ReplicaCounters>,
-    pub keys: BTreeMap<PartitionKey, TopicSettings>,
+    pub partitions: BTreeMap<PartitionKey, TopicSettings>,
     /// Which member it is of a group that it does not belong to from the beginning.
-    pub stays: BTreeMap<PartitionKey, u32>,
+    pub generations: BTreeMap<PartitionKey, u32>,
     /// Who shall belong to its groups.
     pub targets: BTreeMap<PartitionKey, Vec<TargetMember>>,
     pub frozen: bool,
@@ -44,7 +44,7 @@ pub struct Node {
     pub voter_status: VoterStatus,
     /// Sync jobs run only when told.
     pub hold_syncs: bool,
-    job: Option<SyncJob>,
+    sync_job: Option<SyncJob>,
     /// Compactions run only when told.
     pub hold_compactions: bool,
     /// The same for snapshots and removals.
@@ -53,7 +53,7 @@ pub struct Node {
 }
 
 #[derive(Clone, Debug)]
-pub struct Flight {
+pub struct Envelope {
     pub from: NodeId,
     pub to: NodeId,
     pub key: PartitionKey,
@@ -62,45 +62,45 @@ pub struct Flight {
 
 /// What became of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum Delivery {
     Delivered,
     Lost,
     Held,
 }
 
-pub type Filter = Box<dyn Fn(&Flight) -> bool>;
+pub type MessageFilter = Box<dyn Fn(&Envelope) -> bool>;
 
 pub struct World {
     pub now_ms: u64,
     pub nodes: BTreeMap<NodeId, Node>,
     pub cuts: BTreeSet<(NodeId, NodeId)>,
     /// Messages kept back by `hold`, in order.
-    pub held: Vec<Flight>,
-    pub hold: Option<Filter>,
+    pub held: Vec<Envelope>,
+    pub hold: Option<MessageFilter>,
     /// Nodes that handle messages but get no ticks, as if their timers hung.
     pub no_ticks: BTreeSet<NodeId>,
     /// Messages on a detour, with their time of arrival.
-    delayed: Vec<(u64, Flight)>,
+    delayed: Vec<(u64, Envelope)>,
     pub delay_percent: u64,
     pub drop_percent: u64,
     pub duplicate_percent: u64,
-    pub log: Arc<LogConfig>,
+    pub log_config: Arc<LogConfig>,
     /// How many of the nodes, from the first on, groups begin with.
     pub initial_members: usize,
     pub delivered: u64,
     /// Every message and its fate, if somebody wants to tell the story.
-    pub journal: Option<Vec<(Fate, Flight)>>,
-    random: u64,
-    queue: VecDeque<Flight>,
+    pub journal: Option<Vec<(Delivery, Envelope)>>,
+    random_state: u64,
+    queue: VecDeque<Envelope>,
 }
 
 impl World {
     /// Nodes 1 to `count` with test timing.
     pub fn new(count: i32) -> World {
-        World::with(count, |config| config)
+        World::with_config(count, |config| config)
     }
 
-    pub fn with(count: i32, adjust: impl Fn(HostConfig) -> HostConfig) -> World {
+    pub fn with_config(count: i32, adjust: impl Fn(HostConfig) -> HostConfig) -> World {
         let mut nodes = BTreeMap::new();
         for node in (1..=count).map(NodeId) {
             let config = adjust(HostConfig::for_test(node));
@@ -111,13 +111,13 @@ impl World {
                     disk: MemDisk::new(),
                     config,
                     counters: Arc::new(ReplicaCounters::default()),
-                    keys: BTreeMap::new(),
-                    stays: BTreeMap::new(),
+                    partitions: BTreeMap::new(),
+                    generations: BTreeMap::new(),
                     targets: BTreeMap::new(),
                     frozen: false,
                     voter_status: VoterStatus::Voter,
                     hold_syncs: false,
-                    job: None,
+                    sync_job: None,
                     hold_compactions: false,
                     hold_snapshots: false,
                     log_tasks: BTreeMap::new(),
@@ -135,11 +135,11 @@ impl World {
             delay_percent: 0,
             drop_percent: 0,
             duplicate_percent: 0,
-            log: Arc::new(LogConfig::default()),
+            log_config: Arc::new(LogConfig::default()),
             initial_members: count as usize,
             delivered: 0,
             journal: None,
-            random: 0x1234_5678,
+            random_state: 0x1234_5678,
             queue: VecDeque::new(),
         };
         for node in world.ids() {
@@ -149,10 +149,10 @@ impl World {
     }
 
     /// Three nodes with one partition, led by node 1.
-    pub fn elected() -> World {
+    pub fn with_leader() -> World {
         let mut world = World::new(3);
         world.create_all(KEY, TopicSettings::default());
-        world.until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+        world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
         world
     }
 
@@ -161,14 +161,14 @@ impl World {
     }
 
     pub fn seed(&mut self, seed: u64) {
-        self.random = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
+        self.random_state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     }
 
     pub fn random(&mut self, below: u64) -> u64 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        (self.random >> 16) % below
+        self.random_state ^= self.random_state << 13;
+        self.random_state ^= self.random_state >> 7;
+        self.random_state ^= self.random_state << 17;
+        (self.random_state >> 16) % below
     }
 
     pub fn node(&mut self, node: i32) -> &mut Node {
@@ -183,7 +183,7 @@ impl World {
         &self.nodes[&NodeId(node)].counters
     }
 
-    pub fn sum(&self, counter: impl Fn(&ReplicaCounters) -> &Counter) -> u64 {
+    pub fn sum_counter(&self, counter: impl Fn(&ReplicaCounters) -> &Counter) -> u64 {
         self.nodes.values().map(|node| counter(&node.counters).get()).sum()
     }
 
@@ -203,9 +203,9 @@ impl World {
         host.on_tick(self.now_ms);
         host.set_voter_status(node.voter_status);
         node.host = Some(host);
-        let keys = node.keys.clone();
-        for (key, settings) in keys {
-            self.open(id, key, settings);
+        let partitions = node.partitions.clone();
+        for (key, settings) in partitions {
+            self.open_replica(id, key, settings);
         }
     }
 
@@ -221,17 +221,17 @@ impl World {
             voter_status: None,
             designated,
             dir,
-            log: Arc::clone(&self.log),
+            log: Arc::clone(&self.log_config),
             settings,
-            machine: None,
+            state_machine: None,
         }
     }
 
-    pub fn open(&mut self, id: NodeId, key: PartitionKey, settings: TopicSettings) {
+    pub fn open_replica(&mut self, id: NodeId, key: PartitionKey, settings: TopicSettings) {
         let mut spec = self.spec(key, settings.clone());
         let node = self.nodes.get_mut(&id).unwrap();
-        node.keys.insert(key, settings);
-        if let Some(generation) = node.stays.get(&key) {
+        node.partitions.insert(key, settings);
+        if let Some(generation) = node.generations.get(&key) {
             spec.generation = *generation;
             spec.voter_status = Some(VoterStatus::Voter);
             spec.dir = format!("{}-{generation}", spec.dir);
@@ -246,16 +246,16 @@ impl World {
     // ---- members
 
     /// The node gets a replica that is a new member, if it has not got that one.
-    pub fn stay(&mut self, node: i32, generation: u32) {
-        if self.node(node).stays.get(&KEY) == Some(&generation) {
+    pub fn create_member(&mut self, node: i32, generation: u32) {
+        if self.node(node).generations.get(&KEY) == Some(&generation) {
             return;
         }
-        self.node(node).stays.insert(KEY, generation);
+        self.node(node).generations.insert(KEY, generation);
         if let Some(host) = &mut self.node(node).host {
             remove_with_data(host);
-            self.open(NodeId(node), KEY, TopicSettings::default());
+            self.open_replica(NodeId(node), KEY, TopicSettings::default());
         } else {
-            self.node(node).keys.insert(KEY, TopicSettings::default());
+            self.node(node).partitions.insert(KEY, TopicSettings::default());
         }
     }
 
@@ -271,7 +271,7 @@ impl World {
     pub fn set_target_at(&mut self, node: i32, members: &[(i32, u32)]) {
         let to_voter = |(node, generation): &(i32, u32)| TargetMember {
             id: MemberId { node: NodeId(*node), generation: *generation },
-            votes: true,
+            is_voter: true,
         };
         let target: Vec<TargetMember> = members.iter().map(to_voter).collect();
         let node = self.node(node);
@@ -283,8 +283,8 @@ impl World {
 
     /// The node no longer belongs to the group: its replica goes with its data.
     pub fn drop_replica(&mut self, node: i32) {
-        self.node(node).keys.remove(&KEY);
-        self.node(node).stays.remove(&KEY);
+        self.node(node).partitions.remove(&KEY);
+        self.node(node).generations.remove(&KEY);
         if let Some(host) = &mut self.node(node).host {
             remove_with_data(host);
         }
@@ -304,7 +304,7 @@ impl World {
 
     pub fn create_all(&mut self, key: PartitionKey, settings: TopicSettings) {
         for id in self.ids() {
-            self.open(id, key, settings.clone());
+            self.open_replica(id, key, settings.clone());
         }
         self.settle();
     }
@@ -322,7 +322,7 @@ impl World {
         }
     }
 
-    pub fn recover(&mut self) {
+    pub fn heal_network(&mut self) {
         self.cuts.clear();
     }
 
@@ -330,7 +330,7 @@ impl World {
     pub fn crash(&mut self, node: i32, policy: UnsyncedPolicy) {
         let node = self.node(node);
         node.host = None;
-        node.job = None;
+        node.sync_job = None;
         node.log_tasks.clear();
         node.disk.crash(policy);
     }
@@ -339,7 +339,7 @@ impl World {
     pub fn kill(&mut self, node: i32) {
         let node = self.node(node);
         node.host = None;
-        node.job = None;
+        node.sync_job = None;
         node.log_tasks.clear();
         node.disk.kill();
     }
@@ -388,33 +388,33 @@ impl World {
             host.on_cold_read(read.key());
         }
         if let Some(job) = output.sync {
-            node.job = Some(job);
+            node.sync_job = Some(job);
         }
         for (to, key, message) in output.messages {
-            self.enqueue(Flight { from: id, to, key, message });
+            self.enqueue(Envelope { from: id, to, key, message });
         }
         true
     }
 
-    fn enqueue(&mut self, flight: Flight) {
-        if self.cuts.contains(&(flight.from, flight.to)) {
-            return self.note(Fate::Lost, &flight);
+    fn enqueue(&mut self, envelope: Envelope) {
+        if self.cuts.contains(&(envelope.from, envelope.to)) {
+            return self.record_delivery(Delivery::Lost, &envelope);
         }
-        if self.hold.as_ref().is_some_and(|hold| hold(&flight)) {
-            self.note(Fate::Held, &flight);
-            return self.held.push(flight);
+        if self.hold.as_ref().is_some_and(|hold| hold(&envelope)) {
+            self.record_delivery(Delivery::Held, &envelope);
+            return self.held.push(envelope);
         }
         if self.drop_percent > 0 && self.random(100) < self.drop_percent {
             return;
         }
         if self.duplicate_percent > 0 && self.random(100) < self.duplicate_percent {
-            self.queue.push_back(flight.clone());
+            self.queue.push_back(envelope.clone());
         }
         if self.delay_percent > 0 && self.random(100) < self.delay_percent {
             let arrives_ms = self.now_ms + 10 + self.random(400);
-            return self.delayed.push((arrives_ms, flight));
+            return self.delayed.push((arrives_ms, envelope));
         }
-        self.queue.push_back(flight);
+        self.queue.push_back(envelope);
     }
 
     /// Lets go of everything held.
@@ -426,43 +426,43 @@ impl World {
     }
 
     /// Gives one message to its node, through the codec.
-    pub fn deliver(&mut self, flight: Flight) {
-        let chunks = flight.message.encode();
-        let whole: Vec<u8> = chunks.iter().flat_map(|chunk| chunk.to_vec()).collect();
-        let message = ReplicaMessage::decode(Bytes::from(whole)).unwrap();
-        assert_eq!(message, flight.message);
+    pub fn deliver(&mut self, envelope: Envelope) {
+        let chunks = envelope.message.encode();
+        let encoded: Vec<u8> = chunks.iter().flat_map(|chunk| chunk.to_vec()).collect();
+        let message = ReplicaMessage::decode(Bytes::from(encoded)).unwrap();
+        assert_eq!(message, envelope.message);
         self.delivered += 1;
-        let node = &self.nodes[&flight.to];
-        let listens = node.host.is_some() && !node.frozen;
-        self.note(if listens { Fate::Delivered } else { Fate::Lost }, &flight);
-        let node = self.nodes.get_mut(&flight.to).unwrap();
-        if let Some(host) = node.host.as_mut().filter(|_| listens) {
-            host.on_message(flight.from, flight.key, message);
+        let node = &self.nodes[&envelope.to];
+        let is_receiving = node.host.is_some() && !node.frozen;
+        self.record_delivery(if is_receiving { Delivery::Delivered } else { Delivery::Lost }, &envelope);
+        let node = self.nodes.get_mut(&envelope.to).unwrap();
+        if let Some(host) = node.host.as_mut().filter(|_| is_receiving) {
+            host.on_message(envelope.from, envelope.key, message);
         }
     }
 
-    fn note(&mut self, fate: Fate, flight: &Flight) {
+    fn record_delivery(&mut self, delivery: Delivery, envelope: &Envelope) {
         if let Some(journal) = &mut self.journal {
-            journal.push((fate, flight.clone()));
+            journal.push((delivery, envelope.clone()));
         }
     }
 
     /// Turns and deliveries until nothing moves.
     pub fn settle(&mut self) {
         for _ in 0..TURNS_MAX {
-            let mut moved = false;
+            let mut made_progress = false;
             for id in self.ids() {
-                moved |= self.turn(id);
-                moved |= self.run_sync(id);
+                made_progress |= self.turn(id);
+                made_progress |= self.run_sync(id);
                 for kind in LogTaskKind::ALL {
-                    moved |= self.run_log_task(id, kind);
+                    made_progress |= self.run_log_task(id, kind);
                 }
             }
-            while let Some(flight) = self.queue.pop_front() {
-                self.deliver(flight);
-                moved = true;
+            while let Some(envelope) = self.queue.pop_front() {
+                self.deliver(envelope);
+                made_progress = true;
             }
-            if !moved {
+            if !made_progress {
                 return;
             }
         }
@@ -491,37 +491,37 @@ impl World {
         if node.hold_syncs || node.frozen {
             return false;
         }
-        let (Some(job), Some(host)) = (node.job.take(), node.host.as_mut()) else { return false };
+        let (Some(job), Some(host)) = (node.sync_job.take(), node.host.as_mut()) else { return false };
         host.on_synced(job.run());
         true
     }
 
     /// One tick everywhere, then rest.
     pub fn tick(&mut self) {
-        self.pass_time();
+        self.advance_clock();
         self.settle();
     }
 
     /// One tick everywhere, and one turn: hosts that are so busy that a turn takes as long as a tick.
     pub fn busy_tick(&mut self) {
-        self.pass_time();
+        self.advance_clock();
         for id in self.ids() {
             self.turn(id);
             self.run_sync(id);
         }
-        while let Some(flight) = self.queue.pop_front() {
-            self.deliver(flight);
+        while let Some(envelope) = self.queue.pop_front() {
+            self.deliver(envelope);
         }
     }
 
-    fn pass_time(&mut self) {
+    fn advance_clock(&mut self) {
         let tick_ms = self.nodes.values().next().unwrap().config.tick_ms;
         self.now_ms += tick_ms;
         let now_ms = self.now_ms;
         let (due, later) = std::mem::take(&mut self.delayed).into_iter().partition(|(at, _)| *at <= now_ms);
         self.delayed = later;
-        let due: Vec<(u64, Flight)> = due;
-        self.queue.extend(due.into_iter().map(|(_, flight)| flight));
+        let due: Vec<(u64, Envelope)> = due;
+        self.queue.extend(due.into_iter().map(|(_, envelope)| envelope));
         for (id, node) in &mut self.nodes {
             if node.frozen || self.no_ticks.contains(id) {
                 continue;
@@ -541,7 +541,7 @@ impl World {
     }
 
     /// Ticks until `done`, within a bound far above what is right.
-    pub fn until(&mut self, what: &str, done: impl Fn(&World) -> bool) -> usize {
+    pub fn tick_until(&mut self, description: &str, done: impl Fn(&World) -> bool) -> usize {
         self.settle();
         for tick in 0..1_000 {
             if done(self) {
@@ -549,7 +549,7 @@ impl World {
             }
             self.tick();
         }
-        panic!("never came true: {what}");
+        panic!("never came true: {description}");
     }
 
     /// The node that leads and knows that its term is confirmed, in the highest term.
@@ -563,7 +563,7 @@ impl World {
     // ---- requests
 
     pub fn append(&mut self, node: i32, batch: BytesMut) -> AppendReceiver {
-        self.host(node).append(KEY, batch, Acks::All, LATE)
+        self.host(node).append(KEY, batch, Acks::All, NO_DEADLINE)
     }
 
     /// Appends at `node` and waits for the answer.
@@ -577,17 +577,17 @@ impl World {
         Some(self.node(node).host.as_mut()?.append(KEY, batch, Acks::All, deadline_ms))
     }
 
-    pub fn enter_until(&mut self, node: i32, deadline_ms: u64) -> GateReceiver {
+    pub fn enter_gate_until(&mut self, node: i32, deadline_ms: u64) -> GateReceiver {
         self.host(node).enter_gate(KEY, deadline_ms)
     }
 
-    pub fn enter(&mut self, node: i32) -> GateReceiver {
-        self.host(node).enter_gate(KEY, LATE)
+    pub fn enter_gate(&mut self, node: i32) -> GateReceiver {
+        self.host(node).enter_gate(KEY, NO_DEADLINE)
     }
 
     /// Enters the gate at `node` and waits for the answer.
-    pub fn pass(&mut self, node: i32) -> Result<GatePass, GateError> {
-        let mut response = self.enter(node);
+    pub fn pass_gate(&mut self, node: i32) -> Result<GatePass, GateError> {
+        let mut response = self.enter_gate(node);
         self.wait(&mut response)
     }
 
@@ -603,14 +603,14 @@ impl World {
     }
 
     /// Ends a transaction at `node` and waits for the answer.
-    pub fn end(&mut self, node: i32, marker: EndMarker) -> Result<Appended, AppendError> {
-        let mut response = self.host(node).append_marker(KEY, marker, LATE);
+    pub fn end_transaction(&mut self, node: i32, marker: EndMarker) -> Result<Appended, AppendError> {
+        let mut response = self.host(node).append_marker(KEY, marker, NO_DEADLINE);
         self.wait(&mut response)
     }
 
     /// What a consumer of committed records reads at `node`: up to the last stable offset, without the records of
     /// aborted transactions, which it tells apart as clients do.
-    pub fn committed(&mut self, node: i32) -> Vec<String> {
+    pub fn committed_values(&mut self, node: i32) -> Vec<String> {
         let view = self.view(node);
         let (from, end) = (view.log_start, view.last_stable_offset);
         let mut aborted = self.host(node).aborted_transactions(KEY, from, end).unwrap();
@@ -658,19 +658,19 @@ pub fn batch(values: &[&str]) -> BytesMut {
 }
 
 /// A batch of one record from an idempotent producer.
-pub fn numbered(producer: i64, epoch: i16, sequence: i32, value: &str) -> BytesMut {
+pub fn idempotent_batch(producer: i64, epoch: i16, sequence: i32, value: &str) -> BytesMut {
     let builder = BatchBuilder::new().producer(producer, epoch, sequence);
     builder.record(1_000, None, Some(value.as_bytes())).build_mut().unwrap()
 }
 
 /// A batch of one record of a transaction.
-pub fn transactional(producer: i64, epoch: i16, sequence: i32, value: &str) -> BytesMut {
+pub fn transactional_batch(producer: i64, epoch: i16, sequence: i32, value: &str) -> BytesMut {
     let builder = BatchBuilder::new().producer(producer, epoch, sequence).transactional();
     builder.record(1_000, None, Some(value.as_bytes())).build_mut().unwrap()
 }
 
 /// The end of a transaction whose records have the same epoch, by coordinator 1.
-pub fn ending(producer: i64, epoch: i16, commit: bool) -> EndMarker {
+pub fn end_marker(producer: i64, epoch: i16, commit: bool) -> EndMarker {
     EndMarker { producer, epoch, commit, coordinator_epoch: 1, bumps_epoch: false, timestamp_ms: 2_000 }
 }
 
@@ -688,7 +688,7 @@ pub fn values_of(batch: &Bytes) -> Vec<String> {
     records.map(|record| String::from_utf8(record.unwrap().value.unwrap().to_vec()).unwrap()).collect()
 }
 
-pub fn is_open<T>(response: &mut tokio::sync::oneshot::Receiver<T>) -> bool {
+pub fn is_pending<T>(response: &mut tokio::sync::oneshot::Receiver<T>) -> bool {
     matches!(response.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Empty))
 }
 
@@ -698,7 +698,7 @@ pub fn ok(base_offset: i64) -> Result<Appended, AppendError> {
 
 /// Runs a scenario as it is and then with a bug planted, when it must fail.
 #[cfg(feature = "mutants")]
-pub fn killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
+pub fn assert_mutant_killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
     scenario();
     let mutant_guard = chronik_mutants::inject(mutant);
     let outcome = std::panic::catch_unwind(scenario);

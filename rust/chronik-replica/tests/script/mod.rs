@@ -3,14 +3,14 @@
 //! A file is prose (lines that begin with `#`) and blocks. A block is commands, one a line, a line `----`, and the
 //! expected trace of all of them, up to an empty line. `UPDATE_SCRIPTS=1` writes the traces anew.
 
-mod stage;
+mod runner;
 mod trace;
 
 use std::fmt::Write;
 use std::path::Path;
 
-use stage::Stage;
-pub(crate) use stage::Variant;
+pub(crate) use runner::RunOptions;
+use runner::ScriptRunner;
 
 /// A piece of a script file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub(crate) struct Script {
     sections: Vec<Section>,
 }
 
-const RULE: &str = "----";
+const SEPARATOR: &str = "----";
 
 impl Script {
     pub(crate) fn read(path: &Path) -> Script {
@@ -46,40 +46,41 @@ impl Script {
                 section.push(line.to_owned());
             }
             if first.starts_with('#') {
-                sections.push(Section::Prose(in_lines(&section)));
+                sections.push(Section::Prose(join_lines(&section)));
                 continue;
             }
-            let rule = section.iter().position(|line| line == RULE);
-            let rule = rule.unwrap_or_else(|| panic!("line {}: no {RULE} after `{first}`", at + 1));
-            let trace = in_lines(&section.split_off(rule)[1..]);
+            let separator = section.iter().position(|line| line == SEPARATOR);
+            let separator =
+                separator.unwrap_or_else(|| panic!("line {}: no {SEPARATOR} after `{first}`", at + 1));
+            let trace = join_lines(&section.split_off(separator)[1..]);
             sections.push(Section::Block { line: at + 1, commands: section, trace });
         }
         Script { sections }
     }
 
     /// The script with the traces that its commands leave now.
-    pub(crate) fn play(&self, variant: Variant) -> Script {
-        let mut stage = Stage::new(variant);
-        let played = |section: &Section| match section {
+    pub(crate) fn run(&self, options: RunOptions) -> Script {
+        let mut runner = ScriptRunner::new(options);
+        let run_section = |section: &Section| match section {
             Section::Prose(_) => section.clone(),
             Section::Block { line, commands, .. } => {
-                Section::Block { line: *line, commands: commands.clone(), trace: stage.run(commands) }
+                Section::Block { line: *line, commands: commands.clone(), trace: runner.run(commands) }
             }
         };
-        Script { sections: self.sections.iter().map(played).collect() }
+        Script { sections: self.sections.iter().map(run_section).collect() }
     }
 
-    pub(crate) fn write(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let text = |section: &Section| match section {
             Section::Prose(text) => text.clone(),
-            Section::Block { commands, trace, .. } => format!("{}{RULE}\n{trace}", in_lines(commands)),
+            Section::Block { commands, trace, .. } => format!("{}{SEPARATOR}\n{trace}", join_lines(commands)),
         };
         self.sections.iter().map(text).collect::<Vec<_>>().join("\n")
     }
 
     /// The first difference to what was played, for a person to read; `None` if there is none.
-    pub(crate) fn difference(&self, name: &str, played: &Script) -> Option<String> {
-        let pairs = self.sections.iter().zip(&played.sections);
+    pub(crate) fn first_difference(&self, name: &str, actual: &Script) -> Option<String> {
+        let pairs = self.sections.iter().zip(&actual.sections);
         let (expected, found) = pairs.into_iter().find(|(expected, found)| expected != found)?;
         let (Section::Block { line, commands, trace: expected }, Section::Block { trace: found, .. }) =
             (expected, found)
@@ -88,7 +89,8 @@ impl Script {
         };
         let mut text =
             format!("{name}:{line}: `{}` left another trace (- expected, + found)\n", commands.join("`, `"));
-        for (sign, line) in changes(&expected.lines().collect::<Vec<_>>(), &found.lines().collect::<Vec<_>>())
+        for (sign, line) in
+            diff_lines(&expected.lines().collect::<Vec<_>>(), &found.lines().collect::<Vec<_>>())
         {
             writeln!(text, "{sign} {line}").unwrap();
         }
@@ -97,12 +99,12 @@ impl Script {
     }
 }
 
-fn in_lines(lines: &[String]) -> String {
+fn join_lines(lines: &[String]) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
 /// A line diff: the longest common subsequence stays, the rest goes (`-`) or comes (`+`).
-fn changes<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
+fn diff_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
     let mut common = vec![vec![0_usize; new.len() + 1]; old.len() + 1];
     for (i, before) in old.iter().enumerate().rev() {
         for (j, after) in new.iter().enumerate().rev() {
@@ -131,13 +133,13 @@ fn changes<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
 }
 
 #[test]
-fn a_script_is_read_as_it_is_written_and_differences_are_shown() {
+fn a_script_round_trips_and_trace_differences_are_reported() {
     let text = "# Prose\n# of two lines.\n\ntick 1\ntick 3\n----\none\ntwo\n\ntick 2\n----\n";
     let script = Script::parse(text);
-    assert_eq!(script.write(), text);
-    assert_eq!(script.difference("x", &script), None);
+    assert_eq!(script.to_text(), text);
+    assert_eq!(script.first_difference("x", &script), None);
     let other = Script::parse(&text.replace("two\n\n", "three\n\n"));
-    let difference = script.difference("x", &other).unwrap();
+    let difference = script.first_difference("x", &other).unwrap();
     assert!(difference.starts_with("x:4: `tick 1`, `tick 3` left another trace"), "{difference}");
     assert!(difference.contains("\n  one\n- two\n+ three\n"), "{difference}");
 }

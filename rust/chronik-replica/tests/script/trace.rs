@@ -7,31 +7,33 @@ use chronik_replica::*;
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
-use crate::harness::{Fate, Flight, KEY, World};
+use crate::harness::{Delivery, Envelope, KEY, World};
 
 /// Names for ids.
 #[derive(Default)]
-pub(super) struct Names {
+pub(super) struct MessageFormatter {
     read_index_requests: Vec<(NodeId, u64)>,
     contexts: Vec<Bytes>,
 }
 
-impl Names {
+impl MessageFormatter {
     fn request_label(&mut self, requester: NodeId, id: u64) -> String {
         format!("barrier {}", index_or_insert(&mut self.read_index_requests, &(requester, id)) + 1)
     }
 
-    fn context(&mut self, context: &Bytes) -> String {
+    fn context_label(&mut self, context: &Bytes) -> String {
         format!("context {}", index_or_insert(&mut self.contexts, context) + 1)
     }
 
     /// A message in words; `None` for the heartbeat of an idle leader and its answer.
-    pub(super) fn format_message(&mut self, fate: Fate, flight: &Flight) -> Option<String> {
-        let text = match &flight.message {
-            ReplicaMessage::Raft(message) => self.raft(message)?,
-            ReplicaMessage::Learner(message) => format!("without a vote: {}", self.raft(message)?),
+    pub(super) fn format_message(&mut self, delivery: Delivery, envelope: &Envelope) -> Option<String> {
+        let text = match &envelope.message {
+            ReplicaMessage::Raft(message) => self.format_raft_message(message)?,
+            ReplicaMessage::LearnerResponse(message) => {
+                format!("without a vote: {}", self.format_raft_message(message)?)
+            }
             ReplicaMessage::ReadIndexRequest { request_id, .. } => {
-                self.request_label(flight.from, *request_id)
+                self.request_label(envelope.from, *request_id)
             }
             ReplicaMessage::ReadIndexResponse { request_id, outcome } => {
                 let outcome = match outcome {
@@ -40,7 +42,7 @@ impl Names {
                     ReadIndexOutcome::NotLeader { hint: None } => "not the leader".to_owned(),
                     ReadIndexOutcome::NotReady => "not ready".to_owned(),
                 };
-                format!("answer to {}: {outcome}", self.request_label(flight.to, *request_id))
+                format!("answer to {}: {outcome}", self.request_label(envelope.to, *request_id))
             }
             ReplicaMessage::SnapshotOffer { id, .. } => format!("offers the snapshot at {}", id.index),
             ReplicaMessage::SnapshotRequest { position, .. } => format!("requests the chunk at {position}"),
@@ -57,15 +59,15 @@ impl Names {
             ReplicaMessage::Diverged { member } => format!("member {member} has diverged"),
             ReplicaMessage::Hibernate { index, .. } => format!("sleep, all is quiet up to {index}"),
         };
-        let fate = match fate {
-            Fate::Delivered => "",
-            Fate::Lost => " (lost)",
-            Fate::Held => " (held)",
+        let delivery = match delivery {
+            Delivery::Delivered => "",
+            Delivery::Lost => " (lost)",
+            Delivery::Held => " (held)",
         };
-        Some(format!("{} -> {}  {text}{fate}", flight.from, flight.to))
+        Some(format!("{} -> {}  {text}{delivery}", envelope.from, envelope.to))
     }
 
-    fn raft(&mut self, message: &Message) -> Option<String> {
+    fn format_raft_message(&mut self, message: &Message) -> Option<String> {
         let Message { index, log_term, commit, term, reject, .. } = message;
         let accepted_or = |yes, no| if *reject { no } else { yes };
         let text = match message.get_msg_type() {
@@ -84,8 +86,10 @@ impl Names {
             MessageType::MsgAppendResponse => format!("has {index}"),
             MessageType::MsgHeartbeat if message.context.is_empty() => return None,
             MessageType::MsgHeartbeatResponse if message.context.is_empty() => return None,
-            MessageType::MsgHeartbeat => format!("still leader? {}", self.context(&message.context)),
-            MessageType::MsgHeartbeatResponse => format!("still leader, {}", self.context(&message.context)),
+            MessageType::MsgHeartbeat => format!("still leader? {}", self.context_label(&message.context)),
+            MessageType::MsgHeartbeatResponse => {
+                format!("still leader, {}", self.context_label(&message.context))
+            }
             MessageType::MsgRequestPreVote => {
                 format!("would you vote for me? my log ends at {index}/{log_term}")
             }
@@ -119,7 +123,7 @@ pub(super) struct NodeState {
 }
 
 impl NodeState {
-    pub(super) fn of(world: &World, node: i32) -> NodeState {
+    pub(super) fn capture(world: &World, node: i32) -> NodeState {
         let node = &world.nodes[&NodeId(node)];
         let Some(host) = &node.host else {
             return NodeState { condition: "is down", ..NodeState::default() };
@@ -173,7 +177,7 @@ impl NodeState {
 }
 
 /// Equal lines become one with a count, where the first of them was.
-pub(super) fn counted(lines: &[String]) -> String {
+pub(super) fn collapse_duplicates(lines: &[String]) -> String {
     let mut seen: Vec<(&String, usize)> = Vec::new();
     for line in lines {
         match seen.iter_mut().find(|(known, _)| *known == line) {

@@ -55,7 +55,7 @@ impl Dump<'_> {
                     "snapshot after entry {index} of term {}, offset {}, {} of state",
                     snapshot.term,
                     snapshot.next_offset,
-                    text::size(snapshot.machine.len() as u64)
+                    text::size(snapshot.state_machine.len() as u64)
                 )?,
                 Err(fault @ LogError::Corrupt { .. }) => self.report_corruption(&fault)?,
                 // Gone since, or replaced.

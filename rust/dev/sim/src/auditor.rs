@@ -152,7 +152,7 @@ impl Auditor {
         }
         self.check_applied(node, incarnation, key, replica);
         self.durability.after_turn(node, replica);
-        if !replica.leads() {
+        if !replica.is_leader() {
             return None;
         }
         let term = replica.term().0;

@@ -192,7 +192,7 @@ impl Switchboard {
 
     /// Something happened, for the trace: what kind of thing, to whom, and a digest of the rest.
     pub(crate) fn note(&self, kind: u64, what: u64, digest: u64) {
-        self.trace.borrow_mut().note(self.now_us(), &[kind, what, digest]);
+        self.trace.borrow_mut().record(self.now_us(), &[kind, what, digest]);
     }
 
     /// What has become of a node, for the timeline.

@@ -138,11 +138,11 @@ impl Offsets {
             }
             !offsets.is_empty()
         });
-        emptied.retain(|producer| !self.has_open(*producer));
+        emptied.retain(|producer| !self.has_open_transaction(*producer));
         emptied
     }
 
-    fn has_open(&self, producer: i64) -> bool {
+    fn has_open_transaction(&self, producer: i64) -> bool {
         self.open.range((producer, i16::MIN)..=(producer, i16::MAX)).next().is_some()
     }
 
@@ -166,7 +166,7 @@ impl Offsets {
                 }
             }
         }
-        self.has_open(ended.producer)
+        self.has_open_transaction(ended.producer)
     }
 
     /// Puts an offset back where a snapshot found it.

@@ -34,7 +34,7 @@ fn row(group: &str, kind: &str, state: &str, of: &str) -> (String, String, Strin
 
 #[test]
 fn groups_are_listed_by_state_and_type() {
-    let mut broker = TestBroker::with(config(&[("group.initial.rebalance.delay.ms", "3000")]));
+    let mut broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", "3000")]));
     broker.send_first_join(join());
     broker.commit(OffsetCommitRequest { group_id: "only-offsets".to_owned(), ..commit(0, 1) });
     let joining = row(GROUP, "consumer", "PreparingRebalance", "classic");

@@ -108,7 +108,7 @@ fn the_metadata_of_all_members_together_is_bounded() {
 
 #[test]
 fn a_full_group_lets_nobody_in_but_its_members() {
-    let mut broker = TestBroker::with(config(&[("group.max.size", "1")]));
+    let mut broker = TestBroker::with_config(config(&[("group.max.size", "1")]));
     let member = broker.alone();
     assert_eq!(broker.join(join()).error_code, ErrorCode::GROUP_MAX_SIZE_REACHED);
     let again = broker.join(JoinGroupRequest { member_id: member.member_id, ..join() });
@@ -175,7 +175,7 @@ fn a_member_that_waits_for_us_may_be_silent() {
 
 #[test]
 fn an_empty_group_waits_for_more_members_but_not_for_ever() {
-    let mut broker = TestBroker::with(config(&[("group.initial.rebalance.delay.ms", "3000")]));
+    let mut broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", "3000")]));
     let (_, first) = broker.send_first_join(join());
     broker.advance(2_000);
     let (_, second) = broker.send_first_join(join());
@@ -186,7 +186,7 @@ fn an_empty_group_waits_for_more_members_but_not_for_ever() {
     assert_eq!((first.generation_id, first.members.len(), second.generation_id), (1, 2, 1));
 
     let request = JoinGroupRequest { rebalance_timeout_ms: 7_000, session_timeout_ms: 60_000, ..join() };
-    let mut broker = TestBroker::with(config(&[("group.initial.rebalance.delay.ms", "3000")]));
+    let mut broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", "3000")]));
     let (_, first) = broker.send_first_join(request.clone());
     for _ in 0..3 {
         broker.advance(2_333);

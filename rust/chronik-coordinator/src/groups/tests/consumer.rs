@@ -227,7 +227,7 @@ fn epochs_fence_and_a_lost_answer_heals() {
 
 #[test]
 fn a_full_group_lets_nobody_in_but_its_members() {
-    let mut broker = TestBroker::with(config(&[("group.consumer.max.size", "1")]));
+    let mut broker = TestBroker::with_config(config(&[("group.consumer.max.size", "1")]));
     let mut a = consumer("a", &["t"]);
     a.send_heartbeat(&mut broker);
     let mut b = consumer("b", &["t"]);
@@ -237,7 +237,7 @@ fn a_full_group_lets_nobody_in_but_its_members() {
 
 #[test]
 fn a_broker_without_the_newer_protocol_says_so() {
-    let mut broker = TestBroker::with(config(&[("group.coordinator.rebalance.protocols", "classic")]));
+    let mut broker = TestBroker::with_config(config(&[("group.coordinator.rebalance.protocols", "classic")]));
     assert_eq!(consumer("a", &["t"]).send_heartbeat(&mut broker), ErrorCode::UNSUPPORTED_VERSION);
     broker.alone();
 }
@@ -486,7 +486,7 @@ fn an_empty_group_is_listed_deleted_or_expires() {
 fn sessions_and_heartbeats_are_the_groups_own_at_once() {
     let statics =
         [("group.consumer.min.session.timeout.ms", "1"), ("group.consumer.min.heartbeat.interval.ms", "1")];
-    let mut broker = TestBroker::with(config(&statics));
+    let mut broker = TestBroker::with_config(config(&statics));
     let mut a = consumer("a", &["t"]);
     a.send_heartbeat(&mut broker);
     let mut own = config(&statics);

@@ -177,7 +177,7 @@ proptest! {
     ) {
         let delay = if delayed { "3000" } else { "0" };
         let statics = [("group.initial.rebalance.delay.ms", delay), ("group.max.size", "5")];
-        let mut anarchy = Anarchy { broker: TestBroker::with(config(&statics)), ids: Vec::new(), open: Vec::new() };
+        let mut anarchy = Anarchy { broker: TestBroker::with_config(config(&statics)), ids: Vec::new(), open: Vec::new() };
         for choice in choices {
             anarchy.act(choice);
         }

@@ -115,14 +115,14 @@ fn the_policy_says_which_way_is_open() {
     for (policy, upgrades, downgrades) in
         [("disabled", false, false), ("upgrade", true, false), ("downgrade", false, true)]
     {
-        let mut broker = TestBroker::with(config(&[("group.consumer.migration.policy", policy)]));
+        let mut broker = TestBroker::with_config(config(&[("group.consumer.migration.policy", policy)]));
         let old = classic_group(&mut broker);
         let error = consumer("new", &["t"]).send_heartbeat(&mut broker);
         assert_eq!(error == ErrorCode::NONE, upgrades, "{policy}");
         assert!(upgrades || error == ErrorCode::GROUP_ID_NOT_FOUND);
         assert_eq!(broker.heartbeat(&old.member_id, 1) == ErrorCode::NONE, !upgrades);
 
-        let mut broker = TestBroker::with(config(&[("group.consumer.migration.policy", policy)]));
+        let mut broker = TestBroker::with_config(config(&[("group.consumer.migration.policy", policy)]));
         let mut new = consumer("new", &["t"]);
         new.send_heartbeat(&mut broker);
         let first_response = broker.join(classic(&[]));
@@ -154,7 +154,7 @@ fn members_whose_bytes_nobody_understands_keep_their_group_classic() {
 
 #[test]
 fn a_group_without_members_changes_over_whatever_the_policy() {
-    let mut broker = TestBroker::with(config(&[("group.consumer.migration.policy", "disabled")]));
+    let mut broker = TestBroker::with_config(config(&[("group.consumer.migration.policy", "disabled")]));
     let old = classic_group(&mut broker);
     broker.leave(&old.member_id, None);
     broker.commit(commit(0, 7));

@@ -78,10 +78,10 @@ pub(super) fn config(statics: &[(&str, &str)]) -> GroupsConfig {
 
 impl TestBroker {
     pub(super) fn new() -> TestBroker {
-        TestBroker::with(config(&[]))
+        TestBroker::with_config(config(&[]))
     }
 
-    pub(super) fn with(config: GroupsConfig) -> TestBroker {
+    pub(super) fn with_config(config: GroupsConfig) -> TestBroker {
         let log = GroupsState::default();
         let inputs = Inputs { now_ms: 0, wall_ms: 1_000_000, random: 1 };
         TestBroker {

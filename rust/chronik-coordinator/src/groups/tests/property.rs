@@ -90,7 +90,7 @@ struct World {
 
 impl World {
     fn new(delay_ms: &str) -> World {
-        let broker = TestBroker::with(config(&[("group.initial.rebalance.delay.ms", delay_ms)]));
+        let broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", delay_ms)]));
         let client = |index: usize| Client {
             member_id: String::new(),
             // The last one is static.
@@ -434,7 +434,7 @@ proptest! {
     ) {
         let assignors = if range { "range" } else { "uniform" };
         let mut consumers = Consumers {
-            broker: TestBroker::with(config(&[("group.consumer.assignors", assignors)])),
+            broker: TestBroker::with_config(config(&[("group.consumer.assignors", assignors)])),
             clients: (0..CLIENTS).map(|index| consumer(&format!("m{index}"), &["t"])).collect(),
             clusters: 0,
         };

@@ -263,7 +263,7 @@ fn bad_heartbeats_get_kafkas_codes() {
 
 #[test]
 fn a_group_has_as_many_members_as_it_may() {
-    let mut broker = TestBroker::with(config(&[("group.share.max.size", "2")]));
+    let mut broker = TestBroker::with_config(config(&[("group.share.max.size", "2")]));
     broker.share_join("a", &["t"]);
     broker.share_join("b", &["t"]);
     assert_eq!(broker.share_error(heartbeat("c", 0, Some(&["t"]))), ErrorCode::GROUP_MAX_SIZE_REACHED);

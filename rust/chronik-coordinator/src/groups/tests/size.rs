@@ -15,7 +15,7 @@ fn with_metadata(partition: i32, bytes: usize) -> OffsetCommitRequest {
 
 /// Three offsets of 1,000 bytes; a fourth does not fit.
 fn nearly_full() -> TestBroker {
-    let mut broker = TestBroker::with(GroupsConfig { state_bytes_max: LIMIT, ..config(&[]) });
+    let mut broker = TestBroker::with_config(GroupsConfig { state_bytes_max: LIMIT, ..config(&[]) });
     for partition in 0..3 {
         assert_eq!(broker.commit(with_metadata(partition, 1_000)), ErrorCode::NONE);
     }

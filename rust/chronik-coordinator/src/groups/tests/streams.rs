@@ -146,7 +146,7 @@ impl TestBroker {
 
 #[test]
 fn internal_topics_come_before_tasks() {
-    let mut broker = TestBroker::with(settings(&[], false));
+    let mut broker = TestBroker::with_config(settings(&[], false));
     let (response, create) = broker.call_streams_heartbeat(joining("a", counting()), None);
     assert_eq!(response, StreamsGroupHeartbeatResponse::default());
     assert_eq!(create, Some(vec![internal("c", 4), internal("r", 4)]));
@@ -185,7 +185,7 @@ fn internal_topics_come_before_tasks() {
 
 #[test]
 fn topics_that_are_missing_or_do_not_fit_are_told_until_they_do() {
-    let mut broker = TestBroker::with(settings(&[], false));
+    let mut broker = TestBroker::with_config(settings(&[], false));
     let response = broker.streams_heartbeat(joining("a", reading(&["t", "z"])));
     assert_eq!(codes(&response), [status::MISSING_SOURCE_TOPICS]);
     let detail = &response.status.as_ref().unwrap()[0].status_detail;
@@ -202,7 +202,7 @@ fn topics_that_are_missing_or_do_not_fit_are_told_until_they_do() {
     assert_eq!(codes(&response), [status::MISSING_SOURCE_TOPICS]);
     assert_eq!(flatten_tasks(response.active_tasks.as_ref()), []);
 
-    let mut broker = TestBroker::with(settings(&[], false));
+    let mut broker = TestBroker::with_config(settings(&[], false));
     let mut joined = reading(&["t", "u"]);
     joined.subtopologies[0].copartition_groups =
         vec![CopartitionGroup { source_topics: vec![0, 1], ..Default::default() }];
@@ -212,7 +212,7 @@ fn topics_that_are_missing_or_do_not_fit_are_told_until_they_do() {
 
 #[test]
 fn a_task_moves_when_its_former_member_has_given_it_up() {
-    let mut broker = TestBroker::with(settings(&[], true));
+    let mut broker = TestBroker::with_config(settings(&[], true));
     let first = broker.streams_heartbeat(joining("a", reading(&["t"])));
     assert_eq!(flatten_tasks(first.active_tasks.as_ref()), tasks("0", 0..4));
     let second = broker.streams_heartbeat(joining("b", reading(&["t"])));
@@ -239,7 +239,8 @@ fn a_task_moves_when_its_former_member_has_given_it_up() {
 
 #[test]
 fn who_does_not_give_up_its_tasks_in_time_is_out() {
-    let mut broker = TestBroker::with(settings(&[("group.streams.session.timeout.ms", "60000")], true));
+    let mut broker =
+        TestBroker::with_config(settings(&[("group.streams.session.timeout.ms", "60000")], true));
     let short = StreamsGroupHeartbeatRequest { rebalance_timeout_ms: 1_000, ..joining("a", reading(&["t"])) };
     let first = broker.streams_heartbeat(short);
     broker.streams_heartbeat(joining("b", reading(&["t"])));
@@ -256,7 +257,7 @@ fn who_does_not_give_up_its_tasks_in_time_is_out() {
 #[test]
 fn an_empty_group_waits_for_more_members() {
     let mut broker =
-        TestBroker::with(settings(&[("group.streams.initial.rebalance.delay.ms", "3000")], true));
+        TestBroker::with_config(settings(&[("group.streams.initial.rebalance.delay.ms", "3000")], true));
     let first = broker.streams_heartbeat(joining("a", reading(&["t"])));
     assert_eq!((codes(&first), first.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 1));
     assert_eq!(flatten_tasks(first.active_tasks.as_ref()), []);
@@ -277,7 +278,8 @@ fn an_empty_group_waits_for_more_members() {
 
 #[test]
 fn assignments_keep_their_distance() {
-    let mut broker = TestBroker::with(settings(&[("group.streams.assignment.interval.ms", "1000")], true));
+    let mut broker =
+        TestBroker::with_config(settings(&[("group.streams.assignment.interval.ms", "1000")], true));
     broker.streams_heartbeat(joining("a", reading(&["t"])));
     let second = broker.streams_heartbeat(joining("b", reading(&["t"])));
     assert_eq!((codes(&second), second.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 2));
@@ -290,7 +292,7 @@ fn assignments_keep_their_distance() {
 
 #[test]
 fn standby_tasks_are_in_other_processes() {
-    let mut broker = TestBroker::with(settings(&[("group.streams.num.standby.replicas", "1")], true));
+    let mut broker = TestBroker::with_config(settings(&[("group.streams.num.standby.replicas", "1")], true));
     let mut first = broker.streams_heartbeat(joining("a", counting()));
     assert_eq!(flatten_tasks(first.standby_tasks.as_ref()), [], "nobody else could have them");
     broker.streams_heartbeat(joining("b", counting()));
@@ -318,7 +320,7 @@ fn standby_tasks_are_in_other_processes() {
 
 #[test]
 fn endpoints_are_told_when_they_change() {
-    let mut broker = TestBroker::with(settings(&[], true));
+    let mut broker = TestBroker::with_config(settings(&[], true));
     let endpoint = Endpoint { host: "h".into(), port: 9 };
     let request = StreamsGroupHeartbeatRequest {
         user_endpoint: Some(endpoint.clone()),
@@ -341,7 +343,7 @@ fn endpoints_are_told_when_they_change() {
 
 #[test]
 fn one_member_can_stop_the_application() {
-    let mut broker = TestBroker::with(settings(&[], true));
+    let mut broker = TestBroker::with_config(settings(&[], true));
     broker.streams_heartbeat(joining("a", reading(&["t"])));
     broker.streams_heartbeat(joining("b", reading(&["t"])));
     let leaving = StreamsGroupHeartbeatRequest { shutdown_application: true, ..heartbeat("a", -1) };
@@ -396,7 +398,7 @@ fn heartbeats_that_make_no_sense_are_refused() {
         joining("a", Topology { epoch: -1, ..counting() }),
         joining("a", Topology { epoch: 0, subtopologies: vec![Subtopology::default(); 2_000] }),
     ];
-    let mut broker = TestBroker::with(settings(&[], false));
+    let mut broker = TestBroker::with_config(settings(&[], false));
     for request in invalid {
         assert_eq!(broker.streams_error(request.clone()), ErrorCode::INVALID_REQUEST, "{request:?}");
     }
@@ -424,7 +426,7 @@ fn heartbeats_that_make_no_sense_are_refused() {
 
 #[test]
 fn a_lost_answer_is_healed() {
-    let mut broker = TestBroker::with(settings(&[], true));
+    let mut broker = TestBroker::with_config(settings(&[], true));
     broker.streams_heartbeat(joining("a", reading(&["t"])));
     broker.streams_heartbeat(joining("b", reading(&["t"])));
     broker.streams_heartbeat(heartbeat("a", -1));
@@ -439,7 +441,7 @@ fn a_lost_answer_is_healed() {
 
 #[test]
 fn offsets_belong_to_tasks() {
-    let mut broker = TestBroker::with(settings(&[], true));
+    let mut broker = TestBroker::with_config(settings(&[], true));
     broker.streams_heartbeat(joining("a", reading(&["t"])));
     let commit = |id: &str, epoch| OffsetCommitRequest {
         group_id: GROUP.into(),
@@ -469,7 +471,7 @@ fn offsets_belong_to_tasks() {
 
 #[test]
 fn an_empty_classic_group_and_a_streams_group_take_each_others_place() {
-    let mut broker = TestBroker::with(settings(&[], true));
+    let mut broker = TestBroker::with_config(settings(&[], true));
     let join = || JoinGroupRequest {
         group_id: GROUP.into(),
         session_timeout_ms: 10_000,
@@ -509,7 +511,7 @@ fn an_empty_classic_group_and_a_streams_group_take_each_others_place() {
     assert_eq!(joined(broker.call(GroupCall::Join(join()), 2)).0, ErrorCode::NONE);
     assert_eq!(listed(&mut broker), Vec::<String>::new());
 
-    let mut broker = TestBroker::with(settings(&[], true));
+    let mut broker = TestBroker::with_config(settings(&[], true));
     broker.streams_heartbeat(joining("a", reading(&["t"])));
     broker.streams_heartbeat(heartbeat("a", -1));
     assert_eq!(broker.call(delete(), 2), GroupReply::DeleteGroup(ErrorCode::NONE));

@@ -126,7 +126,7 @@ proptest! {
     ) {
         let replicas = standbys.to_string();
         let statics = [("group.streams.num.standby.replicas", replicas.as_str())];
-        let mut play = Play { broker: TestBroker::with(settings(&statics, true)), clients: BTreeMap::new() };
+        let mut play = Play { broker: TestBroker::with_config(settings(&statics, true)), clients: BTreeMap::new() };
         for event in events {
             match event {
                 Event::Join(member) => play.join(member),

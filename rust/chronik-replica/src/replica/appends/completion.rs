@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use super::{Acks, AppendWaiter, Appended, Appends, Proposal};
 use crate::error::AppendError;
-use crate::producers::Producers;
+use crate::producers::AppliedProducers;
 use crate::replica::raft_member::RaftMember;
 use crate::shared::Environment;
 
@@ -59,30 +59,30 @@ impl Appends {
         member: &RaftMember,
         env: &Environment,
     ) {
-        let led = member.leads() && proposal.term == member.term();
+        let is_same_leadership = member.is_leader() && proposal.term == member.term();
         // A deposed leader does not see who holds the entry, but a majority of the voters does.
         let majority = member.members().voters().len() / 2 + 1;
-        let holders = if led { member.holders(proposal.index) } else { majority };
+        let replica_count = if is_same_leadership { member.replica_count(proposal.index) } else { majority };
         let appended = Appended::at(proposal.base_offset, member);
-        let mut short = SmallVec::new();
+        let mut under_replicated = SmallVec::new();
         for waiter in proposal.waiters.drain(..) {
-            if waiter.acks != Acks::All || holders >= required {
+            if waiter.acks != Acks::All || replica_count >= required {
                 waiter.complete(Ok(appended));
-            } else if led {
-                short.push(waiter);
+            } else if is_same_leadership {
+                under_replicated.push(waiter);
             } else {
                 waiter.fail(AppendError::NotEnoughReplicasAfterAppend, env);
             }
         }
-        if !short.is_empty() {
-            proposal.waiters = short;
-            self.short.push_back(proposal);
+        if !under_replicated.is_empty() {
+            proposal.waiters = under_replicated;
+            self.under_replicated.push_back(proposal);
         }
     }
 
     /// Answers what became true since the last look: persisted by this leader, held by enough members.
-    pub(in crate::replica) fn settle(&mut self, required: usize, member: &RaftMember) {
-        if !member.leads() {
+    pub(in crate::replica) fn complete_ready_appends(&mut self, required: usize, member: &RaftMember) {
+        if !member.is_leader() {
             return;
         }
         let (term, persisted) = (member.term(), member.persisted());
@@ -91,16 +91,16 @@ impl Appends {
         for proposal in self.in_flight.iter_mut().take_while(|first| first.index <= persisted) {
             if proposal.term == term && proposal.waiters.iter().any(is_due) {
                 let appended = Appended::at(proposal.base_offset, member);
-                let (done, open) =
-                    std::mem::take(&mut proposal.waiters)
-                        .into_iter()
-                        .partition::<SmallVec<[AppendWaiter; 1]>, _>(is_due);
-                proposal.waiters = open;
+                let (done, remaining) = std::mem::take(&mut proposal.waiters)
+                    .into_iter()
+                    .partition::<SmallVec<[AppendWaiter; 1]>, _>(is_due);
+                proposal.waiters = remaining;
                 done.into_iter().for_each(|waiter| waiter.complete(Ok(appended)));
             }
         }
-        while self.short.front().is_some_and(|first| member.holders(first.index) >= required) {
-            let Some(proposal) = self.short.pop_front() else { return };
+        while self.under_replicated.front().is_some_and(|first| member.replica_count(first.index) >= required)
+        {
+            let Some(proposal) = self.under_replicated.pop_front() else { return };
             let appended = Appended::at(proposal.base_offset, member);
             proposal.waiters.into_iter().for_each(|waiter| waiter.complete(Ok(appended)));
         }
@@ -108,24 +108,24 @@ impl Appends {
 
     /// Answers the repetition of an applied batch. The original may still be held by too few members: then its
     /// repetition waits for them too.
-    pub(super) fn join_applied(
+    pub(super) fn complete_applied_duplicate(
         &mut self,
         base_offset: Offset,
-        waiting: AppendWaiter,
+        waiter: AppendWaiter,
         member: &RaftMember,
         required: usize,
     ) {
         let index = member.log().index_of_offset(base_offset).ok();
-        let missing = |index: &Index| member.holders(*index) < required;
-        match index.filter(missing).filter(|_| waiting.acks == Acks::All) {
+        let is_under_replicated = |index: &Index| member.replica_count(*index) < required;
+        match index.filter(is_under_replicated).filter(|_| waiter.acks == Acks::All) {
             Some(index) => {
-                let waiters = SmallVec::from_iter([waiting]);
+                let waiters = SmallVec::from_iter([waiter]);
                 let proposal = Proposal { index, term: member.term(), base_offset, bytes: 0, waiters };
-                let at = self.short.partition_point(|other| other.index <= index);
-                self.short.insert(at, proposal);
+                let position = self.under_replicated.partition_point(|other| other.index <= index);
+                self.under_replicated.insert(position, proposal);
             }
             // Records below the log start were held by enough members when there was a log to hold them.
-            None => waiting.complete(Ok(Appended::at(base_offset, member))),
+            None => waiter.complete(Ok(Appended::at(base_offset, member))),
         }
     }
 
@@ -135,13 +135,13 @@ impl Appends {
     pub(in crate::replica) fn end_leadership(
         &mut self,
         hint: Option<NodeId>,
-        applied: &Producers,
+        applied: &AppliedProducers,
         env: &Environment,
     ) {
-        let orphans = self.queued.len() + self.in_flight.len();
-        env.counters.appends_at_deposed_leader.add(orphans as u64);
+        let pending_count = self.queued.len() + self.in_flight.len();
+        env.counters.appends_at_deposed_leader.add(pending_count as u64);
         self.fail_queued(&AppendError::NotLeader { hint }, applied, env);
-        self.producers.clear();
+        self.pending_producers.clear();
         self.verifications = Default::default();
         while is_injected(Mutant::OpenFateCalledFailed) && !self.in_flight.is_empty() {
             let Some(proposal) = self.pop_in_flight() else { break };
@@ -152,7 +152,7 @@ impl Appends {
             waiter.deadline_ms = waiter.deadline_ms.min(latest_ms);
             self.earliest_deadline_ms = self.earliest_deadline_ms.min(waiter.deadline_ms);
         }
-        for proposal in std::mem::take(&mut self.short) {
+        for proposal in std::mem::take(&mut self.under_replicated) {
             // Committed, and nobody tells this node any more who else holds it.
             proposal.fail(&AppendError::NotEnoughReplicasAfterAppend, env);
         }
@@ -162,28 +162,28 @@ impl Appends {
     pub(in crate::replica) fn fail_queued(
         &mut self,
         error: &AppendError,
-        applied: &Producers,
+        applied: &AppliedProducers,
         env: &Environment,
     ) {
         self.queued_bytes = 0;
         for queued in std::mem::take(&mut self.queued) {
-            self.expect_again(&queued.batch, applied, env.now_ms);
-            queued.waiting.fail(error.clone(), env);
+            self.remember_rejected_batch(&queued.batch, applied, env.now_ms);
+            queued.waiter.fail(error.clone(), env);
         }
     }
 
     /// The replica ends: nothing that was not proposed is appended, the rest stays unknown.
     pub(in crate::replica) fn fail_all(
         &mut self,
-        queued: &AppendError,
-        applied: &Producers,
+        queued_error: &AppendError,
+        applied: &AppliedProducers,
         env: &Environment,
     ) {
-        self.fail_queued(queued, applied, env);
+        self.fail_queued(queued_error, applied, env);
         while let Some(proposal) = self.pop_in_flight() {
             proposal.fail(&AppendError::TimedOut, env);
         }
-        for proposal in std::mem::take(&mut self.short) {
+        for proposal in std::mem::take(&mut self.under_replicated) {
             proposal.fail(&AppendError::NotEnoughReplicasAfterAppend, env);
         }
     }
@@ -197,18 +197,20 @@ impl Appends {
         let hint = member.other_leader();
         let mut earliest = u64::MAX;
         for queued in std::mem::take(&mut self.queued) {
-            if queued.waiting.deadline_ms <= now_ms {
+            if queued.waiter.deadline_ms <= now_ms {
                 self.queued_bytes -= queued.batch.len();
-                queued.waiting.fail(AppendError::NotLeader { hint }, env);
+                queued.waiter.fail(AppendError::NotLeader { hint }, env);
             } else {
-                earliest = earliest.min(queued.waiting.deadline_ms);
+                earliest = earliest.min(queued.waiter.deadline_ms);
                 self.queued.push_back(queued);
             }
         }
         let in_flight = self.in_flight.iter_mut().map(|proposal| (proposal, AppendError::TimedOut));
-        let short =
-            self.short.iter_mut().map(|proposal| (proposal, AppendError::NotEnoughReplicasAfterAppend));
-        for (proposal, error) in in_flight.chain(short) {
+        let under_replicated = self
+            .under_replicated
+            .iter_mut()
+            .map(|proposal| (proposal, AppendError::NotEnoughReplicasAfterAppend));
+        for (proposal, error) in in_flight.chain(under_replicated) {
             for waiter in std::mem::take(&mut proposal.waiters) {
                 if waiter.deadline_ms <= now_ms {
                     waiter.fail(error.clone(), env);
@@ -218,7 +220,7 @@ impl Appends {
                 }
             }
         }
-        self.short.retain(|proposal| !proposal.waiters.is_empty());
+        self.under_replicated.retain(|proposal| !proposal.waiters.is_empty());
         self.earliest_deadline_ms = earliest;
     }
 }

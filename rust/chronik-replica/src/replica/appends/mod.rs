@@ -21,7 +21,9 @@ use crate::batch::{self, ProducerEffect};
 use crate::error::AppendError;
 use crate::ids::node_of;
 use crate::limits;
-use crate::producers::{Awaited, PendingProducers, Producers, VerificationGuard, Verifications};
+use crate::producers::{
+    AppliedProducers, ExpectedRetries, PendingProducers, VerificationGuard, Verifications,
+};
 use crate::shared::{Environment, WorkQueues};
 
 pub(super) use propose::ProposalContext;
@@ -55,13 +57,13 @@ pub type AppendReceiver = oneshot::Receiver<Result<Appended, AppendError>>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AppendCondition {
     /// Nothing: it is no transaction's, or its writer knows that the transaction is open.
-    Plain,
+    Unconditional,
     /// A client wrote it.
     Verified {
         /// If it opens a transaction, that was verified under this guard.
         guard: Option<VerificationGuard>,
         /// The transaction is one of version 2, whose epoch is its own: its producer begins at sequence 0.
-        from_zero: bool,
+        requires_sequence_zero: bool,
     },
     /// It ends a transaction.
     Marker {
@@ -82,7 +84,7 @@ pub(crate) struct AppendRequest {
 struct QueuedAppend {
     batch: BytesMut,
     condition: AppendCondition,
-    waiting: AppendWaiter,
+    waiter: AppendWaiter,
 }
 
 /// Who waits for a batch.
@@ -110,9 +112,9 @@ pub(super) struct Appends {
     in_flight: VecDeque<Proposal>,
     in_flight_bytes: usize,
     /// Applied, and held by too few members; in log order.
-    short: VecDeque<Proposal>,
-    producers: PendingProducers,
-    awaited: Awaited,
+    under_replicated: VecDeque<Proposal>,
+    pending_producers: PendingProducers,
+    expected_retries: ExpectedRetries,
     /// Transactions whose coordinators are being asked.
     verifications: Verifications,
     /// The leader's log end, its uncommitted proposals included.
@@ -127,9 +129,9 @@ impl Default for Appends {
             queued_bytes: 0,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
-            short: VecDeque::new(),
-            producers: PendingProducers::default(),
-            awaited: Awaited::default(),
+            under_replicated: VecDeque::new(),
+            pending_producers: PendingProducers::default(),
+            expected_retries: ExpectedRetries::default(),
             verifications: Verifications::default(),
             next_offset: Offset::ZERO,
             earliest_deadline_ms: u64::MAX,
@@ -140,7 +142,7 @@ impl Default for Appends {
 impl Appends {
     /// Whether nobody waits and nothing is open.
     pub(super) fn is_idle(&self) -> bool {
-        self.queued.is_empty() && self.in_flight.is_empty() && self.short.is_empty()
+        self.queued.is_empty() && self.in_flight.is_empty() && self.under_replicated.is_empty()
     }
 
     /// Whether no batch waits to be proposed.
@@ -161,7 +163,7 @@ impl Appends {
     /// This replica leads from now on; its log ends at `log_end`.
     pub(super) fn begin_leadership(&mut self, log_end: Offset) {
         self.next_offset = log_end;
-        self.producers.clear();
+        self.pending_producers.clear();
         self.verifications = Verifications::default();
     }
 
@@ -170,61 +172,66 @@ impl Appends {
         &mut self,
         request: AppendRequest,
         is_stalled: bool,
-        applied: &Producers,
+        applied: &AppliedProducers,
         member: &mut RaftMember,
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> AppendReceiver {
         let AppendRequest { batch, acks, condition, deadline_ms } = request;
         let (sender, receiver) = oneshot::channel();
-        let waiting = AppendWaiter { sender, acks, deadline_ms, duplicate: false };
-        match self.admit(&batch, is_stalled, member) {
+        let waiter = AppendWaiter { sender, acks, deadline_ms, duplicate: false };
+        match self.check_can_queue(&batch, is_stalled, member) {
             Ok(()) => {
                 member.wake_for_client(env, queues);
                 self.earliest_deadline_ms = self.earliest_deadline_ms.min(deadline_ms);
                 self.queued_bytes += batch.len();
-                self.queued.push_back(QueuedAppend { batch, condition, waiting });
+                self.queued.push_back(QueuedAppend { batch, condition, waiter });
                 member.mark_dirty(queues);
             }
             Err(error) => {
-                self.expect_again(&batch, applied, env.now_ms);
-                waiting.reject(error, env);
+                self.remember_rejected_batch(&batch, applied, env.now_ms);
+                waiter.reject(error, env);
             }
         }
         receiver
     }
 
-    fn admit(&self, batch: &BytesMut, is_stalled: bool, member: &RaftMember) -> Result<(), AppendError> {
+    fn check_can_queue(
+        &self,
+        batch: &BytesMut,
+        is_stalled: bool,
+        member: &RaftMember,
+    ) -> Result<(), AppendError> {
         if member.is_stopped() || is_stalled {
             return Err(AppendError::Storage);
         }
-        if !member.leads() {
+        if !member.is_leader() {
             return Err(AppendError::NotLeader { hint: member.leader() });
         }
         if let Some(target) = member.transferee() {
             return Err(AppendError::NotLeader { hint: node_of(target) });
         }
-        if batch::fields(batch).is_none() {
+        if batch::parse_fields(batch).is_none() {
             return Err(AppendError::InvalidBatch);
         }
-        let full = !self.queued.is_empty()
+        let is_full = !self.queued.is_empty()
             && (self.queued.len() >= limits::APPENDS_QUEUED_MAX
                 || self.queued_bytes + batch.len() > limits::APPEND_BYTES_QUEUED_MAX);
-        if full { Err(AppendError::Overloaded(member.key())) } else { Ok(()) }
+        if is_full { Err(AppendError::Overloaded(member.key())) } else { Ok(()) }
     }
 
     /// Remembers a refused batch, if it is the beginning of its producer here.
-    fn expect_again(&mut self, batch: &[u8], applied: &Producers, now_ms: u64) {
-        if let Some(ProducerEffect::Records(records)) = batch::fields(batch).map(|fields| fields.effect)
-            && self.is_unknown(records.producer, applied)
+    fn remember_rejected_batch(&mut self, batch: &[u8], applied: &AppliedProducers, now_ms: u64) {
+        if let Some(ProducerEffect::Records(records)) = batch::parse_fields(batch).map(|fields| fields.effect)
+            && self.is_unknown_producer(records.producer, applied)
         {
-            self.awaited.on_rejected(&records, now_ms);
+            self.expected_retries.on_rejected(&records, now_ms);
         }
     }
 
     /// Whether nothing of the producer is in the log, as far as this replica remembers.
-    fn is_unknown(&self, producer: i64, applied: &Producers) -> bool {
-        applied.stand(producer).is_none() && !self.producers.knows(producer)
+    fn is_unknown_producer(&self, producer: i64, applied: &AppliedProducers) -> bool {
+        applied.status(producer).is_none() && !self.pending_producers.has_pending(producer)
     }
 
     /// Whether a producer's transactional batch may be appended without asking its coordinator; else the guard of that
@@ -232,13 +239,13 @@ impl Appends {
     pub(super) fn begin_verification(
         &mut self,
         (producer, epoch): (i64, i16),
-        applied: &Producers,
+        applied: &AppliedProducers,
         member: &RaftMember,
         env: &Environment,
     ) -> Option<VerificationGuard> {
-        let stand = self.producers.stand(applied, producer);
-        let is_open = stand.is_some_and(|stand| stand.has_open(epoch));
-        if !member.leads() || (member.is_confirmed() && is_open) {
+        let status = self.pending_producers.status(applied, producer);
+        let is_open = status.is_some_and(|status| status.has_open_transaction(epoch));
+        if !member.is_leader() || (member.is_confirmed() && is_open) {
             return None;
         }
         let fresh = VerificationGuard(env.ids.next());
@@ -250,16 +257,16 @@ impl Appends {
         &self,
         (producer, epoch): (i64, i16),
         guard: Option<VerificationGuard>,
-        applied: &Producers,
+        applied: &AppliedProducers,
     ) -> bool {
-        let stand = self.producers.stand(applied, producer);
+        let status = self.pending_producers.status(applied, producer);
         is_injected(Mutant::LateBatchOpens)
-            || stand.is_some_and(|stand| stand.has_open(epoch))
-            || guard.is_some_and(|guard| self.verifications.is_in_force(producer, guard))
+            || status.is_some_and(|status| status.has_open_transaction(epoch))
+            || guard.is_some_and(|guard| self.verifications.is_valid(producer, guard))
     }
 
     /// What a producer did up to `index` is applied: the second level forgets it.
     pub(super) fn on_producer_applied(&mut self, producer: i64, index: Index) {
-        self.producers.on_applied(producer, index);
+        self.pending_producers.on_applied(producer, index);
     }
 }

@@ -16,7 +16,7 @@ use crate::batch::{self, ProducerEffect};
 use crate::error::AppendError;
 use crate::ids::epoch_of;
 use crate::limits;
-use crate::producers::{Marker, MarkerDecision, Objection, Original, ProducerBatch};
+use crate::producers::{BatchRejection, MarkerDecision, OriginalBatch, ProducerBatch, TransactionMarker};
 use crate::replica::raft_member::RaftMember;
 use crate::shared::Environment;
 use crate::snapshot::ReplicatedState;
@@ -37,9 +37,9 @@ enum AppendDecision {
     /// It takes its place, and both levels together know it.
     Append,
     /// It repeats a batch that has its place.
-    Repeats(Original),
+    Duplicate(OriginalBatch),
     /// It ends a transaction that has ended.
-    Ended,
+    DuplicateMarker,
     /// It is not appended.
     Rejected(AppendError),
 }
@@ -53,14 +53,17 @@ pub(in crate::replica) struct PreparedProposals {
 
 impl Appends {
     /// Places what waits, within the bounds of a ready.
-    pub(in crate::replica) fn prepare_proposals(&mut self, by: &ProposalContext<'_>) -> PreparedProposals {
-        let first = by.member.last_index().0 + 1;
+    pub(in crate::replica) fn prepare_proposals(
+        &mut self,
+        context: &ProposalContext<'_>,
+    ) -> PreparedProposals {
+        let first = context.member.last_index().0 + 1;
         let mut prepared = PreparedProposals::default();
         let mut bytes = 0;
-        while let Some(queued) = self.next_within_bounds(prepared.entries.len(), bytes) {
+        while let Some(queued) = self.pop_within_limits(prepared.entries.len(), bytes) {
             bytes += queued.batch.len();
             let index = Index(first + prepared.entries.len() as u64);
-            if let Some((entry, proposal)) = self.prepare_proposal(queued, index, by) {
+            if let Some((entry, proposal)) = self.prepare_proposal(queued, index, context) {
                 prepared.entries.push(entry);
                 prepared.proposals.push(proposal);
             }
@@ -78,7 +81,7 @@ impl Appends {
         !self.queued.is_empty() && self.has_in_flight_capacity(0)
     }
 
-    fn next_within_bounds(&mut self, taken: usize, taken_bytes: usize) -> Option<QueuedAppend> {
+    fn pop_within_limits(&mut self, taken: usize, taken_bytes: usize) -> Option<QueuedAppend> {
         let len = self.queued.front()?.batch.len();
         let ready_full = taken >= limits::PROPOSALS_PER_READY_MAX
             || (taken > 0 && taken_bytes + len > limits::PROPOSAL_BYTES_PER_READY_MAX);
@@ -101,63 +104,68 @@ impl Appends {
         &mut self,
         queued: QueuedAppend,
         index: Index,
-        by: &ProposalContext<'_>,
+        context: &ProposalContext<'_>,
     ) -> Option<(Entry, Proposal)> {
-        let QueuedAppend { mut batch, condition, waiting } = queued;
-        let fields = batch::fields(&batch)?;
-        if waiting.acks == Acks::All && by.isr_size < by.required {
-            self.expect_again(&batch, &by.state.producers, by.env.now_ms);
-            let (isr_size, required) = (by.isr_size, by.required);
-            waiting.reject(AppendError::NotEnoughReplicas { in_sync: isr_size, required }, by.env);
+        let QueuedAppend { mut batch, condition, waiter } = queued;
+        let fields = batch::parse_fields(&batch)?;
+        if waiter.acks == Acks::All && context.isr_size < context.required {
+            self.remember_rejected_batch(&batch, &context.state.producers, context.env.now_ms);
+            let (isr_size, required) = (context.isr_size, context.required);
+            waiter.reject(AppendError::NotEnoughReplicas { in_sync: isr_size, required }, context.env);
             return None;
         }
         let base_offset = self.next_offset;
-        match self.check_producer(&fields.effect, condition, (base_offset, index), by) {
+        match self.check_producer(&fields.effect, condition, (base_offset, index), context) {
             AppendDecision::Append => {}
-            AppendDecision::Repeats(original) => {
-                self.join_original(original, waiting, by);
+            AppendDecision::Duplicate(original) => {
+                self.attach_to_original(original, waiter, context);
                 return None;
             }
-            AppendDecision::Ended => return Some(confirm_end(waiting, index, by)),
+            AppendDecision::DuplicateMarker => return Some(prepare_duplicate_marker(waiter, index, context)),
             AppendDecision::Rejected(error) => {
-                waiting.reject(error, by.env);
+                waiter.reject(error, context.env);
                 return None;
             }
         }
-        let term = by.member.term();
+        let term = context.member.term();
         stamp(&mut batch, base_offset, epoch_of(term));
         self.next_offset = Offset(base_offset.0 + i64::from(fields.last_offset_delta) + 1);
         let entry = Entry { data: batch.freeze(), ..Entry::default() };
         let bytes = entry.data.len();
-        let waiters = if waiting.acks == Acks::None {
-            waiting.complete(Ok(Appended::at(base_offset, by.member)));
+        let waiters = if waiter.acks == Acks::None {
+            waiter.complete(Ok(Appended::at(base_offset, context.member)));
             smallvec![]
         } else {
-            smallvec![waiting]
+            smallvec![waiter]
         };
         Some((entry, Proposal { index, term, base_offset, bytes, waiters }))
     }
 
     /// A repetition shares the original's fate.
-    fn join_original(&mut self, original: Original, mut waiting: AppendWaiter, by: &ProposalContext<'_>) {
-        by.env.counters.duplicate_batches.increment();
-        waiting.duplicate = true;
+    fn attach_to_original(
+        &mut self,
+        original: OriginalBatch,
+        mut waiter: AppendWaiter,
+        context: &ProposalContext<'_>,
+    ) {
+        context.env.counters.duplicate_batches.increment();
+        waiter.duplicate = true;
         match original {
-            Original::Applied(base_offset) => {
-                self.join_applied(base_offset, waiting, by.member, by.required);
+            OriginalBatch::Applied(base_offset) => {
+                self.complete_applied_duplicate(base_offset, waiter, context.member, context.required);
             }
-            Original::InFlight(index) => self.join(index, waiting, by.member),
+            OriginalBatch::InFlight(index) => self.attach_to_proposal(index, waiter, context.member),
         }
     }
 
-    fn join(&mut self, index: Index, waiting: AppendWaiter, member: &RaftMember) {
+    fn attach_to_proposal(&mut self, index: Index, waiter: AppendWaiter, member: &RaftMember) {
         let found = self.in_flight.iter_mut().find(|proposal| proposal.index == index);
         match found {
-            Some(proposal) if waiting.acks != Acks::None && !is_injected(Mutant::RepetitionAckedEarly) => {
-                proposal.waiters.push(waiting);
+            Some(proposal) if waiter.acks != Acks::None && !is_injected(Mutant::RepetitionAckedEarly) => {
+                proposal.waiters.push(waiter);
             }
-            Some(proposal) => waiting.complete(Ok(Appended::at(proposal.base_offset, member))),
-            None => waiting.complete(Err(AppendError::TimedOut)),
+            Some(proposal) => waiter.complete(Ok(Appended::at(proposal.base_offset, member))),
+            None => waiter.complete(Err(AppendError::TimedOut)),
         }
     }
 
@@ -167,16 +175,16 @@ impl Appends {
         effect: &ProducerEffect,
         condition: AppendCondition,
         position: (Offset, Index),
-        by: &ProposalContext<'_>,
+        context: &ProposalContext<'_>,
     ) -> AppendDecision {
         match (effect, condition) {
             (ProducerEffect::Nothing, _) => AppendDecision::Append,
-            (ProducerEffect::Records(batch), _) => self.check_records(batch, condition, position, by),
-            (ProducerEffect::End(marker), AppendCondition::Marker { bumps_epoch }) => {
-                self.check_marker(marker, bumps_epoch, position.1, by)
+            (ProducerEffect::Records(batch), _) => self.check_records(batch, condition, position, context),
+            (ProducerEffect::TransactionEnd(marker), AppendCondition::Marker { bumps_epoch }) => {
+                self.check_marker(marker, bumps_epoch, position.1, context)
             }
             // Markers are made here, from what a coordinator says, and come from nowhere else.
-            (ProducerEffect::End(_), _) => AppendDecision::Rejected(AppendError::InvalidBatch),
+            (ProducerEffect::TransactionEnd(_), _) => AppendDecision::Rejected(AppendError::InvalidBatch),
         }
     }
 
@@ -185,14 +193,16 @@ impl Appends {
         batch: &ProducerBatch,
         condition: AppendCondition,
         (base_offset, index): (Offset, Index),
-        by: &ProposalContext<'_>,
+        context: &ProposalContext<'_>,
     ) -> AppendDecision {
-        let applied = &by.state.producers;
-        if let Err(objection) = self.producers.check(applied, batch) {
-            return object(objection, batch);
+        let applied = &context.state.producers;
+        if let Err(failure) = self.pending_producers.check(applied, batch) {
+            return decision_for_failed_check(failure, batch);
         }
-        if self.is_unknown(batch.producer, applied) && self.lacks_a_predecessor(batch, condition, by) {
-            return object(Objection::OutOfOrder(-1), batch);
+        if self.is_unknown_producer(batch.producer, applied)
+            && self.is_missing_earlier_batch(batch, condition, context)
+        {
+            return decision_for_failed_check(BatchRejection::OutOfOrder(-1), batch);
         }
         if batch.transactional {
             if let AppendCondition::Verified { guard, .. } = condition
@@ -200,67 +210,68 @@ impl Appends {
             {
                 return AppendDecision::Rejected(AppendError::Unverified { producer: batch.producer });
             }
-            if !self.has_transaction_capacity(batch, by.state) {
-                if by.env.should_log_limit() {
+            if !self.has_transaction_capacity(batch, context.state) {
+                if context.env.should_log_limit() {
                     tracing::warn!(
-                        key = ?by.member.key(),
-                        open = self.producers.open_count(&by.state.producers),
-                        aborted = by.state.aborted.len(),
+                        key = ?context.member.key(),
+                        open = self.pending_producers.open_count(&context.state.producers),
+                        aborted = context.state.aborted.len(),
                         "rejecting a new transaction: the partition is at its limit of open or aborted \
                          transactions; end open ones, or delete old records"
                     );
                 }
-                return AppendDecision::Rejected(AppendError::Overloaded(by.member.key()));
+                return AppendDecision::Rejected(AppendError::Overloaded(context.member.key()));
             }
             self.verifications.end(batch.producer);
         }
         // Only now: what was refused above comes again, and is still awaited.
-        self.awaited.begun(batch.producer);
-        self.producers.push_batch(applied, batch, base_offset, index);
+        self.expected_retries.on_appended(batch.producer);
+        self.pending_producers.push_batch(applied, batch, base_offset, index);
         AppendDecision::Append
     }
 
     /// Whether an earlier batch of a producer that is unknown here must have got lost on its way.
-    fn lacks_a_predecessor(
+    fn is_missing_earlier_batch(
         &self,
         batch: &ProducerBatch,
         condition: AppendCondition,
-        by: &ProposalContext<'_>,
+        context: &ProposalContext<'_>,
     ) -> bool {
-        let is_later = batch.numbers.is_some_and(|numbers| numbers.first != 0);
-        let from_zero = matches!(condition, AppendCondition::Verified { from_zero: true, .. });
-        is_later
-            && ((from_zero && !by.state.producers.forgot_some())
-                || self.awaited.is_early(batch, by.env.now_ms))
+        let has_nonzero_sequence = batch.sequences.is_some_and(|numbers| numbers.first != 0);
+        let requires_sequence_zero =
+            matches!(condition, AppendCondition::Verified { requires_sequence_zero: true, .. });
+        has_nonzero_sequence
+            && ((requires_sequence_zero && !context.state.producers.has_removed_producers())
+                || self.expected_retries.is_ahead_of_retry(batch, context.env.now_ms))
     }
 
     /// Whether a transactional batch belongs to an open transaction, or one more may be opened.
     fn has_transaction_capacity(&self, batch: &ProducerBatch, state: &ReplicatedState) -> bool {
-        let stand = self.producers.stand(&state.producers, batch.producer);
-        if stand.is_some_and(|stand| stand.open_since.is_some()) {
+        let status = self.pending_producers.status(&state.producers, batch.producer);
+        if status.is_some_and(|status| status.transaction_start.is_some()) {
             return true;
         }
-        let open = self.producers.open_count(&state.producers);
+        let open = self.pending_producers.open_count(&state.producers);
         open < limits::OPEN_TRANSACTIONS_MAX && open + state.aborted.len() < limits::ABORTED_TRANSACTIONS_MAX
     }
 
     fn check_marker(
         &mut self,
-        marker: &Marker,
+        marker: &TransactionMarker,
         bumps_epoch: bool,
         index: Index,
-        by: &ProposalContext<'_>,
+        context: &ProposalContext<'_>,
     ) -> AppendDecision {
         // Whatever is being verified for this producer belongs to a transaction that ends here.
         self.verifications.end(marker.producer);
         let producer = marker.producer;
-        let applied = &by.state.producers;
-        match self.producers.check_marker(applied, marker, bumps_epoch) {
+        let applied = &context.state.producers;
+        match self.pending_producers.check_marker(applied, marker, bumps_epoch) {
             MarkerDecision::Append => {
-                self.producers.push_marker(applied, marker, index);
+                self.pending_producers.push_marker(applied, marker, index);
                 AppendDecision::Append
             }
-            MarkerDecision::Ended => AppendDecision::Ended,
+            MarkerDecision::AlreadyEnded => AppendDecision::DuplicateMarker,
             MarkerDecision::Fenced(current) => {
                 let epoch = marker.epoch;
                 AppendDecision::Rejected(AppendError::InvalidProducerEpoch { producer, epoch, current })
@@ -275,23 +286,27 @@ impl Appends {
 
 /// In the place of a marker that has nothing to end comes an entry without a record: it takes no offset, and its commit
 /// proves that nobody else has led since, under whom the next transaction may have begun.
-fn confirm_end(mut waiting: AppendWaiter, index: Index, by: &ProposalContext<'_>) -> (Entry, Proposal) {
-    by.env.counters.duplicate_markers.increment();
-    waiting.duplicate = true;
-    let (term, base_offset) = (by.member.term(), Offset::UNKNOWN);
-    (Entry::default(), Proposal { index, term, base_offset, bytes: 0, waiters: smallvec![waiting] })
+fn prepare_duplicate_marker(
+    mut waiter: AppendWaiter,
+    index: Index,
+    context: &ProposalContext<'_>,
+) -> (Entry, Proposal) {
+    context.env.counters.duplicate_markers.increment();
+    waiter.duplicate = true;
+    let (term, base_offset) = (context.member.term(), Offset::UNKNOWN);
+    (Entry::default(), Proposal { index, term, base_offset, bytes: 0, waiters: smallvec![waiter] })
 }
 
-fn object(objection: Objection, batch: &ProducerBatch) -> AppendDecision {
+fn decision_for_failed_check(failure: BatchRejection, batch: &ProducerBatch) -> AppendDecision {
     let (producer, epoch) = (batch.producer, batch.epoch);
-    AppendDecision::Rejected(match objection {
-        Objection::Duplicate(original) => return AppendDecision::Repeats(original),
-        Objection::OutOfOrder(last) => {
-            let first = batch.numbers.map_or(-1, |numbers| numbers.first);
+    AppendDecision::Rejected(match failure {
+        BatchRejection::Duplicate(original) => return AppendDecision::Duplicate(original),
+        BatchRejection::OutOfOrder(last) => {
+            let first = batch.sequences.map_or(-1, |numbers| numbers.first);
             AppendError::OutOfOrderSequence { producer, first, last }
         }
-        Objection::Fenced(current) => AppendError::InvalidProducerEpoch { producer, epoch, current },
-        Objection::WrongState => AppendError::InvalidTransactionState { producer },
-        Objection::EarlierOpen => AppendError::Unverified { producer },
+        BatchRejection::Fenced(current) => AppendError::InvalidProducerEpoch { producer, epoch, current },
+        BatchRejection::NotTransactional => AppendError::InvalidTransactionState { producer },
+        BatchRejection::OlderTransactionOpen => AppendError::Unverified { producer },
     })
 }

@@ -17,7 +17,7 @@ use crate::{entry, limits};
 
 impl RaftMember {
     /// An index at which a leader's append or snapshot proves that its log differs from this one.
-    pub(in crate::replica) fn conflict_with(&self, message: &Message) -> Option<Index> {
+    pub(in crate::replica) fn find_conflict(&self, message: &Message) -> Option<Index> {
         // A deposed leader may hold uncommitted entries that were replaced since.
         if message.term < self.raw.raft.term {
             return None;
@@ -65,7 +65,7 @@ impl RaftMember {
     pub(in crate::replica) fn is_impossible_acknowledgement(&self, message: &Message) -> bool {
         message.get_msg_type() == MessageType::MsgAppendResponse
             && !message.reject
-            && self.leads()
+            && self.is_leader()
             && message.term == self.raw.raft.term
             && message.index > self.last_index().0
     }

@@ -37,7 +37,7 @@ impl MemberStatus {
 
 /// Elections started here, and the timeout in force.
 #[derive(Default)]
-pub(super) struct Elections {
+pub(super) struct ElectionState {
     /// Since a leader was last known.
     attempts: u64,
     /// In ticks, with the term and the attempt it was computed from.
@@ -57,15 +57,15 @@ struct UrgentCampaign {
 
 /// What becomes of a message from another member.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::replica) enum Admission {
+pub(in crate::replica) enum MessageAdmission {
     /// Raft may see it.
-    Step,
+    Accept,
     /// It asks for a promise this node must not make.
     NotEligible,
     /// Its sender left the group, or never belonged to it.
-    Left,
+    SenderNotMember,
     /// It proves that this log lost entries up to this index, which it had acknowledged.
-    Lost(u64),
+    EntriesLost(u64),
 }
 
 impl RaftMember {
@@ -104,15 +104,15 @@ impl RaftMember {
     }
 
     /// Whether this member leads a group without any other, and applied all that it committed in its own term.
-    pub(in crate::replica) fn is_alone_and_current(&self) -> bool {
+    pub(in crate::replica) fn is_up_to_date_sole_voter(&self) -> bool {
         self.raw.raft.prs().is_singleton()
-            && self.leads()
+            && self.is_leader()
             && self.has_committed_in_own_term()
             && self.committed() == self.applied
     }
 
     /// A leader is known: whatever hurry there was is over.
-    pub(in crate::replica) fn end_hurry(&mut self) {
+    pub(in crate::replica) fn on_leader_known(&mut self) {
         self.elections.attempts = 0;
         self.elections.urgent = None;
         self.elections.leaderless_ticks = 0;
@@ -120,37 +120,37 @@ impl RaftMember {
 
     /// Starts an election now, if this member may and does not lead.
     pub(in crate::replica) fn campaign(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.leads() || !self.may_campaign(env) || self.defers_to_others(env) {
+        if self.is_leader() || !self.may_campaign(env) || self.should_defer_campaign(env) {
             return;
         }
         self.elections.attempts += 1;
         env.counters.campaigns.increment();
         // The result is an election won or not; the error type has no case that can occur here.
         let _ = self.raw.campaign();
-        self.fix_election_timeout(env);
+        self.override_election_timeout(env);
         self.mark_dirty(queues);
     }
 
     /// One tick of raft.
     pub(in crate::replica) fn tick_raft(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.is_sole_voter() && !self.leads() {
+        if self.is_sole_voter() && !self.is_leader() {
             return self.campaign(env, queues);
         }
         if self.leader().is_none() {
             self.elections.leaderless_ticks = self.elections.leaderless_ticks.saturating_add(1);
         }
-        if !self.leads() && (!self.may_tick_to_campaign(env) || self.defers_to_others(env)) {
-            return self.tick_without_vote(env, queues);
+        if !self.is_leader() && (!self.may_campaign_on_tick(env) || self.should_defer_campaign(env)) {
+            return self.tick_without_campaigning(env, queues);
         }
-        let led = self.leads();
+        let was_leader = self.is_leader();
         if self.raw.tick() {
             self.mark_dirty(queues);
-            if !led && !self.leads() {
+            if !was_leader && !self.is_leader() {
                 self.elections.attempts += 1;
                 env.counters.campaigns.increment();
             }
         }
-        self.fix_election_timeout(env);
+        self.override_election_timeout(env);
         let Some(mut urgent) = self.elections.urgent.take().filter(|_| self.leader().is_none()) else {
             return;
         };
@@ -167,7 +167,7 @@ impl RaftMember {
 
     /// Whether this member lets the others campaign first because its disk is full. The delay is bounded, because this
     /// may be the only member that can win. Raft's own priorities can block an election permanently in that case.
-    fn defers_to_others(&self, env: &Environment) -> bool {
+    fn should_defer_campaign(&self, env: &Environment) -> bool {
         let delay_ticks =
             limits::FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS * self.raw.raft.randomized_election_timeout();
         self.disk_budget.space(env) != DiskSpace::Available
@@ -176,7 +176,7 @@ impl RaftMember {
     }
 
     /// A tick of a member that never campaigns: all it does is to stop believing in a leader it does not hear.
-    fn tick_without_vote(&mut self, env: &Environment, queues: &mut WorkQueues) {
+    fn tick_without_campaigning(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let raft = &mut self.raw.raft;
         raft.election_elapsed += 1;
         if raft.leader_id != INVALID_ID && raft.election_elapsed >= raft.randomized_election_timeout() {
@@ -193,7 +193,7 @@ impl RaftMember {
             message.set_msg_type(MessageType::MsgRequestPreVoteResponse);
             (message.from, message.to) = (self.id(), self.id_of(node));
             (message.term, message.reject) = (self.term().0, true);
-            if let Some(message) = self.as_sent(message, env) {
+            if let Some(message) = self.wrap_outgoing(message, env) {
                 outbox.send(node, self.key, message, env.level);
             }
         }
@@ -203,12 +203,16 @@ impl RaftMember {
     pub(in crate::replica) fn forget_leader(&mut self, env: &Environment) {
         let term = self.raw.raft.term;
         self.raw.raft.become_follower(term, INVALID_ID);
-        self.fix_election_timeout(env);
+        self.override_election_timeout(env);
     }
 
     /// The leader has certainly gone: the first live voter campaigns at once and the others soon after, because a voter
     /// that has not heard the news yet refuses.
-    pub(in crate::replica) fn elect_in_turn(&mut self, env: &Environment, queues: &mut WorkQueues) {
+    pub(in crate::replica) fn start_staggered_election(
+        &mut self,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
         self.forget_leader(env);
         self.mark_dirty(queues);
         if !self.may_campaign(env) {
@@ -217,8 +221,8 @@ impl RaftMember {
         let mut live: Vec<NodeId> = self.other_voters().filter(|other| !env.down.contains(other)).collect();
         live.push(self.node);
         live.sort_unstable();
-        let turn = self.key.partition.0.unsigned_abs() as usize % live.len();
-        live.rotate_left(turn);
+        let rotation = self.key.partition.0.unsigned_abs() as usize % live.len();
+        live.rotate_left(rotation);
         let rank = live.iter().position(|other| *other == self.node).unwrap_or(0);
         let interval_ticks = 2 * live.len();
         let ticks_left = if rank == 0 { 1 } else { 2 * rank };
@@ -230,7 +234,7 @@ impl RaftMember {
     }
 
     /// Replaces raft's random election timeout by ours. Must follow every input to raft.
-    pub(in crate::replica) fn fix_election_timeout(&mut self, env: &Environment) {
+    pub(in crate::replica) fn override_election_timeout(&mut self, env: &Environment) {
         let (term, attempt) = (self.term(), self.elections.attempts);
         let timeout = &mut self.elections.timeout;
         if (timeout.1, timeout.2) != (term, attempt) || timeout.0 == 0 {
@@ -245,15 +249,15 @@ impl RaftMember {
 
     /// Whether this member may ask for votes: it has one, and there is no change of members that it has yet to apply.
     pub(in crate::replica) fn may_campaign(&self, env: &Environment) -> bool {
-        self.has_vote(env) && !self.may_have_to_apply_members()
+        self.has_vote(env) && !self.may_have_unapplied_member_change()
     }
 
     /// Whether this tick may begin an election. The look at the log costs more than a tick, so it waits for the
     /// time-out.
-    fn may_tick_to_campaign(&self, env: &Environment) -> bool {
+    fn may_campaign_on_tick(&self, env: &Environment) -> bool {
         let raft = &self.raw.raft;
         let is_due = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
-        self.has_vote(env) && !(is_due && self.may_have_to_apply_members())
+        self.has_vote(env) && !(is_due && self.may_have_unapplied_member_change())
     }
 
     fn has_vote(&self, env: &Environment) -> bool {
@@ -261,7 +265,7 @@ impl RaftMember {
     }
 
     /// Whether a change of members is committed and not applied, as far as a short look can tell.
-    fn may_have_to_apply_members(&self) -> bool {
+    fn may_have_unapplied_member_change(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         let (first, end) = (self.applied.0 + 1, log.committed + 1);
         if first >= end {
@@ -269,7 +273,7 @@ impl RaftMember {
         }
         let max_bytes = limits::APPEND_MESSAGE_BYTES_MAX;
         let entries = log.slice(first, end, max_bytes, GetEntriesContext::empty(false)).unwrap_or_default();
-        entries.len() as u64 != end - first || entries.iter().any(entry::is_members)
+        entries.len() as u64 != end - first || entries.iter().any(entry::is_member_change)
     }
 
     /// Whether this is the member that the group may make of this disk.
@@ -289,11 +293,11 @@ impl RaftMember {
         self.member_status.voter_status = Some(VoterStatus::Voter);
         // Raft decides anew whether it may campaign.
         self.raw.raft.post_conf_change();
-        self.fix_election_timeout(env);
+        self.override_election_timeout(env);
     }
 
     /// Whether a message is meant for this very member. One that calls this disk's successor by its name makes it so.
-    pub(in crate::replica) fn is_addressed(&mut self, message: &Message, env: &Environment) -> bool {
+    pub(in crate::replica) fn is_recipient(&mut self, message: &Message, env: &Environment) -> bool {
         if self.is_successor(message.to) {
             self.become_successor(env);
         }
@@ -313,39 +317,43 @@ impl RaftMember {
     }
 
     /// Decides about a message before raft sees it, and takes out of it what must not be believed here.
-    pub(in crate::replica) fn admission_of(&self, message: &mut Message, env: &Environment) -> Admission {
-        let learner = self.voter_status(env) == VoterStatus::Learner;
+    pub(in crate::replica) fn admit_message(
+        &self,
+        message: &mut Message,
+        env: &Environment,
+    ) -> MessageAdmission {
+        let is_learner = self.voter_status(env) == VoterStatus::Learner;
         match message.get_msg_type() {
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote | MessageType::MsgTimeoutNow
-                if learner =>
+                if is_learner =>
             {
-                Admission::NotEligible
+                MessageAdmission::NotEligible
             }
-            MessageType::MsgTimeoutNow if !self.may_campaign(env) => Admission::NotEligible,
+            MessageType::MsgTimeoutNow if !self.may_campaign(env) => MessageAdmission::NotEligible,
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote if self.has_left_group(message) => {
-                Admission::Left
+                MessageAdmission::SenderNotMember
             }
-            MessageType::MsgHeartbeat if learner => {
+            MessageType::MsgHeartbeat if is_learner => {
                 // The leader derives it from what it believes this node to hold, perhaps on an earlier disk. Appends
                 // carry the commit index too, and prove the log up to where they begin.
                 message.commit = 0;
-                Admission::Step
+                MessageAdmission::Accept
             }
             // Of a leader of the past nothing is believed anyway.
-            MessageType::MsgHeartbeat if message.term < self.raw.raft.term => Admission::Step,
+            MessageType::MsgHeartbeat if message.term < self.raw.raft.term => MessageAdmission::Accept,
             MessageType::MsgHeartbeat if message.commit > self.raw.raft.raft_log.last_index() => {
-                Admission::Lost(std::mem::take(&mut message.commit))
+                MessageAdmission::EntriesLost(std::mem::take(&mut message.commit))
             }
-            _ => Admission::Step,
+            _ => MessageAdmission::Accept,
         }
     }
 
     /// How a raft message leaves this node: as it is, or marked as worth nothing. `None`: it must not leave.
-    pub(super) fn as_sent(&self, message: Message, env: &Environment) -> Option<ReplicaMessage> {
+    pub(super) fn wrap_outgoing(&self, message: Message, env: &Environment) -> Option<ReplicaMessage> {
         match (self.voter_status(env), message.get_msg_type()) {
             (VoterStatus::Voter, _) => Some(ReplicaMessage::Raft(message)),
             (VoterStatus::Learner, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse) => {
-                Some(ReplicaMessage::Learner(message))
+                Some(ReplicaMessage::LearnerResponse(message))
             }
             (VoterStatus::Learner, _) => None,
         }

@@ -36,11 +36,12 @@ pub(super) fn step(raw: &mut RawNode<LogStorage>, message: Message) {
 /// Raft drops an append that begins below the commit index with all that is new in it, and then rejects the whole
 /// window that follows. Without its committed entries it is one that the leader might as well have sent.
 fn without_committed(mut append: Message, committed: u64) -> Message {
-    let known = append.get_entries().iter().take_while(|entry| entry.index <= committed).count();
-    if 0 < known && known < append.get_entries().len() {
+    let committed_count = append.get_entries().iter().take_while(|entry| entry.index <= committed).count();
+    if 0 < committed_count && committed_count < append.get_entries().len() {
         let mut entries = append.take_entries().into_vec();
-        (append.index, append.log_term) = (entries[known - 1].index, entries[known - 1].term);
-        append.set_entries(entries.split_off(known).into());
+        (append.index, append.log_term) =
+            (entries[committed_count - 1].index, entries[committed_count - 1].term);
+        append.set_entries(entries.split_off(committed_count).into());
     }
     append
 }
@@ -75,11 +76,11 @@ fn step_without_sending(raw: &mut RawNode<LogStorage>, response: Message) {
 }
 
 /// Raft ignores an answer that acknowledges nothing new, though it shows that the logs match where it probes.
-fn end_probing_at(raw: &mut RawNode<LogStorage>, follower: u64, holds: u64) {
+fn end_probing_at(raw: &mut RawNode<LogStorage>, follower: u64, acknowledged: u64) {
     if let Some(progress) = raw.raft.mut_prs().get_mut(follower)
         && progress.state == ProgressState::Probe
-        && progress.matched == holds
-        && progress.next_idx == holds + 1
+        && progress.matched == acknowledged
+        && progress.next_idx == acknowledged + 1
     {
         progress.become_replicate();
         raw.raft.send_append(follower);

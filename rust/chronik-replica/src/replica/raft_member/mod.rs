@@ -26,7 +26,7 @@ use crate::members::{MemberChange, Members};
 use crate::shared::{Environment, WorkQueues};
 use crate::storage::LogStorage;
 
-pub(super) use election::Admission;
+pub(super) use election::MessageAdmission;
 
 /// One raft member on this node.
 pub(crate) struct RaftMember {
@@ -34,11 +34,11 @@ pub(crate) struct RaftMember {
     node: NodeId,
     raw: RawNode<LogStorage>,
     /// Why the replica stopped, if it did. Then `raw` must not be touched any more.
-    stopped: Option<String>,
+    stop_reason: Option<String>,
     applied: Index,
     applied_term: Term,
     member_status: election::MemberStatus,
-    elections: election::Elections,
+    elections: election::ElectionState,
     snapshots_sent: Vec<outgoing_snapshots::OutgoingSnapshot>,
     space_reports: space_reports::SpaceReports,
     /// The checksum of the applied entries.
@@ -61,7 +61,7 @@ pub(super) struct MemberSpec {
     pub(super) applied_term: Term,
     pub(super) checksum: LogChecksum,
     /// Whether the group belongs to the cluster itself.
-    pub(super) has_machine: bool,
+    pub(super) has_state_machine: bool,
 }
 
 impl RaftMember {
@@ -70,19 +70,19 @@ impl RaftMember {
             key: spec.key,
             node: spec.node,
             raw,
-            stopped: None,
+            stop_reason: None,
             applied: spec.applied,
             applied_term: spec.applied_term,
             member_status: election::MemberStatus::new(spec.successor, spec.voter_status),
-            elections: election::Elections::default(),
+            elections: election::ElectionState::default(),
             snapshots_sent: Vec::new(),
             space_reports: space_reports::SpaceReports::default(),
             checksum: spec.checksum,
-            disk_budget: DiskBudget::new(spec.key, spec.has_machine),
+            disk_budget: DiskBudget::new(spec.key, spec.has_state_machine),
             hibernation: HibernationState::default(),
         };
         member.set_suspended(env.is_suspended);
-        member.fix_election_timeout(env);
+        member.override_election_timeout(env);
         member
     }
 
@@ -96,16 +96,16 @@ impl RaftMember {
 
     /// Why the replica stopped, if it did.
     pub(super) fn stop_reason(&self) -> Option<&str> {
-        self.stopped.as_deref()
+        self.stop_reason.as_deref()
     }
 
     pub(super) fn is_stopped(&self) -> bool {
-        self.stopped.is_some()
+        self.stop_reason.is_some()
     }
 
     /// From now on raft is not touched, and the log takes nothing.
     pub(super) fn stop(&mut self, reason: String) {
-        self.stopped = Some(reason);
+        self.stop_reason = Some(reason);
         self.forget_snapshots();
         self.log_mut().poison();
     }
@@ -116,13 +116,13 @@ impl RaftMember {
     }
 
     /// Whether raft says that this member leads. Only a barrier proves that it still does.
-    pub(super) fn leads(&self) -> bool {
-        self.stopped.is_none() && self.raw.raft.state == StateRole::Leader
+    pub(super) fn is_leader(&self) -> bool {
+        self.stop_reason.is_none() && self.raw.raft.state == StateRole::Leader
     }
 
     /// The leader as raft knows it here.
     pub(super) fn leader(&self) -> Option<NodeId> {
-        if self.stopped.is_some() { None } else { node_of(self.raw.raft.leader_id) }
+        if self.stop_reason.is_some() { None } else { node_of(self.raw.raft.leader_id) }
     }
 
     /// The Raft id of that leader.
@@ -137,7 +137,7 @@ impl RaftMember {
 
     /// Whether this leader applied an entry of its own term: it knows everything its predecessors committed.
     pub(super) fn is_confirmed(&self) -> bool {
-        self.leads() && self.applied_term == self.term()
+        self.is_leader() && self.applied_term == self.term()
     }
 
     /// The last entry applied.
@@ -241,20 +241,20 @@ impl RaftMember {
 
     /// A client wants something of the group: it stays awake for its full quiet time.
     pub(super) fn wake_for_client(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        self.hibernation.note_use();
+        self.hibernation.mark_in_use();
         self.wake_up(env, queues);
     }
 
     /// There is something to do for the group: its quiet time begins anew.
     pub(super) fn wake_up(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        self.hibernation.end_quiet();
+        self.hibernation.reset_quiet_ticks();
         self.resume_ticks(env, queues);
     }
 
     /// A message came: ticks again. Heartbeats and their answers are messages too, so this does not count against
     /// the quiet time of a group that is awake.
     pub(super) fn resume_ticks(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.stopped.is_none() {
+        if self.stop_reason.is_none() {
             queues.awake.insert(self.key);
         }
         if self.hibernation.wake() {
@@ -313,12 +313,12 @@ impl RaftMember {
 
     /// What has to be read from the disk for members that lag.
     pub(crate) fn take_cold_read(&self) -> Option<ColdBytes> {
-        if self.stopped.is_some() { None } else { self.raw.store().take_cold_read() }
+        if self.stop_reason.is_some() { None } else { self.raw.store().take_cold_read() }
     }
 
     /// It is in memory: raft sends what it had to leave.
     pub(crate) fn on_cold_read(&mut self, queues: &mut WorkQueues) {
-        if self.stopped.is_none() {
+        if self.stop_reason.is_none() {
             let contexts = self.raw.store().on_cold_read();
             contexts.into_iter().for_each(|context| self.raw.on_entries_fetched(context));
             self.mark_dirty(queues);
@@ -335,11 +335,11 @@ impl RaftMember {
 
     /// # Errors
     /// The replica has stopped, or does not lead.
-    pub(super) fn must_lead(&self) -> Result<(), ReplicaError> {
+    pub(super) fn require_leader(&self) -> Result<(), ReplicaError> {
         let key = self.key();
         match self.stop_reason() {
             Some(reason) => Err(ReplicaError::Stopped { key, reason: reason.to_owned() }),
-            None if self.leads() => Ok(()),
+            None if self.is_leader() => Ok(()),
             None => Err(ReplicaError::NotLeader { key, leader: self.leader() }),
         }
     }

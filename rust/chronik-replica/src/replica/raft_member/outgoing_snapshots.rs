@@ -39,7 +39,7 @@ impl RaftMember {
         let outgoing = if env.level >= Level::V2 && bytes > env.config.snapshot_chunk_bytes {
             env.snapshots_out.reserve(bytes).map(|memory| {
                 let data = std::mem::take(&mut message.mut_snapshot().data);
-                let id = SnapshotId::of(Index(message.get_snapshot().get_metadata().index), &data);
+                let id = SnapshotId::from_encoded(Index(message.get_snapshot().get_metadata().index), &data);
                 sent.offered = Some((id, data, memory));
                 ReplicaMessage::SnapshotOffer { message, id }
             })
@@ -47,7 +47,7 @@ impl RaftMember {
             self.report_unsendable(to, bytes, env);
             None
         } else {
-            self.as_sent(message, env)
+            self.wrap_outgoing(message, env)
         };
         self.snapshots_sent.push(sent);
         if let Some(outgoing) = outgoing {
@@ -116,8 +116,8 @@ impl RaftMember {
     /// is therefore reported as failed, or the member would never catch up.
     pub(in crate::replica) fn report_lost_snapshots(&mut self, env: &Environment) {
         let timeout_ms = 4 * env.config.election_timeout_ms();
-        let mut open = std::mem::take(&mut self.snapshots_sent);
-        open.retain(|sent| {
+        let mut in_flight = std::mem::take(&mut self.snapshots_sent);
+        in_flight.retain(|sent| {
             let id = self.id_of(sent.to);
             let pending = self.progress(id).is_some_and(|progress| progress.state == ProgressState::Snapshot);
             let lost = pending && env.now_ms.saturating_sub(sent.active_ms) >= timeout_ms;
@@ -126,6 +126,6 @@ impl RaftMember {
             }
             pending && !lost
         });
-        self.snapshots_sent = open;
+        self.snapshots_sent = in_flight;
     }
 }

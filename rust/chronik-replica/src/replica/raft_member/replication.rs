@@ -26,16 +26,16 @@ impl RaftMember {
     }
 
     /// Voters that have persisted an entry, this leader counted once it has.
-    pub(in crate::replica) fn holders(&self, index: Index) -> usize {
-        let holds = |id: &&u64| self.progress(**id).is_some_and(|progress| progress.matched >= index.0);
-        self.members().voters().iter().filter(holds).count()
+    pub(in crate::replica) fn replica_count(&self, index: Index) -> usize {
+        let has_entry = |id: &&u64| self.progress(**id).is_some_and(|progress| progress.matched >= index.0);
+        self.members().voters().iter().filter(has_entry).count()
     }
 
     /// Gives raft one message from another member.
     pub(in crate::replica) fn step(&mut self, message: Message, env: &Environment, queues: &mut WorkQueues) {
         let from = node_of(message.from);
-        self.send_in_turn(from, env, queues, |member| flow_control::step(&mut member.raw, message));
-        self.fix_election_timeout(env);
+        self.with_catch_up_limits(from, env, queues, |member| flow_control::step(&mut member.raw, message));
+        self.override_election_timeout(env);
         self.mark_dirty(queues);
     }
 
@@ -48,7 +48,7 @@ impl RaftMember {
     ) {
         for mut message in messages {
             let Some(to) = node_of(message.to) else { continue };
-            if !is_sendable(message.get_msg_type()) || !self.rejoin_merged(&mut message) {
+            if !is_sendable(message.get_msg_type()) || !self.fix_merged_append(&mut message) {
                 continue;
             }
             if message.get_msg_type() == MessageType::MsgSnapshot {
@@ -58,10 +58,12 @@ impl RaftMember {
             self.attach_space(to, &mut message, env);
             self.send_probe_checksum(to, &message, env, outbox);
             if is_oversized(&message) {
-                for message in split_append(message).into_iter().filter_map(|part| self.as_sent(part, env)) {
+                for message in
+                    split_append(message).into_iter().filter_map(|part| self.wrap_outgoing(part, env))
+                {
                     outbox.send(to, self.key, message, env.level);
                 }
-            } else if let Some(message) = self.as_sent(message, env) {
+            } else if let Some(message) = self.wrap_outgoing(message, env) {
                 outbox.send(to, self.key, message, env.level);
             }
         }
@@ -71,18 +73,18 @@ impl RaftMember {
     /// append's entries: one without any, made before an acknowledgement moved the peer on, gets entries that do not
     /// follow its own position. Such an append is given the position its entries follow. `false` if the log no longer
     /// knows that position: then the message is lost, which raft tolerates.
-    fn rejoin_merged(&self, message: &mut Message) -> bool {
+    fn fix_merged_append(&self, message: &mut Message) -> bool {
         let Some(first) = message.get_entries().first().map(|entry| entry.index) else { return true };
-        let before = first - 1;
-        if message.get_msg_type() != MessageType::MsgAppend || message.index == before {
+        let previous_index = first - 1;
+        if message.get_msg_type() != MessageType::MsgAppend || message.index == previous_index {
             return true;
         }
         // Raft's own view: what this ready brings is not written yet. Raft answers 0 for what it does not know.
-        let term = self.raw.raft.raft_log.term(before).unwrap_or(0);
-        if term == 0 && before > 0 {
+        let term = self.raw.raft.raft_log.term(previous_index).unwrap_or(0);
+        if term == 0 && previous_index > 0 {
             return false;
         }
-        message.index = before;
+        message.index = previous_index;
         message.log_term = term;
         true
     }
@@ -102,21 +104,21 @@ impl RaftMember {
         self.wake_up(env, queues);
         env.counters.leader_transfers.increment();
         self.raw.transfer_leader(self.id_of(to));
-        self.fix_election_timeout(env);
+        self.override_election_timeout(env);
         self.mark_dirty(queues);
     }
 
     /// Does what may have raft send entries to a follower. Those that are in memory are sent in any case. False if none
     /// were wanted from the disk.
-    fn send_in_turn(
+    fn with_catch_up_limits(
         &mut self,
         follower: Option<NodeId>,
         env: &Environment,
         queues: &mut WorkQueues,
-        act: impl FnOnce(&mut RaftMember),
+        action: impl FnOnce(&mut RaftMember),
     ) -> bool {
-        let Some(follower) = follower.filter(|_| self.leads()) else {
-            act(self);
+        let Some(follower) = follower.filter(|_| self.is_leader()) else {
+            action(self);
             return false;
         };
         let id = self.id_of(follower);
@@ -126,7 +128,7 @@ impl RaftMember {
         self.raw.raft.adjust_max_inflight_msgs(id, window);
         let may_read = queues.catch_up.may_read(self.key, follower, env.now_ms);
         self.raw.store().set_may_read_for_follower(may_read);
-        act(self);
+        action(self);
         let needed_disk_read = self.raw.store().disk_read_requested();
         self.raw.store().set_may_read_for_follower(true);
         if needed_disk_read && may_read {
@@ -139,54 +141,56 @@ impl RaftMember {
     }
 
     /// It is the follower's turn: it is sent what it lacks without having to ask.
-    pub(crate) fn feed(&mut self, follower: NodeId, env: &Environment, queues: &mut WorkQueues) {
+    pub(crate) fn resume_catch_up(&mut self, follower: NodeId, env: &Environment, queues: &mut WorkQueues) {
         let id = self.id_of(follower);
-        if self.stopped.is_none()
-            && self.leads()
+        if self.stop_reason.is_none()
+            && self.is_leader()
             && let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
         {
             progress.resume();
             self.resume_ticks(env, queues);
-            if self.send_in_turn(Some(follower), env, queues, |member| member.raw.raft.send_append(id)) {
+            if self
+                .with_catch_up_limits(Some(follower), env, queues, |member| member.raw.raft.send_append(id))
+            {
                 return self.mark_dirty(queues);
             }
         }
-        queues.catch_up.end(self.key, follower);
+        queues.catch_up.release(self.key, follower);
     }
 
     /// The follower holds the log up to `holds`: sends what follows, as raft does after an acknowledgement.
-    pub(in crate::replica) fn send_after(
+    pub(in crate::replica) fn send_entries_after(
         &mut self,
         node: NodeId,
-        holds: Index,
+        acknowledged: Index,
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        let (id, holds, last) = (self.id_of(node), holds.0, self.last_index().0);
+        let (id, acknowledged, last) = (self.id_of(node), acknowledged.0, self.last_index().0);
         let Some(progress) = self.raw.raft.mut_prs().get_mut(id) else { return };
         match progress.state {
             ProgressState::Probe => {
                 progress.become_replicate();
-                progress.next_idx = holds + 1;
+                progress.next_idx = acknowledged + 1;
             }
             ProgressState::Replicate => {
-                progress.ins.free_to(holds);
-                progress.next_idx = progress.next_idx.max(holds + 1);
+                progress.ins.free_to(acknowledged);
+                progress.next_idx = progress.next_idx.max(acknowledged + 1);
             }
-            ProgressState::Snapshot if holds >= progress.pending_snapshot => {
+            ProgressState::Snapshot if acknowledged >= progress.pending_snapshot => {
                 progress.become_probe();
-                progress.next_idx = holds + 1;
+                progress.next_idx = acknowledged + 1;
             }
             ProgressState::Snapshot => {}
         }
         if progress.next_idx <= last {
-            self.send_in_turn(Some(node), env, queues, |member| member.raw.raft.send_append(id));
+            self.with_catch_up_limits(Some(node), env, queues, |member| member.raw.raft.send_append(id));
             self.mark_dirty(queues);
         }
     }
 
     /// Nothing is known to be held by the member any more. Commits that counted on it stand.
-    pub(in crate::replica) fn forget_matched(&mut self, node: NodeId, env: &Environment) {
+    pub(in crate::replica) fn reset_matched(&mut self, node: NodeId, env: &Environment) {
         let id = self.id_of(node);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
             && progress.matched > 0
@@ -198,7 +202,7 @@ impl RaftMember {
 
     /// Lets raft take the rejection of an append at `rejected` for what it is. One is enough: those of the appends
     /// that followed it say the same.
-    pub(in crate::replica) fn probe_again(&mut self, node: NodeId, rejected: u64) {
+    pub(in crate::replica) fn restart_probe(&mut self, node: NodeId, rejected: u64) {
         let id = self.id_of(node);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
             && progress.state == ProgressState::Replicate
@@ -218,7 +222,7 @@ impl RaftMember {
 
     /// Tells the leader that this log ends before what it had acknowledged, which an idle one would not notice by
     /// itself.
-    pub(in crate::replica) fn reject_acknowledged(
+    pub(in crate::replica) fn report_lost_entries(
         &self,
         to: NodeId,
         acknowledged: u64,

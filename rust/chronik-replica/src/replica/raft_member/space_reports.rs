@@ -41,7 +41,7 @@ impl RaftMember {
     /// Records the report in a follower's response.
     pub(in crate::replica) fn on_space_report(&mut self, from: NodeId, response: &Message) {
         let (space, before) = (DiskSpace::from_priority(response.priority), self.space_of(from));
-        if space == before || !self.leads() || response.term != self.term().0 {
+        if space == before || !self.is_leader() || response.term != self.term().0 {
             return;
         }
         self.space_reports.retain(|(node, _)| *node != from);

@@ -147,7 +147,7 @@ fn snapshot(log: &PartitionLog, index: Index) -> Snapshot {
         next_offset: log.offset_after_index(index).expect("the boundary is in the log"),
         log_start: log.log_start(),
         conf_state: Bytes::new(),
-        machine: Bytes::new(),
+        state_machine: Bytes::new(),
         prefix: Bytes::new(),
     }
 }

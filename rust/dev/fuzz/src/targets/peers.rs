@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use chronik_broker::{NodeMessage, PeerMessage};
 use chronik_replica::{
-    Checkpoint, Comparison, Index, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage, Term,
+    Checkpoint, ChecksumComparison, Index, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage,
+    Term,
 };
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
@@ -62,7 +63,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             term: Term(2),
             member: 3,
             index: Index(9),
-            result: Comparison::Mismatch,
+            result: ChecksumComparison::Mismatch,
         },
         ReplicaMessage::Diverged { member: 3 },
         ReplicaMessage::ReadIndexRequest { request_id: 300, wait_ms: 5_000 },

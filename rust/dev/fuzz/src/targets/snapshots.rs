@@ -9,8 +9,8 @@ use bytes::{Bytes, BytesMut};
 use chronik_log::{Entry, EntryKind, HardState, LogConfig, MemDisk, PartitionLog, Snapshot};
 use chronik_metadata::Controller;
 use chronik_replica::{
-    Host, HostConfig, Index, Machine, MachineError, ReplicaCounters, ReplicaError, ReplicaSpec, Term,
-    TopicSettings,
+    Host, HostConfig, Index, ReplicaCounters, ReplicaError, ReplicaSpec, StateMachine, StateMachineError,
+    Term, TopicSettings,
 };
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
@@ -83,7 +83,8 @@ fn start(mut input: Input<'_>) -> FuzzOutcome {
         }
         Err(error) => {
             // A panic inside would have become a specification that cannot work.
-            let is_expected = matches!(error, ReplicaError::Snapshot { .. } | ReplicaError::Machine { .. });
+            let is_expected =
+                matches!(error, ReplicaError::Snapshot { .. } | ReplicaError::StateMachine { .. });
             assert!(is_expected, "a snapshot that is none is refused as that, not: {error}");
             FuzzOutcome::Rejected
         }
@@ -91,7 +92,7 @@ fn start(mut input: Input<'_>) -> FuzzOutcome {
 }
 
 /// A log of two entries with a snapshot at the first.
-fn write(disk: &MemDisk, conf_state: Bytes, machine: Bytes) {
+fn write(disk: &MemDisk, conf_state: Bytes, state_machine: Bytes) {
     let config = Arc::new(LogConfig::default());
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, config).expect("an empty disk opens");
     let noop = |index| Entry::new(Index(index), Term(1), EntryKind::Noop, Bytes::new());
@@ -104,7 +105,7 @@ fn write(disk: &MemDisk, conf_state: Bytes, machine: Bytes) {
         next_offset: Offset(0),
         log_start: Offset(0),
         conf_state,
-        machine,
+        state_machine,
         prefix: Bytes::new(),
     };
     log.save_snapshot(&snapshot).expect("there is room");
@@ -123,7 +124,7 @@ fn spec(restored: &Rc<RefCell<Option<Bytes>>>) -> ReplicaSpec {
         dir: DIR.to_owned(),
         log: Arc::new(LogConfig::default()),
         settings: TopicSettings::default(),
-        machine: Some(Box::new(Seated { restored: Rc::clone(restored) })),
+        state_machine: Some(Box::new(Seated { restored: Rc::clone(restored) })),
     }
 }
 
@@ -132,8 +133,13 @@ struct Seated {
     restored: Rc<RefCell<Option<Bytes>>>,
 }
 
-impl Machine for Seated {
-    fn apply(&mut self, _batch: &Bytes, _base_offset: Offset, _index: Index) -> Result<(), MachineError> {
+impl StateMachine for Seated {
+    fn apply(
+        &mut self,
+        _batch: &Bytes,
+        _base_offset: Offset,
+        _index: Index,
+    ) -> Result<(), StateMachineError> {
         Ok(())
     }
 
@@ -141,8 +147,8 @@ impl Machine for Seated {
         Controller::new().snapshot()
     }
 
-    fn restore(&mut self, snapshot: &Bytes) -> Result<(), MachineError> {
-        Controller::restore(snapshot).map_err(|error| MachineError(error.to_string()))?;
+    fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
+        Controller::restore(snapshot).map_err(|error| StateMachineError(error.to_string()))?;
         *self.restored.borrow_mut() = Some(snapshot.clone());
         Ok(())
     }
@@ -156,7 +162,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         next_offset: Offset(120),
         log_start: Offset(7),
         conf_state: Bytes::from_static(b"voters"),
-        machine: Bytes::from_static(b"state"),
+        state_machine: Bytes::from_static(b"state"),
         prefix: Bytes::new(),
     };
     let controller = Controller::new().snapshot();

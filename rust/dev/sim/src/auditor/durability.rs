@@ -125,7 +125,7 @@ impl DurabilityChecker {
                     format!("{key:?}: node {node} voted for node {before} and for node {to} in term {term}")
                 })
             }
-            DurableResponse::Holds { term, index } => {
+            DurableResponse::Acknowledgement { term, index } => {
                 // An answer to a former leader may speak of entries that are replaced by now.
                 let now = replica.log().term(index).ok().filter(|now| *now <= term)?;
                 let held = self.held.entry((key, node)).or_default();

@@ -19,12 +19,12 @@ impl Trace {
     }
 
     /// Something happened: when, and what it was.
-    pub(crate) fn note(&mut self, now_us: u64, words: &[u64]) {
+    pub(crate) fn record(&mut self, now_us: u64, words: &[u64]) {
         self.events += 1;
         self.hash = words.iter().fold(mix(self.hash ^ now_us), |hash, word| mix(hash.rotate_left(5) ^ word));
     }
 
-    /// Bytes as one word of [`note`](Trace::note).
+    /// Bytes as one word of [`record`](Trace::record).
     pub(crate) fn digest(bytes: &[u8]) -> u64 {
         let mut chunks = bytes.chunks_exact(8);
         let mut hash = bytes.len() as u64;
@@ -71,7 +71,7 @@ mod tests {
     fn order_time_and_content_matter() {
         let run = |notes: &[(u64, &[u8])]| {
             let mut trace = Trace::new(OutputMode::Quiet);
-            notes.iter().for_each(|(at, bytes)| trace.note(*at, &[Trace::digest(bytes)]));
+            notes.iter().for_each(|(at, bytes)| trace.record(*at, &[Trace::digest(bytes)]));
             trace.hash()
         };
         let base = run(&[(1, b"abcdefghi"), (2, b"x")]);

@@ -114,7 +114,7 @@ impl Changes {
         let leaders = servers.running().filter_map(|(_, node)| {
             let host = node.host.borrow();
             host.replica(key)
-                .filter(|replica| replica.leads())
+                .filter(|replica| replica.is_leader())
                 .map(|replica| (replica.term(), replica.member(), replica.membership()))
         });
         Some(format!(
@@ -247,7 +247,7 @@ impl Changes {
             // It was told to leave before this had come about.
             ChangeGoal::Joined(id) | ChangeGoal::Readmitted(id) if servers.has_left(id) => return false,
             ChangeGoal::Joined(id) => {
-                let joined = image.has_vote(id) && servers.is_settled(PartitionKey::META);
+                let joined = image.has_vote(id) && servers.has_reached_target(PartitionKey::META);
                 if joined {
                     self.coverage.record_path("nodes_joined");
                 }
@@ -264,7 +264,7 @@ impl Changes {
             }
             ChangeGoal::Left(id) => {
                 let is_empty = image.is_draining(id) && image.partitions_of(id).next().is_none();
-                if is_empty && servers.is_settled(PartitionKey::META) {
+                if is_empty && servers.has_reached_target(PartitionKey::META) {
                     change.empty = true;
                     change.attempt.set(Attempt::None);
                 } else if !image.is_draining(id) {
@@ -278,8 +278,8 @@ impl Changes {
                 let counts = accepted && is_known && image.has_vote(id);
                 let mut partitions = image.partitions_of(id);
                 if counts
-                    && servers.is_settled(PartitionKey::META)
-                    && partitions.all(|(key, ..)| servers.is_settled(key))
+                    && servers.has_reached_target(PartitionKey::META)
+                    && partitions.all(|(key, ..)| servers.has_reached_target(key))
                 {
                     servers.change(&[id], |server| server.disk.set_corrupt(false));
                     self.coverage.record_path("disks_readmitted");

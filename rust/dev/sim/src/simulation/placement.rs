@@ -31,7 +31,7 @@ impl Servers {
         let candidates = self.running().filter_map(|(id, node)| {
             let host = node.host.borrow();
             let replica = host.replica(key)?;
-            replica.leads().then(|| (replica.term(), id))
+            replica.is_leader().then(|| (replica.term(), id))
         });
         candidates.max().map(|(_, id)| id)
     }
@@ -131,7 +131,7 @@ impl Servers {
                 leader.and_then(|leader| Some(leader.host.borrow().replica(key)?.membership().voters));
             let votes =
                 replica.zip(voters).is_some_and(|(replica, voters)| voters.contains(&replica.member()));
-            votes && self.is_settled(key)
+            votes && self.has_reached_target(key)
         })
     }
 
@@ -141,10 +141,10 @@ impl Servers {
     }
 
     /// Whether the leader of a partition has a group of the members that are wanted.
-    pub(super) fn is_settled(&self, key: PartitionKey) -> bool {
+    pub(super) fn has_reached_target(&self, key: PartitionKey) -> bool {
         self.running().any(|(_, node)| {
             let host = node.host.borrow();
-            host.replica(key).is_some_and(|replica| replica.leads() && replica.has_reached_target())
+            host.replica(key).is_some_and(|replica| replica.is_leader() && replica.has_reached_target())
         })
     }
 

@@ -30,7 +30,7 @@ pub(super) fn describe_replicas(servers: &Servers, key: PartitionKey) -> String 
         format!(
             "node {id} ({:?}, leads: {}, asleep: {}, damaged: {corrupt}) knows {:?}",
             replica.term(),
-            replica.leads(),
+            replica.is_leader(),
             replica.is_hibernating(),
             replica.membership()
         )

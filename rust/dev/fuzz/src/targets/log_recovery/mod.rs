@@ -153,7 +153,7 @@ fn drop_old(log: &mut PartitionLog, synced: Index) {
             next_offset: log.offset_after_index(index).expect("the boundary is in the log"),
             log_start: log.log_start(),
             conf_state: Bytes::from_static(b"voters"),
-            machine: Bytes::from_static(b"state"),
+            state_machine: Bytes::from_static(b"state"),
             prefix: Bytes::new(),
         };
         log.save_snapshot(&snapshot).expect("there is room");

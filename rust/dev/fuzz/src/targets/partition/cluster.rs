@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::model::{Batch, Content, Knowledge, MARKER, Outcome, Read};
-use super::transactions::End;
+use super::transactions::TransactionEnd;
 
 const KEY: PartitionKey = PartitionKey::new(TopicId(7), PartitionIndex(0));
 const DIR: &str = "topic-0";
@@ -56,7 +56,7 @@ pub(super) struct Cluster {
     log: Arc<LogConfig>,
     faults: Faults,
     produces: Vec<(u32, AppendReceiver)>,
-    ends: Vec<(End, AppendReceiver)>,
+    ends: Vec<(TransactionEnd, AppendReceiver)>,
     reads: Vec<Waiting>,
     done_reads: Vec<Read>,
 }
@@ -112,7 +112,7 @@ impl Cluster {
             dir: DIR.to_owned(),
             log: Arc::clone(&self.log),
             settings: TopicSettings::default(),
-            machine: None,
+            state_machine: None,
         };
         host.create_replica(spec).expect("what a crash leaves can be opened");
         target.host = Some(host);
@@ -177,7 +177,7 @@ impl Cluster {
     }
 
     /// Has a node write the end of a transaction; one that is down loses it.
-    pub(super) fn end(&mut self, node: usize, end: End) {
+    pub(super) fn end(&mut self, node: usize, end: TransactionEnd) {
         let deadline_ms = self.now_ms + TIMEOUT_MS;
         let marker = EndMarker {
             producer: transactional_id(end.producer),
@@ -233,7 +233,7 @@ impl Cluster {
     }
 
     /// What the coordinators were told since the last call.
-    pub(super) fn take_ends(&mut self) -> Vec<(End, Outcome)> {
+    pub(super) fn take_ends(&mut self) -> Vec<(TransactionEnd, Outcome)> {
         let mut outcomes = Vec::new();
         self.ends.retain_mut(|(end, receiver)| match receiver.try_recv() {
             Err(TryRecvError::Empty) => true,

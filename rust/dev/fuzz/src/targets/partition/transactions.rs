@@ -6,7 +6,7 @@ use super::model::Outcome;
 
 /// The end of a transaction, to be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct End {
+pub(super) struct TransactionEnd {
     /// The producer.
     pub(super) producer: usize,
     /// Epoch of the transaction; that of its marker is one above.
@@ -22,7 +22,7 @@ struct Producer {
     /// What was decided of its newest transaction, while no marker is known to be written.
     ending: Option<bool>,
     /// The newest end that was written or tried.
-    newest: Option<End>,
+    newest: Option<TransactionEnd>,
 }
 
 /// All transactional producers.
@@ -45,22 +45,22 @@ impl Transactions {
     }
 
     /// Decides how a producer's transaction ends, unless that is decided.
-    pub(super) fn end(&mut self, producer: usize, commit: bool) -> End {
+    pub(super) fn end(&mut self, producer: usize, commit: bool) -> TransactionEnd {
         let known = self.producers.entry(producer).or_default();
         let commit = *known.ending.get_or_insert(commit);
-        let end = End { producer, epoch: known.epoch, commit };
+        let end = TransactionEnd { producer, epoch: known.epoch, commit };
         known.newest = Some(end);
         self.decided.insert((producer, known.epoch), commit);
         end
     }
 
     /// The newest end of a producer's transactions once more, whether or not it is known to be written.
-    pub(super) fn repeat(&self, producer: usize) -> Option<End> {
+    pub(super) fn repeat(&self, producer: usize) -> Option<TransactionEnd> {
         self.producers.get(&producer)?.newest
     }
 
     /// An attempt to write a marker was answered.
-    pub(super) fn learn(&mut self, end: End, outcome: Outcome) {
+    pub(super) fn learn(&mut self, end: TransactionEnd, outcome: Outcome) {
         let Some(producer) = self.producers.get_mut(&end.producer) else { return };
         if matches!(outcome, Outcome::At(_)) && producer.epoch == end.epoch {
             *producer = Producer { epoch: end.epoch + 1, newest: producer.newest, ..Producer::default() };
@@ -68,7 +68,7 @@ impl Transactions {
     }
 
     /// Whether a marker of this end is known to be written.
-    pub(super) fn has_ended(&self, end: End) -> bool {
+    pub(super) fn has_ended(&self, end: TransactionEnd) -> bool {
         self.producers.get(&end.producer).is_some_and(|producer| producer.epoch > end.epoch)
     }
 

@@ -13,34 +13,36 @@ use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
-fn kind_of(flight: &Flight) -> Option<MessageType> {
-    match &flight.message {
-        ReplicaMessage::Raft(message) | ReplicaMessage::Learner(message) => Some(message.get_msg_type()),
+fn raft_type(envelope: &Envelope) -> Option<MessageType> {
+    match &envelope.message {
+        ReplicaMessage::Raft(message) | ReplicaMessage::LearnerResponse(message) => {
+            Some(message.get_msg_type())
+        }
         _ => None,
     }
 }
 
 /// "kept" is acknowledged by nodes 1 and 3 while node 2 hears nothing; then node 3 loses its disk and node 1 dies.
-fn only_node_1_holds_the_record(voter_status: VoterStatus) -> World {
-    let mut world = World::elected();
+fn world_where_only_node_1_has_the_record(voter_status: VoterStatus) -> World {
+    let mut world = World::with_leader();
     world.isolate(2);
     assert_eq!(world.produce(1, batch(&["kept"])), ok(0));
     world.restart_wiped(3, voter_status);
     world.crash(1, UnsyncedPolicy::Keep);
-    world.recover();
+    world.heal_network();
     world
 }
 
 #[test]
-fn a_wiped_voter_elects_who_lacks_an_acknowledged_record() {
-    let mut world = only_node_1_holds_the_record(VoterStatus::Voter);
-    world.until("an election that must not be", |world| world.confirmed_leader(KEY).is_some());
+fn a_wiped_voter_elects_a_leader_that_lacks_an_acknowledged_record() {
+    let mut world = world_where_only_node_1_has_the_record(VoterStatus::Voter);
+    world.tick_until("an election that must not be", |world| world.confirmed_leader(KEY).is_some());
     assert!(world.values(2).is_empty(), "an acknowledged record is lost");
 }
 
 #[test]
-fn a_wiped_node_elects_nobody_and_the_record_is_there_when_its_holder_returns() {
-    let mut world = only_node_1_holds_the_record(VoterStatus::Learner);
+fn a_wiped_learner_does_not_vote_so_the_acknowledged_record_survives() {
+    let mut world = world_where_only_node_1_has_the_record(VoterStatus::Learner);
     world.notify_peer_down(1, true);
     world.ticks(200);
     assert_eq!(world.confirmed_leader(KEY), None);
@@ -49,10 +51,10 @@ fn a_wiped_node_elects_nobody_and_the_record_is_there_when_its_holder_returns() 
     assert_eq!(world.counters(3).campaigns.get(), 0);
 
     world.restart(1);
-    world.until("node 1 leads again", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads again", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
     assert_eq!(world.produce(1, batch(&["more"])), ok(1));
-    world.until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(2));
-    world.pass(3).unwrap();
+    world.tick_until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(2));
+    world.pass_gate(3).unwrap();
     assert_eq!(world.values(3), ["kept", "more"]);
     assert!(world.counters(1).learner_answers.get() > 0, "its answers were not marked");
     let followers = world.view(1).followers;
@@ -62,13 +64,13 @@ fn a_wiped_node_elects_nobody_and_the_record_is_there_when_its_holder_returns() 
 
 /// The vote of node 3 for node 2 is under way while node 3 loses its disk and hears of the old leader again.
 /// Returns what became of a produce at the old leader before the vote arrived.
-fn a_vote_outlives_its_disk(voter_status: VoterStatus) -> (World, bool) {
-    let mut world = World::elected();
+fn deliver_a_vote_after_the_voter_is_wiped(voter_status: VoterStatus) -> (World, bool) {
+    let mut world = World::with_leader();
     world.isolate(1);
     // Node 1 is not told the time: it still believes that it leads.
     world.no_ticks.insert(NodeId(1));
-    world.hold = Some(Box::new(|flight| {
-        flight.to == NodeId(2) && kind_of(flight) == Some(MessageType::MsgRequestVoteResponse)
+    world.hold = Some(Box::new(|envelope| {
+        envelope.to == NodeId(2) && raft_type(envelope) == Some(MessageType::MsgRequestVoteResponse)
     }));
     world.host(3).on_peer_down(NodeId(1), true);
     world.host(2).on_peer_down(NodeId(1), true);
@@ -76,7 +78,7 @@ fn a_vote_outlives_its_disk(voter_status: VoterStatus) -> (World, bool) {
     let vote = world.held.pop().expect("node 2 campaigned and node 3 voted");
     world.hold = None;
     world.restart_wiped(3, voter_status);
-    world.recover();
+    world.heal_network();
     world.isolate(2);
     world.no_ticks.extend([NodeId(2), NodeId(3)]);
     let mut response = world.append(1, batch(&["kept"]));
@@ -84,72 +86,72 @@ fn a_vote_outlives_its_disk(voter_status: VoterStatus) -> (World, bool) {
     let acknowledged = matches!(response.try_recv(), Ok(Ok(_)));
     world.deliver(vote);
     world.settle();
-    assert!(world.host(2).replica(KEY).unwrap().leads(), "the old vote makes node 2 leader");
+    assert!(world.host(2).replica(KEY).unwrap().is_leader(), "the old vote makes node 2 leader");
     world.no_ticks.clear();
-    world.recover();
+    world.heal_network();
     world.ticks(50);
     (world, acknowledged)
 }
 
 #[test]
 fn an_acknowledgement_of_a_wiped_voter_contradicts_its_old_vote() {
-    let (mut world, acknowledged) = a_vote_outlives_its_disk(VoterStatus::Voter);
+    let (mut world, acknowledged) = deliver_a_vote_after_the_voter_is_wiped(VoterStatus::Voter);
     assert!(acknowledged);
-    let elected = world.host(2).replica(KEY).unwrap().log().log_end();
-    assert_eq!(elected, Offset(0), "a leader was elected without an acknowledged record");
+    let log_end = world.host(2).replica(KEY).unwrap().log().log_end();
+    assert_eq!(log_end, Offset(0), "a leader was elected without an acknowledged record");
     assert_eq!(world.counters(2).replicas_diverged.get(), 1);
 }
 
 #[test]
 fn an_acknowledgement_of_a_learner_commits_nothing() {
-    let (mut world, acknowledged) = a_vote_outlives_its_disk(VoterStatus::Learner);
+    let (mut world, acknowledged) = deliver_a_vote_after_the_voter_is_wiped(VoterStatus::Learner);
     assert!(!acknowledged, "one member that counts holds it");
-    world.until("node 2 leads them all", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
+    world.tick_until("node 2 leads them all", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
     assert_eq!(world.produce(2, batch(&["after"])), ok(0));
     assert_eq!(world.values(2), ["after"]);
 }
 
 /// Node 2 led and committed "new" with node 3 while node 1 was frozen; node 3 loses its disk; node 1 is read.
 /// Returns whether the read passed the gate at node 1.
-fn a_deposed_leader_asks_a_wiped_node(voter_status: VoterStatus) -> bool {
+fn stale_read_passes_with_a_wiped_node(voter_status: VoterStatus) -> bool {
     let mut world = World::new(3);
     // Node 1 never hears of node 3: its heartbeats to it carry no commit index, by which a lost disk would show.
     world.cut(1, 3);
     world.cut(3, 1);
     world.create_all(KEY, TopicSettings::default());
-    world.until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
     world.node(1).frozen = true;
-    world.until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
+    world.tick_until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
     assert_eq!(world.produce(2, batch(&["new"])), ok(0));
     world.restart_wiped(3, voter_status);
-    world.recover();
+    world.heal_network();
     world.isolate(2);
     world.node(1).frozen = false;
     world.no_ticks.extend(world.ids());
-    let mut read = world.enter_until(1, LATE);
+    let mut read = world.enter_gate_until(1, NO_DEADLINE);
     world.settle();
     matches!(read.try_recv(), Ok(Ok(_)))
 }
 
 #[test]
-fn a_heartbeat_answer_of_a_wiped_node_confirms_no_read() {
-    assert!(a_deposed_leader_asks_a_wiped_node(VoterStatus::Voter), "the danger is not there");
-    assert!(!a_deposed_leader_asks_a_wiped_node(VoterStatus::Learner), "a stale read was let through");
+fn a_heartbeat_response_of_a_wiped_learner_confirms_no_read() {
+    assert!(stale_read_passes_with_a_wiped_node(VoterStatus::Voter), "the danger is not there");
+    assert!(!stale_read_passes_with_a_wiped_node(VoterStatus::Learner), "a stale read was let through");
 }
 
 #[test]
-fn a_leader_that_believes_in_the_old_disk_feeds_the_new_one() {
-    let mut world = World::elected();
+fn the_leader_lowers_the_progress_of_a_wiped_follower_and_resends_the_log() {
+    let mut world = World::with_leader();
     for number in 0..20 {
         world.produce(1, batch(&[&number.to_string()])).unwrap();
     }
     // No tick passes between the two lives: the leader's next heartbeat still carries what the old disk acknowledged.
     world.restart_wiped(3, VoterStatus::Learner);
-    world.until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(20));
-    world.pass(3).unwrap();
+    world.tick_until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(20));
+    world.pass_gate(3).unwrap();
     assert_eq!(world.values(3), world.values(1));
     assert_eq!(world.counters(1).progress_lowered.get(), 1);
-    assert_eq!(world.sum(|counters| &counters.replicas_stopped), 0);
+    assert_eq!(world.sum_counter(|counters| &counters.replicas_stopped), 0);
     let is_hibernating = |world: &mut World, node| world.host(node).replica(KEY).unwrap().is_hibernating();
     world.ticks(200);
     assert!(
@@ -157,13 +159,13 @@ fn a_leader_that_believes_in_the_old_disk_feeds_the_new_one() {
         "a learner that holds everything lets the group sleep"
     );
     assert_eq!(world.produce(1, batch(&["awake"])), ok(20));
-    world.until("woken", |world| world.view(3).high_watermark == Offset(21));
+    world.tick_until("woken", |world| world.view(3).high_watermark == Offset(21));
 }
 
 #[test]
 fn a_wiped_node_far_behind_starts_from_a_snapshot() {
     let mut world = World::new(3);
-    world.log = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
+    world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
     world.create_all(KEY, TopicSettings::default());
     let value = "v".repeat(1_000);
     for _ in 0..40 {
@@ -172,9 +174,9 @@ fn a_wiped_node_far_behind_starts_from_a_snapshot() {
     world.host(1).move_log_start(KEY, Offset(30)).unwrap();
     world.settle();
     world.restart_wiped(3, VoterStatus::Learner);
-    world.until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(40));
+    world.tick_until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(40));
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
-    world.pass(3).unwrap();
+    world.pass_gate(3).unwrap();
     assert_eq!(world.values(3), world.values(1));
     // Losses and repetitions do not stop the feeding either.
     world.seed(7);
@@ -183,16 +185,16 @@ fn a_wiped_node_far_behind_starts_from_a_snapshot() {
         assert_eq!(world.produce(1, batch(&["x"])).unwrap().base_offset, Offset(number));
     }
     (world.drop_percent, world.duplicate_percent) = (0, 0);
-    world.until("the wiped node kept up", |world| world.view(3).high_watermark == Offset(60));
-    assert_eq!(world.sum(|counters| &counters.replicas_stopped), 0);
+    world.tick_until("the wiped node kept up", |world| world.view(3).high_watermark == Offset(60));
+    assert_eq!(world.sum_counter(|counters| &counters.replicas_stopped), 0);
 }
 
 #[test]
-fn a_learner_is_no_heir_and_no_quorum() {
-    let mut world = World::elected();
+fn a_learner_is_not_a_transfer_target_and_counts_toward_no_quorum() {
+    let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
     world.restart_wiped(3, VoterStatus::Learner);
-    world.until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(1));
+    world.tick_until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(1));
     assert!(matches!(
         world.host(1).transfer_leader(KEY, NodeId(3)),
         Err(ReplicaError::NotVoter { node: NodeId(3), .. })
@@ -201,17 +203,18 @@ fn a_learner_is_no_heir_and_no_quorum() {
     let mut response = world.append(1, batch(&["b"]));
     world.ticks(50);
     assert!(!matches!(response.try_recv(), Ok(Ok(_))), "one voter of three is no quorum");
-    assert!(!world.host(1).replica(KEY).unwrap().leads(), "nor does the learner keep it leading");
+    assert!(!world.host(1).replica(KEY).unwrap().is_leader(), "nor does the learner keep it leading");
     assert_eq!(world.view(3).leader, None, "and the learner stops believing in it");
     world.restart(2);
-    world.until("a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
     world.host(leader).step_down(KEY).unwrap();
-    world.until("the other voter leads", |world| world.confirmed_leader(KEY) == Some(NodeId(3 - leader)));
+    world
+        .tick_until("the other voter leads", |world| world.confirmed_leader(KEY) == Some(NodeId(3 - leader)));
 }
 
 #[test]
-fn a_node_told_that_it_is_a_member_counts_from_then_on() {
+fn a_learner_counts_toward_the_quorum_once_its_status_becomes_voter() {
     let mut world = World::new(3);
     for node in [1, 3] {
         world.node(node).voter_status = VoterStatus::Learner;
@@ -220,23 +223,23 @@ fn a_node_told_that_it_is_a_member_counts_from_then_on() {
     world.create_all(KEY, TopicSettings::default());
     assert_eq!(world.counters(1).campaigns.get(), 0, "node 1 is designated and must wait");
     world.host(1).set_voter_status(VoterStatus::Voter);
-    world.until("node 1 leads at once", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads at once", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
     world.crash(2, UnsyncedPolicy::Drop);
     let mut response = world.append(1, batch(&["a"]));
     world.settle();
-    assert!(is_open(&mut response), "node 3 does not count yet");
+    assert!(is_pending(&mut response), "node 3 does not count yet");
     world.host(3).set_voter_status(VoterStatus::Voter);
     assert_eq!(world.wait(&mut response), ok(0));
     world.crash(1, UnsyncedPolicy::Drop);
     world.restart(2);
-    world.until("node 3 votes", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("node 3 votes", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
     assert_eq!(world.values(leader), ["a"]);
 }
 
 #[test]
 fn without_sync_a_member_that_lost_its_tail_gets_it_again() {
-    let mut world = World::with(3, |config| HostConfig { sync: SyncMode::Never, ..config });
+    let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Never, ..config });
     world.create_all(KEY, TopicSettings::default());
     for number in 0..10 {
         world.produce(1, batch(&[&number.to_string()])).unwrap();
@@ -244,16 +247,16 @@ fn without_sync_a_member_that_lost_its_tail_gets_it_again() {
     world.crash(3, UnsyncedPolicy::Drop);
     world.restart(3);
     assert!(world.host(3).replica(KEY).unwrap().log().last_index() < Index(10), "nothing was lost");
-    world.until("node 3 caught up", |world| world.view(3).high_watermark == Offset(10));
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(10));
     assert_eq!(world.counters(1).progress_lowered.get(), 1);
     assert_eq!(world.values(3), world.values(1));
-    assert_eq!(world.sum(|counters| &counters.replicas_stopped), 0);
+    assert_eq!(world.sum_counter(|counters| &counters.replicas_stopped), 0);
     assert_eq!(world.produce(1, batch(&["more"])), ok(10));
 }
 
 #[test]
-fn with_sync_a_voter_that_lost_what_it_acknowledged_is_suspended_and_reports_it() {
-    let mut world = World::elected();
+fn with_sync_a_voter_that_lost_acknowledged_entries_is_suspended() {
+    let mut world = World::with_leader();
     for number in 0..10 {
         world.produce(1, batch(&[&number.to_string()])).unwrap();
     }
@@ -268,5 +271,5 @@ fn with_sync_a_voter_that_lost_what_it_acknowledged_is_suspended_and_reports_it(
     world.crash(2, UnsyncedPolicy::Drop);
     let mut response = world.append(1, batch(&["alone"]));
     world.ticks(10);
-    assert!(is_open(&mut response), "its acknowledgement counts");
+    assert!(is_pending(&mut response), "its acknowledgement counts");
 }

@@ -27,7 +27,7 @@ impl Replica {
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> Result<(), ReplicaError> {
-        self.member.must_lead()?;
+        self.member.require_leader()?;
         if to > self.high_watermark {
             let (key, high_watermark) = (self.key(), self.high_watermark);
             return Err(ReplicaError::LogStartAboveEnd { key, to, high_watermark });
@@ -40,11 +40,11 @@ impl Replica {
 
     /// Retention, compaction and the producers' clock.
     pub(crate) fn run_retention(&mut self, now_wall_ms: i64, shared: &mut Shared) {
-        self.drop_expired(now_wall_ms, &shared.env, &mut shared.queues);
+        self.propose_expiry(now_wall_ms, &shared.env, &mut shared.queues);
         self.run_compaction(now_wall_ms, shared);
     }
 
-    fn drop_expired(&mut self, now_wall_ms: i64, env: &Environment, queues: &mut WorkQueues) {
+    fn propose_expiry(&mut self, now_wall_ms: i64, env: &Environment, queues: &mut WorkQueues) {
         if !self.member.is_confirmed() {
             return;
         }
@@ -73,7 +73,7 @@ impl Replica {
 
     /// Retention by size where a segment ends: a producer in a hurry fills a disk, or memory, long before the next
     /// regular check.
-    pub(super) fn keep_to_size(&mut self, env: &Environment, queues: &mut WorkQueues) {
+    pub(super) fn enforce_retention_bytes(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let limit_bytes = self.settings.retention_bytes;
         if limit_bytes.is_none() || !self.member.is_confirmed() {
             return;
@@ -96,7 +96,7 @@ impl Replica {
             return self.repeat_stop_notice(&shared.env, &mut shared.outbox);
         }
         if let Err(error) = self.write_log_start(&shared.env, &mut shared.queues) {
-            return self.stop_after("cannot move the log start offset", &error, shared);
+            return self.stop_on_log_error("cannot move the log start offset", &error, shared);
         }
         self.request_compaction_job(&mut shared.queues);
         self.schedule_delayed_indexing(&shared.env, &mut shared.queues);
@@ -106,20 +106,20 @@ impl Replica {
             return;
         }
         self.close_idle_segment(now_wall_ms, shared);
-        let limit = self.last_stable_offset().min(self.held_by_all(&shared.env));
+        let limit = self.last_stable_offset().min(self.isr_replicated_offset(&shared.env));
         self.propose_compaction(now_wall_ms, &rules, limit, &shared.env, &mut shared.queues);
     }
 
     /// Whether a compaction is proposed here, or decided and not carried out here yet.
     fn is_compacting(&self) -> bool {
         self.controls.is_compaction_pending(self.applied())
-            || !self.state.compaction.is_carried_out(self.log())
+            || !self.state.compaction.is_plan_executed(self.log())
     }
 
     /// Whether this replica has carried out every compaction that it has applied and, if it leads, no further one is
     /// due for its closed segments at this wall-clock time.
     pub fn is_compaction_caught_up(&self, now_wall_ms: i64) -> bool {
-        let rules = self.settings.compaction.filter(|_| self.leads());
+        let rules = self.settings.compaction.filter(|_| self.is_leader());
         let next_plan = |rules| {
             self.state.compaction.next_plan(self.log(), now_wall_ms, &rules, self.last_stable_offset())
         };
@@ -143,7 +143,7 @@ impl Replica {
     ) -> bool {
         self.request_compaction_job(&mut shared.queues);
         if self.log().log_start() < end {
-            self.drop_expired(now_wall_ms, &shared.env, &mut shared.queues);
+            self.propose_expiry(now_wall_ms, &shared.env, &mut shared.queues);
         }
         let Some(mut rules) = self.settings.compaction.filter(|_| self.member.is_confirmed()) else {
             return self.is_cleanup_idle();
@@ -158,7 +158,7 @@ impl Replica {
         if is_forced {
             rules = CompactionRules { min_dirty_millionths: 0, max_lag_ms: Some(0), ..rules };
         }
-        self.save_boundary_or_stop(shared);
+        self.save_boundary_snapshot_or_stop(shared);
         // A closed segment can be compacted only after its last entry is applied.
         if !self.is_cleanup_idle() || self.log().next_snapshot_boundary(self.applied()).is_some() {
             return false;
@@ -189,21 +189,23 @@ impl Replica {
             return;
         }
         self.member.log_mut().roll_older_than(now_wall_ms, age_ms);
-        self.save_boundary_or_stop(shared);
+        self.save_boundary_snapshot_or_stop(shared);
     }
 
-    fn save_boundary_or_stop(&mut self, shared: &mut Shared) {
-        if let Err(error) = self.save_boundary(&shared.env, &mut shared.queues) {
-            self.stop_after("cannot save snapshot", &error, shared);
+    fn save_boundary_snapshot_or_stop(&mut self, shared: &mut Shared) {
+        if let Err(error) = self.save_boundary_snapshot(&shared.env, &mut shared.queues) {
+            self.stop_on_log_error("cannot save snapshot", &error, shared);
         }
     }
 
     /// The offset up to which every member in sync holds the log. Beyond it nothing is compacted: whoever is only a
     /// little behind goes on with entries.
-    fn held_by_all(&self, env: &Environment) -> Offset {
+    fn isr_replicated_offset(&self, env: &Environment) -> Offset {
         let (member, applied) = (&self.member, self.applied());
         let lag_max_ms = self.settings.replica_lag_max_ms;
-        let in_sync = member.others().filter(|node| self.followers.isr.awaits(*node, lag_max_ms, env.now_ms));
+        let in_sync = member
+            .others()
+            .filter(|node| self.followers.isr.is_in_sync_or_suspected(*node, lag_max_ms, env.now_ms));
         let slowest = in_sync.map(|node| member.matched(node)).min().unwrap_or(applied).min(applied);
         self.log().offset_after_index(slowest).unwrap_or_else(|_| self.log().log_start())
     }

@@ -8,54 +8,56 @@ use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
-use super::trace::{Names, NodeState, counted};
-use crate::harness::{Flight, GateReceiver, KEY, LATE, World, batch, ending, transactional, values_of};
+use super::trace::{MessageFormatter, NodeState, collapse_duplicates};
+use crate::harness::{
+    Envelope, GateReceiver, KEY, NO_DEADLINE, World, batch, end_marker, transactional_batch, values_of,
+};
 
 /// Ticks after which what a script waits for will not come any more.
 const TIMEOUT_TICKS: usize = 1_000;
 
 /// How a script is played.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Variant {
+pub(crate) struct RunOptions {
     /// With the read gate switched off, to see which scripts notice.
     pub(crate) gate: GateMode,
 }
 
 /// Readers that came together.
-struct Readers {
+struct PendingReads {
     name: String,
     node: i32,
     gates: Vec<GateReceiver>,
 }
 
-struct Append {
+struct PendingAppend {
     name: String,
     response: AppendReceiver,
 }
 
-pub(super) struct Stage {
-    variant: Variant,
+pub(super) struct ScriptRunner {
+    options: RunOptions,
     world: World,
-    names: Names,
+    formatter: MessageFormatter,
     states: BTreeMap<i32, NodeState>,
-    readers: Vec<Readers>,
-    appends: Vec<Append>,
+    readers: Vec<PendingReads>,
+    appends: Vec<PendingAppend>,
     /// How many groups of readers and how many appends there were.
     ask_count: usize,
-    appended: usize,
+    append_count: usize,
 }
 
-impl Stage {
-    pub(super) fn new(variant: Variant) -> Stage {
-        Stage {
-            variant,
+impl ScriptRunner {
+    pub(super) fn new(options: RunOptions) -> ScriptRunner {
+        ScriptRunner {
+            options,
             world: World::new(0),
-            names: Names::default(),
+            formatter: MessageFormatter::default(),
             states: BTreeMap::new(),
             readers: Vec::new(),
             appends: Vec::new(),
             ask_count: 0,
-            appended: 0,
+            append_count: 0,
         }
     }
 
@@ -64,27 +66,32 @@ impl Stage {
         let mut lines = Vec::new();
         for command in commands {
             let words: Vec<&str> = command.split_whitespace().collect();
-            let output = self.command(&words).unwrap_or_else(|| panic!("no such command: `{command}`"));
+            let output = self.run_command(&words).unwrap_or_else(|| panic!("no such command: `{command}`"));
             let journal = self.world.journal.as_mut().map(std::mem::take).unwrap_or_default();
-            lines
-                .extend(journal.iter().filter_map(|(fate, flight)| self.names.format_message(*fate, flight)));
+            lines.extend(
+                journal
+                    .iter()
+                    .filter_map(|(delivery, envelope)| self.formatter.format_message(*delivery, envelope)),
+            );
             self.collect_responses(&mut lines);
             lines.extend(output);
         }
         self.append_state_changes(&mut lines);
-        counted(&lines)
+        collapse_duplicates(&lines)
     }
 
     /// The lines a command has to say by itself; `None` if there is no such command.
-    fn command(&mut self, words: &[&str]) -> Option<Vec<String>> {
+    fn run_command(&mut self, words: &[&str]) -> Option<Vec<String>> {
         let (name, rest) = words.split_first()?;
         let node = || rest.first()?.parse::<i32>().ok();
         let second = || rest.get(1)?.parse::<i64>().ok();
         match *name {
             "cluster" => self.start(rest),
             "append" => self.append(node()?, &rest[1..]),
-            "write" => self.write(node()?, second()?, rest.get(2)?.parse().ok()?, rest.get(3)?),
-            "end" => self.end(node()?, second()?, *rest.get(2)? == "commit"),
+            "write" => {
+                self.append_transactional(node()?, second()?, rest.get(2)?.parse().ok()?, rest.get(3)?)
+            }
+            "end" => self.end_transaction(node()?, second()?, *rest.get(2)? == "commit"),
             "show" => return Some(vec![self.show(node()?)]),
             "ask" => self.start_reads(node()?, &rest[1..]),
             "tick" => self.world.ticks(node()? as usize),
@@ -92,13 +99,13 @@ impl Stage {
             "pause" => self.pause(node()?, second()? as u64),
             "isolate" => self.world.isolate(node()?),
             "cut" => self.world.cut(node()?, second()? as i32),
-            "heal" => self.world.recover(),
+            "heal" => self.world.heal_network(),
             "hang" => drop(self.world.no_ticks.insert(NodeId(node()?))),
             "unhang" => drop(self.world.no_ticks.remove(&NodeId(node()?))),
             "hold" => self.hold(node()?, second()? as i32, rest.get(2)?)?,
             "release" => self.world.release(),
             "repeat" => self.repeat_held(),
-            "crash" => self.world.crash(node()?, policy(&rest[1..])?),
+            "crash" => self.world.crash(node()?, parse_unsynced_policy(&rest[1..])?),
             "restart" => self.world.restart(node()?),
             "say-down" => self.world.notify_peer_down(node()?, true),
             "transfer" => self.world.host(node()?).transfer_leader(KEY, NodeId(second()? as i32)).unwrap(),
@@ -125,14 +132,14 @@ impl Stage {
 
     /// `cluster [deferred-sync] [small-segments] [holding VALUE...]`: three nodes, led by the first.
     fn start(&mut self, options: &[&str]) {
-        let gate = self.variant.gate;
+        let gate = self.options.gate;
         let sync = if options.contains(&"deferred-sync") { SyncMode::Deferred } else { SyncMode::Inline };
-        self.world = World::with(3, |config| HostConfig { sync, faults: Faults { gate }, ..config });
+        self.world = World::with_config(3, |config| HostConfig { sync, faults: Faults { gate }, ..config });
         if options.contains(&"small-segments") {
-            self.world.log = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
+            self.world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
         }
         self.world.create_all(KEY, TopicSettings::default());
-        self.world.until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+        self.world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
         let values = options.iter().skip_while(|word| **word != "holding").skip(1);
         for value in values {
             self.world.produce(1, batch(&[value])).unwrap();
@@ -152,31 +159,31 @@ impl Stage {
             self.world.journal = Some(Vec::new());
             return;
         }
-        self.appended += 1;
-        let name = format!("append {}", self.appended);
+        self.append_count += 1;
+        let name = format!("append {}", self.append_count);
         let response = self.world.append(node, batch(words));
-        self.appends.push(Append { name, response });
+        self.appends.push(PendingAppend { name, response });
     }
 
     /// `write NODE PRODUCER SEQUENCE VALUE`: one record of a producer's transaction.
-    fn write(&mut self, node: i32, producer: i64, sequence: i32, value: &str) {
-        self.appended += 1;
-        let name = format!("append {}", self.appended);
-        let response = self.world.append(node, transactional(producer, 0, sequence, value));
-        self.appends.push(Append { name, response });
+    fn append_transactional(&mut self, node: i32, producer: i64, sequence: i32, value: &str) {
+        self.append_count += 1;
+        let name = format!("append {}", self.append_count);
+        let response = self.world.append(node, transactional_batch(producer, 0, sequence, value));
+        self.appends.push(PendingAppend { name, response });
     }
 
     /// `end NODE PRODUCER commit|abort`: its coordinator ends the transaction.
-    fn end(&mut self, node: i32, producer: i64, commit: bool) {
-        self.appended += 1;
-        let name = format!("append {}", self.appended);
-        let response = self.world.host(node).append_marker(KEY, ending(producer, 0, commit), LATE);
-        self.appends.push(Append { name, response });
+    fn end_transaction(&mut self, node: i32, producer: i64, commit: bool) {
+        self.append_count += 1;
+        let name = format!("append {}", self.append_count);
+        let response = self.world.host(node).append_marker(KEY, end_marker(producer, 0, commit), NO_DEADLINE);
+        self.appends.push(PendingAppend { name, response });
     }
 
     /// `show NODE`: what a reader of committed records sees there, who does not pass the gate.
     fn show(&mut self, node: i32) -> String {
-        format!("committed at {node}: [{}]", self.world.committed(node).join(" "))
+        format!("committed at {node}: [{}]", self.world.committed_values(node).join(" "))
     }
 
     /// `ask NODE [times=COUNT] [wait=MS] [unsettled]`: readers enter the gate.
@@ -185,10 +192,10 @@ impl Stage {
             |name: &str| options.iter().find_map(|word| word.strip_prefix(name)?.parse::<u64>().ok());
         self.ask_count += 1;
         let times = option("times=").unwrap_or(1);
-        let deadline_ms = option("wait=").map_or(LATE, |wait_ms| self.world.now_ms + wait_ms);
-        let gates = (0..times).map(|_| self.world.enter_until(node, deadline_ms)).collect();
+        let deadline_ms = option("wait=").map_or(NO_DEADLINE, |wait_ms| self.world.now_ms + wait_ms);
+        let gates = (0..times).map(|_| self.world.enter_gate_until(node, deadline_ms)).collect();
         let name = format!("reader {}", self.ask_count);
-        self.readers.push(Readers { name, node, gates });
+        self.readers.push(PendingReads { name, node, gates });
         if options.contains(&"unsettled") {
             // Its node takes its turn; the messages are under way.
             self.world.turn(NodeId(node));
@@ -226,33 +233,36 @@ impl Stage {
     }
 
     /// `hold FROM TO appends|heartbeat-answers|barriers|answers`: such messages stay under way.
-    fn hold(&mut self, from: i32, to: i32, what: &str) -> Option<()> {
-        let raft = |flight: &Flight, message_type| match &flight.message {
+    fn hold(&mut self, from: i32, to: i32, kind: &str) -> Option<()> {
+        let raft = |envelope: &Envelope, message_type| match &envelope.message {
             ReplicaMessage::Raft(message) => message.get_msg_type() == message_type,
             _ => false,
         };
-        let matches_kind: Box<dyn Fn(&Flight) -> bool> = match what {
-            "appends" => Box::new(move |flight| raft(flight, MessageType::MsgAppend)),
-            "append-answers" => Box::new(move |flight| raft(flight, MessageType::MsgAppendResponse)),
-            "heartbeat-answers" => Box::new(move |flight| raft(flight, MessageType::MsgHeartbeatResponse)),
+        let matches_kind: Box<dyn Fn(&Envelope) -> bool> = match kind {
+            "appends" => Box::new(move |envelope| raft(envelope, MessageType::MsgAppend)),
+            "append-answers" => Box::new(move |envelope| raft(envelope, MessageType::MsgAppendResponse)),
+            "heartbeat-answers" => {
+                Box::new(move |envelope| raft(envelope, MessageType::MsgHeartbeatResponse))
+            }
             "barriers" => {
-                Box::new(|flight| matches!(flight.message, ReplicaMessage::ReadIndexRequest { .. }))
+                Box::new(|envelope| matches!(envelope.message, ReplicaMessage::ReadIndexRequest { .. }))
             }
             "answers" => {
-                Box::new(|flight| matches!(flight.message, ReplicaMessage::ReadIndexResponse { .. }))
+                Box::new(|envelope| matches!(envelope.message, ReplicaMessage::ReadIndexResponse { .. }))
             }
             _ => return None,
         };
         let (from, to) = (NodeId(from), NodeId(to));
-        self.world.hold =
-            Some(Box::new(move |flight| flight.from == from && flight.to == to && matches_kind(flight)));
+        self.world.hold = Some(Box::new(move |envelope| {
+            envelope.from == from && envelope.to == to && matches_kind(envelope)
+        }));
         Some(())
     }
 
     /// Delivers a copy of everything held; the originals stay under way.
     fn repeat_held(&mut self) {
-        for flight in self.world.held.clone() {
-            self.world.deliver(flight);
+        for envelope in self.world.held.clone() {
+            self.world.deliver(envelope);
         }
     }
 
@@ -324,7 +334,7 @@ impl Stage {
 
     fn append_state_changes(&mut self, lines: &mut Vec<String>) {
         for id in self.world.ids() {
-            let now = NodeState::of(&self.world, id.0);
+            let now = NodeState::capture(&self.world, id.0);
             let before = self.states.entry(id.0).or_default();
             lines.extend(now.format_changes(before).map(|words| format!("{id}: {words}")));
             *before = now;
@@ -333,14 +343,14 @@ impl Stage {
 }
 
 fn format_entry(entry: &Entry) -> String {
-    let what = match entry.kind {
+    let description = match entry.kind {
         EntryKind::Batch => format!("offset {} [{}]", entry.base_offset, values_of(&entry.data).join(" ")),
         kind => format!("{kind:?}").to_lowercase(),
     };
-    format!("{}/{} {what}", entry.index, entry.term)
+    format!("{}/{} {description}", entry.index, entry.term)
 }
 
-fn policy(words: &[&str]) -> Option<UnsyncedPolicy> {
+fn parse_unsynced_policy(words: &[&str]) -> Option<UnsyncedPolicy> {
     match words {
         ["drop"] => Some(UnsyncedPolicy::Drop),
         ["keep"] => Some(UnsyncedPolicy::Keep),

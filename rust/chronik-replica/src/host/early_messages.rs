@@ -12,7 +12,7 @@ use crate::limits;
 use crate::message::ReplicaMessage;
 
 #[derive(Debug)]
-struct Early {
+struct EarlyMessage {
     from: NodeId,
     message: ReplicaMessage,
     bytes: usize,
@@ -23,14 +23,14 @@ struct Early {
 /// Messages of each group in order of arrival.
 #[derive(Debug, Default)]
 pub(super) struct EarlyMessages {
-    kept: BTreeMap<PartitionKey, Vec<Early>>,
+    kept: BTreeMap<PartitionKey, Vec<EarlyMessage>>,
     count: usize,
     bytes: usize,
 }
 
 impl EarlyMessages {
     /// Keeps a message, or drops it when the bounds are reached.
-    pub(super) fn keep(
+    pub(super) fn push(
         &mut self,
         key: PartitionKey,
         from: NodeId,
@@ -44,15 +44,15 @@ impl EarlyMessages {
         counters.early_messages_kept.increment();
         self.count += 1;
         self.bytes += bytes;
-        self.kept.entry(key).or_default().push(Early { from, message, bytes, kept_since_ms: None });
+        self.kept.entry(key).or_default().push(EarlyMessage { from, message, bytes, kept_since_ms: None });
     }
 
     /// Takes the messages of a group that exists now.
     pub(super) fn take(&mut self, key: PartitionKey) -> Vec<(NodeId, ReplicaMessage)> {
-        let mine = self.kept.remove(&key).unwrap_or_default();
-        self.count -= mine.len();
-        self.bytes -= mine.iter().map(|early| early.bytes).sum::<usize>();
-        mine.into_iter().map(|early| (early.from, early.message)).collect()
+        let messages = self.kept.remove(&key).unwrap_or_default();
+        self.count -= messages.len();
+        self.bytes -= messages.iter().map(|early| early.bytes).sum::<usize>();
+        messages.into_iter().map(|early| (early.from, early.message)).collect()
     }
 
     /// Drops what is too old.
@@ -61,13 +61,13 @@ impl EarlyMessages {
         self.kept.retain(|_, messages| {
             messages.retain_mut(|early| {
                 let since_ms = *early.kept_since_ms.get_or_insert(now_ms);
-                let stays = now_ms.saturating_sub(since_ms) < limits::EARLY_AGE_MS_MAX;
-                if !stays {
+                let is_fresh = now_ms.saturating_sub(since_ms) < limits::EARLY_AGE_MS_MAX;
+                if !is_fresh {
                     count -= 1;
                     bytes -= early.bytes;
                     counters.early_messages_dropped.increment();
                 }
-                stays
+                is_fresh
             });
             !messages.is_empty()
         });
@@ -93,12 +93,12 @@ mod tests {
     }
 
     #[test]
-    fn messages_wait_for_their_group_in_order_and_for_a_second() {
+    fn messages_are_buffered_in_order_and_expire_after_a_second() {
         let counters = ReplicaCounters::default();
         let mut early = EarlyMessages::default();
-        early.keep(key(1), NodeId(1), read_index_request(1), &counters);
-        early.keep(key(2), NodeId(1), read_index_request(2), &counters);
-        early.keep(key(1), NodeId(2), read_index_request(3), &counters);
+        early.push(key(1), NodeId(1), read_index_request(1), &counters);
+        early.push(key(2), NodeId(1), read_index_request(2), &counters);
+        early.push(key(1), NodeId(2), read_index_request(3), &counters);
         assert_eq!(
             early.take(key(1)),
             vec![(NodeId(1), read_index_request(1)), (NodeId(2), read_index_request(3))]
@@ -116,7 +116,7 @@ mod tests {
         let counters = ReplicaCounters::default();
         let mut early = EarlyMessages::default();
         for id in 0..=limits::EARLY_MESSAGES_MAX as u64 {
-            early.keep(key(1), NodeId(1), read_index_request(id), &counters);
+            early.push(key(1), NodeId(1), read_index_request(id), &counters);
         }
         assert_eq!(early.take(key(1)).len(), limits::EARLY_MESSAGES_MAX);
         assert_eq!(counters.early_messages_dropped.get(), 1);

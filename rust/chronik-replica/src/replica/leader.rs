@@ -40,9 +40,9 @@ pub(super) struct Followers {
     /// Whose answers count for nothing.
     pub(super) learners: Learners,
     /// The in-sync set as last announced; `None` while the term is not confirmed.
-    announced: Option<Vec<NodeId>>,
+    announced_isr: Option<Vec<NodeId>>,
     /// The earliest time for the next attempt to transfer leadership because of a full disk.
-    pub(super) next_handover_ms: u64,
+    pub(super) next_transfer_ms: u64,
 }
 
 impl Followers {
@@ -77,7 +77,7 @@ impl Followers {
         let (last, now_ms) = (member.last_index(), env.now_ms);
         let active_ms = env.config.election_timeout_ms();
         let progress = |node| {
-            let matched = self.learners.holds(node).unwrap_or_else(|| member.matched(node));
+            let matched = self.learners.last_index_of(node).unwrap_or_else(|| member.matched(node));
             let is_learner_active = self.learners.has_responded_within(node, active_ms, now_ms);
             let is_active =
                 is_learner_active.unwrap_or_else(|| self.isr.has_responded_within(node, active_ms, now_ms));
@@ -94,7 +94,7 @@ impl Followers {
     }
 
     /// The first entry of the leader's own term is applied: it may be announced, and queued appends proposed.
-    pub(super) fn notice_confirmation(
+    pub(super) fn announce_if_newly_confirmed(
         &mut self,
         lag_max_ms: u64,
         member: &RaftMember,
@@ -102,14 +102,14 @@ impl Followers {
         outbox: &mut Outbox,
         queues: &mut WorkQueues,
     ) {
-        if member.is_confirmed() && self.announced.is_none() {
-            self.announce(lag_max_ms, member, env, outbox, queues);
+        if member.is_confirmed() && self.announced_isr.is_none() {
+            self.announce_isr(lag_max_ms, member, env, outbox, queues);
             member.mark_dirty(queues);
         }
     }
 
     /// Announces the in-sync set of a confirmed leader if it changed.
-    pub(super) fn announce(
+    pub(super) fn announce_isr(
         &mut self,
         lag_max_ms: u64,
         member: &RaftMember,
@@ -125,17 +125,23 @@ impl Followers {
         let is_current = |isr: &Vec<NodeId>| {
             isr.len() == 1 + isr_followers().count() && isr_followers().all(|node| isr.contains(&node))
         };
-        if !self.announced.as_ref().is_some_and(is_current) {
+        if !self.announced_isr.as_ref().is_some_and(is_current) {
             let isr = self.isr_members(lag_max_ms, member, env.now_ms);
-            self.announced = Some(isr.clone());
+            self.announced_isr = Some(isr.clone());
             report_leader_change(Some(member.node()), isr, member, outbox, queues);
         }
     }
 
     /// Whether a member is a voter that has yet to show that it is in sync. It does not hibernate with its group.
-    pub(super) fn is_missing(&self, node: NodeId, lag_max_ms: u64, member: &RaftMember, now_ms: u64) -> bool {
+    pub(super) fn is_out_of_sync_voter(
+        &self,
+        node: NodeId,
+        lag_max_ms: u64,
+        member: &RaftMember,
+        now_ms: u64,
+    ) -> bool {
         member.is_voter(node)
-            && self.learners.holds(node).is_none()
+            && self.learners.last_index_of(node).is_none()
             && !self.isr.contains(node, lag_max_ms, now_ms)
             && !is_injected(Mutant::MissingVoterHibernates)
     }
@@ -148,11 +154,11 @@ impl Followers {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        if member.leads() {
+        if member.is_leader() {
             let matched = member.matched(from);
             self.isr.on_progress(from, matched, member.last_index(), env.now_ms);
         }
-        self.learners.end_turn_if_level(from, member, queues);
+        self.learners.end_catch_up_if_done(from, member, queues);
     }
 
     /// A member without a vote answered.
@@ -164,7 +170,7 @@ impl Followers {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        if member.leads() && message.term == member.term().0 {
+        if member.is_leader() && message.term == member.term().0 {
             self.isr.expel(from);
             self.learners.on_response(from, message, member, env, queues);
         } else if message.term > member.term().0 {
@@ -175,7 +181,7 @@ impl Followers {
 
     /// Whether a member may take over: its node lives, and its acknowledgements count.
     pub(super) fn may_lead(&self, node: NodeId, env: &Environment) -> bool {
-        !env.down.contains(&node) && self.learners.holds(node).is_none()
+        !env.down.contains(&node) && self.learners.last_index_of(node).is_none()
     }
 
     /// Hands leadership to another voter. Returns at once; appends are refused until it is decided.
@@ -186,8 +192,8 @@ impl Followers {
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> Result<(), ReplicaError> {
-        member.must_lead()?;
-        if !member.is_voter(to) || self.learners.holds(to).is_some() {
+        member.require_leader()?;
+        if !member.is_voter(to) || self.learners.last_index_of(to).is_some() {
             return Err(ReplicaError::NotVoter { key: member.key(), node: to });
         }
         if to == member.node() {
@@ -209,11 +215,11 @@ impl Followers {
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> Result<(), ReplicaError> {
-        member.must_lead()?;
+        member.require_leader()?;
         let live = member.other_voters().filter(|node| self.may_lead(*node, env));
         // Even a successor with a full disk is better than none: it serves reads.
-        if let Some(heir) = closest(live, member) {
-            member.transfer_leader(heir, env, queues);
+        if let Some(successor) = best_successor(live, member) {
+            member.transfer_leader(successor, env, queues);
         }
         Ok(())
     }
@@ -230,10 +236,10 @@ pub(super) fn report_leader_change(
     let (key, epoch) = (member.key(), epoch_of(member.applied_term()));
     // The I/O layer collects leader changes after a turn.
     queues.mark_dirty(key);
-    outbox.note_leader(LeaderChange { key, leader, epoch, isr });
+    outbox.record_leader_change(LeaderChange { key, leader, epoch, isr });
 }
 
 /// Of those of these voters that have the most disk space, the one that is closest to the log end.
-pub(super) fn closest(nodes: impl Iterator<Item = NodeId>, member: &RaftMember) -> Option<NodeId> {
+pub(super) fn best_successor(nodes: impl Iterator<Item = NodeId>, member: &RaftMember) -> Option<NodeId> {
     nodes.max_by_key(|node| (member.space_of(*node), member.matched(*node), Reverse(*node)))
 }

@@ -16,7 +16,7 @@ pub(super) struct HeldMessages {
 }
 
 impl HeldMessages {
-    pub(super) fn holds(&self, peer: NodeId) -> bool {
+    pub(super) fn should_hold(&self, peer: NodeId) -> bool {
         !self.released.contains(&peer)
     }
 
