@@ -233,7 +233,7 @@ fn what_is_not_in_memory_is_fetched_from_the_disk_before_it_is_served() {
     // The group falls asleep, and its log keeps nothing in memory.
     cluster.pass_ms(3_000);
     let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
-    let scope = FileScope::everywhere().ending(".log");
+    let scope = FileScope::everywhere().with_suffix(".log");
     let cold = FaultPlan { fault: DiskFault::ColdRead, scope, skip: 0, times: 3 };
     cluster.node(leader).disk.inject(cold);
     let (_, fetches) = read_table(&mut cluster, leader);

@@ -232,7 +232,7 @@ fn the_metadata_of_three_nodes_is_salvaged_only_if_all_losses_are_accepted() {
         accept_data_loss(&disk);
         if nodes == 3 {
             cluster.start_error(node);
-            disk.create_anew("node", "accept-data-loss")
+            disk.create_or_replace("node", "accept-data-loss")
                 .expect("created")
                 .write_at(0, b"all\n")
                 .expect("written");

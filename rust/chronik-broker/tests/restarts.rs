@@ -161,7 +161,7 @@ fn kill_and_break(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
 
 /// A bit of what the replica of `t` at node 3 has written is not as it was.
 fn corrupt_segment(disk: &MemDisk, scope: FileScope) {
-    assert!(disk.flip_random_bit(1, &scope.ending(".log")).is_some(), "there is a segment to damage");
+    assert!(disk.flip_random_bit(1, &scope.with_suffix(".log")).is_some(), "there is a segment to damage");
 }
 
 #[test]
@@ -291,9 +291,9 @@ fn a_replica_that_found_no_descriptor_is_opened_once_there_is_one() {
     cluster.pass_ms(3_000);
     let rejected = cluster.fetch(node, "t", 0, 100);
     assert_eq!(rejected.error_code, ErrorCode::KAFKA_STORAGE_ERROR, "{rejected:?}");
-    let tried = cluster.node(node).disk.faults_played(DiskFault::Open);
+    let tried = cluster.node(node).disk.faults_fired(DiskFault::Open);
     cluster.pass_ms(3_000);
-    let tries = cluster.node(node).disk.faults_played(DiskFault::Open) - tried;
+    let tries = cluster.node(node).disk.faults_fired(DiskFault::Open) - tried;
     assert!((2..=4).contains(&tries), "{tries} tries in three seconds");
     cluster.node(node).disk.clear_faults();
     let key = cluster.key("t", 0);

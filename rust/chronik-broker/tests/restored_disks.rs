@@ -34,7 +34,7 @@ fn copy_stopped(cluster: &mut TestCluster, node: NodeId) -> DiskImage {
 
 fn restore(cluster: &mut TestCluster, node: NodeId, copy: &DiskImage) {
     cluster.kill(node);
-    cluster.disk_of_dead(node).load(copy);
+    cluster.disk_of_dead(node).restore(copy);
 }
 
 /// The leader of topic `t` as a node knows it.

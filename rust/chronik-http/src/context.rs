@@ -32,7 +32,7 @@ pub(crate) struct RequestContext<'a> {
 }
 
 impl<'a> RequestContext<'a> {
-    pub(crate) fn of(
+    pub(crate) fn new(
         node: &'a dyn LocalNode,
         client: ForwardedClient,
     ) -> Result<RequestContext<'a>, HttpError> {

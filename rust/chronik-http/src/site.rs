@@ -109,7 +109,7 @@ impl Site {
         if let Some(file) = assets::at(&request.path) {
             return Ok(file);
         }
-        let context = RequestContext::of(node, ForwardedClient { principal, address })?;
+        let context = RequestContext::new(node, ForwardedClient { principal, address })?;
         match request.path.as_str() {
             "/metrics" => metrics::scrape(&context, &nodes).await,
             _ => api::handle_request(&context, request, &self.reading)

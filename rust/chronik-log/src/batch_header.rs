@@ -9,7 +9,7 @@ use chronik_wire::batch::BatchHeader;
 pub(crate) const BATCH_CRC_START: usize = 21;
 
 /// The header of a buffer that must be exactly one batch; the reason, if it is not.
-pub(crate) fn parse_whole(data: &[u8]) -> Result<BatchHeader, &'static str> {
+pub(crate) fn parse_single_batch(data: &[u8]) -> Result<BatchHeader, &'static str> {
     let header = BatchHeader::parse(data).map_err(|_| "not a record batch with magic 2")?;
     if header.size_bytes() != data.len() {
         return Err("batch_length does not match the payload");
@@ -34,26 +34,29 @@ mod tests {
     #[test]
     fn reads_the_header_of_a_batch() {
         let bytes = batch(7, 3, 1_000, b"payload");
-        let header = parse_whole(&bytes).unwrap();
+        let header = parse_single_batch(&bytes).unwrap();
         assert_eq!((header.base_offset, header.next_offset()), (Offset(7), Offset(10)));
         assert_eq!(header.max_timestamp, 1_000);
         assert_eq!(header.crc, crc32c::crc32c(&bytes[BATCH_CRC_START..]));
     }
 
     #[test]
-    fn refuses_what_is_not_exactly_one_batch() {
+    fn rejects_payload_that_is_not_exactly_one_valid_batch() {
         let good = batch(0, 1, 0, b"x");
-        for cut in 0..good.len() {
-            assert!(parse_whole(&good[..cut]).is_err(), "a prefix of {cut} bytes was taken for a batch");
+        for length in 0..good.len() {
+            assert!(
+                parse_single_batch(&good[..length]).is_err(),
+                "a prefix of {length} bytes was taken for a batch"
+            );
         }
-        assert!(parse_whole(&[&good[..], &good[..]].concat()).is_err(), "two batches are not one");
-        for (at, value) in [(16, 1), (8, 0x7f), (23, 0x80), (0, 0x80), (0, 0x7f)] {
+        assert!(parse_single_batch(&[&good[..], &good[..]].concat()).is_err(), "two batches are not one");
+        for (position, value) in [(16, 1), (8, 0x7f), (23, 0x80), (0, 0x80), (0, 0x7f)] {
             let mut bad = good.to_vec();
-            bad[at] = value;
-            if value == 0x7f && at == 0 {
+            bad[position] = value;
+            if value == 0x7f && position == 0 {
                 bad[..8].copy_from_slice(&i64::MAX.to_be_bytes());
             }
-            assert!(parse_whole(&bad).is_err(), "byte {at} set to {value} was accepted");
+            assert!(parse_single_batch(&bad).is_err(), "byte {position} set to {value} was accepted");
         }
     }
 }

@@ -25,12 +25,12 @@ pub struct LogConfig {
 
 impl LogConfig {
     /// Whether anything can be `age_ms` old at `now_ms`; see [`LogConfig::ages_from_ms`].
-    pub fn allows_age(&self, age_ms: u64, now_ms: i64) -> bool {
+    pub fn can_reach_age(&self, age_ms: u64, now_ms: i64) -> bool {
         self.ages_from_ms.is_none_or(|from_ms| from_ms.saturating_add_unsigned(age_ms) <= now_ms)
     }
 
     /// The segment size within its bounds.
-    pub(crate) fn segment_bytes_bounded(&self) -> u64 {
+    pub(crate) fn clamped_segment_bytes(&self) -> u64 {
         self.segment_bytes.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
     }
 }

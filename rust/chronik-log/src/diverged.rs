@@ -14,7 +14,7 @@ pub(crate) const MARKER_FILE: &str = "diverged";
 /// The disk fails.
 pub fn mark_diverged(disk: &dyn Disk, dir: &str) -> Result<(), DiskError> {
     disk.create_dir(dir)?;
-    disk.create_anew(dir, MARKER_FILE)?.sync()?;
+    disk.create_or_replace(dir, MARKER_FILE)?.sync()?;
     disk.sync_dir(dir)
 }
 

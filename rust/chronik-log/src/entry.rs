@@ -144,9 +144,9 @@ pub(crate) struct EntryHeader {
 
 impl EntryHeader {
     /// The header for an entry that will sit at log end `at`; the reason, if the entry must not be written.
-    pub(crate) fn describe(
+    pub(crate) fn for_entry(
         entry: &Entry,
-        at: Offset,
+        log_end: Offset,
         synced_through: Index,
     ) -> Result<EntryHeader, &'static str> {
         if entry.data.len() > ENTRY_DATA_BYTES_MAX {
@@ -154,15 +154,15 @@ impl EntryHeader {
         }
         let (offset_count, max_timestamp) = match entry.kind {
             EntryKind::Batch => {
-                let batch = batch_header::parse_whole(&entry.data)?;
-                if batch.base_offset != at || entry.base_offset != at {
+                let batch = batch_header::parse_single_batch(&entry.data)?;
+                if batch.base_offset != log_end || entry.base_offset != log_end {
                     return Err("base offset does not match the log end offset");
                 }
                 let timestamp = if batch.max_timestamp < 0 { NO_TIMESTAMP } else { batch.max_timestamp };
                 (batch.last_offset_delta.unsigned_abs() + 1, timestamp)
             }
             EntryKind::Noop | EntryKind::ConfigChange | EntryKind::Control => {
-                if entry.base_offset != at && entry.base_offset != Offset::UNKNOWN {
+                if entry.base_offset != log_end && entry.base_offset != Offset::UNKNOWN {
                     return Err("base offset does not match the log end offset");
                 }
                 (0, NO_TIMESTAMP)
@@ -172,7 +172,7 @@ impl EntryHeader {
             index: entry.index,
             term: entry.term,
             kind: entry.kind,
-            base_offset: at,
+            base_offset: log_end,
             offset_count,
             max_timestamp,
             synced_through,
@@ -185,7 +185,10 @@ impl EntryHeader {
 
     /// The header of `original` in a compacted prefix, where `batch` is what is left of its own. Says the same at every
     /// replica: nothing about syncs.
-    pub(crate) fn compacted(original: &EntryHeader, batch: &Bytes) -> Result<EntryHeader, &'static str> {
+    pub(crate) fn for_compacted_batch(
+        original: &EntryHeader,
+        batch: &Bytes,
+    ) -> Result<EntryHeader, &'static str> {
         let entry = Entry {
             index: original.index,
             term: original.term,
@@ -193,7 +196,7 @@ impl EntryHeader {
             base_offset: original.base_offset,
             data: batch.clone(),
         };
-        let header = EntryHeader::describe(&entry, original.base_offset, Index::ZERO)?;
+        let header = EntryHeader::for_entry(&entry, original.base_offset, Index::ZERO)?;
         if header.next_offset() != original.next_offset() {
             return Err("compacted batch covers different offsets than the original batch");
         }
@@ -239,20 +242,20 @@ impl EntryHeader {
         if raw[..4] != ENTRY_MAGIC {
             return Err("entry magic is missing");
         }
-        if u32::from_be_bytes(array(raw, 4)) != location.crc(&raw[FIELDS_START..]) {
+        if u32::from_be_bytes(read_array(raw, 4)) != location.crc(&raw[FIELDS_START..]) {
             return Err("entry header has a CRC mismatch");
         }
         let header = EntryHeader {
-            index: Index(u64::from_be_bytes(array(raw, 16))),
-            term: Term(u64::from_be_bytes(array(raw, 24))),
+            index: Index(u64::from_be_bytes(read_array(raw, 16))),
+            term: Term(u64::from_be_bytes(read_array(raw, 24))),
             kind: EntryKind::from_byte(raw[60]).ok_or("entry kind is unknown")?,
-            base_offset: Offset(i64::from_be_bytes(array(raw, 32))),
-            offset_count: u32::from_be_bytes(array(raw, 56)),
-            max_timestamp: i64::from_be_bytes(array(raw, 40)),
-            synced_through: Index(u64::from_be_bytes(array(raw, 48))),
+            base_offset: Offset(i64::from_be_bytes(read_array(raw, 32))),
+            offset_count: u32::from_be_bytes(read_array(raw, 56)),
+            max_timestamp: i64::from_be_bytes(read_array(raw, 40)),
+            synced_through: Index(u64::from_be_bytes(read_array(raw, 48))),
             written_with_fsync: raw[61] != 0,
-            data_length: u32::from_be_bytes(array(raw, 12)),
-            data_crc: u32::from_be_bytes(array(raw, 8)),
+            data_length: u32::from_be_bytes(read_array(raw, 12)),
+            data_crc: u32::from_be_bytes(read_array(raw, 8)),
         };
         if header.data_length as usize > ENTRY_DATA_BYTES_MAX {
             return Err("entry length is out of range");
@@ -266,7 +269,7 @@ impl EntryHeader {
             return Err("payload has a CRC mismatch");
         }
         if self.kind == EntryKind::Batch {
-            let batch = batch_header::parse_whole(data)?;
+            let batch = batch_header::parse_single_batch(data)?;
             if batch.crc != crc32c::crc32c(&data[BATCH_CRC_START..]) {
                 return Err("record batch has a CRC mismatch");
             }
@@ -293,9 +296,9 @@ fn data_crc(kind: EntryKind, data: &[u8]) -> u32 {
 }
 
 /// `N` bytes of a header; callers pass constant positions inside it.
-fn array<const N: usize>(raw: &[u8; ENTRY_HEADER_BYTES], at: usize) -> [u8; N] {
+fn read_array<const N: usize>(raw: &[u8; ENTRY_HEADER_BYTES], position: usize) -> [u8; N] {
     let mut out = [0; N];
-    out.copy_from_slice(&raw[at..at + N]);
+    out.copy_from_slice(&raw[position..position + N]);
     out
 }
 
@@ -306,8 +309,8 @@ mod tests {
 
     const LOCATION: EntryLocation = EntryLocation { generation: 2, first_index: Index(3), position: 48 };
 
-    fn stored(entry: &Entry, at: i64) -> (EntryHeader, BytesMut) {
-        let header = EntryHeader::describe(entry, Offset(at), Index(3)).unwrap();
+    fn encode_header(entry: &Entry, log_end: i64) -> (EntryHeader, BytesMut) {
+        let header = EntryHeader::for_entry(entry, Offset(log_end), Index(3)).unwrap();
         let mut out = BytesMut::new();
         header.encode(LOCATION, &mut out);
         (header, out)
@@ -315,17 +318,17 @@ mod tests {
 
     #[test]
     fn a_header_survives_the_round_trip() {
-        for (entry, at) in [(batch_entry(4, 2, 10, 5, b"abc"), 10), (noop(4, 2), 10)] {
-            let (header, bytes) = stored(&entry, at);
+        for (entry, log_end) in [(batch_entry(4, 2, 10, 5, b"abc"), 10), (noop(4, 2), 10)] {
+            let (header, bytes) = encode_header(&entry, log_end);
             assert_eq!(EntryHeader::decode(LOCATION, &bytes).unwrap(), header);
             header.verify(&entry.data).unwrap();
         }
     }
 
     #[test]
-    fn no_flipped_bit_goes_unnoticed() {
+    fn every_flipped_bit_in_header_or_payload_is_detected() {
         let entry = batch_entry(4, 2, 10, 5, b"some records");
-        let (header, bytes) = stored(&entry, 10);
+        let (header, bytes) = encode_header(&entry, 10);
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes.to_vec();
             bad[bit / 8] ^= 1 << (bit % 8);
@@ -339,8 +342,8 @@ mod tests {
     }
 
     #[test]
-    fn a_header_of_another_place_is_none() {
-        let (_, bytes) = stored(&batch_entry(4, 2, 10, 5, b"abc"), 10);
+    fn header_is_invalid_at_any_other_location() {
+        let (_, bytes) = encode_header(&batch_entry(4, 2, 10, 5, b"abc"), 10);
         for location in [
             EntryLocation { generation: 1, ..LOCATION },
             EntryLocation { first_index: Index(2), ..LOCATION },
@@ -351,15 +354,15 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_at_the_wrong_offset_is_refused() {
+    fn malformed_batch_or_wrong_base_offset_is_rejected() {
         let entry = batch_entry(4, 2, 10, 5, b"");
-        assert!(EntryHeader::describe(&entry, Offset(11), Index::ZERO).is_err());
+        assert!(EntryHeader::for_entry(&entry, Offset(11), Index::ZERO).is_err());
         let not_a_batch = Entry::new(Index(1), Term(1), EntryKind::Batch, Bytes::from_static(b"short"));
-        assert!(EntryHeader::describe(&not_a_batch, Offset(0), Index::ZERO).is_err());
+        assert!(EntryHeader::for_entry(&not_a_batch, Offset(0), Index::ZERO).is_err());
     }
 
     #[test]
-    fn only_batches_take_offsets() {
+    fn only_batches_advance_the_log_end_offset() {
         assert_eq!(batch_entry(1, 1, 7, 3, b"").next_offset(), Offset(10));
         let mut entry = noop(2, 1);
         entry.base_offset = Offset(10);

@@ -3,7 +3,7 @@
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
-use crate::disk::{DiskError, Shortage, lacks_descriptors};
+use crate::disk::{DiskError, DiskFullCause, is_out_of_descriptors};
 use crate::{Index, Term};
 
 /// A failure of a [`PartitionLog`](crate::PartitionLog). Unless a variant says otherwise the log is as it was
@@ -42,7 +42,7 @@ pub enum LogError {
         /// The file that could not grow.
         file: String,
         /// What there is too little of.
-        shortage: Shortage,
+        shortage: DiskFullCause,
     },
     /// Bytes that were persisted are damaged or missing. The log refuses to open, or the read to answer.
     #[error("{file} is corrupt at byte {position}: {reason}; restore the partition from another replica")]
@@ -107,8 +107,8 @@ impl LogError {
     /// descriptor left, or the bytes were not in memory. A failed sync is never such a thing.
     pub fn is_transient(&self) -> bool {
         match self {
-            LogError::DiskFull { .. } | LogError::Disk(DiskError::NotAtHand { .. }) => true,
-            LogError::Disk(DiskError::Io { source, .. }) => lacks_descriptors(source),
+            LogError::DiskFull { .. } | LogError::Disk(DiskError::NotCached { .. }) => true,
+            LogError::Disk(DiskError::Io { source, .. }) => is_out_of_descriptors(source),
             _ => false,
         }
     }
@@ -131,7 +131,7 @@ impl LogError {
 impl From<DiskError> for LogError {
     fn from(error: DiskError) -> LogError {
         match error {
-            DiskError::Full { file, shortage } => LogError::DiskFull { file, shortage },
+            DiskError::Full { file, cause } => LogError::DiskFull { file, shortage: cause },
             other => LogError::Disk(other),
         }
     }

@@ -170,7 +170,7 @@ impl DiskHistory {
     pub fn store(&self, disk: &dyn Disk) -> Result<(), LogError> {
         let copy = self.encode();
         disk.create_dir(DIR)?;
-        let file = disk.create_anew(DIR, TEMPORARY_FILE)?;
+        let file = disk.create_or_replace(DIR, TEMPORARY_FILE)?;
         file.append(&[copy.clone(), copy])?;
         file.sync()?;
         disk.rename(DIR, TEMPORARY_FILE, FILE)?;
@@ -232,15 +232,15 @@ mod tests {
     use super::*;
     use crate::{MemDisk, UnsyncedPolicy};
 
-    fn started(tokens: impl IntoIterator<Item = u64>) -> Lineage {
+    fn lineage_with_starts(tokens: impl IntoIterator<Item = u64>) -> Lineage {
         let mut lineage = Lineage::default();
         tokens.into_iter().for_each(|token| lineage.start(token));
         lineage
     }
 
     #[test]
-    fn a_copy_lacks_the_later_epochs_however_often_it_is_started() {
-        let copy = started([1, 2]);
+    fn restored_copy_lacks_later_epochs_after_any_number_of_restarts() {
+        let copy = lineage_with_starts([1, 2]);
         let (mut stepped, mut restarted) = (copy.clone(), copy.clone());
         stepped.step();
         restarted.start(3);
@@ -261,13 +261,13 @@ mod tests {
 
     #[test]
     fn an_epoch_older_than_the_recorded_starts_is_accepted() {
-        let seen = started([0]).newest().unwrap();
-        assert!(started(0..2 * HISTORY_STARTS_MAX as u64).includes(seen));
+        let seen = lineage_with_starts([0]).newest().unwrap();
+        assert!(lineage_with_starts(0..2 * HISTORY_STARTS_MAX as u64).includes(seen));
     }
 
     #[test]
     fn the_largest_history_survives_a_crash_and_one_corrupt_copy() {
-        let lineage = started(0..2 * HISTORY_STARTS_MAX as u64);
+        let lineage = lineage_with_starts(0..2 * HISTORY_STARTS_MAX as u64);
         let mut history = DiskHistory { lineage, is_recovering: true, peers: Vec::new() };
         for directory in 0..2 * HISTORY_PEERS_MAX as u128 {
             history.set_seen(DirectoryId(directory), DiskEpoch::default());

@@ -30,7 +30,7 @@ use crate::error::LogError;
 use crate::limits::IDENTITY_MEMBERS_MAX;
 
 /// The disk of each node that a cluster was bootstrapped with.
-pub type Members = BTreeMap<NodeId, DirectoryId>;
+pub type InitialMembers = BTreeMap<NodeId, DirectoryId>;
 
 const DIR: &str = "node";
 const FILE: &str = "identity";
@@ -86,20 +86,20 @@ impl StoredLevels {
 #[derive(Debug)]
 pub struct NodeIdentity {
     disk: Arc<dyn Disk>,
-    record: Record,
+    record: IdentityRecord,
 }
 
 /// What the disk keeps of itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Record {
+struct IdentityRecord {
     directory: DirectoryId,
-    members: Members,
+    members: InitialMembers,
     /// The node whose disk it is; `None` where an earlier release wrote the record.
     owner: Option<NodeId>,
     levels: StoredLevels,
 }
 
-impl Record {
+impl IdentityRecord {
     /// Whose disk it is, as far as the record tells: the list names the nodes that the cluster was bootstrapped with.
     fn owner(&self) -> Option<NodeId> {
         let initial_member = || self.members.iter().find(|(_, directory)| **directory == self.directory);
@@ -108,16 +108,25 @@ impl Record {
 }
 
 impl NodeIdentity {
-    /// Reads the identity of the disk on which `node` starts. A disk without one gets `fresh`, durably, before this
+    /// Reads the identity of the disk on which `node` starts. A disk without one gets `new_directory`, durably, before this
     /// returns.
     ///
     /// # Errors
     /// The disk belongs to another node, requires a level above this release's, or fails, or both copies of the record
     /// are damaged.
-    pub fn open(disk: Arc<dyn Disk>, fresh: DirectoryId, node: NodeId) -> Result<NodeIdentity, LogError> {
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        new_directory: DirectoryId,
+        node: NodeId,
+    ) -> Result<NodeIdentity, LogError> {
         if !disk.list(DIR)?.iter().any(|name| name == FILE) {
             let levels = StoredLevels::at(Level::V1);
-            let record = Record { directory: fresh, members: Members::new(), owner: Some(node), levels };
+            let record = IdentityRecord {
+                directory: new_directory,
+                members: InitialMembers::new(),
+                owner: Some(node),
+                levels,
+            };
             store(&*disk, &record)?;
             return Ok(NodeIdentity { disk, record });
         }
@@ -142,7 +151,7 @@ impl NodeIdentity {
     }
 
     /// The disks the cluster was bootstrapped with; empty until this disk has been told.
-    pub fn members(&self) -> &Members {
+    pub fn members(&self) -> &InitialMembers {
         &self.record.members
     }
 
@@ -160,20 +169,24 @@ impl NodeIdentity {
         if levels == self.record.levels {
             return Ok(());
         }
-        self.replace(Record { levels, ..self.record.clone() })
+        self.replace(IdentityRecord { levels, ..self.record.clone() })
     }
 
     /// Writes the list down, durably and together with the cluster's levels. It is written once in the life of a disk.
     ///
     /// # Errors
     /// The disk fails; the list counts as not known here then.
-    pub fn set_members(&mut self, members: Members, levels: StoredLevels) -> Result<(), LogError> {
+    pub fn set_members(&mut self, members: InitialMembers, levels: StoredLevels) -> Result<(), LogError> {
         assert!(self.record.members.is_empty(), "a disk is a member of one cluster, from one bootstrap");
         assert!(members.len() <= IDENTITY_MEMBERS_MAX, "the caller keeps to the bound of members");
-        self.replace(Record { members, levels: self.record.levels.merged(levels), ..self.record.clone() })
+        self.replace(IdentityRecord {
+            members,
+            levels: self.record.levels.merged(levels),
+            ..self.record.clone()
+        })
     }
 
-    fn replace(&mut self, record: Record) -> Result<(), LogError> {
+    fn replace(&mut self, record: IdentityRecord) -> Result<(), LogError> {
         store(&*self.disk, &record)?;
         self.record = record;
         Ok(())
@@ -184,7 +197,7 @@ impl NodeIdentity {
 ///
 /// # Errors
 /// The disk fails, or both copies of the record are damaged.
-pub fn read_identity(disk: &dyn Disk) -> Result<Option<(DirectoryId, Members)>, LogError> {
+pub fn read_identity(disk: &dyn Disk) -> Result<Option<(DirectoryId, InitialMembers)>, LogError> {
     Ok(load_if_present(disk)?.map(|record| (record.directory, record.members)))
 }
 
@@ -196,13 +209,13 @@ pub fn read_levels(disk: &dyn Disk) -> Result<Option<StoredLevels>, LogError> {
     Ok(load_if_present(disk)?.map(|record| record.levels))
 }
 
-fn load_if_present(disk: &dyn Disk) -> Result<Option<Record>, LogError> {
-    let is_there = disk.list(DIR)?.iter().any(|name| name == FILE);
-    is_there.then(|| load(disk)).transpose()
+fn load_if_present(disk: &dyn Disk) -> Result<Option<IdentityRecord>, LogError> {
+    let exists = disk.list(DIR)?.iter().any(|name| name == FILE);
+    exists.then(|| load(disk)).transpose()
 }
 
 /// Writes the record so that it is there whole, or the former one is.
-fn store(disk: &dyn Disk, record: &Record) -> Result<(), LogError> {
+fn store(disk: &dyn Disk, record: &IdentityRecord) -> Result<(), LogError> {
     disk.create_dir(DIR)?;
     if disk.list(DIR)?.iter().any(|name| name == TEMPORARY_FILE) {
         disk.remove(DIR, TEMPORARY_FILE)?;
@@ -217,7 +230,7 @@ fn store(disk: &dyn Disk, record: &Record) -> Result<(), LogError> {
     Ok(())
 }
 
-fn load(disk: &dyn Disk) -> Result<Record, LogError> {
+fn load(disk: &dyn Disk) -> Result<IdentityRecord, LogError> {
     let file = disk.open(DIR, FILE)?;
     let mut reason = String::new();
     for copy in 0..COPIES {
@@ -236,7 +249,7 @@ fn load(disk: &dyn Disk) -> Result<Record, LogError> {
     Err(LogError::corrupt(format!("{DIR}/{FILE}"), 0, reason))
 }
 
-fn encode(record: &Record) -> Bytes {
+fn encode(record: &IdentityRecord) -> Bytes {
     let mut body = BytesMut::with_capacity(HEAD_BYTES + record.members.len() * MEMBER_BYTES);
     body.put_u128(record.directory.0);
     body.put_u32(record.members.len() as u32);
@@ -264,7 +277,7 @@ fn encode(record: &Record) -> Bytes {
 }
 
 /// Reads one copy, whatever follows it.
-fn decode(bytes: Bytes) -> Result<Record, DecodeError> {
+fn decode(bytes: Bytes) -> Result<IdentityRecord, DecodeError> {
     let mut reader = Reader::new(bytes.clone());
     reader.at("identity");
     let levels = decode_levels(&mut reader)?;
@@ -280,7 +293,7 @@ fn decode(bytes: Bytes) -> Result<Record, DecodeError> {
     if crc != crc32c::crc32c(&bytes[body_start..bytes.len() - reader.remaining()]) {
         return Err(DecodeError::inconsistent("identity file has a CRC mismatch"));
     }
-    Ok(Record { directory, members, owner: decode_owner(reader)?, levels })
+    Ok(IdentityRecord { directory, members, owner: decode_owner(reader)?, levels })
 }
 
 /// Reads the magic number and the levels that may follow it.
@@ -328,25 +341,25 @@ mod tests {
 
     const LEVEL_1: StoredLevels = StoredLevels::at(Level::V1);
 
-    fn open(disk: &MemDisk, fresh: u128) -> NodeIdentity {
-        open_as(disk, fresh, NODE).unwrap()
+    fn open(disk: &MemDisk, new_directory: u128) -> NodeIdentity {
+        open_as(disk, new_directory, NODE).unwrap()
     }
 
-    fn open_as(disk: &MemDisk, fresh: u128, node: NodeId) -> Result<NodeIdentity, LogError> {
-        NodeIdentity::open(Arc::new(disk.clone()), DirectoryId(fresh), node)
+    fn open_as(disk: &MemDisk, new_directory: u128, node: NodeId) -> Result<NodeIdentity, LogError> {
+        NodeIdentity::open(Arc::new(disk.clone()), DirectoryId(new_directory), node)
     }
 
     /// Puts a record there as an earlier release wrote it.
-    fn store_without_owner(disk: &MemDisk, members: Members) {
-        store(disk, &Record { directory: FRESH, members, owner: None, levels: LEVEL_1 }).unwrap();
+    fn store_without_owner(disk: &MemDisk, members: InitialMembers) {
+        store(disk, &IdentityRecord { directory: FRESH, members, owner: None, levels: LEVEL_1 }).unwrap();
     }
 
-    fn members(count: usize) -> Members {
+    fn members(count: usize) -> InitialMembers {
         (0..count).map(|node| (NodeId(node as i32), DirectoryId(u128::MAX - node as u128))).collect()
     }
 
     #[test]
-    fn an_identity_is_drawn_once_and_survives_a_power_cut() {
+    fn identity_is_created_once_and_survives_power_failure() {
         let disk = MemDisk::new();
         assert_eq!(open(&disk, 7).directory(), FRESH);
         disk.crash(UnsyncedPolicy::Drop);
@@ -359,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wiped_disk_is_another_one() {
+    fn wiped_disk_gets_a_new_identity() {
         let disk = MemDisk::new();
         open(&disk, 7).set_members(members(3), LEVEL_1).unwrap();
         for dir in disk.list_dirs().unwrap() {
@@ -370,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_crash_left_half_done_is_taken_away() {
+    fn stale_temporary_file_is_removed_by_the_next_write() {
         let disk = MemDisk::new();
         let mut identity = open(&disk, 7);
         disk.create(DIR, TEMPORARY_FILE).unwrap();
@@ -380,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_leaves_the_former_record() {
+    fn failed_write_on_full_disk_keeps_the_previous_record() {
         let disk = MemDisk::new();
         let mut identity = open(&disk, 7);
         disk.set_quota(Some(disk.used_bytes()));
@@ -392,21 +405,23 @@ mod tests {
     }
 
     #[test]
-    fn one_damaged_copy_does_no_harm_and_two_are_reported() {
+    fn one_corrupt_copy_is_tolerated_but_two_are_an_error() {
         let disk = MemDisk::new();
         open(&disk, 7).set_members(members(3), LEVEL_1).unwrap();
         let file = disk.open(DIR, FILE).unwrap();
-        for (position, done) in [(20, true), (COPY_STRIDE_BYTES as u64 + 20, false)] {
+        for (position, has_valid_copy) in [(20, true), (COPY_STRIDE_BYTES as u64 + 20, false)] {
             file.write_at(position, &[0xff]).unwrap();
             match open_as(&disk, 8, NODE) {
-                Ok(identity) => assert!(done && identity.members() == &members(3)),
-                Err(error) => assert!(!done && matches!(error, LogError::Corrupt { .. }), "{error}"),
+                Ok(identity) => assert!(has_valid_copy && identity.members() == &members(3)),
+                Err(error) => {
+                    assert!(!has_valid_copy && matches!(error, LogError::Corrupt { .. }), "{error}")
+                }
             }
         }
     }
 
     #[test]
-    fn a_disk_is_opened_by_its_own_node_only() {
+    fn disk_can_be_opened_only_by_its_owner() {
         let disk = MemDisk::new();
         open(&disk, 7);
         let open_error = |disk: &MemDisk| open_as(disk, 8, NodeId(1)).unwrap_err().to_string();
@@ -417,9 +432,9 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_names_no_node_belongs_to_the_initial_member_it_lists_or_to_who_comes_next() {
+    fn missing_owner_is_taken_from_initial_members_or_from_the_starting_node() {
         let disk = MemDisk::new();
-        store_without_owner(&disk, Members::from([(NodeId(1), DirectoryId(1)), (NODE, FRESH)]));
+        store_without_owner(&disk, InitialMembers::from([(NodeId(1), DirectoryId(1)), (NODE, FRESH)]));
         assert!(open_as(&disk, 8, NodeId(1)).is_err());
         assert!(open_as(&disk, 8, NODE).is_ok());
         store_without_owner(&disk, members(3));
@@ -432,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_are_durable_only_rise_and_lock_release_0_1_out() {
+    fn levels_are_durable_never_decrease_and_lock_out_release_0_1() {
         let disk = MemDisk::new();
         let magic = || disk.open(DIR, FILE).unwrap().read_at(0, 8, 8).unwrap();
         open(&disk, 7).set_members(members(IDENTITY_MEMBERS_MAX), LEVEL_1).unwrap();
@@ -444,7 +459,7 @@ mod tests {
             assert_eq!(read_levels(&disk).unwrap(), Some(levels));
             assert_eq!(magic(), LEVELS_MAGIC[..]);
         }
-        let bytes = encode(&Record { members: members(1), ..open(&disk, 8).record });
+        let bytes = encode(&IdentityRecord { members: members(1), ..open(&disk, 8).record });
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes.to_vec();
             bad[bit / 8] ^= 1 << (bit % 8);
@@ -453,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_of_a_later_release_is_refused_and_not_reported_as_corrupt() {
+    fn disk_of_later_release_reports_unsupported_level_not_corruption() {
         let disk = MemDisk::new();
         let later = Level(Level::LATEST.0 + 1);
         open(&disk, 7).raise_levels(StoredLevels::at(later)).unwrap();
@@ -464,17 +479,18 @@ mod tests {
     }
 
     #[test]
-    fn no_damaged_record_is_believed() {
-        let record = Record { directory: FRESH, members: members(3), owner: Some(NODE), levels: LEVEL_1 };
+    fn truncated_or_corrupt_record_fails_to_decode() {
+        let record =
+            IdentityRecord { directory: FRESH, members: members(3), owner: Some(NODE), levels: LEVEL_1 };
         let bytes = encode(&record);
         assert_eq!(decode(bytes.clone()), Ok(record.clone()));
         let without_owner = bytes.len() - OWNER_BYTES;
         // Each crc covers what follows it.
         assert_eq!(bytes[..12], *b"CHRIDEN1\xedF3!");
         assert_eq!(bytes[without_owner..], *b"CHRIOWN1\x9c\xad/,\x00\x00\x00\x07");
-        assert_eq!(decode(bytes.slice(..without_owner)), Ok(Record { owner: None, ..record }));
-        for cut in (0..bytes.len()).filter(|cut| *cut != without_owner) {
-            assert!(decode(bytes.slice(..cut)).is_err(), "cut at {cut}");
+        assert_eq!(decode(bytes.slice(..without_owner)), Ok(IdentityRecord { owner: None, ..record }));
+        for length in (0..bytes.len()).filter(|length| *length != without_owner) {
+            assert!(decode(bytes.slice(..length)).is_err(), "cut at {length}");
         }
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes.to_vec();

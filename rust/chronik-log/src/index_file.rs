@@ -26,7 +26,7 @@ use crate::error::LogError;
 use crate::limits::INDEX_HEAD_BYTES_MAX;
 use crate::segment_header::{SegmentHeader, SegmentId, file_stem, parse_file_stem};
 use crate::terms::TermStart;
-use crate::{Index, Term, sealed};
+use crate::{Index, Term, checksummed};
 
 const MAGIC: [u8; 8] = *b"CHRINDEX";
 const VERSION: u32 = 1;
@@ -40,7 +40,7 @@ pub(crate) const BLOCK_POINTS: usize = 256;
 
 /// An entry, where it lies, and the largest timestamp *before* it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Point {
+pub(crate) struct IndexPoint {
     pub(crate) index_delta: u32,
     pub(crate) offset_delta: u32,
     pub(crate) position: u32,
@@ -56,9 +56,9 @@ pub(crate) struct SegmentSummary {
     pub(crate) size_bytes: u64,
     pub(crate) max_timestamp: i64,
     pub(crate) first_timestamp: i64,
-    pub(crate) last_entry_at: u64,
+    pub(crate) last_entry_position: u64,
     /// The header of the last entry, as it is stored.
-    pub(crate) last_entry: [u8; ENTRY_HEADER_BYTES],
+    pub(crate) last_entry_header: [u8; ENTRY_HEADER_BYTES],
     /// The terms that begin in the segment.
     pub(crate) terms: Vec<TermStart>,
 }
@@ -69,23 +69,23 @@ impl SegmentSummary {
     }
 
     /// Whether the segment is the one that was summed up, to the last byte.
-    pub(crate) fn is_of(&self, file: &dyn DiskFile) -> Result<bool, DiskError> {
-        Ok(file.len() == self.size_bytes && self.begins(file)?)
+    pub(crate) fn matches_file(&self, file: &dyn DiskFile) -> Result<bool, DiskError> {
+        Ok(file.len() == self.size_bytes && self.matches_start_of_file(file)?)
     }
 
     /// Whether the segment is the one that was summed up, or begins with it.
-    pub(crate) fn begins(&self, file: &dyn DiskFile) -> Result<bool, DiskError> {
+    pub(crate) fn matches_start_of_file(&self, file: &dyn DiskFile) -> Result<bool, DiskError> {
         if file.len() < self.size_bytes {
             return Ok(false);
         }
-        let last = file.read_at(self.last_entry_at, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES)?;
-        let location = self.id().location(self.last_entry_at);
-        let ends = |header: EntryHeader| {
+        let last = file.read_at(self.last_entry_position, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES)?;
+        let location = self.id().location(self.last_entry_position);
+        let is_last_entry = |header: EntryHeader| {
             (header.index.next(), header.next_offset()) == (self.next_index, self.end_offset)
-                && self.last_entry_at + header.stored_bytes() == self.size_bytes
+                && self.last_entry_position + header.stored_bytes() == self.size_bytes
         };
-        Ok(last[..ENTRY_HEADER_BYTES] == self.last_entry
-            && EntryHeader::decode(location, &last).is_ok_and(ends))
+        Ok(last[..ENTRY_HEADER_BYTES] == self.last_entry_header
+            && EntryHeader::decode(location, &last).is_ok_and(is_last_entry))
     }
 }
 
@@ -100,11 +100,11 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(u64, Index)> {
 }
 
 /// The bytes of an index file.
-pub(crate) fn encode(summary: &SegmentSummary, points: &[Point]) -> Bytes {
+pub(crate) fn encode(summary: &SegmentSummary, points: &[IndexPoint]) -> Bytes {
     let blocks = points.chunks(BLOCK_POINTS);
     let length = head_bytes(summary.terms.len(), points.len());
-    let whole = length + points.len() * POINT_BYTES + blocks.len() * CRC_BYTES;
-    let mut out = sealed::begin(MAGIC, whole);
+    let total_bytes = length + points.len() * POINT_BYTES + blocks.len() * CRC_BYTES;
+    let mut out = checksummed::begin(MAGIC, total_bytes);
     out.put_u32(VERSION);
     out.put_u32(length as u32);
     out.put_u32(points.len() as u32);
@@ -118,12 +118,12 @@ pub(crate) fn encode(summary: &SegmentSummary, points: &[Point]) -> Bytes {
     out.put_u64(summary.size_bytes);
     out.put_i64(summary.max_timestamp);
     out.put_i64(summary.first_timestamp);
-    out.put_u64(summary.last_entry_at);
-    out.put_slice(&summary.last_entry);
+    out.put_u64(summary.last_entry_position);
+    out.put_slice(&summary.last_entry_header);
     summary.terms.iter().for_each(|start| start.encode(&mut out));
     points.iter().step_by(BLOCK_POINTS).for_each(|point| put_point(&mut out, point));
     debug_assert_eq!(out.len(), length);
-    sealed::seal(&mut out);
+    checksummed::finish(&mut out);
     for block in blocks {
         let start = out.len();
         block.iter().for_each(|point| put_point(&mut out, point));
@@ -134,7 +134,7 @@ pub(crate) fn encode(summary: &SegmentSummary, points: &[Point]) -> Bytes {
 }
 
 /// What an index file says of its segment, and the points that stay in memory.
-pub(crate) type Loaded = (SegmentSummary, Vec<Point>, IndexFile);
+pub(crate) type LoadedIndex = (SegmentSummary, Vec<IndexPoint>, IndexFile);
 
 /// Reads an index file; `None` if it is damaged, cannot be read, or is of another version: nobody needs it.
 pub(crate) fn load(
@@ -142,14 +142,19 @@ pub(crate) fn load(
     dir: &str,
     name: String,
     id: SegmentId,
-) -> Result<Option<Loaded>, LogError> {
+) -> Result<Option<LoadedIndex>, LogError> {
     match read(disk, dir, name, id).map_err(LogError::from) {
         Err(error) if !error.is_transient() => Ok(None),
         loaded => loaded,
     }
 }
 
-fn read(disk: &Arc<dyn Disk>, dir: &str, name: String, id: SegmentId) -> Result<Option<Loaded>, DiskError> {
+fn read(
+    disk: &Arc<dyn Disk>,
+    dir: &str,
+    name: String,
+    id: SegmentId,
+) -> Result<Option<LoadedIndex>, DiskError> {
     let file = disk.open(dir, &name)?;
     let read = |length: usize| match file.read_at(0, length, length) {
         Err(DiskError::PastEnd { .. }) => Ok(None),
@@ -172,8 +177,8 @@ fn read(disk: &Arc<dyn Disk>, dir: &str, name: String, id: SegmentId) -> Result<
     )))
 }
 
-fn decode(head: &Bytes) -> Result<(SegmentSummary, Vec<Point>, usize), DecodeError> {
-    let mut reader = sealed::open("index file", MAGIC, head)?;
+fn decode(head: &Bytes) -> Result<(SegmentSummary, Vec<IndexPoint>, usize), DecodeError> {
+    let mut reader = checksummed::open("index file", MAGIC, head)?;
     let (version, _length) = (reader.read_u32()?, reader.read_u32()?);
     let (points, terms) = (reader.read_u32()? as usize, reader.read_u32()? as usize);
     if version != VERSION {
@@ -191,26 +196,26 @@ fn decode(head: &Bytes) -> Result<(SegmentSummary, Vec<Point>, usize), DecodeErr
         size_bytes: reader.read_u64()?,
         max_timestamp: reader.read_i64()?,
         first_timestamp: reader.read_i64()?,
-        last_entry_at: reader.read_u64()?,
-        last_entry: [0; ENTRY_HEADER_BYTES],
+        last_entry_position: reader.read_u64()?,
+        last_entry_header: [0; ENTRY_HEADER_BYTES],
         terms: Vec::new(),
     };
-    summary.last_entry.copy_from_slice(&reader.take(ENTRY_HEADER_BYTES)?);
+    summary.last_entry_header.copy_from_slice(&reader.take(ENTRY_HEADER_BYTES)?);
     summary.terms = (0..terms).map(|_| TermStart::decode(&mut reader)).collect::<Result<_, _>>()?;
     let first_of_blocks = read_points(&mut reader, points.div_ceil(BLOCK_POINTS))?;
     Ok((summary, first_of_blocks, points))
 }
 
-fn put_point(out: &mut BytesMut, point: &Point) {
+fn put_point(out: &mut BytesMut, point: &IndexPoint) {
     out.put_u32(point.index_delta);
     out.put_u32(point.offset_delta);
     out.put_u32(point.position);
     out.put_i64(point.max_timestamp_before);
 }
 
-fn read_points(reader: &mut Reader, count: usize) -> Result<Vec<Point>, DecodeError> {
+fn read_points(reader: &mut Reader, count: usize) -> Result<Vec<IndexPoint>, DecodeError> {
     let point = |_| {
-        Ok(Point {
+        Ok(IndexPoint {
             index_delta: reader.read_u32()?,
             offset_delta: reader.read_u32()?,
             position: reader.read_u32()?,
@@ -237,7 +242,7 @@ pub(crate) struct IndexFile {
 
 impl IndexFile {
     /// The file `name`, which holds what [`encode`] made of these.
-    pub(crate) fn of(
+    pub(crate) fn new(
         disk: Arc<dyn Disk>,
         dir: &str,
         name: String,
@@ -248,19 +253,19 @@ impl IndexFile {
     }
 
     /// All points; `None` if they cannot be read.
-    pub(crate) fn all(&self) -> Option<Vec<Point>> {
+    pub(crate) fn read_all_points(&self) -> Option<Vec<IndexPoint>> {
         let mut points = Vec::with_capacity(self.points);
         for number in 0..self.points.div_ceil(BLOCK_POINTS) {
-            points.extend(self.block(number)?);
+            points.extend(self.read_block(number)?);
         }
         Some(points)
     }
 
     /// The points of a block; `None` if they cannot be read.
-    pub(crate) fn block(&self, number: usize) -> Option<Vec<Point>> {
-        let before = number * BLOCK_POINTS;
-        let points = self.points.checked_sub(before)?.min(BLOCK_POINTS);
-        let position = self.head_bytes + before * POINT_BYTES + number * CRC_BYTES;
+    pub(crate) fn read_block(&self, number: usize) -> Option<Vec<IndexPoint>> {
+        let first_point = number * BLOCK_POINTS;
+        let points = self.points.checked_sub(first_point)?.min(BLOCK_POINTS);
+        let position = self.head_bytes + first_point * POINT_BYTES + number * CRC_BYTES;
         let length = points * POINT_BYTES;
         let file = self.disk.open(&self.dir, &self.name).ok()?;
         let bytes = file.read_at(position as u64, length + CRC_BYTES, length + CRC_BYTES).ok()?;

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 use crate::disk::{DiskError, DiskFile};
 use crate::error::LogError;
-use crate::{Index, sealed};
+use crate::{Index, checksummed};
 
 const MAGIC: [u8; 8] = *b"CHRLAST1";
 const POSITION: u64 = 1024;
@@ -29,50 +29,50 @@ pub(crate) const RECORD_END: u64 = POSITION + BYTES as u64;
 
 /// An entry of the last segment that is known to be durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Record {
+struct LastSegmentRecord {
     generation: u64,
     index: Index,
 }
 
-impl Record {
+impl LastSegmentRecord {
     fn encode(self) -> BytesMut {
-        let mut out = sealed::begin(MAGIC, BYTES);
+        let mut out = checksummed::begin(MAGIC, BYTES);
         out.put_u64(self.generation);
         out.put_u64(self.index.0);
-        sealed::seal(&mut out);
+        checksummed::finish(&mut out);
         out
     }
 
-    fn decode(bytes: &bytes::Bytes) -> Result<Record, DecodeError> {
-        let mut reader = sealed::open("last segment record", MAGIC, bytes)?;
-        Ok(Record { generation: reader.read_u64()?, index: Index(reader.read_u64()?) })
+    fn decode(bytes: &bytes::Bytes) -> Result<LastSegmentRecord, DecodeError> {
+        let mut reader = checksummed::open("last segment record", MAGIC, bytes)?;
+        Ok(LastSegmentRecord { generation: reader.read_u64()?, index: Index(reader.read_u64()?) })
     }
 }
 
 #[derive(Debug)]
-struct Written {
-    record: Record,
+struct RecordState {
+    record: LastSegmentRecord,
     /// Counts truncations, each of which cancels the updates that are in flight.
     truncations: u64,
 }
 
 /// The record as it was last written. The log shares it with the threads that sync the log.
 #[derive(Clone, Debug)]
-pub(crate) struct LastSegment(Arc<Mutex<Written>>);
+pub(crate) struct LastSegment(Arc<Mutex<RecordState>>);
 
 impl LastSegment {
     /// Reads the record from the state file at `path`, if there is such a file and it has one.
     pub(crate) fn read(file: Option<&dyn DiskFile>, path: &str) -> Result<LastSegment, LogError> {
-        let mut record = Record { generation: 0, index: Index::ZERO };
+        let mut record = LastSegmentRecord { generation: 0, index: Index::ZERO };
         if let Some(file) = file.filter(|file| file.len() >= RECORD_END) {
             let bytes = file.read_at(POSITION, BYTES, BYTES)?;
             // A power failure can extend the file and lose the sector.
             if bytes.iter().any(|byte| *byte != 0) {
-                record =
-                    Record::decode(&bytes).map_err(|reason| LogError::corrupt(path, POSITION, reason))?;
+                record = LastSegmentRecord::decode(&bytes)
+                    .map_err(|reason| LogError::corrupt(path, POSITION, reason))?;
             }
         }
-        Ok(LastSegment(Arc::new(Mutex::new(Written { record, truncations: 0 }))))
+        Ok(LastSegment(Arc::new(Mutex::new(RecordState { record, truncations: 0 }))))
     }
 
     /// The index that a log of this generation must reach.
@@ -82,13 +82,13 @@ impl LastSegment {
     }
 
     /// The update that records the segment that begins at `index`; `None` if it is already recorded.
-    pub(crate) fn update(
+    pub(crate) fn prepare_update(
         &self,
         file: &Arc<dyn DiskFile>,
         generation: u64,
         index: Index,
     ) -> Option<LastSegmentUpdate> {
-        let (record, written) = (Record { generation, index }, self.0.lock());
+        let (record, written) = (LastSegmentRecord { generation, index }, self.0.lock());
         (record > written.record).then(|| LastSegmentUpdate {
             target: self.clone(),
             file: Arc::clone(file),
@@ -100,7 +100,7 @@ impl LastSegment {
     /// Prepares the removal of the entries after `last`. Returns true if the file was written: then the caller must
     /// sync it first.
     pub(crate) fn lower(&self, file: &dyn DiskFile, generation: u64, last: Index) -> Result<bool, DiskError> {
-        let (record, mut written) = (Record { generation, index: last }, self.0.lock());
+        let (record, mut written) = (LastSegmentRecord { generation, index: last }, self.0.lock());
         written.truncations += 1;
         if written.record <= record {
             return Ok(false);
@@ -116,7 +116,7 @@ impl LastSegment {
 pub(crate) struct LastSegmentUpdate {
     target: LastSegment,
     file: Arc<dyn DiskFile>,
-    record: Record,
+    record: LastSegmentRecord,
     truncations: u64,
 }
 

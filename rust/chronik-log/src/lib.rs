@@ -50,8 +50,10 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod batch_header;
+mod checksummed;
 pub mod compaction;
 mod config;
+mod dir_listing;
 pub mod disk;
 mod diverged;
 mod entry;
@@ -63,11 +65,9 @@ pub mod inspect;
 mod last_segment;
 pub mod limits;
 mod log;
-mod names;
 mod position;
 mod reader;
 mod registry;
-mod sealed;
 mod search;
 mod segment;
 mod segment_header;
@@ -86,21 +86,21 @@ pub use chronik_wire::types::Offset;
 
 pub use config::LogConfig;
 pub use disk::{
-    BitFlip, ColdBytes, Disk, DiskError, DiskFault, DiskFile, DiskImage, FaultPlan, FileDisk, FileScope,
-    Links, MemDisk, ReadOnlyDisk, Shortage, UnsyncedPolicy,
+    BitFlip, ColdBytes, Disk, DiskError, DiskFault, DiskFile, DiskFullCause, DiskImage, FaultPlan, FileDisk,
+    FileScope, LinkState, MemDisk, ReadOnlyDisk, UnsyncedPolicy,
 };
 pub use diverged::{is_marked_diverged, mark_diverged};
 pub use entry::{Entry, EntryKind};
 pub use error::LogError;
 pub use history::{DiskEpoch, DiskHistory, Lineage};
-pub use identity::{Members, NodeIdentity, StoredLevels, read_identity, read_levels};
-pub use log::{BatchAt, PartitionLog, ReadResult, RecoveryReport, Salvage};
+pub use identity::{InitialMembers, NodeIdentity, StoredLevels, read_identity, read_levels};
+pub use log::{FoundBatch, PartitionLog, ReadResult, RecoveryReport, Salvage};
 pub use position::{Index, Term};
 pub use registry::{ReplicaId, ReplicaRegistry};
 pub use segment::SegmentInfo;
-pub use segment_job::{SegmentJob, SegmentReport};
+pub use segment_job::{SegmentJob, SegmentJobReport};
 pub use snapshot::Snapshot;
-pub use snapshot_job::{SnapshotJob, SnapshotReport};
+pub use snapshot_job::{SnapshotJob, SnapshotJobReport};
 pub use state::{HardState, lacks_last_segment_record};
 pub use sync::{SyncBatch, SyncDone};
 pub use terms::EpochEnd;

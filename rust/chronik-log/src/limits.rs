@@ -30,11 +30,11 @@ pub(crate) const SCAN_WINDOW_BYTES: usize = 1 << 20;
 pub(crate) const TAIL_WINDOW_BYTES: u64 = 16 << 10;
 
 /// Looks at a partition's files whose writer may be at work, until what seems to be damage counts as such.
-pub(crate) const INSPECTIONS_MAX: usize = 3;
+pub(crate) const INSPECTION_ATTEMPTS_MAX: usize = 3;
 
 /// Bytes in closed segments that rest before they get their index files; what lies before them does not. All of them
 /// are read when the log is opened.
-pub(crate) const RESTING_BYTES_MAX: u64 = if cfg!(test) { 2_500 } else { 2 << 30 };
+pub(crate) const UNSETTLED_BYTES_MAX: u64 = if cfg!(test) { 2_500 } else { 2 << 30 };
 
 /// Bytes of the active segment that its index file may lack while nothing is written; at most an eighth of a segment.
 /// All of them are read when the log is opened.
@@ -42,7 +42,7 @@ pub(crate) const ACTIVE_UNINDEXED_BYTES_MAX: u64 = 64 << 10;
 
 /// While a log is written to, its active segment gets a new index file when it has grown by this part of what the old
 /// one describes.
-pub(crate) const ACTIVE_GROWTH_PARTS: u64 = 4;
+pub(crate) const ACTIVE_GROWTH_DIVISOR: u64 = 4;
 
 /// Entries at either end of a segment that are looked at for one with a timestamp.
 pub(crate) const ENTRIES_WITHOUT_BATCH_MAX: usize = 16;
@@ -65,7 +65,7 @@ pub(crate) const UNSYNCED_OVERWRITES_MAX: usize = 1024;
 pub(crate) const PACKED_APPEND_BYTES_MAX: usize = 1 << 10;
 
 /// Snapshots of one log that wait in memory to be stored.
-pub(crate) const SNAPSHOTS_WAITING_MAX: usize = 16;
+pub(crate) const PENDING_SNAPSHOTS_MAX: usize = 16;
 
 /// Size at which MemDisk closes a slab of packed appends and begins another.
 pub(crate) const SLAB_BYTES: usize = 64 << 10;

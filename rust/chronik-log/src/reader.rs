@@ -55,19 +55,19 @@ impl SegmentReader {
         if position >= self.end {
             return Ok(None);
         }
-        let bytes = self.take(position, ENTRY_HEADER_BYTES)?;
+        let bytes = self.read_bytes(position, ENTRY_HEADER_BYTES)?;
         EntryHeader::decode(self.id.location(position), &bytes).map(Some).map_err(ReadFault::Corrupt)
     }
 
     /// The verified payload of the entry at `position`.
     pub(crate) fn data(&mut self, position: u64, header: &EntryHeader) -> Result<Bytes, ReadFault> {
-        let data = self.take(position + ENTRY_HEADER_BYTES as u64, header.data_length as usize)?;
+        let data = self.read_bytes(position + ENTRY_HEADER_BYTES as u64, header.data_length as usize)?;
         header.verify(&data).map_err(ReadFault::Corrupt)?;
         Ok(data)
     }
 
     /// Bytes from `position` on, at least `length`.
-    pub(crate) fn take(&mut self, position: u64, length: usize) -> Result<Bytes, ReadFault> {
+    pub(crate) fn read_bytes(&mut self, position: u64, length: usize) -> Result<Bytes, ReadFault> {
         if length == 0 {
             return Ok(Bytes::new());
         }

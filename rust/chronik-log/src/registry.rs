@@ -19,7 +19,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 use parking_lot::Mutex;
 
-use crate::disk::{Disk, DiskError, Links};
+use crate::disk::{Disk, DiskError, LinkState};
 use crate::error::LogError;
 use crate::limits::{REGISTRY_BYTES_MAX, REGISTRY_OBSOLETE_RECORDS_MAX};
 use crate::state::STATE_FILE;
@@ -164,7 +164,7 @@ impl ReplicaRegistry {
             Err(DiskError::NotFound { .. }) => return Ok(false),
             opened => opened?,
         };
-        if file.links() != Links::Exclusive {
+        if file.link_state() != LinkState::Exclusive {
             return Ok(false);
         }
         file.append(&[records])?;
@@ -174,7 +174,7 @@ impl ReplicaRegistry {
     /// Replaces the file atomically, and returns the number of its records.
     fn rewrite(&self, replicas: &BTreeSet<ReplicaId>) -> Result<usize, DiskError> {
         self.disk.create_dir(DIR)?;
-        let file = self.disk.create_anew(DIR, TEMPORARY_FILE)?;
+        let file = self.disk.create_or_replace(DIR, TEMPORARY_FILE)?;
         file.append(&[Bytes::from_static(HEADER), encode(ADDED, replicas)])?;
         file.sync()?;
         self.disk.rename(DIR, TEMPORARY_FILE, FILE)?;
@@ -219,13 +219,13 @@ mod tests {
         replicas(partitions).into_iter().map(|(replica, _)| replica).collect()
     }
 
-    fn created(disk: &MemDisk) -> ReplicaRegistry {
+    fn create_registry(disk: &MemDisk) -> ReplicaRegistry {
         let registry = ReplicaRegistry::new(Arc::new(disk.clone()), BTreeSet::new());
         registry.store().unwrap();
         registry
     }
 
-    fn reopened(disk: &MemDisk) -> Result<BTreeSet<ReplicaId>, LogError> {
+    fn read_registered(disk: &MemDisk) -> Result<BTreeSet<ReplicaId>, LogError> {
         ReplicaRegistry::open(Arc::new(disk.clone())).map(|registry| registry.replicas())
     }
 
@@ -233,13 +233,13 @@ mod tests {
     fn after_any_power_failure_every_registered_replica_has_its_state_file() {
         for (changes, seed) in (0..130).flat_map(|changes| (0..4).map(move |seed| (changes, seed))) {
             let disk = MemDisk::new();
-            let registry = created(&disk);
+            let registry = create_registry(&disk);
             registry.add(&replicas(0..3)).unwrap();
             disk.cut_power_after(changes);
             let added = registry.add(&replicas(3..40));
             assert!(added.is_ok() || changes < 129, "the last round completes");
             disk.crash(UnsyncedPolicy::Torn { seed });
-            let found = reopened(&disk).unwrap();
+            let found = read_registered(&disk).unwrap();
             assert!(found.is_superset(&ids(0..if added.is_ok() { 40 } else { 3 })));
             for (key, _) in found {
                 assert_eq!(disk.list(&format!("t-{}", key.partition)).unwrap(), [STATE_FILE]);
@@ -250,7 +250,7 @@ mod tests {
     #[test]
     fn a_batch_syncs_one_file_and_removed_replicas_do_not_accumulate() {
         let disk = MemDisk::new();
-        let registry = created(&disk);
+        let registry = create_registry(&disk);
         let syncs = disk.sync_count();
         registry.add(&replicas(0..1_000)).unwrap();
         assert_eq!(disk.sync_count(), syncs + 1);
@@ -258,22 +258,22 @@ mod tests {
             registry.add(&replicas(0..1_000)).unwrap();
             registry.remove(ids(5..1_000)).unwrap();
         }
-        assert_eq!(reopened(&disk).unwrap(), ids(0..5));
+        assert_eq!(read_registered(&disk).unwrap(), ids(0..5));
         assert!(disk.file_bytes(DIR, FILE).unwrap() < 6_000 * RECORD_BYTES as u64);
     }
 
     #[test]
     fn any_flipped_bit_is_corruption_and_a_deleted_file_is_written_again() {
         let disk = MemDisk::new();
-        let registry = created(&disk);
+        let registry = create_registry(&disk);
         registry.add(&replicas(0..2)).unwrap();
         for byte in 0..3 * RECORD_BYTES as u64 {
             disk.flip_bit(DIR, FILE, byte, 2);
-            assert!(matches!(reopened(&disk), Err(LogError::Corrupt { .. })), "byte {byte}");
+            assert!(matches!(read_registered(&disk), Err(LogError::Corrupt { .. })), "byte {byte}");
             disk.flip_bit(DIR, FILE, byte, 2);
         }
         disk.remove(DIR, FILE).unwrap();
         registry.add(&replicas(2..3)).unwrap();
-        assert_eq!(reopened(&disk).unwrap(), ids(0..3));
+        assert_eq!(read_registered(&disk).unwrap(), ids(0..3));
     }
 }

@@ -20,9 +20,11 @@ pub(crate) fn visit_headers<B>(
         let rest = usize::try_from(file.len() - position).unwrap_or(usize::MAX);
         let window = file.read_at(position, rest.min(SCAN_WINDOW_BYTES), rest.min(SCAN_WINDOW_BYTES))?;
         for start in magic_positions(&window) {
-            let at = position + start as u64;
-            let Ok(header) = EntryHeader::decode(id.location(at), &window[start..]) else { continue };
-            if let ControlFlow::Break(value) = visit(at, header) {
+            let header_position = position + start as u64;
+            let Ok(header) = EntryHeader::decode(id.location(header_position), &window[start..]) else {
+                continue;
+            };
+            if let ControlFlow::Break(value) = visit(header_position, header) {
                 return Ok(Some(value));
             }
         }
@@ -37,7 +39,7 @@ pub(crate) fn visit_headers<B>(
 
 /// The last entry that lies in the first `end` bytes as a whole, with its position. Looks from the end, so that a large
 /// file costs no more than a small one.
-pub(crate) fn last_entry(
+pub(crate) fn find_last_entry(
     file: &dyn DiskFile,
     id: SegmentId,
     end: u64,
@@ -51,11 +53,11 @@ pub(crate) fn last_entry(
         let length = usize::try_from(length).unwrap_or(usize::MAX);
         let window = file.read_at(from, length, length)?;
         for start in magic_positions(&window).rev() {
-            let at = from + start as u64;
-            if let Ok(header) = EntryHeader::decode(id.location(at), &window[start..])
-                && at + header.stored_bytes() <= end
+            let header_position = from + start as u64;
+            if let Ok(header) = EntryHeader::decode(id.location(header_position), &window[start..])
+                && header_position + header.stored_bytes() <= end
             {
-                return Ok(Some((at, header)));
+                return Ok(Some((header_position, header)));
             }
         }
         to = from;

@@ -7,7 +7,7 @@ use chronik_wire::types::Offset;
 use crate::Index;
 use crate::disk::DiskFile;
 use crate::entry::{EntryHeader, EntryKind, NO_TIMESTAMP};
-use crate::index_file::{Point, SegmentSummary};
+use crate::index_file::{IndexPoint, SegmentSummary};
 use crate::segment_header::{SEGMENT_HEADER_BYTES, file_stem, parse_file_stem};
 use crate::sparse_index::SparseIndex;
 
@@ -55,12 +55,12 @@ pub(crate) struct Segment {
     /// Of the first batch that has one.
     first_timestamp: i64,
     /// Where the last entry lies.
-    pub(crate) last_entry_at: u64,
+    pub(crate) last_entry_position: u64,
     pub(crate) index: SparseIndex,
     /// How many of its bytes an index file on the disk describes.
     pub(crate) indexed_bytes: u64,
     /// Opening the log passed over its entries.
-    pub(crate) unread: bool,
+    pub(crate) unverified: bool,
     /// Kept open while the segment is appended to or unsynced.
     pub(crate) file: Option<Arc<dyn DiskFile>>,
     /// Holds bytes that were not handed to a sync.
@@ -79,33 +79,33 @@ impl Segment {
             max_timestamp: NO_TIMESTAMP,
             earlier_max_timestamp: NO_TIMESTAMP,
             first_timestamp: NO_TIMESTAMP,
-            last_entry_at: 0,
+            last_entry_position: 0,
             index: SparseIndex::default(),
             indexed_bytes: 0,
-            unread: false,
+            unverified: false,
             file: None,
             dirty: false,
         }
     }
 
     /// A segment as its index file describes it.
-    pub(crate) fn unread(summary: &SegmentSummary, index: SparseIndex) -> Segment {
+    pub(crate) fn from_summary(summary: &SegmentSummary, index: SparseIndex) -> Segment {
         Segment {
             next_index: summary.next_index,
             end_offset: summary.end_offset,
             size_bytes: summary.size_bytes,
             max_timestamp: summary.max_timestamp,
             first_timestamp: summary.first_timestamp,
-            last_entry_at: summary.last_entry_at,
+            last_entry_position: summary.last_entry_position,
             index,
             indexed_bytes: summary.size_bytes,
-            unread: true,
+            unverified: true,
             ..Segment::new(summary.header.first_index, summary.header.base_offset)
         }
     }
 
     /// Places it behind another one.
-    pub(crate) fn behind(self, previous: Option<&Segment>) -> Segment {
+    pub(crate) fn following(self, previous: Option<&Segment>) -> Segment {
         let earlier_max_timestamp = previous.map_or(NO_TIMESTAMP, Segment::max_timestamp_so_far);
         Segment { earlier_max_timestamp, ..self }
     }
@@ -131,7 +131,7 @@ impl Segment {
 
     /// Whether an entry fits behind `size_bytes` bytes of this segment, given the limits of the
     /// configuration. The first entry always fits.
-    pub(crate) fn takes(
+    pub(crate) fn can_append(
         &self,
         header: &EntryHeader,
         size_bytes: u64,
@@ -141,28 +141,28 @@ impl Segment {
         if size_bytes == SEGMENT_HEADER_BYTES as u64 {
             return true;
         }
-        let too_wide = u32::try_from(header.next_offset().0 - self.base_offset.0).is_err()
+        let overflows_delta = u32::try_from(header.next_offset().0 - self.base_offset.0).is_err()
             || u32::try_from(header.index.0 - self.first_index.0).is_err();
         let too_old = limit_ms.is_some_and(|limit| {
-            let stamped = self.first_timestamp != NO_TIMESTAMP && header.max_timestamp != NO_TIMESTAMP;
-            stamped
+            let has_timestamps = self.first_timestamp != NO_TIMESTAMP && header.max_timestamp != NO_TIMESTAMP;
+            has_timestamps
                 && header.max_timestamp.saturating_sub(self.first_timestamp)
                     > i64::try_from(limit).unwrap_or(i64::MAX)
         });
-        size_bytes + header.stored_bytes() <= limit_bytes && !too_wide && !too_old
+        size_bytes + header.stored_bytes() <= limit_bytes && !overflows_delta && !too_old
     }
 
     /// Notes an entry that lies at the end of the file.
-    pub(crate) fn note(&mut self, header: &EntryHeader, index_interval_bytes: u32) {
+    pub(crate) fn record_entry(&mut self, header: &EntryHeader, index_interval_bytes: u32) {
         debug_assert_eq!((header.index, header.base_offset), (self.next_index, self.end_offset));
-        self.note_compacted(header, index_interval_bytes);
+        self.record_compacted_entry(header, index_interval_bytes);
     }
 
     /// Notes an entry at the end of a file of a compacted prefix, where indexes and offsets leave gaps.
-    pub(crate) fn note_compacted(&mut self, header: &EntryHeader, index_interval_bytes: u32) {
+    pub(crate) fn record_compacted_entry(&mut self, header: &EntryHeader, index_interval_bytes: u32) {
         debug_assert!(header.index >= self.next_index && header.base_offset >= self.end_offset);
         // Past 32 bits there is no point; lookups walk from the last one. Rolling keeps that from happening.
-        if self.index.is_due(self.size_bytes, index_interval_bytes)
+        if self.index.needs_point_at(self.size_bytes, index_interval_bytes)
             && let (Ok(position), Ok(index_delta), Ok(offset_delta)) = (
                 u32::try_from(self.size_bytes),
                 u32::try_from(header.index.0 - self.first_index.0),
@@ -170,7 +170,7 @@ impl Segment {
             )
         {
             let max_timestamp_before = self.max_timestamp;
-            self.index.push(Point { index_delta, offset_delta, position, max_timestamp_before });
+            self.index.push(IndexPoint { index_delta, offset_delta, position, max_timestamp_before });
         }
         if header.kind == EntryKind::Batch && header.max_timestamp != NO_TIMESTAMP {
             self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
@@ -178,7 +178,7 @@ impl Segment {
                 self.first_timestamp = header.max_timestamp;
             }
         }
-        self.last_entry_at = self.size_bytes;
+        self.last_entry_position = self.size_bytes;
         self.size_bytes += header.stored_bytes();
         self.next_index = header.index.next();
         self.end_offset = header.next_offset();
@@ -213,7 +213,7 @@ impl Segment {
     }
 
     /// Position of the last point that `precedes` holds for.
-    fn last_position(&self, precedes: impl Fn(&Point) -> bool) -> u64 {
+    fn last_position(&self, precedes: impl Fn(&IndexPoint) -> bool) -> u64 {
         self.index.last(precedes).map_or(SEGMENT_HEADER_BYTES as u64, |point| u64::from(point.position))
     }
 
@@ -230,7 +230,7 @@ impl Segment {
     }
 
     /// Forgets the entries that were noted, for a rebuild by walking the file.
-    pub(crate) fn forget_entries(&mut self) {
+    pub(crate) fn reset_entries(&mut self) {
         *self = Segment {
             file: self.file.take(),
             dirty: self.dirty,
@@ -275,10 +275,10 @@ mod tests {
         for index in 1..=50_u64 {
             let base = i64::try_from(index - 1).unwrap() * 3;
             let header =
-                EntryHeader::describe(&batch_entry(index, 1, base, 3, &[0; 40]), Offset(base), Index::ZERO)
+                EntryHeader::for_entry(&batch_entry(index, 1, base, 3, &[0; 40]), Offset(base), Index::ZERO)
                     .unwrap();
             positions.push(segment.size_bytes);
-            segment.note(&header, 500);
+            segment.record_entry(&header, 500);
         }
         for (index, position) in (1..).zip(&positions) {
             let offset = Offset(i64::try_from(index - 1).unwrap() * 3 + 1);

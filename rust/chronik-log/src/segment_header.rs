@@ -9,7 +9,7 @@ use bytes::{BufMut, Bytes};
 use chronik_wire::types::Offset;
 
 use crate::entry::EntryLocation;
-use crate::{Index, Term, sealed};
+use crate::{Index, Term, checksummed};
 
 /// Bytes before the first entry of a segment.
 pub(crate) const SEGMENT_HEADER_BYTES: usize = 48;
@@ -28,13 +28,13 @@ pub(crate) struct SegmentHeader {
 
 impl SegmentHeader {
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = sealed::begin(MAGIC, SEGMENT_HEADER_BYTES);
+        let mut out = checksummed::begin(MAGIC, SEGMENT_HEADER_BYTES);
         out.put_u32(VERSION);
         out.put_u64(self.first_index.0);
         out.put_i64(self.base_offset.0);
         out.put_u64(self.previous_term.0);
         out.put_u64(self.generation);
-        sealed::seal(&mut out);
+        checksummed::finish(&mut out);
         out.freeze()
     }
 
@@ -48,8 +48,8 @@ impl SegmentHeader {
         if raw[8..12] != crc32c::crc32c(&raw[12..]).to_be_bytes() {
             return Err("segment header has a CRC mismatch");
         }
-        let field = |at: usize, length: usize| {
-            raw[at..at + length].iter().fold(0_u64, |value, byte| value << 8 | u64::from(*byte))
+        let field = |position: usize, length: usize| {
+            raw[position..position + length].iter().fold(0_u64, |value, byte| value << 8 | u64::from(*byte))
         };
         if field(12, 4) != u64::from(VERSION) {
             return Err("segment version is unknown");

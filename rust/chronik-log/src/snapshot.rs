@@ -11,7 +11,7 @@ use chronik_wire::types::Offset;
 use crate::disk::Disk;
 use crate::error::LogError;
 use crate::limits::SNAPSHOT_BYTES_MAX;
-use crate::{Index, Term, sealed};
+use crate::{Index, Term, checksummed};
 
 const MAGIC: [u8; 8] = *b"CHRONSNP";
 const HEADER_BYTES: usize = 68;
@@ -45,7 +45,7 @@ impl Snapshot {
     /// One blob with a CRC, for the disk and for the wire.
     pub fn encode(&self) -> Bytes {
         let bytes = HEADER_BYTES + self.conf_state.len() + self.state_machine.len() + self.prefix.len();
-        let mut out = sealed::begin(MAGIC, bytes);
+        let mut out = checksummed::begin(MAGIC, bytes);
         out.put_u64(self.index.0);
         out.put_u64(self.term.0);
         out.put_i64(self.next_offset.0);
@@ -57,7 +57,7 @@ impl Snapshot {
         out.put_slice(&self.conf_state);
         out.put_slice(&self.state_machine);
         out.put_slice(&self.prefix);
-        sealed::seal(&mut out);
+        checksummed::finish(&mut out);
         out.freeze()
     }
 
@@ -67,7 +67,7 @@ impl Snapshot {
     }
 
     /// The CRC in the header of an encoded snapshot, unverified; `None` if the bytes are too short to have one.
-    pub fn stated_crc(encoded: &[u8]) -> Option<u32> {
+    pub fn header_crc(encoded: &[u8]) -> Option<u32> {
         encoded.get(MAGIC.len()..)?.first_chunk().copied().map(u32::from_be_bytes)
     }
 
@@ -76,7 +76,7 @@ impl Snapshot {
     /// # Errors
     /// The bytes are no snapshot, or not a whole one.
     pub fn decode(bytes: &Bytes) -> Result<Snapshot, DecodeError> {
-        let mut reader = sealed::open("snapshot", MAGIC, bytes)?;
+        let mut reader = checksummed::open("snapshot", MAGIC, bytes)?;
         let (index, term) = (Index(reader.read_u64()?), Term(reader.read_u64()?));
         let (next_offset, log_start) = (Offset(reader.read_i64()?), Offset(reader.read_i64()?));
         let lengths = [reader.read_u64()?, reader.read_u64()?, reader.read_u64()?];
@@ -89,16 +89,16 @@ impl Snapshot {
 
 /// What stays in memory of a snapshot on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SnapshotMark {
+pub(crate) struct SnapshotMetadata {
     pub(crate) index: Index,
     pub(crate) term: Term,
     pub(crate) next_offset: Offset,
     pub(crate) log_start: Offset,
 }
 
-impl From<&Snapshot> for SnapshotMark {
+impl From<&Snapshot> for SnapshotMetadata {
     fn from(snapshot: &Snapshot) -> Self {
-        SnapshotMark {
+        SnapshotMetadata {
             index: snapshot.index,
             term: snapshot.term,
             next_offset: snapshot.next_offset,
@@ -117,17 +117,22 @@ pub(crate) fn parse_file_name(name: &str) -> Option<Index> {
 
 /// Who stores a snapshot. Each has a temporary name of its own, since two may store the same one at a time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Writer {
+pub(crate) enum SnapshotWriter {
     Log,
     SegmentJob,
     SnapshotJob,
 }
 
 /// Writes a snapshot so that it is there whole, or not at all.
-pub(crate) fn store(disk: &dyn Disk, dir: &str, snapshot: &Snapshot, writer: Writer) -> Result<(), LogError> {
+pub(crate) fn store(
+    disk: &dyn Disk,
+    dir: &str,
+    snapshot: &Snapshot,
+    writer: SnapshotWriter,
+) -> Result<(), LogError> {
     let name = file_name(snapshot.index);
     let temporary = &format!("{name}.{}{TEMPORARY_SUFFIX}", writer as u8);
-    let file = disk.create_anew(dir, temporary)?;
+    let file = disk.create_or_replace(dir, temporary)?;
     let written = file.append(&[snapshot.encode()]).and_then(|_| file.sync());
     if let Err(error) = written {
         disk.remove(dir, temporary)?;
@@ -173,12 +178,12 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_survives_the_round_trip_and_no_damage_does() {
+    fn snapshot_round_trips_and_corruption_is_detected() {
         let bytes = snapshot().encode();
         assert_eq!(Snapshot::decode(&bytes).unwrap(), snapshot());
         assert_eq!(bytes[..12], *b"CHRONSNPV\x8e\xe75", "its crc covers the rest");
-        for cut in 0..bytes.len() {
-            assert!(Snapshot::decode(&bytes.slice(..cut)).is_err());
+        for length in 0..bytes.len() {
+            assert!(Snapshot::decode(&bytes.slice(..length)).is_err());
         }
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes.to_vec();
@@ -188,14 +193,17 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_leaves_nothing_behind() {
+    fn failed_store_on_full_disk_leaves_no_file() {
         let disk = MemDisk::new();
         disk.create_dir("p").unwrap();
         disk.set_quota(Some(10));
-        assert!(matches!(store(&disk, "p", &snapshot(), Writer::Log), Err(LogError::DiskFull { .. })));
+        assert!(matches!(
+            store(&disk, "p", &snapshot(), SnapshotWriter::Log),
+            Err(LogError::DiskFull { .. })
+        ));
         assert!(disk.list("p").unwrap().is_empty());
         disk.set_quota(None);
-        store(&disk, "p", &snapshot(), Writer::Log).unwrap();
+        store(&disk, "p", &snapshot(), SnapshotWriter::Log).unwrap();
         assert_eq!(load(&disk, "p", Index(40)).unwrap(), snapshot());
         assert_eq!(disk.list("p").unwrap(), [file_name(Index(40))]);
     }

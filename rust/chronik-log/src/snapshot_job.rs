@@ -10,7 +10,7 @@ use parking_lot::{RwLock, RwLockReadGuard};
 use crate::compaction::PrefixId;
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::error::LogError;
-use crate::snapshot::{self, Snapshot, SnapshotMark, Writer};
+use crate::snapshot::{self, Snapshot, SnapshotMetadata, SnapshotWriter};
 
 /// Work for one log. May be dropped at any time: opening the log removes what is left, and snapshots are taken again
 /// when their entries are applied again.
@@ -19,19 +19,19 @@ pub struct SnapshotJob {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
     /// Until that is done.
-    pub(crate) sync: Option<SyncFirst>,
+    pub(crate) sync: Option<SyncBeforeRemoval>,
     pub(crate) leftovers: VecDeque<String>,
     /// Another log may have the directory once this one is closed, with files of the same names.
     pub(crate) log_is_open: Arc<RwLock<bool>>,
     pub(crate) snapshots: VecDeque<Snapshot>,
     pub(crate) synced_prefix: Option<PrefixId>,
-    pub(crate) stored: Vec<SnapshotMark>,
+    pub(crate) stored: Vec<SnapshotMetadata>,
 }
 
 /// What is synced before any file goes, with the directory: it names the snapshot and the manifest that take their
 /// place.
 #[derive(Debug)]
-pub(crate) struct SyncFirst {
+pub(crate) struct SyncBeforeRemoval {
     /// It says where the log begins.
     pub(crate) state: Arc<dyn DiskFile>,
     /// The compacted prefix that is durable then, if that is news.
@@ -40,28 +40,28 @@ pub(crate) struct SyncFirst {
 
 /// What became of a job, for [`finish_snapshot_job`](crate::PartitionLog::finish_snapshot_job).
 #[derive(Debug)]
-pub struct SnapshotReport {
+pub struct SnapshotJobReport {
     pub(crate) synced_prefix: Option<PrefixId>,
     /// Files that are still there.
     pub(crate) leftovers: VecDeque<String>,
-    pub(crate) stored: Vec<SnapshotMark>,
+    pub(crate) stored: Vec<SnapshotMetadata>,
     pub(crate) result: Result<(), LogError>,
 }
 
 impl SnapshotJob {
     /// Syncs, or removes or stores one file; blocks on the disk. The report, once it is over.
-    pub fn step(&mut self) -> Option<SnapshotReport> {
-        let result = self.do_next();
+    pub fn step(&mut self) -> Option<SnapshotJobReport> {
+        let result = self.run_next_operation();
         if result.is_ok() && *self.log_is_open() && !(self.leftovers.is_empty() && self.snapshots.is_empty())
         {
             return None;
         }
         let (leftovers, stored) = (std::mem::take(&mut self.leftovers), std::mem::take(&mut self.stored));
-        Some(SnapshotReport { synced_prefix: self.synced_prefix, leftovers, stored, result })
+        Some(SnapshotJobReport { synced_prefix: self.synced_prefix, leftovers, stored, result })
     }
 
     /// Removals come first: a full disk has no room for a snapshot before.
-    fn do_next(&mut self) -> Result<(), LogError> {
+    fn run_next_operation(&mut self) -> Result<(), LogError> {
         if let Some(sync) = self.sync.take().filter(|_| !is_injected(Mutant::SegmentsGoFirst)) {
             self.disk.sync_dir(&self.dir)?;
             sync.state.sync()?;
@@ -70,8 +70,8 @@ impl SnapshotJob {
             self.remove(name)?;
             self.leftovers.pop_front();
         } else if let Some(snapshot) = self.snapshots.pop_front() {
-            snapshot::store(&*self.disk, &self.dir, &snapshot, Writer::SnapshotJob)?;
-            self.stored.push(SnapshotMark::from(&snapshot));
+            snapshot::store(&*self.disk, &self.dir, &snapshot, SnapshotWriter::SnapshotJob)?;
+            self.stored.push(SnapshotMetadata::from(&snapshot));
         }
         Ok(())
     }

@@ -3,34 +3,34 @@
 //! All its points are in memory until the segment's index file is written. From then on there is one for every
 //! [`BLOCK_POINTS`], and the others are read from that file when they are asked for. Must not know what an entry is.
 
-use crate::index_file::{BLOCK_POINTS, IndexFile, Point};
+use crate::index_file::{BLOCK_POINTS, IndexFile, IndexPoint};
 
 /// The index of one segment.
 #[derive(Debug, Default)]
 pub(crate) struct SparseIndex {
-    points: Vec<Point>,
+    points: Vec<IndexPoint>,
     /// Holds what is not in memory.
     file: Option<IndexFile>,
 }
 
 impl SparseIndex {
     /// The index of a segment whose `file` holds all points; `first_of_blocks` are those that stay in memory.
-    pub(crate) fn stored(first_of_blocks: Vec<Point>, file: IndexFile) -> SparseIndex {
+    pub(crate) fn backed_by_file(first_of_blocks: Vec<IndexPoint>, file: IndexFile) -> SparseIndex {
         SparseIndex { points: first_of_blocks, file: Some(file) }
     }
 
     /// The index of a segment that goes on: all points that `file` holds, in memory. `None` if they cannot be read.
-    pub(crate) fn continued(file: &IndexFile) -> Option<SparseIndex> {
-        Some(SparseIndex { points: file.all()?, file: None })
+    pub(crate) fn load_into_memory(file: &IndexFile) -> Option<SparseIndex> {
+        Some(SparseIndex { points: file.read_all_points()?, file: None })
     }
 
     /// Whether an entry at `position` gets a point.
-    pub(crate) fn is_due(&self, position: u64, interval_bytes: u32) -> bool {
+    pub(crate) fn needs_point_at(&self, position: u64, interval_bytes: u32) -> bool {
         let last = self.points.last().map(|point| u64::from(point.position));
         last.is_none_or(|last| position - last >= u64::from(interval_bytes))
     }
 
-    pub(crate) fn push(&mut self, point: Point) {
+    pub(crate) fn push(&mut self, point: IndexPoint) {
         debug_assert!(self.file.is_none(), "a segment with an index file takes no more entries");
         if self.points.is_empty() {
             self.points.reserve_exact(1);
@@ -39,30 +39,30 @@ impl SparseIndex {
     }
 
     /// All points, while they are in memory.
-    pub(crate) fn all(&self) -> Option<&[Point]> {
+    pub(crate) fn all(&self) -> Option<&[IndexPoint]> {
         if self.file.is_none() { Some(&self.points) } else { None }
     }
 
     /// Whether the segment has its index file.
-    pub(crate) fn is_stored(&self) -> bool {
+    pub(crate) fn is_backed_by_file(&self) -> bool {
         self.file.is_some()
     }
 
     /// All points are in `file` now: memory keeps the first of each block.
-    pub(crate) fn store_in(&mut self, file: IndexFile) {
+    pub(crate) fn offload_to(&mut self, file: IndexFile) {
         self.points = self.points.iter().copied().step_by(BLOCK_POINTS).collect();
         self.file = Some(file);
     }
 
     /// The last point that `precedes` holds for; it does for those up to some point and for none behind it.
-    pub(crate) fn last(&self, precedes: impl Fn(&Point) -> bool) -> Option<Point> {
-        let last = |points: &[Point]| {
-            let behind = points.partition_point(&precedes);
-            behind.checked_sub(1).map(|at| (at, points[at]))
+    pub(crate) fn last(&self, precedes: impl Fn(&IndexPoint) -> bool) -> Option<IndexPoint> {
+        let last = |points: &[IndexPoint]| {
+            let count = points.partition_point(&precedes);
+            count.checked_sub(1).map(|at| (at, points[at]))
         };
         let (at, point) = last(&self.points)?;
         // A block that cannot be read costs a longer walk through the segment, and nothing else.
-        let block = self.file.as_ref().and_then(|file| file.block(at));
+        let block = self.file.as_ref().and_then(|file| file.read_block(at));
         Some(block.and_then(|block| last(&block)).map_or(point, |(_, point)| point))
     }
 }
@@ -93,14 +93,14 @@ mod tests {
             size_bytes: 4_000_000,
             max_timestamp: 7,
             first_timestamp: 6,
-            last_entry_at: 3_999_000,
-            last_entry: [5; 64],
+            last_entry_position: 3_999_000,
+            last_entry_header: [5; 64],
             terms: vec![],
         }
     }
 
     #[test]
-    fn an_index_file_keeps_its_bytes() {
+    fn index_file_format_is_stable() {
         let start = TermStart { term: Term(3), first_index: Index(11), start_offset: Offset(44) };
         let summary = SegmentSummary { terms: vec![start], ..summary() };
         let bytes = index_file::encode(&summary, &all_points()[..2]);
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn points_that_left_memory_are_found_in_the_file() {
+    fn offloaded_points_are_read_from_the_index_file() {
         let disk = MemDisk::new();
         disk.create_dir("p").unwrap();
         let mut index = SparseIndex::default();
@@ -120,13 +120,13 @@ mod tests {
         let bytes = index_file::encode(&summary, index.all().unwrap());
         disk.create("p", &name).unwrap().append(&[bytes]).unwrap();
         let disk: Arc<dyn Disk> = Arc::new(disk.clone());
-        index.store_in(IndexFile::of(Arc::clone(&disk), "p", name.clone(), &summary, POINTS as usize));
+        index.offload_to(IndexFile::new(Arc::clone(&disk), "p", name.clone(), &summary, POINTS as usize));
         assert_eq!(index.points.len(), 4, "one for each block");
         let (read, first_of_blocks, file) =
             index_file::load(&disk, "p", name.clone(), summary.id()).unwrap().unwrap();
         assert_eq!(read, summary);
 
-        for index in [index, SparseIndex::stored(first_of_blocks, file)] {
+        for index in [index, SparseIndex::backed_by_file(first_of_blocks, file)] {
             let last = |offset: u32| index.last(|point| point.offset_delta <= offset).unwrap().index_delta;
             for offset in 0..10 * POINTS {
                 assert_eq!(last(offset), offset / 10);
@@ -141,8 +141,8 @@ mod tests {
         }
     }
 
-    fn all_points() -> Vec<Point> {
-        let point = |at| Point {
+    fn all_points() -> Vec<IndexPoint> {
+        let point = |at| IndexPoint {
             index_delta: at,
             offset_delta: 10 * at,
             position: 4_000 * at,

@@ -91,14 +91,14 @@ impl LogState {
     }
 
     /// Sequence number and state of a slot; `None` if it was never written.
-    fn decode(at: usize, slot: &[u8]) -> Result<Option<(u64, LogState)>, &'static str> {
+    fn decode(slot_number: usize, slot: &[u8]) -> Result<Option<(u64, LogState)>, &'static str> {
         if slot.iter().all(|byte| *byte == 0) {
             return Ok(None);
         }
         if slot.len() != SLOT_BYTES || slot[..4] != MAGIC {
             return Err("state slot has an invalid magic number");
         }
-        if slot[4..8] != slot_crc(at, &slot[FIELDS_START..]).to_be_bytes() {
+        if slot[4..8] != slot_crc(slot_number, &slot[FIELDS_START..]).to_be_bytes() {
             return Err("state slot has a CRC mismatch");
         }
         let mut fields = [0_u64; 8];
@@ -127,7 +127,7 @@ pub(crate) struct StateFile {
     /// Slot of the newest state.
     newest: usize,
     /// Whether the newest state was handed to a sync, so that its slot must be left alone.
-    handed_out: bool,
+    is_newest_protected: bool,
 }
 
 impl StateFile {
@@ -145,7 +145,7 @@ impl StateFile {
         }
         let newest = newest_slot(&*file, dir)?;
         let (sequence, state, newest) = newest.unwrap_or_default();
-        Ok((StateFile { file: Some(file), sequence, newest, handed_out: true }, state))
+        Ok((StateFile { file: Some(file), sequence, newest, is_newest_protected: true }, state))
     }
 
     /// Whether there is a file on disk.
@@ -170,8 +170,8 @@ impl StateFile {
     }
 
     /// The same for a state that promises no more than the one before. Skipped while the file has another hard link.
-    pub(crate) fn write_unpromised(&mut self, state: &LogState) -> Result<(), DiskError> {
-        self.write_slot(state, |file, position, slot| file.write_unpromised_at(position, slot))
+    pub(crate) fn write_best_effort(&mut self, state: &LogState) -> Result<(), DiskError> {
+        self.write_slot(state, |file, position, slot| file.write_best_effort_at(position, slot))
     }
 
     fn write_slot(
@@ -180,18 +180,18 @@ impl StateFile {
         write: fn(&dyn DiskFile, u64, &[u8]) -> Result<bool, DiskError>,
     ) -> Result<(), DiskError> {
         let Some(file) = &self.file else { return Ok(()) };
-        let slot = if self.handed_out { (self.newest + 1) % SLOTS } else { self.newest };
+        let slot = if self.is_newest_protected { (self.newest + 1) % SLOTS } else { self.newest };
         if write(&**file, slot_position(slot), &state.encode(slot, self.sequence + 1))? {
             self.sequence += 1;
             self.newest = slot;
-            self.handed_out = false;
+            self.is_newest_protected = false;
         }
         Ok(())
     }
 
     /// The file, for a sync; from here on the newest state is left alone.
-    pub(crate) fn hand_out(&mut self) -> Option<Arc<dyn DiskFile>> {
-        self.handed_out = true;
+    pub(crate) fn prepare_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
+        self.is_newest_protected = true;
         self.file.clone()
     }
 }
@@ -218,7 +218,7 @@ pub fn lacks_last_segment_record(disk: &dyn Disk, dir: &str) -> Result<bool, Log
 /// Replaces the state file of a closed log by one that holds only `state`, atomically and durably.
 pub(crate) fn replace(disk: &dyn Disk, dir: &str, state: &LogState) -> Result<(), DiskError> {
     let temporary = format!("{STATE_FILE}{TEMPORARY_SUFFIX}");
-    let file = disk.create_anew(dir, &temporary)?;
+    let file = disk.create_or_replace(dir, &temporary)?;
     file.write_at(slot_position(0), &state.encode(0, 1))?;
     file.sync()?;
     disk.rename(dir, &temporary, STATE_FILE)?;
@@ -272,7 +272,7 @@ mod tests {
         LogState { hard: HardState { term: Term(term), vote: 2, commit: Index(term) }, ..LogState::default() }
     }
 
-    fn created(disk: &MemDisk) -> StateFile {
+    fn create_state_file(disk: &MemDisk) -> StateFile {
         disk.create_dir("p").unwrap();
         let mut file = StateFile::default();
         file.create(disk, "p").unwrap();
@@ -287,32 +287,32 @@ mod tests {
     #[test]
     fn the_newest_completed_state_is_read_back() {
         let disk = MemDisk::new();
-        let mut file = created(&disk);
+        let mut file = create_state_file(&disk);
         assert_eq!(reopen(&disk).unwrap(), LogState::default());
         for term in 1..10 {
             file.write(&state(term)).unwrap();
             assert_eq!(reopen(&disk).unwrap(), state(term));
             if term % 3 == 0 {
-                file.hand_out().unwrap().sync().unwrap();
+                file.prepare_sync().unwrap().sync().unwrap();
             }
         }
     }
 
     #[test]
-    fn a_slot_keeps_its_bytes() {
+    fn slot_format_is_stable() {
         let slot = state(3).encode(1, 9);
         assert_eq!(slot[..8], *b"CHST\xca\x0c\x84W", "its crc covers the rest");
         assert_eq!(LogState::decode(1, &slot), Ok(Some((9, state(3)))));
     }
 
     #[test]
-    fn a_power_cut_never_loses_the_synced_state() {
+    fn power_failure_never_loses_the_synced_state() {
         for seed in 0..100 {
             let disk = MemDisk::new();
-            let mut file = created(&disk);
+            let mut file = create_state_file(&disk);
             for term in 1..=seed % 7 + 1 {
                 file.write(&state(term)).unwrap();
-                file.hand_out().unwrap().sync().unwrap();
+                file.prepare_sync().unwrap().sync().unwrap();
             }
             for term in 50..50 + seed % 5 {
                 file.write(&state(term)).unwrap();
@@ -324,12 +324,12 @@ mod tests {
     }
 
     #[test]
-    fn a_read_that_lands_in_the_other_slot_is_damage() {
+    fn slot_copied_to_the_other_position_is_corruption() {
         let disk = MemDisk::new();
-        let mut file = created(&disk);
+        let mut file = create_state_file(&disk);
         for term in 1..3 {
             file.write(&state(term)).unwrap();
-            file.hand_out().unwrap().sync().unwrap();
+            file.prepare_sync().unwrap().sync().unwrap();
         }
         let older = disk.open("p", STATE_FILE).unwrap().read_at(0, SLOT_BYTES, SLOT_BYTES).unwrap();
         disk.open("p", STATE_FILE).unwrap().write_at(SLOT_STRIDE_BYTES, &older).unwrap();
@@ -337,12 +337,12 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_bit_is_reported_and_no_older_state_taken_instead() {
+    fn flipped_bit_is_an_error_without_fallback_to_the_older_slot() {
         let disk = MemDisk::new();
-        let mut file = created(&disk);
+        let mut file = create_state_file(&disk);
         for term in 1..3 {
             file.write(&state(term)).unwrap();
-            file.hand_out().unwrap().sync().unwrap();
+            file.prepare_sync().unwrap().sync().unwrap();
         }
         for byte in 0..SLOT_BYTES as u64 {
             assert!(disk.flip_bit("p", STATE_FILE, SLOT_STRIDE_BYTES + byte, 3));

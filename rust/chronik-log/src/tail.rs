@@ -12,12 +12,12 @@ use crate::{Entry, Index};
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 #[derive(Debug, Default)]
-pub(crate) struct Tail {
+pub(crate) struct TailCache {
     entries: VecDeque<Entry>,
     bytes: usize,
 }
 
-impl Tail {
+impl TailCache {
     /// Bytes held.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
@@ -42,7 +42,7 @@ impl Tail {
 
     /// Lets go of everything.
     pub(crate) fn clear(&mut self) {
-        *self = Tail::default();
+        *self = TailCache::default();
     }
 
     /// Forgets the entries from `index` on.
@@ -101,12 +101,12 @@ mod tests {
     use crate::testing::batch_entry;
 
     /// What each entry of the test costs.
-    fn each() -> usize {
+    fn bytes_per_entry() -> usize {
         cost(&batch_entry(1, 1, 0, 2, &[0; 39]))
     }
 
-    fn tail(budget_bytes: usize) -> Tail {
-        let mut tail = Tail::default();
+    fn tail(budget_bytes: usize) -> TailCache {
+        let mut tail = TailCache::default();
         for index in 1..=10_u64 {
             let base = i64::try_from(index - 1).unwrap() * 2;
             tail.push(batch_entry(index, 1, base, 2, &[0; 39]), budget_bytes);
@@ -115,24 +115,24 @@ mod tests {
     }
 
     #[test]
-    fn the_budget_holds_and_the_last_entry_stays() {
-        let each = each();
-        assert_eq!(tail(4 * each).first_index(), Some(Index(7)));
-        assert_eq!(tail(4 * each).bytes(), 4 * each);
+    fn cache_stays_within_budget_but_keeps_the_last_entry() {
+        let entry_bytes = bytes_per_entry();
+        assert_eq!(tail(4 * entry_bytes).first_index(), Some(Index(7)));
+        assert_eq!(tail(4 * entry_bytes).bytes(), 4 * entry_bytes);
         assert_eq!(tail(0).first_index(), Some(Index(10)));
     }
 
     #[test]
     fn entries_are_found_by_index_and_by_offset() {
         let mut tail = tail(usize::MAX);
-        tail.shrink(6 * each());
+        tail.shrink(6 * bytes_per_entry());
         assert!(tail.get(Index(4)).is_none());
         assert_eq!(tail.get(Index(5)).unwrap().base_offset, Offset(8));
         assert_eq!(tail.iter_from(Index(9)).count(), 2);
         assert_eq!(tail.iter_from(Index(4)).count(), 0);
         assert_eq!(tail.iter_from_offset(Offset(9)).next().unwrap().index, Index(5));
         tail.truncate_from(Index(6));
-        assert_eq!(tail.bytes(), each());
+        assert_eq!(tail.bytes(), bytes_per_entry());
         tail.truncate_from(Index(5));
         assert_eq!((tail.bytes(), tail.first_index()), (0, None));
     }

@@ -58,7 +58,7 @@ impl TermTable {
     }
 
     /// The log begins with a compacted prefix: these terms, up to the entry at `index`, are those before it.
-    pub(crate) fn precede(&mut self, terms: &[TermStart], index: Index) {
+    pub(crate) fn prepend(&mut self, terms: &[TermStart], index: Index) {
         let known = terms.iter().filter(|start| start.first_index <= index).copied();
         let last = known.clone().last().map_or(Term::ZERO, |start| start.term);
         self.starts.retain(|start| start.term > last);
@@ -66,17 +66,17 @@ impl TermTable {
     }
 
     /// The terms that began below `offset`.
-    pub(crate) fn begun_below(&self, offset: Offset) -> Vec<TermStart> {
+    pub(crate) fn starts_below(&self, offset: Offset) -> Vec<TermStart> {
         self.starts.iter().filter(|start| start.start_offset < offset).copied().collect()
     }
 
     /// The terms that began with an entry between `first` and before `next`.
-    pub(crate) fn begun_between(&self, first: Index, next: Index) -> Vec<TermStart> {
+    pub(crate) fn starts_between(&self, first: Index, next: Index) -> Vec<TermStart> {
         self.starts.iter().filter(|start| (first..next).contains(&start.first_index)).copied().collect()
     }
 
     /// Notes an appended entry.
-    pub(crate) fn note(&mut self, term: Term, index: Index, offset: Offset) {
+    pub(crate) fn record_entry(&mut self, term: Term, index: Index, offset: Offset) {
         let last = self.starts.last().map_or(Term::ZERO, |start| start.term);
         assert!(term >= last, "entry {index} of term {term} follows an entry of term {last}");
         if term > last || self.starts.is_empty() {
@@ -137,7 +137,7 @@ mod tests {
     fn table() -> TermTable {
         let mut table = TermTable::default();
         for (index, term) in (1..).zip([1, 1, 1, 1, 3, 3, 3, 3, 4, 4]) {
-            table.note(Term(term), Index(index), Offset(10 * (i64::try_from(index).unwrap() - 1)));
+            table.record_entry(Term(term), Index(index), Offset(10 * (i64::try_from(index).unwrap() - 1)));
         }
         table
     }
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_epoch_not_above_the_requested_one_answers() {
+    fn epoch_end_uses_largest_epoch_not_above_the_requested_one() {
         let table = table();
         assert_eq!(end(&table, 1, 10, 0), (1, 40));
         assert_eq!(end(&table, 2, 10, 0), (1, 40));
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn only_applied_entries_count() {
+    fn epoch_end_ignores_unapplied_entries() {
         let table = table();
         assert_eq!(end(&table, 4, 8, 0), (3, 80));
         assert_eq!(end(&table, 4, 6, 0), (3, 60));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn epochs_below_the_log_start_are_forgotten_whether_dropped_or_not() {
+    fn epochs_below_log_start_are_ignored_whether_dropped_or_not() {
         let mut dropped = table();
         dropped.drop_before(Index(4), Offset(45));
         for table in [table(), dropped] {
@@ -179,16 +179,16 @@ mod tests {
 
     #[test]
     fn epochs_of_a_compacted_prefix_are_known() {
-        let whole = table();
+        let complete = table();
         let mut restarted = TermTable::default();
         restarted.reset(Index(6), Term(3), Offset(60));
         for index in 7..=8 {
-            restarted.note(Term(3), Index(index), Offset(0));
+            restarted.record_entry(Term(3), Index(index), Offset(0));
         }
-        restarted.note(Term(4), Index(9), Offset(80));
-        restarted.precede(&whole.begun_below(Offset(60)), Index(6));
+        restarted.record_entry(Term(4), Index(9), Offset(80));
+        restarted.prepend(&complete.starts_below(Offset(60)), Index(6));
         for epoch in 0..6 {
-            assert_eq!(end(&restarted, epoch, 10, 0), end(&whole, epoch, 10, 0), "epoch {epoch}");
+            assert_eq!(end(&restarted, epoch, 10, 0), end(&complete, epoch, 10, 0), "epoch {epoch}");
         }
         restarted.drop_before(Index(6), Offset(30));
         assert_eq!(end(&restarted, 1, 10, 30), (1, 40), "records of term 1 are left");

@@ -29,13 +29,13 @@ fn append(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError>
     log.sync_now()
 }
 
-fn filled(root: &Path) -> PartitionLog {
+fn filled_log(root: &Path) -> PartitionLog {
     let mut log = open(root, "p");
     (1..=5).for_each(|index| append(&mut log, index, 1).unwrap());
     log
 }
 
-/// The indexes after those of `filled`, for as long as a test waits for the log to notice a change of its files.
+/// The indexes after those of `filled_log`, for as long as a test waits for the log to notice a change of its files.
 fn further_indexes() -> impl Iterator<Item = u64> {
     let started = Instant::now();
     (6..).take_while(move |_| started.elapsed() < Duration::from_secs(120))
@@ -47,14 +47,14 @@ fn contents(dir: &Path) -> BTreeMap<OsString, Vec<u8>> {
 }
 
 /// Links the files of `p` into `copy`.
-fn link(root: &Path) {
+fn link_backup(root: &Path) {
     fs::create_dir(root.join("copy")).unwrap();
     for name in contents(&root.join("p")).keys() {
         fs::hard_link(root.join("p").join(name), root.join("copy").join(name)).unwrap();
     }
 }
 
-fn segment(root: &Path) -> std::path::PathBuf {
+fn first_segment_path(root: &Path) -> std::path::PathBuf {
     root.join("p").join(contents(&root.join("p")).keys().next().unwrap())
 }
 
@@ -62,12 +62,12 @@ fn segment(root: &Path) -> std::path::PathBuf {
 fn a_hard_link_copy_of_a_closed_log_never_changes() {
     for (index, is_torn) in [(6, false), (3, false), (5, true)] {
         let root = tempfile::tempdir().unwrap();
-        drop(filled(root.path()));
+        drop(filled_log(root.path()));
         if is_torn {
-            let file = File::options().write(true).open(segment(root.path())).unwrap();
+            let file = File::options().write(true).open(first_segment_path(root.path())).unwrap();
             file.set_len(file.metadata().unwrap().len() - 1).unwrap();
         }
-        link(root.path());
+        link_backup(root.path());
         let before = contents(&root.path().join("copy"));
         append(&mut open(root.path(), "p"), index, 2).unwrap();
         assert!(contents(&root.path().join("copy")) == before, "after writing entry {index}");
@@ -80,8 +80,8 @@ fn a_hard_link_copy_of_a_closed_log_never_changes() {
 fn a_hard_link_copy_of_an_open_log_stops_growing_and_opens() {
     let root = tempfile::tempdir().unwrap();
     let started = Instant::now();
-    let mut log = filled(root.path());
-    link(root.path());
+    let mut log = filled_log(root.path());
+    link_backup(root.path());
     let rolled_at = further_indexes().find(|index| {
         append(&mut log, *index, 1).unwrap();
         log.segments().len() == 2
@@ -95,8 +95,8 @@ fn a_commit_index_alone_does_not_copy_a_linked_state_file() {
     use std::os::unix::fs::MetadataExt;
 
     let root = tempfile::tempdir().unwrap();
-    let mut log = filled(root.path());
-    link(root.path());
+    let mut log = filled_log(root.path());
+    link_backup(root.path());
     let before = contents(&root.path().join("copy"));
     let links = || fs::metadata(root.path().join("p/state")).unwrap().nlink();
     log.set_hard_state(HardState { commit: Index(4), ..log.hard_state() }, false).unwrap();
@@ -112,9 +112,13 @@ fn a_commit_index_alone_does_not_copy_a_linked_state_file() {
 fn writes_to_a_deleted_file_fail_as_corruption() {
     for deletes_state in [false, true] {
         let root = tempfile::tempdir().unwrap();
-        let mut log = filled(root.path());
-        fs::remove_file(if deletes_state { root.path().join("p/state") } else { segment(root.path()) })
-            .unwrap();
+        let mut log = filled_log(root.path());
+        fs::remove_file(if deletes_state {
+            root.path().join("p/state")
+        } else {
+            first_segment_path(root.path())
+        })
+        .unwrap();
         let error = further_indexes().find_map(|index| append(&mut log, index, 1).err()).unwrap();
         assert!(error.corrupt_file().is_some(), "{error}");
     }
@@ -124,8 +128,8 @@ fn writes_to_a_deleted_file_fail_as_corruption() {
 #[test]
 fn a_reader_does_not_see_the_truncation_of_a_log() {
     let root = tempfile::tempdir().unwrap();
-    let mut log = filled(root.path());
-    let reader = File::open(segment(root.path())).unwrap();
+    let mut log = filled_log(root.path());
+    let reader = File::open(first_segment_path(root.path())).unwrap();
     let length = reader.metadata().unwrap().len();
     append(&mut log, 2, 2).unwrap();
     assert_eq!(reader.metadata().unwrap().len(), length);

@@ -18,7 +18,7 @@ const WRITTEN: u64 = 18;
 #[derive(Clone, Debug)]
 enum Corruption {
     FlipBits { at: Vec<(u16, u8)> },
-    Cut { at: u16 },
+    Truncate { at: u16 },
     Zero { at: u16, length: u16 },
     Insert { at: u16, garbage: Vec<u8> },
     Remove,
@@ -28,7 +28,7 @@ enum Corruption {
 fn any_corruption() -> impl Strategy<Value = Corruption> {
     prop_oneof![
         prop::collection::vec((any::<u16>(), 0..8_u8), 1..4).prop_map(|at| Corruption::FlipBits { at }),
-        any::<u16>().prop_map(|at| Corruption::Cut { at }),
+        any::<u16>().prop_map(|at| Corruption::Truncate { at }),
         (any::<u16>(), 1..600_u16).prop_map(|(at, length)| Corruption::Zero { at, length }),
         (any::<u16>(), prop::collection::vec(any::<u8>(), 1..80))
             .prop_map(|(at, garbage)| Corruption::Insert { at, garbage }),
@@ -42,7 +42,7 @@ fn config() -> Arc<LogConfig> {
 }
 
 /// A log of which the first `SYNCED` entries are synced, and known to be by the later ones.
-fn written(disk: &MemDisk) -> Vec<Entry> {
+fn write_log(disk: &MemDisk) -> Vec<Entry> {
     let mut log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()).unwrap();
     for index in 1..=WRITTEN {
         let data = common::batch(log.log_end(), 2, 5, &vec![3; 40 + 5 * usize::try_from(index).unwrap()]);
@@ -78,7 +78,7 @@ fn apply(disk: &MemDisk, names: &[String], victim: usize, corruption: &Corruptio
                 bytes[position] ^= 1 << bit;
             }
         }
-        Corruption::Cut { at } => bytes.truncate(position(*at)),
+        Corruption::Truncate { at } => bytes.truncate(position(*at)),
         Corruption::Zero { at, length } => {
             let start = position(*at);
             let end = (start + usize::from(*length)).min(bytes.len());
@@ -103,12 +103,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1500, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_damaged_log_opens_with_all_that_was_synced_or_refuses(
+    fn corrupt_log_opens_with_all_synced_entries_or_is_rejected(
         victim in any::<prop::sample::Index>(),
         corruptions in prop::collection::vec(any_corruption(), 1..3),
     ) {
         let disk = MemDisk::new();
-        let entries = written(&disk);
+        let entries = write_log(&disk);
         let mut names = disk.list("topic-0").unwrap();
         names.retain(|name| name.ends_with(".log"));
         prop_assert!(names.len() > 3);
@@ -131,17 +131,17 @@ proptest! {
 }
 
 #[test]
-fn a_torn_turn_whose_later_sector_survived_is_cut_and_not_taken_for_damage() {
-    let mut holes = 0;
+fn torn_write_with_a_surviving_later_sector_is_truncated_not_rejected() {
+    let mut torn_tails = 0;
     for seed in 0..400 {
         let disk = MemDisk::new();
-        written(&disk);
+        write_log(&disk);
         disk.crash(UnsyncedPolicy::Torn { seed });
         let log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()).unwrap();
         assert!(log.last_index() >= Index(SYNCED), "seed {seed}");
-        holes += u32::from(log.recovery().cut_bytes > 0);
+        torn_tails += u32::from(log.recovery().truncated_bytes > 0);
     }
-    assert!(holes > 20, "only {holes} of the crashes left something to cut");
+    assert!(torn_tails > 20, "only {torn_tails} of the crashes left something to cut");
 }
 
 /// A record whose value is a copy of the log's own files, as a backup that somebody produces.
@@ -154,7 +154,7 @@ fn copy_of_the_log(disk: &MemDisk) -> Vec<u8> {
 }
 
 #[test]
-fn a_payload_that_holds_segments_does_not_turn_a_torn_tail_into_damage() {
+fn torn_payload_containing_segment_data_is_not_mistaken_for_corruption() {
     let config = Arc::new(LogConfig::default());
     let mut cut = 0;
     for seed in 0..100 {
@@ -177,7 +177,7 @@ fn a_payload_that_holds_segments_does_not_turn_a_torn_tail_into_damage() {
         let log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", Arc::clone(&config));
         let log = log.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         assert!(log.last_index() >= Index(10));
-        cut += u32::from(log.recovery().cut_bytes > 0);
+        cut += u32::from(log.recovery().truncated_bytes > 0);
     }
     assert!(cut > 20, "only {cut} of the crashes tore the copy");
 }
@@ -188,9 +188,9 @@ fn misdirect_next_read(disk: &MemDisk) {
 }
 
 #[test]
-fn a_misdirected_read_answers_the_truth_or_says_that_it_is_damaged() {
+fn misdirected_read_returns_correct_data_or_a_corruption_error() {
     let disk = MemDisk::new();
-    let entries = written(&disk);
+    let entries = write_log(&disk);
     let mut log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()).unwrap();
     log.clear_tail();
     let (mut rejected, mut served) = (0, 0);
@@ -227,7 +227,7 @@ fn a_misdirected_read_while_opening_loses_nothing_that_was_synced() {
     for skip in 0..12 {
         for misdirected in 0..20 {
             let disk = MemDisk::new();
-            let entries = written(&disk);
+            let entries = write_log(&disk);
             // The generator of the fault counts how often it was played.
             let file = disk.open("topic-0", "state").unwrap();
             for _ in 0..misdirected {
@@ -254,7 +254,7 @@ fn a_misdirected_read_while_opening_loses_nothing_that_was_synced() {
 }
 
 #[test]
-fn a_bit_that_flips_in_the_last_sync_is_never_taken_for_a_torn_tail() {
+fn bit_flip_in_the_last_synced_entry_is_not_mistaken_for_a_torn_tail() {
     let disk = MemDisk::new();
     let mut log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()).unwrap();
     for index in 1..=3 {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 #[cfg(target_os = "linux")]
-use chronik_log::disk::at_hand;
+use chronik_log::disk::read_non_blocking;
 use chronik_log::{
     Disk, DiskError, Entry, EntryKind, FileDisk, Index, LogConfig, LogError, Offset, PartitionLog, Term,
 };
@@ -20,7 +20,7 @@ use chronik_log::{
 const LIMITED_ROOT: &str = "CHRONIK_TEST_LIMITED_ROOT";
 
 #[test]
-fn an_append_of_many_pieces_arrives_in_order() {
+fn append_of_many_buffers_preserves_their_order() {
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
     disk.create_dir("p").unwrap();
@@ -65,7 +65,7 @@ fn many_files_share_few_descriptors() {
 }
 
 #[test]
-fn large_files_and_directories_are_gone_at_once_and_their_space_soon() {
+fn large_removals_unlink_immediately_and_free_space_in_the_background() {
     let large = [Bytes::from(vec![1; 20 << 20])];
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
@@ -91,7 +91,7 @@ fn large_files_and_directories_are_gone_at_once_and_their_space_soon() {
 }
 
 #[test]
-fn many_directories_only_lose_their_names_before_the_call_returns() {
+fn removing_many_directories_only_renames_them_before_returning() {
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
     // The thread waits for this reader, and so cannot have come to the directories.
@@ -113,7 +113,7 @@ fn many_directories_only_lose_their_names_before_the_call_returns() {
 }
 
 #[test]
-fn a_removed_file_is_whole_for_those_who_still_read_it() {
+fn removed_file_stays_intact_for_open_handles() {
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
     disk.create_dir("p").unwrap();
@@ -121,12 +121,12 @@ fn a_removed_file_is_whole_for_those_who_still_read_it() {
     reader.append(&[Bytes::from(vec![1; 20 << 20])]).unwrap();
     disk.remove("p", "a").unwrap();
     thread::scope(|scope| {
-        let given_back = scope.spawn(|| disk.finish_removals());
+        let removal = scope.spawn(|| disk.finish_removals());
         for _ in 0..20 {
             assert_eq!(reader.read_at((20 << 20) - 4, 4, 4).unwrap()[..], [1; 4]);
             thread::sleep(Duration::from_millis(5));
         }
-        assert!(!given_back.is_finished());
+        assert!(!removal.is_finished());
         drop(reader);
     });
 }
@@ -153,7 +153,7 @@ fn files_and_directories_are_created_renamed_listed_and_removed() {
 }
 
 #[test]
-fn a_log_in_files_is_read_back_cold() {
+fn file_backed_log_is_read_back_without_the_tail_cache() {
     let root = tempfile::tempdir().unwrap();
     let config = Arc::new(LogConfig { segment_bytes: 64 << 10, tail_bytes: 0, ..LogConfig::default() });
     let open = || {
@@ -204,12 +204,12 @@ fn append_until_disk_full(root: &Path) {
     log.sync_now().unwrap();
     drop(log);
     let log = PartitionLog::open(disk, "topic-0", Arc::default()).unwrap();
-    assert_eq!((log.last_index(), log.recovery().cut_bytes), (last, 0));
+    assert_eq!((log.last_index(), log.recovery().truncated_bytes), (last, 0));
     println!("refused after {last}");
 }
 
 #[test]
-fn a_file_that_may_not_grow_refuses_the_append_and_keeps_the_log_whole() {
+fn file_size_limit_rejects_the_append_and_leaves_the_log_intact() {
     if let Some(root) = std::env::var_os(LIMITED_ROOT) {
         return append_until_disk_full(Path::new(&root));
     }
@@ -265,7 +265,7 @@ fn run_limited(test: &str, limit: &str) -> String {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn a_reader_that_does_not_wait_names_what_to_fetch_and_finds_it_then() {
+fn non_blocking_read_reports_the_uncached_range_and_succeeds_after_prefetch() {
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
     disk.create_dir("p").unwrap();
@@ -275,15 +275,15 @@ fn a_reader_that_does_not_wait_names_what_to_fetch_and_finds_it_then() {
     file.sync().unwrap();
     let opened = std::fs::File::open(root.path().join("p/a")).unwrap();
     rustix::fs::fadvise(&opened, 0, None, rustix::fs::Advice::DontNeed).unwrap();
-    let read = || at_hand(|| file.read_at(300_000, 1_000, 1_000));
+    let read = || read_non_blocking(|| file.read_at(300_000, 1_000, 1_000));
     let mut missed = 0;
     // A system may take the memory away again at any time.
     let found = loop {
         let (found, cold) = read();
         let Some(bytes) = cold else { break found };
-        assert!(matches!(found, Err(DiskError::NotAtHand { .. })));
+        assert!(matches!(found, Err(DiskError::NotCached { .. })));
         missed += 1;
-        bytes.fetch(0);
+        bytes.prefetch(0);
     };
     assert_eq!(found.unwrap(), content[300_000..301_000]);
     println!("missed {missed} times");

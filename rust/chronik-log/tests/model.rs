@@ -87,15 +87,15 @@ struct Model {
     entries: Vec<Entry>,
     first_index: Index,
     first_offset: Offset,
-    before_term: Term,
+    previous_term: Term,
     log_start: Offset,
     /// Entries up to here survive any crash.
     durable_index: Index,
-    /// Hard states written, oldest first; those from `floor` on may be found after a crash.
-    written: Vec<HardState>,
-    floor: usize,
+    /// Hard states written, oldest first; those from `oldest_possible_state` on may be found after a crash.
+    hard_states: Vec<HardState>,
+    oldest_possible_state: usize,
     state_dirty: bool,
-    saved: BTreeMap<Index, Snapshot>,
+    snapshots: BTreeMap<Index, Snapshot>,
 }
 
 impl Model {
@@ -104,18 +104,18 @@ impl Model {
             entries: Vec::new(),
             first_index: Index(1),
             first_offset: Offset(0),
-            before_term: Term(0),
+            previous_term: Term(0),
             log_start: Offset(0),
             durable_index: Index(0),
-            written: vec![HardState::default()],
-            floor: 0,
+            hard_states: vec![HardState::default()],
+            oldest_possible_state: 0,
             state_dirty: false,
-            saved: BTreeMap::new(),
+            snapshots: BTreeMap::new(),
         }
     }
 
     fn hard(&self) -> HardState {
-        *self.written.last().unwrap()
+        *self.hard_states.last().unwrap()
     }
 
     fn last_index(&self) -> Index {
@@ -131,7 +131,7 @@ impl Model {
     }
 
     fn term(&self, index: Index) -> Term {
-        self.entry(index).map_or(self.before_term, |entry| entry.term)
+        self.entry(index).map_or(self.previous_term, |entry| entry.term)
     }
 
     fn offset_after(&self, index: Index) -> Offset {
@@ -145,7 +145,7 @@ impl Model {
 
     fn drop_before(&mut self, first_index: Index) {
         assert!(first_index >= self.first_index && first_index <= self.last_index().next());
-        self.before_term = self.term(first_index.prev());
+        self.previous_term = self.term(first_index.prev());
         self.first_offset = self.offset_after(first_index.prev());
         self.entries.drain(..usize::try_from(first_index.0 - self.first_index.0).unwrap());
         self.first_index = first_index;
@@ -173,7 +173,7 @@ impl Model {
     }
 }
 
-struct World {
+struct Harness {
     backing: Backing,
     config: Arc<LogConfig>,
     log: Option<PartitionLog>,
@@ -185,8 +185,8 @@ struct World {
     clock: i64,
 }
 
-impl World {
-    fn new(backing: Backing, segment_bytes: u64) -> World {
+impl Harness {
+    fn new(backing: Backing, segment_bytes: u64) -> Harness {
         let config = Arc::new(LogConfig {
             segment_bytes,
             index_interval_bytes: 200,
@@ -194,7 +194,7 @@ impl World {
             ..LogConfig::default()
         });
         let log = Some(PartitionLog::open(backing.disk(), "topic-0", Arc::clone(&config)).unwrap());
-        World { backing, config, log, model: Model::new(), syncing: Vec::new(), job: None, clock: 0 }
+        Harness { backing, config, log, model: Model::new(), syncing: Vec::new(), job: None, clock: 0 }
     }
 
     fn log(&mut self) -> &mut PartitionLog {
@@ -267,7 +267,7 @@ impl World {
             Op::Kill => self.restart(UnsyncedPolicy::Keep),
             Op::SwitchFsync => self.switch_fsync(),
         }
-        self.check();
+        self.check_bounds();
     }
 
     /// A new leader's entries may replace the last `back` uncommitted ones; where they begin.
@@ -323,17 +323,17 @@ impl World {
 
     fn write_hard_state(&mut self, hard: HardState, must_sync: bool) {
         self.log().set_hard_state(hard, must_sync).unwrap();
-        self.model.written.push(hard);
+        self.model.hard_states.push(hard);
         self.model.state_dirty |= must_sync && self.config.fsync;
     }
 
     fn begin_sync(&mut self) {
         let Some(batch) = self.log().take_sync() else {
-            assert!(!self.log().dirty() && !self.model.state_dirty);
+            assert!(!self.log().is_dirty() && !self.model.state_dirty);
             return;
         };
-        assert!(!self.log().dirty());
-        let state = self.model.state_dirty.then(|| self.model.written.len() - 1);
+        assert!(!self.log().is_dirty());
+        let state = self.model.state_dirty.then(|| self.model.hard_states.len() - 1);
         self.model.state_dirty = false;
         self.syncing.push((batch, self.model.last_index(), state));
     }
@@ -346,7 +346,7 @@ impl World {
         let done = batch.sync().unwrap();
         self.log().on_synced(done);
         self.model.durable_index = self.model.durable_index.max(through);
-        self.model.floor = self.model.floor.max(state.unwrap_or(0));
+        self.model.oldest_possible_state = self.model.oldest_possible_state.max(state.unwrap_or(0));
     }
 
     fn save_snapshot(&mut self, index: Index) {
@@ -356,10 +356,10 @@ impl World {
             return;
         }
         let snapshot = self.snapshot_at(index, self.model.term(index), self.model.offset_after(index));
-        let is_new = !self.model.saved.contains_key(&index);
+        let is_new = !self.model.snapshots.contains_key(&index);
         self.log().save_snapshot(&snapshot).unwrap();
         if is_new {
-            self.model.saved.insert(index, snapshot);
+            self.model.snapshots.insert(index, snapshot);
         }
         self.run_snapshot_jobs();
     }
@@ -396,13 +396,13 @@ impl World {
         self.model.entries.clear();
         self.model.first_index = index.next();
         self.model.first_offset = next_offset;
-        self.model.before_term = term;
+        self.model.previous_term = term;
         self.model.log_start = next_offset;
         self.model.durable_index = index;
-        self.model.written.push(hard);
-        self.model.floor = self.model.written.len() - 1;
-        self.model.saved.clear();
-        self.model.saved.insert(index, snapshot);
+        self.model.hard_states.push(hard);
+        self.model.oldest_possible_state = self.model.hard_states.len() - 1;
+        self.model.snapshots.clear();
+        self.model.snapshots.insert(index, snapshot);
     }
 
     fn switch_fsync(&mut self) {
@@ -412,7 +412,8 @@ impl World {
         self.model.state_dirty = false;
         self.syncing.clear();
         self.model.durable_index = if self.config.fsync { self.model.last_index() } else { Index(0) };
-        self.model.floor = if self.config.fsync { self.model.written.len() - 1 } else { 0 };
+        self.model.oldest_possible_state =
+            if self.config.fsync { self.model.hard_states.len() - 1 } else { 0 };
     }
 
     /// A power cut without fsync may take anything. The log must open with something that fits together, or
@@ -430,16 +431,16 @@ impl World {
             Err(error) => panic!("opening after {policy:?} without fsync: {error}"),
         };
         let first_index = log.first_index();
-        let saved = &self.model.saved;
+        let saved = &self.model.snapshots;
         let newest = log.newest_snapshot().unwrap().map_or(Index(0), |snapshot| snapshot.index);
         self.model = Model {
             entries: log.entries(first_index, log.last_index().next(), u64::MAX).unwrap(),
             first_index,
             first_offset: log.offset_after_index(first_index.prev()).unwrap(),
-            before_term: log.term(first_index.prev()).unwrap(),
+            previous_term: log.term(first_index.prev()).unwrap(),
             log_start: log.log_start(),
-            written: vec![log.hard_state()],
-            saved: saved.range(..=newest).map(|(index, snapshot)| (*index, snapshot.clone())).collect(),
+            hard_states: vec![log.hard_state()],
+            snapshots: saved.range(..=newest).map(|(index, snapshot)| (*index, snapshot.clone())).collect(),
             ..Model::new()
         };
         self.log = Some(log);
@@ -472,7 +473,7 @@ impl World {
         model.truncate_from(log.last_index().next());
 
         let hard = log.hard_state();
-        let possible = &model.written[model.floor..];
+        let possible = &model.hard_states[model.oldest_possible_state..];
         let term_of_entries = (model.term(log.last_index()), 0);
         let known = possible.iter().any(|written| (written.term, written.vote) == (hard.term, hard.vote));
         assert!(known || (hard.term, hard.vote) == term_of_entries, "{hard:?} is none of {possible:?}");
@@ -481,27 +482,27 @@ impl World {
 
         assert!(log.log_start() <= model.log_start && log.log_start() >= model.first_offset);
         model.log_start = log.log_start();
-        model.written = vec![hard];
-        model.floor = 0;
+        model.hard_states = vec![hard];
+        model.oldest_possible_state = 0;
         model.state_dirty = false;
         // Opening syncs what it read.
         model.durable_index = if self.config.fsync { log.last_index() } else { Index(0) };
         let newest = log.newest_snapshot().unwrap();
         let newest_index = newest.as_ref().map_or(Index(0), |snapshot| snapshot.index);
         assert!(newest_index <= hard.commit);
-        assert!(newest.is_none_or(|snapshot| model.saved.get(&snapshot.index) == Some(&snapshot)));
-        assert_eq!(model.saved.keys().next_back().copied().unwrap_or_default(), newest_index);
+        assert!(newest.is_none_or(|snapshot| model.snapshots.get(&snapshot.index) == Some(&snapshot)));
+        assert_eq!(model.snapshots.keys().next_back().copied().unwrap_or_default(), newest_index);
         self.log = Some(log);
         self.check_everything();
     }
 
     /// The cheap views, after every operation.
-    fn check(&mut self) {
+    fn check_bounds(&mut self) {
         let (log, model) = (self.log.as_ref().unwrap(), &self.model);
         assert_eq!((log.first_index(), log.last_index()), (model.first_index, model.last_index()));
         assert_eq!((log.log_start(), log.log_end()), (model.log_start, model.log_end()));
         assert_eq!(log.hard_state(), model.hard());
-        assert_eq!(log.term(model.first_index.prev()).unwrap(), model.before_term);
+        assert_eq!(log.term(model.first_index.prev()).unwrap(), model.previous_term);
         assert_eq!(log.offset_after_index(model.first_index.prev()).unwrap(), model.first_offset);
         let sizes: u64 = log.segments().iter().map(|segment| segment.size_bytes).sum();
         assert_eq!(log.size_bytes(), sizes);
@@ -531,28 +532,28 @@ impl World {
     }
 }
 
-fn run(backing: Backing, segment_bytes: u64, ops: &[Op]) -> World {
-    let mut world = World::new(backing, segment_bytes);
+fn run(backing: Backing, segment_bytes: u64, ops: &[Op]) -> Harness {
+    let mut harness = Harness::new(backing, segment_bytes);
     for op in ops {
-        world.run(op);
+        harness.run(op);
     }
-    world.check_everything();
-    world.restart(UnsyncedPolicy::Keep);
-    world
+    harness.check_everything();
+    harness.restart(UnsyncedPolicy::Keep);
+    harness
 }
 
 /// How many schedules to run; `PROPTEST_CASES` asks for more.
-fn cases(short: u32) -> ProptestConfig {
+fn case_config(default_cases: u32) -> ProptestConfig {
     let requested = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok());
     ProptestConfig {
-        cases: requested.unwrap_or(short),
+        cases: requested.unwrap_or(default_cases),
         failure_persistence: None,
         ..ProptestConfig::default()
     }
 }
 
 proptest! {
-    #![proptest_config(cases(400))]
+    #![proptest_config(case_config(400))]
 
     #[test]
     fn a_log_in_memory_behaves_like_the_model(
@@ -564,7 +565,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(cases(25))]
+    #![proptest_config(case_config(25))]
 
     #[test]
     fn a_log_in_files_behaves_like_the_model(
@@ -578,7 +579,7 @@ proptest! {
 }
 
 #[test]
-fn a_log_start_beyond_what_a_power_cut_left_does_not_come_back() {
+fn log_start_beyond_the_recovered_log_end_does_not_reappear() {
     let append = |sizes: &[(u8, u16)]| Op::Append { sizes: sizes.to_vec() };
     let ops = [
         append(&[(0, 0)]),

@@ -28,16 +28,16 @@ struct DurableState {
     /// Entries from `first_index` on that were synced; a truncation takes its part out before it begins.
     entries: Vec<Entry>,
     /// Last entry that may be there without a promise.
-    written: Index,
+    max_written: Index,
 }
 
 /// A log whose life is written down beside it.
-struct Life {
+struct Scenario {
     log: PartitionLog,
     durable: DurableState,
 }
 
-impl Life {
+impl Scenario {
     fn append(&mut self, from: u64, count: u64, term: u64) -> Result<(), LogError> {
         let last = Index(from - 1);
         self.durable.entries.retain(|entry| entry.index <= last);
@@ -48,11 +48,11 @@ impl Life {
             entries.push(Entry::new(Index(index), Term(term), EntryKind::Batch, data));
             end = Offset(end.0 + 2);
         }
-        self.durable.written = self.durable.written.max(Index(from + count - 1));
+        self.durable.max_written = self.durable.max_written.max(Index(from + count - 1));
         self.log.append(&entries)
     }
 
-    fn hard_state(&mut self, term: u64, vote: u64, commit: u64) -> Result<(), LogError> {
+    fn set_hard_state(&mut self, term: u64, vote: u64, commit: u64) -> Result<(), LogError> {
         let hard = HardState { term: Term(term), vote, commit: Index(commit) };
         self.log.set_hard_state(hard, true)
     }
@@ -67,7 +67,7 @@ impl Life {
     }
 
     /// Closed segments get their index files, and what an opening passed over is read.
-    fn finish_segments(&mut self) -> Result<(), LogError> {
+    fn run_segment_jobs(&mut self) -> Result<(), LogError> {
         while let Some(mut job) = self.log.begin_segment_job() {
             let report = std::iter::from_fn(|| Some(job.step(u64::MAX))).flatten().next().unwrap();
             self.log.finish_segment_job(report)?;
@@ -90,12 +90,12 @@ impl Life {
 
     /// Everything a log does: rolling, truncation over segments, snapshots, retention, replacement by a snapshot.
     fn run(&mut self) -> Result<(), LogError> {
-        self.hard_state(1, 1, 0)?;
+        self.set_hard_state(1, 1, 0)?;
         self.append(1, 4, 1)?;
         self.sync()?;
         self.append(5, 8, 1)?;
         self.sync()?;
-        self.finish_segments()?;
+        self.run_segment_jobs()?;
         self.append(13, 2, 1)?;
         // A sync is under way while its entries are replaced: it says nothing about the new ones.
         let in_flight = self.log.take_sync();
@@ -104,10 +104,10 @@ impl Life {
             let done = batch.sync()?;
             self.log.on_synced(done);
         }
-        self.hard_state(2, 3, 6)?;
+        self.set_hard_state(2, 3, 6)?;
         self.sync()?;
         self.append(11, 6, 2)?;
-        self.hard_state(2, 3, 12)?;
+        self.set_hard_state(2, 3, 12)?;
         self.sync()?;
         for segment in self.log.segments() {
             if segment.last_index < Index(12) {
@@ -126,7 +126,7 @@ impl Life {
         self.append(17, 3, 2)?;
         self.log.run_snapshot_jobs()?;
         self.sync()?;
-        self.finish_segments()?;
+        self.run_segment_jobs()?;
         let ahead = Snapshot {
             index: Index(30),
             term: Term(4),
@@ -136,10 +136,10 @@ impl Life {
             state_machine: Bytes::from(vec![2; 900]),
             prefix: Bytes::new(),
         };
-        self.hard_state(4, 0, 12)?;
+        self.set_hard_state(4, 0, 12)?;
         self.sync()?;
         self.durable.entries.clear();
-        self.durable.written = Index(30);
+        self.durable.max_written = Index(30);
         self.log.install_snapshot(&ahead)?;
         self.append(31, 5, 4)?;
         self.sync()
@@ -147,17 +147,17 @@ impl Life {
 }
 
 /// Runs the life until the power goes after so many changes. What was promised, and whether the life ended before.
-fn live(disk: &MemDisk, changes: u64) -> (DurableState, bool) {
-    let mut life = Life { log: open(disk).unwrap(), durable: DurableState::default() };
+fn run_until_power_cut(disk: &MemDisk, changes: u64) -> (DurableState, bool) {
+    let mut scenario = Scenario { log: open(disk).unwrap(), durable: DurableState::default() };
     disk.cut_power_after(changes);
-    let ended = match life.run() {
+    let completed = match scenario.run() {
         Ok(()) => true,
         Err(error) => {
-            assert!(disk.power_is_cut(), "after {changes} changes: {error}");
+            assert!(disk.is_power_cut(), "after {changes} changes: {error}");
             false
         }
     };
-    (life.durable, ended)
+    (scenario.durable, completed)
 }
 
 fn check(log: &PartitionLog, durable: &DurableState, context: &str) {
@@ -174,18 +174,18 @@ fn check(log: &PartitionLog, durable: &DurableState, context: &str) {
     if let Some(entry) = durable.entries.first().filter(|_| first > durable.first_index) {
         assert!(log.newest_snapshot().unwrap().is_some(), "{context}: {entry:?} went without a snapshot");
     }
-    assert!(last <= durable.written.max(Index(35)), "{context}");
+    assert!(last <= durable.max_written.max(Index(35)), "{context}");
     assert!(log.read(log.log_start(), log.log_end(), usize::MAX, true).is_ok(), "{context}");
 }
 
 #[test]
-fn no_moment_of_a_power_cut_costs_a_promise() {
-    let (mut changes, mut cut_tails) = (0, 0);
+fn power_cut_at_any_point_loses_no_synced_state() {
+    let (mut changes, mut torn_tails) = (0, 0);
     loop {
-        let (_, ended) = live(&MemDisk::new(), changes);
+        let (_, completed) = run_until_power_cut(&MemDisk::new(), changes);
         for seed in 0..SEEDS {
             let disk = MemDisk::new();
-            let (durable, _) = live(&disk, changes);
+            let (durable, _) = run_until_power_cut(&disk, changes);
             let policy = match seed {
                 0 => UnsyncedPolicy::Drop,
                 1 => UnsyncedPolicy::Keep,
@@ -195,7 +195,7 @@ fn no_moment_of_a_power_cut_costs_a_promise() {
             let context = format!("power cut after {changes} changes, {policy:?}");
             let mut log = open(&disk).unwrap_or_else(|error| panic!("{context}: {error}"));
             check(&log, &durable, &context);
-            cut_tails += u32::from(log.recovery().cut_bytes > 0);
+            torn_tails += u32::from(log.recovery().truncated_bytes > 0);
             // The log goes on from there, and a second cut while it opens again loses nothing either.
             let term = Term(log.hard_state().term.0 + 1);
             log.set_hard_state(HardState { term, vote: 2, ..log.hard_state() }, true).unwrap();
@@ -210,13 +210,13 @@ fn no_moment_of_a_power_cut_costs_a_promise() {
             let log = open(&disk).unwrap_or_else(|error| panic!("{context}, again: {error}"));
             assert_eq!((log.last_index(), log.hard_state().term), (last, term), "{context}, again");
         }
-        if ended {
+        if completed {
             break;
         }
         changes += 1;
     }
     assert!(changes > 60, "the life took only {changes} changes");
-    assert!(cut_tails > 100, "only {cut_tails} openings found a torn tail");
+    assert!(torn_tails > 100, "only {torn_tails} openings found a torn tail");
 }
 
 /// With its bug planted the scenario fails.
@@ -227,7 +227,7 @@ fn power_cuts_kill_their_bugs() {
 
     for mutant in [Mutant::SegmentNamesNotSynced, Mutant::CacheNotTruncated] {
         let planted = chronik_mutants::inject(mutant);
-        let outcome = std::panic::catch_unwind(no_moment_of_a_power_cut_costs_a_promise);
+        let outcome = std::panic::catch_unwind(power_cut_at_any_point_loses_no_synced_state);
         drop(planted);
         assert!(outcome.is_err(), "{} survives", mutant.name());
     }

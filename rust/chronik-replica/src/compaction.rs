@@ -64,7 +64,7 @@ impl CompactionState {
         rules: &CompactionRules,
         limit: Offset,
     ) -> Option<CompactionPlan> {
-        let allows_age = |age_ms: u64| log.config().allows_age(age_ms, now_ms);
+        let allows_age = |age_ms: u64| log.config().can_reach_age(age_ms, now_ms);
         if !allows_age(rules.min_lag_ms) {
             return None;
         }

@@ -42,7 +42,7 @@ mod waiter;
 
 pub use checksum::Checkpoint;
 pub use chronik_log::compaction::{CompactionRules, PrefixPosition};
-pub use chronik_log::{BatchAt, Index, Term};
+pub use chronik_log::{FoundBatch, Index, Term};
 pub use config::{
     Faults, GateMode, HostConfig, ReplicaSpec, StateMachine, StateMachineError, SyncMode, TopicSettings,
     VoterStatus,

@@ -26,7 +26,7 @@ pub struct SnapshotId {
 
 impl SnapshotId {
     pub(crate) fn from_encoded(index: Index, encoded: &[u8]) -> SnapshotId {
-        SnapshotId { index, length: encoded.len(), crc: Snapshot::stated_crc(encoded).unwrap_or_default() }
+        SnapshotId { index, length: encoded.len(), crc: Snapshot::header_crc(encoded).unwrap_or_default() }
     }
 }
 

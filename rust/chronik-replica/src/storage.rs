@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use chronik_log::disk::at_hand;
+use chronik_log::disk::read_non_blocking;
 use chronik_log::{ColdBytes, Index, LogError, PartitionLog, Term};
 use chronik_mutants::{Mutant, is_injected};
 use raft::eraftpb::{Entry, HardState, Snapshot};
@@ -126,7 +126,7 @@ impl Storage for LogStorage {
         // Only a campaign asks without a bound: it looks for membership changes among everything that is committed and
         // not applied. A replica campaigns only when there is no such entry, so any portion tells it as much.
         let max_bytes = max_size.into().unwrap_or(limits::APPEND_MESSAGE_BYTES_MAX);
-        if context.can_async() && !self.log.holds_in_memory(Index(low)) {
+        if context.can_async() && !self.log.is_cached_from(Index(low)) {
             self.disk_read_requested.set(true);
             if !self.may_read_for_follower.get() {
                 return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
@@ -136,7 +136,7 @@ impl Storage for LogStorage {
         let mut misses = self.cold.borrow_mut().misses.remove(&low).unwrap_or_default();
         // Whoever waits for the disk learns what is wrong with it.
         let is_blocking = !context.can_async() || misses >= limits::COLD_READ_TRIES_MAX;
-        let (read, cold) = if is_blocking { (read(), None) } else { at_hand(read) };
+        let (read, cold) = if is_blocking { (read(), None) } else { read_non_blocking(read) };
         if cold.is_some() && is_injected(Mutant::SlowReadIsCorruption) {
             self.record_fault(read.expect_err("what is not at hand was not read"));
             return Ok(Vec::new());

@@ -155,7 +155,7 @@ impl DiskFaultRun {
     fn flip_random_bit(&mut self, node: i32) {
         self.undo_bit_flip(node);
         let seed = self.world.random(100_000);
-        let scope = FileScope::everywhere().ending(".log");
+        let scope = FileScope::everywhere().with_suffix(".log");
         self.flipped_bit = self.world.node(node).disk.flip_random_bit(seed, &scope);
     }
 
@@ -178,7 +178,7 @@ impl DiskFaultRun {
     fn restart_with_corruption(&mut self, node: i32) {
         self.world.crash(node, UnsyncedPolicy::Drop);
         let seed = self.world.random(1_000);
-        let scope = FileScope::everywhere().ending(".log");
+        let scope = FileScope::everywhere().with_suffix(".log");
         self.world.node(node).disk.flip_random_bit(seed, &scope);
         self.reopen(node);
     }
@@ -208,7 +208,7 @@ impl DiskFaultRun {
         if self.corrupt_node == Some(node) {
             return;
         }
-        if !self.is_replica_running(node) || self.world.node(node).disk.power_is_cut() {
+        if !self.is_replica_running(node) || self.world.node(node).disk.is_power_cut() {
             self.world.node(node).disk.clear_faults();
             return self.restart(node);
         }
@@ -229,7 +229,7 @@ impl DiskFaultRun {
                 self.undo_bit_flip(node);
             }
             if self.corrupt_node != Some(node)
-                && (!self.is_replica_running(node) || self.world.node(node).disk.power_is_cut())
+                && (!self.is_replica_running(node) || self.world.node(node).disk.is_power_cut())
             {
                 self.restart(node);
             }
@@ -266,7 +266,7 @@ impl DiskFaultRun {
         }
         let fired = FAULTS
             .iter()
-            .map(|fault| self.world.nodes.values().map(|node| node.disk.faults_played(*fault)).sum::<u64>());
+            .map(|fault| self.world.nodes.values().map(|node| node.disk.faults_fired(*fault)).sum::<u64>());
         (fired.sum(), self.reads)
     }
 }

@@ -45,7 +45,7 @@ fn world_with_diverged_logs(first: &[&[&str]], second: &[&[&str]]) -> World {
     commit_with(&mut world, [1, 3], first);
     let term = replica(&world, 1).term();
     [1, 3].into_iter().for_each(|node| world.kill(node));
-    world.node(3).disk.load(&copy);
+    world.node(3).disk.restore(&copy);
     commit_with(&mut world, [2, 3], second);
     assert_eq!(replica(&world, 2).term(), term);
     world

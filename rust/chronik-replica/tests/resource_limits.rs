@@ -197,6 +197,6 @@ fn logs_do_not_stay_dirty_on_a_host_that_never_syncs() {
     for node in 1..=3 {
         let log = world.host(node).replica(KEY).unwrap().log();
         assert!(log.segments().len() > 5);
-        assert!(!log.dirty(), "files wait for a sync that never comes, and stay open");
+        assert!(!log.is_dirty(), "files wait for a sync that never comes, and stay open");
     }
 }

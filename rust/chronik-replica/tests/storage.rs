@@ -366,18 +366,18 @@ fn a_snapshot_keeps_the_producer_state_of_deleted_records() {
 #[test]
 fn a_snapshot_that_cannot_be_opened_now_is_sent_later() {
     let mut world = world_with_a_moved_log_start();
-    let scope = FileScope::everywhere().ending(".bin");
+    let scope = FileScope::everywhere().with_suffix(".bin");
     world.node(1).disk.inject(FaultPlan { fault: DiskFault::Open, scope, skip: 0, times: 2 });
     world.heal_network();
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
-    assert_eq!(world.node(1).disk.faults_played(DiskFault::Open), 2);
+    assert_eq!(world.node(1).disk.faults_fired(DiskFault::Open), 2);
     assert!(!world.view(1).stopped);
 }
 
 #[test]
 fn a_leader_that_cannot_read_its_snapshot_stops_and_its_successor_sends_one() {
     let mut world = world_with_a_moved_log_start();
-    let scope = FileScope::everywhere().ending(".bin");
+    let scope = FileScope::everywhere().with_suffix(".bin");
     world.node(1).disk.inject(FaultPlan { fault: DiskFault::Read, scope, skip: 0, times: 1 });
     world.heal_network();
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
@@ -658,7 +658,7 @@ fn world_with_an_unopened_replica(break_disk: impl FnOnce(&chronik_log::MemDisk)
 }
 
 fn corrupt_a_segment(disk: &chronik_log::MemDisk) {
-    disk.flip_random_bit(1, &FileScope::everywhere().ending(".log")).unwrap();
+    disk.flip_random_bit(1, &FileScope::everywhere().with_suffix(".log")).unwrap();
 }
 
 #[test]
@@ -798,10 +798,10 @@ fn world_with_a_failed_catch_up_read(fault: DiskFault) -> World {
     for _ in 0..10 {
         world.produce(1, batch(&[&kilobyte_value()])).unwrap();
     }
-    let scope = FileScope::everywhere().ending(".log");
+    let scope = FileScope::everywhere().with_suffix(".log");
     world.node(1).disk.inject(FaultPlan { fault, scope, skip: 0, times: 1 });
     world.restart(3);
-    world.tick_until("the fault", |world| world.nodes[&NodeId(1)].disk.faults_played(fault) == 1);
+    world.tick_until("the fault", |world| world.nodes[&NodeId(1)].disk.faults_fired(fault) == 1);
     world
 }
 
@@ -903,7 +903,7 @@ fn a_leader_reads_cold_entries_for_a_lagging_follower_without_blocking() {
     world.node(1).disk.inject(cold);
     world.heal_network();
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(100));
-    assert!(world.node(1).disk.faults_played(DiskFault::ColdRead) > 0);
+    assert!(world.node(1).disk.faults_fired(DiskFault::ColdRead) > 0);
 }
 
 #[test]
@@ -916,7 +916,7 @@ fn a_leader_stops_if_a_cold_read_for_a_follower_fails() {
     }
     // The bytes are never in memory, and the disk fails whoever waits for it.
     for fault in [DiskFault::ColdRead, DiskFault::Read] {
-        let scope = FileScope::everywhere().ending(".log");
+        let scope = FileScope::everywhere().with_suffix(".log");
         world.node(1).disk.inject(FaultPlan { fault, scope, skip: 0, times: u32::MAX });
     }
     world.heal_network();

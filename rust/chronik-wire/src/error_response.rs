@@ -19,7 +19,7 @@ pub enum TopicName {
 
 impl TopicName {
     /// What a request of the given kind names.
-    pub fn of(by_id: bool, name: &str, id: TopicId) -> TopicName {
+    pub fn new(by_id: bool, name: &str, id: TopicId) -> TopicName {
         if by_id { TopicName::Id(id) } else { TopicName::Name(name.to_owned()) }
     }
 

@@ -20,7 +20,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_log::{LogError, Members, NodeIdentity, StoredLevels};
+use chronik_log::{InitialMembers, LogError, NodeIdentity, StoredLevels};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -66,7 +66,7 @@ pub(crate) struct Bootstrap {
     identity: Option<NodeIdentity>,
     stage: Stage,
     /// New disks that have answered this incarnation of the designated node.
-    new_disks: Members,
+    new_disks: InitialMembers,
     /// The highest level that each of those nodes supports.
     max_levels: BTreeMap<NodeId, Level>,
     /// The highest level that this node supports.
@@ -91,7 +91,7 @@ impl Bootstrap {
             incarnation,
             identity: None,
             stage: Stage::New,
-            new_disks: Members::new(),
+            new_disks: InitialMembers::new(),
             max_levels: BTreeMap::new(),
             max_level,
             confirmed: BTreeSet::new(),
@@ -134,7 +134,7 @@ impl Bootstrap {
     }
 
     /// The list, as far as it is written down here, whether this node is on it or not.
-    pub(crate) fn initial_members(&self) -> Members {
+    pub(crate) fn initial_members(&self) -> InitialMembers {
         self.identity.as_ref().map(|identity| identity.members().clone()).unwrap_or_default()
     }
 
@@ -175,7 +175,7 @@ impl Bootstrap {
     }
 
     /// What this node says of itself: its disk, and the list if it has it. `None` before it looked at its disk.
-    pub(crate) fn statement(&self) -> Option<(DirectoryId, Members)> {
+    pub(crate) fn statement(&self) -> Option<(DirectoryId, InitialMembers)> {
         let identity = self.identity.as_ref()?;
         Some((identity.directory(), identity.members().clone()))
     }
@@ -189,7 +189,7 @@ impl Bootstrap {
         from: NodeId,
         incarnation: u64,
         directory: DirectoryId,
-        members: &Members,
+        members: &InitialMembers,
         levels: LevelReport,
     ) -> Result<Progress, LogError> {
         match self.stage {
@@ -213,7 +213,7 @@ impl Bootstrap {
 
     fn adopt_initial_members(
         &mut self,
-        members: &Members,
+        members: &InitialMembers,
         levels: StoredLevels,
     ) -> Result<Progress, LogError> {
         let Some(own) = self.directory() else { return Ok(Progress::Wait) };
@@ -252,7 +252,7 @@ impl Bootstrap {
         self.write(self.new_disks.clone(), StoredLevels::at(level))
     }
 
-    fn write(&mut self, members: Members, levels: StoredLevels) -> Result<(), LogError> {
+    fn write(&mut self, members: InitialMembers, levels: StoredLevels) -> Result<(), LogError> {
         self.levels().merged(levels).check(self.max_level)?;
         self.identity.as_mut().map_or(Ok(()), |identity| identity.set_members(members, levels))
     }

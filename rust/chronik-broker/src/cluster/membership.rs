@@ -6,7 +6,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_log::{Members, NodeIdentity};
+use chronik_log::{InitialMembers, NodeIdentity};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Host, ReplicaError, VoterStatus};
 use chronik_wire::types::{DirectoryId, NodeId};
@@ -76,7 +76,7 @@ impl Cluster {
         from: NodeId,
         incarnation: u64,
         directory: DirectoryId,
-        members: &Members,
+        members: &InitialMembers,
         levels: Option<LevelReport>,
     ) {
         let levels = levels.unwrap_or(LevelReport::RELEASE_0_1);

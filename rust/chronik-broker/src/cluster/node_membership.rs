@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_log::{Members, StoredLevels};
+use chronik_log::{InitialMembers, StoredLevels};
 use chronik_metadata::MetaImage;
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::{DirectoryId, NodeId};
@@ -63,7 +63,7 @@ impl NodeMembership {
     }
 
     /// The disks that the cluster was bootstrapped with; empty while this node does not know them.
-    pub fn initial_members(&self) -> Members {
+    pub fn initial_members(&self) -> InitialMembers {
         self.bootstrap(|bootstrap| bootstrap.initial_members())
     }
 

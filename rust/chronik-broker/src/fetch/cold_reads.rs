@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_log::disk::at_hand;
+use chronik_log::disk::read_non_blocking;
 use chronik_replica::Host;
 use chronik_wire::types::PartitionKey;
 
@@ -34,11 +34,11 @@ impl LogReader {
     {
         for tries in 0..limits::COLD_READ_TRIES_MAX {
             let task = read.clone();
-            let (found, cold) = self.hosts.with(key, move |host| at_hand(|| task(host))).await?;
+            let (found, cold) = self.hosts.with(key, move |host| read_non_blocking(|| task(host))).await?;
             let Some(bytes) = cold else { return Ok(found) };
             count(&self.counters.cold_reads);
             let ahead_bytes = limits::COLD_READ_BYTES << tries;
-            self.runtime.run_blocking(Box::new(move || bytes.fetch(ahead_bytes))).await;
+            self.runtime.run_blocking(Box::new(move || bytes.prefetch(ahead_bytes))).await;
         }
         // The memory is taken away as fast as it is filled: better slow than never.
         self.hosts.with(key, read).await

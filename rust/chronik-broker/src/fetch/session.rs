@@ -107,7 +107,7 @@ impl SessionCache {
         session.epoch = next_epoch(session.epoch);
         session.used_at = self.uses;
         for forgotten in &request.forgotten_topics_data {
-            let topic = TopicName::of(by_id, &forgotten.topic, forgotten.topic_id);
+            let topic = TopicName::new(by_id, &forgotten.topic, forgotten.topic_id);
             for partition in &forgotten.partitions {
                 session.partitions.shift_remove(&(topic.clone(), *partition));
             }
@@ -223,7 +223,7 @@ impl SessionCache {
 fn requested_partitions(request: &FetchRequest, by_id: bool) -> Vec<RequestedPartition> {
     let mut partitions = IndexMap::new();
     for topic in &request.topics {
-        let name = TopicName::of(by_id, &topic.topic, topic.topic_id);
+        let name = TopicName::new(by_id, &topic.topic, topic.topic_id);
         partitions.extend(
             topic.partitions.iter().map(|partition| ((name.clone(), partition.partition), partition.clone())),
         );

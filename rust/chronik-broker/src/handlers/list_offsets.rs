@@ -11,7 +11,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use chronik_log::BatchAt;
+use chronik_log::FoundBatch;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Host, Index};
 use chronik_wire::batch::{BatchView, first_record_since};
@@ -186,22 +186,22 @@ const fn known_since(timestamp: i64) -> i16 {
 }
 
 /// The first record of a batch, from the log start on, that is not older than `time`.
-fn first_at(batch: &BatchAt, log_start: Offset, time: i64) -> Option<Found> {
+fn first_at(batch: &FoundBatch, log_start: Offset, time: i64) -> Option<Found> {
     let view = BatchView::parse(batch.batch.clone()).ok()?;
     let (offset, timestamp) = first_record_since(&view, log_start, time).ok()??;
     Some((offset.0, timestamp, epoch(batch)))
 }
 
 /// The answer for a batch that was stored before records were looked at: they cannot be read, or its header was wrong.
-fn whole(batch: &BatchAt, log_start: Offset) -> Found {
+fn whole(batch: &FoundBatch, log_start: Offset) -> Found {
     (batch.base_offset.max(log_start).0, batch.max_timestamp, epoch(batch))
 }
 
-fn next_offset(batch: &BatchAt) -> Offset {
+fn next_offset(batch: &FoundBatch) -> Offset {
     BatchView::parse(batch.batch.clone()).map_or(batch.base_offset, |view| view.header().next_offset())
 }
 
-fn epoch(batch: &BatchAt) -> i32 {
+fn epoch(batch: &FoundBatch) -> i32 {
     i32::try_from(batch.term.0).unwrap_or(i32::MAX)
 }
 

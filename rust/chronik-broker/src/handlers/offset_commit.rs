@@ -57,7 +57,7 @@ async fn sort_out(
     let requested: Vec<_> = topics
         .iter()
         .flat_map(|topic| {
-            let name = TopicName::of(by_id, &topic.name, topic.topic_id);
+            let name = TopicName::new(by_id, &topic.name, topic.topic_id);
             topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
         })
         .collect();

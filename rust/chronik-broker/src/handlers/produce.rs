@@ -121,7 +121,7 @@ fn inject_errors(image: &MetaImage, faults: &Faults, results: &mut [(TopicName, 
 fn flatten(request: ProduceRequest, version: i16) -> (Vec<(TopicName, i32)>, Vec<Option<Bytes>>) {
     let (mut partitions, mut records) = (Vec::new(), Vec::new());
     for topic in request.topic_data {
-        let name = || TopicName::of(version >= BY_ID_FROM, &topic.name, topic.topic_id);
+        let name = || TopicName::new(version >= BY_ID_FROM, &topic.name, topic.topic_id);
         for partition in topic.partition_data {
             partitions.push((name(), partition.index));
             records.push(partition.records);

@@ -260,5 +260,5 @@ fn name(name: &str) -> TopicName {
 }
 
 fn name_or_id(name: &str, id: TopicId) -> TopicName {
-    TopicName::of(name.is_empty(), name, id)
+    TopicName::new(name.is_empty(), name, id)
 }

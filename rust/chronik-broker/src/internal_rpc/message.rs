@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_log::limits::IDENTITY_MEMBERS_MAX;
-use chronik_log::{DiskEpoch, Lineage, Members};
+use chronik_log::{DiskEpoch, InitialMembers, Lineage};
 use chronik_replica::{LeaderChange, ReplicaMessage};
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::level::Level;
@@ -112,7 +112,7 @@ pub enum NodeMessage {
         /// The sender's disk.
         directory: DirectoryId,
         /// The disks the cluster was bootstrapped with; empty from a disk that is new or not among them.
-        members: Members,
+        members: InitialMembers,
         /// The sender's levels; `None` from release 0.1.
         levels: Option<LevelReport>,
     },
@@ -512,7 +512,7 @@ fn read_list<T>(
     Ok(list)
 }
 
-fn read_members(reader: &mut Reader) -> Result<Members, PeerDecodeError> {
+fn read_members(reader: &mut Reader) -> Result<InitialMembers, PeerDecodeError> {
     let members = read_list(reader, "members", MEMBER_BYTES, |reader| {
         Ok((NodeId(reader.read_i32()?), DirectoryId(reader.read_u128()?)))
     })?;

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_log::{Disk, LogError, ReplicaId, ReplicaRegistry, Shortage};
+use chronik_log::{Disk, DiskFullCause, LogError, ReplicaId, ReplicaRegistry};
 use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::limits::{PREALLOCATED_RESERVE_BYTES, RESERVE_RELEASE_OVERHEAD_BYTES};
@@ -98,7 +98,8 @@ fn add_using_reserve(
     };
     loop {
         match registry.add(replicas) {
-            Err(LogError::DiskFull { shortage: Shortage::Space | Shortage::Quota, .. }) if release() => {}
+            Err(LogError::DiskFull { shortage: DiskFullCause::Space | DiskFullCause::Quota, .. })
+                if release() => {}
             added => return added,
         }
     }

@@ -106,7 +106,7 @@ impl About {
         if self.partitions.len() >= limits::TIMELINE_PARTITIONS_MAX {
             return None;
         }
-        let (topic, error) = (Name::of(topic), ErrorCode::NONE);
+        let (topic, error) = (Name::new(topic), ErrorCode::NONE);
         self.partitions.push(Partition { topic, index, offset: -1, records: -1, high_watermark: -1, error });
         self.partitions.last_mut()
     }
@@ -126,7 +126,7 @@ impl About {
 pub(super) struct Name(SmallVec<[u8; 32]>);
 
 impl Name {
-    pub(super) fn of(name: &str) -> Name {
+    pub(super) fn new(name: &str) -> Name {
         Name(SmallVec::from_slice(shortened(name).as_bytes()))
     }
 

@@ -51,7 +51,7 @@ impl<'a> InFlightRequest<'a> {
                 api: header.api,
                 version: header.version,
                 connection,
-                client: Name::of(header.client_id.as_deref().unwrap_or_default()),
+                client: Name::new(header.client_id.as_deref().unwrap_or_default()),
                 about: About::default(),
                 end_us: None,
                 error: ErrorCode::NONE,

@@ -39,7 +39,7 @@ pub(super) struct Reached {
 }
 
 impl<'a> LogReader<'a> {
-    pub(super) fn of(
+    pub(super) fn new(
         context: &'a RequestContext<'a>,
         topic: &'a str,
         partition: i64,

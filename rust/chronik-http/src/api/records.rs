@@ -18,7 +18,7 @@ const SCHEMAS_TOPIC: &str = "_schemas";
 
 pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let topic = request.required("topic")?;
-    let reader = LogReader::of(context, &topic, request.number("partition")?.unwrap_or(0))?;
+    let reader = LogReader::new(context, &topic, request.number("partition")?.unwrap_or(0))?;
     let offsets = reader.offsets().await?;
     let requested_offset = match (request.number("offset")?, request.number("timestamp")?) {
         (Some(offset), _) => offset,
@@ -76,7 +76,7 @@ fn first(bytes: &[u8], count: usize) -> &[u8] {
 /// The Avro schema that records name by this id.
 pub(super) async fn schema(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let id = request.number("id")?.unwrap_or_default();
-    let reader = LogReader::of(context, SCHEMAS_TOPIC, 0)?;
+    let reader = LogReader::new(context, SCHEMAS_TOPIC, 0)?;
     let mut found = None;
     let mut take = |record: &Record, _| {
         let text = record.value.as_deref().filter(|text| text.len() <= limits::SCHEMA_BYTES_MAX);

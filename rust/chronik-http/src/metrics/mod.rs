@@ -27,7 +27,7 @@ pub(crate) async fn scrape(
         ));
     }
     let mut out = Exposition::default();
-    for context in nodes.iter().filter_map(|node| RequestContext::of(&**node, context.client.clone()).ok()) {
+    for context in nodes.iter().filter_map(|node| RequestContext::new(&**node, context.client.clone()).ok()) {
         out.node = context.id().0;
         counters::write(&mut out, context.node);
         replicas::write(&mut out, &context).await;

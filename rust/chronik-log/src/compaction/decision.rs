@@ -33,42 +33,44 @@ impl Default for CompactionRules {
 /// Up to where the log should be compacted now, if it should: the end of a segment behind which a replica can
 /// start. `dirty` are the closed segments that were not compacted yet, and `clean_bytes` is the size of what
 /// was.
-pub(crate) fn candidate<'a>(
+pub(crate) fn select_compaction_end<'a>(
     now_ms: i64,
     rules: &CompactionRules,
     clean_bytes: u64,
     dirty: impl Iterator<Item = &'a Segment>,
-    can_start_behind: impl Fn(&Segment) -> bool,
+    has_snapshot_at_end: impl Fn(&Segment) -> bool,
 ) -> Option<Offset> {
     let old_enough = |segment: &&Segment| {
-        rules.min_lag_ms == 0 || !is_younger(segment.max_timestamp, now_ms, rules.min_lag_ms)
+        rules.min_lag_ms == 0 || !is_younger_than(segment.max_timestamp, now_ms, rules.min_lag_ms)
     };
     let (mut up_to, mut dirty_bytes, mut cleanable_bytes) = (None, 0, 0);
-    let mut oldest = NO_TIMESTAMP;
+    let mut oldest_timestamp = NO_TIMESTAMP;
     for segment in dirty.take_while(old_enough) {
         dirty_bytes += segment.size_bytes;
-        if oldest == NO_TIMESTAMP {
-            oldest = segment.first_timestamp();
+        if oldest_timestamp == NO_TIMESTAMP {
+            oldest_timestamp = segment.first_timestamp();
         }
-        if segment.has_batches() && can_start_behind(segment) {
+        if segment.has_batches() && has_snapshot_at_end(segment) {
             (up_to, cleanable_bytes) = (Some(segment.end_offset), dirty_bytes);
         }
     }
-    let overdue = rules
-        .max_lag_ms
-        .is_some_and(|limit_ms| oldest != NO_TIMESTAMP && !is_younger(oldest, now_ms, limit_ms));
-    let millionths =
+    let overdue = rules.max_lag_ms.is_some_and(|limit_ms| {
+        oldest_timestamp != NO_TIMESTAMP && !is_younger_than(oldest_timestamp, now_ms, limit_ms)
+    });
+    let dirty_millionths =
         1_000_000 * u128::from(cleanable_bytes) / u128::from((clean_bytes + cleanable_bytes).max(1));
-    let dirty_enough = millionths > u128::from(rules.min_dirty_millionths);
+    let dirty_enough = dirty_millionths > u128::from(rules.min_dirty_millionths);
     up_to.filter(|_| overdue || dirty_enough)
 }
 
 /// Whether a segment holds batches, the first of them older than `age_ms`.
-pub(crate) fn is_aged(segment: &Segment, now_ms: i64, age_ms: u64) -> bool {
-    let first = segment.first_timestamp();
-    segment.has_batches() && first != NO_TIMESTAMP && !is_younger(first, now_ms, age_ms)
+pub(crate) fn has_batch_older_than(segment: &Segment, now_ms: i64, age_ms: u64) -> bool {
+    let first_timestamp = segment.first_timestamp();
+    segment.has_batches()
+        && first_timestamp != NO_TIMESTAMP
+        && !is_younger_than(first_timestamp, now_ms, age_ms)
 }
 
-fn is_younger(timestamp_ms: i64, now_ms: i64, age_ms: u64) -> bool {
+fn is_younger_than(timestamp_ms: i64, now_ms: i64, age_ms: u64) -> bool {
     now_ms.saturating_sub(timestamp_ms) < i64::try_from(age_ms).unwrap_or(i64::MAX)
 }

@@ -9,27 +9,27 @@ use chronik_wire::types::Offset;
 
 use super::AbortedRecords;
 use super::keys::NewestOffsets;
-use super::yielding::Turns;
+use super::yielding::YieldCounter;
 
 /// The records of aborted transactions, by producer.
 #[derive(Debug, Default)]
-pub(crate) struct Aborted {
+pub(crate) struct AbortedRanges {
     by_producer: BTreeMap<i64, Vec<(Offset, Offset)>>,
 }
 
-impl Aborted {
-    pub(crate) fn new(records: impl IntoIterator<Item = AbortedRecords>) -> Aborted {
+impl AbortedRanges {
+    pub(crate) fn new(aborted_records: impl IntoIterator<Item = AbortedRecords>) -> AbortedRanges {
         let mut by_producer: BTreeMap<i64, Vec<(Offset, Offset)>> = BTreeMap::new();
-        for AbortedRecords { producer_id, first, last } in records {
+        for AbortedRecords { producer_id, first, last } in aborted_records {
             by_producer.entry(producer_id).or_default().push((first, last));
         }
         by_producer.values_mut().for_each(|ranges| ranges.sort_unstable());
-        Aborted { by_producer }
+        AbortedRanges { by_producer }
     }
 
     /// Whether a batch belongs to a transaction that was aborted. A producer has one transaction at a time, so its
     /// ranges do not overlap.
-    fn holds(&self, header: &BatchHeader) -> bool {
+    fn contains(&self, header: &BatchHeader) -> bool {
         let Some(ranges) = self.by_producer.get(&header.producer_id) else { return false };
         if !header.attributes.is_transactional() || header.attributes.is_control() {
             return false;
@@ -41,77 +41,80 @@ impl Aborted {
 }
 
 /// What is left of a batch, and the first of it that a later plan may remove.
-pub(super) struct Left {
+pub(super) struct FilteredBatch {
     pub(super) batch: Bytes,
-    pub(super) removable: Option<Offset>,
+    pub(super) first_removable: Option<Offset>,
 }
 
 /// One pass over the log: the keys of the part that was not compacted yet, and the plan's bounds.
-pub(super) struct Filter<'a> {
+pub(super) struct BatchFilter<'a> {
     pub(super) newest: &'a NewestOffsets,
-    pub(super) aborted: &'a Aborted,
+    pub(super) aborted: &'a AbortedRanges,
     /// This pass compacts below here.
     pub(super) up_to: Offset,
     pub(super) tombstones_below: Offset,
     pub(super) log_start: Offset,
 }
 
-impl Filter<'_> {
+impl BatchFilter<'_> {
     /// What this pass leaves of a batch; `None` if nothing. A batch whose records cannot be read stays as it is: who
     /// reads it will be told.
-    pub(super) fn pass(&self, batch: &BatchView) -> Option<Left> {
+    pub(super) fn filter_batch(&self, batch: &BatchView) -> Option<FilteredBatch> {
         let header = batch.header();
         let is_last = header.next_offset() == self.up_to;
-        let left = if header.next_offset() <= self.log_start || self.aborted.holds(header) {
+        let filtered = if header.next_offset() <= self.log_start || self.aborted.contains(header) {
             None
         } else if header.attributes.is_control() {
-            let stays = header.base_offset >= self.tombstones_below;
-            stays.then(|| Left { batch: batch.bytes().clone(), removable: Some(header.base_offset) })
+            let keep = header.base_offset >= self.tombstones_below;
+            keep.then(|| FilteredBatch {
+                batch: batch.bytes().clone(),
+                first_removable: Some(header.base_offset),
+            })
         } else {
-            self.records(batch)
+            self.filter_records(batch)
         };
-        let empty = || emptied(batch).ok().map(|batch| Left { batch, removable: None });
-        left.or_else(|| if is_last { empty() } else { None })
+        let empty = || emptied(batch).ok().map(|batch| FilteredBatch { batch, first_removable: None });
+        filtered.or_else(|| if is_last { empty() } else { None })
     }
 
-    fn records(&self, batch: &BatchView) -> Option<Left> {
-        let (mut removable, mut turns) = (None, Turns::default());
+    fn filter_records(&self, batch: &BatchView) -> Option<FilteredBatch> {
+        let (mut first_removable, mut yield_counter) = (None, YieldCounter::default());
         let retained = retain(batch, |record| {
-            turns.pass();
-            let stays = self.keeps(&record);
-            if stays && record.is_tombstone {
-                removable = removable.or(Some(record.offset));
+            yield_counter.count_record();
+            let keep = self.should_keep(&record);
+            if keep && record.is_tombstone {
+                first_removable = first_removable.or(Some(record.offset));
             }
-            stays
+            keep
         });
         match retained {
             Ok(Retained::Nothing) => None,
-            Ok(Retained::Some(bytes)) => Some(Left { batch: bytes, removable }),
-            Ok(Retained::All) => Some(Left { batch: batch.bytes().clone(), removable }),
-            Err(_) => Some(Left { batch: batch.bytes().clone(), removable: None }),
+            Ok(Retained::Some(bytes)) => Some(FilteredBatch { batch: bytes, first_removable }),
+            Ok(Retained::All) => Some(FilteredBatch { batch: batch.bytes().clone(), first_removable }),
+            Err(_) => Some(FilteredBatch { batch: batch.bytes().clone(), first_removable: None }),
         }
     }
 
-    fn keeps(&self, record: &RecordParts<'_>) -> bool {
+    fn should_keep(&self, record: &RecordParts<'_>) -> bool {
         let Some(key) = record.key else { return false };
         let expired = record.is_tombstone
             && (record.offset < self.tombstones_below || is_injected(Mutant::TombstoneDroppedEarly));
         let newer_than =
             if is_injected(Mutant::NewestValueDropped) { record.offset.0 - 1 } else { record.offset.0 };
-        !expired && !self.newest.supersedes(key, Offset(newer_than))
+        !expired && !self.newest.is_superseded(key, Offset(newer_than))
     }
 }
 
 /// Notes the keys of a batch that counts.
-pub(super) fn note_keys(newest: &mut NewestOffsets, aborted: &Aborted, batch: &BatchView) {
+pub(super) fn collect_keys(newest: &mut NewestOffsets, aborted: &AbortedRanges, batch: &BatchView) {
     let header = batch.header();
-    if header.attributes.is_control() || aborted.holds(header) {
+    if header.attributes.is_control() || aborted.contains(header) {
         return;
     }
-    let mut turns = Turns::default();
+    let mut yield_counter = YieldCounter::default();
     // A batch that cannot be read to its end stays as it is, and so do the records met before the fault.
     let _ = visit_records(batch, |record| {
-        turns.pass();
+        yield_counter.count_record();
         if let Some(key) = record.key {
             newest.insert(key, record.offset);
         }

@@ -10,7 +10,7 @@ use chronik_wire::batch::BatchView;
 use chronik_wire::types::Offset;
 
 use super::CompactionPlan;
-use super::filter::{Aborted, Filter, note_keys};
+use super::filter::{AbortedRanges, BatchFilter, collect_keys};
 use super::keys::NewestOffsets;
 use super::manifest::{MANIFEST_FILE, Manifest, PrefixId, file_name, segment_id};
 use super::prefix::PrefixFile;
@@ -27,7 +27,7 @@ use crate::terms::TermStart;
 
 /// A file to read from.
 #[derive(Clone, Debug)]
-pub(crate) struct Source {
+pub(crate) struct SourceFile {
     pub(crate) name: String,
     pub(crate) id: SegmentId,
     /// Bytes of it that count.
@@ -37,7 +37,7 @@ pub(crate) struct Source {
 }
 
 /// Everything a job starts from.
-pub(crate) struct JobInput {
+pub(crate) struct CompactionInput {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
     pub(crate) generation: u64,
@@ -45,11 +45,11 @@ pub(crate) struct JobInput {
     pub(crate) log_start: Offset,
     /// The log is compacted up to here.
     pub(crate) compacted_to: Offset,
-    pub(crate) aborted: Aborted,
+    pub(crate) aborted: AbortedRanges,
     /// Compacted files first, in the order of their offsets.
-    pub(crate) sources: Vec<Source>,
+    pub(crate) sources: Vec<SourceFile>,
     pub(crate) terms: Vec<TermStart>,
-    pub(crate) interval: u32,
+    pub(crate) index_interval_bytes: u32,
 }
 
 /// How far a job is.
@@ -71,21 +71,21 @@ pub struct CompactionDone {
 }
 
 enum Stage {
-    Keys,
+    CollectKeys,
     Copy { writer: Box<PrefixWriter>, pass_end: Offset },
-    Ended,
+    Finished,
 }
 
 /// A compaction under way. May be dropped at any time; what it wrote is then removed when the log is next opened.
 pub struct CompactionJob {
-    input: JobInput,
+    input: CompactionInput,
     stage: Stage,
     newest: NewestOffsets,
-    reading: Reading,
+    cursor: SourceCursor,
     /// End of the last batch whose keys were noted.
-    noted_to: Offset,
+    keys_collected_to: Offset,
     /// Files that earlier passes of this job wrote.
-    intermediate: Vec<String>,
+    intermediate_files: Vec<String>,
     processed_bytes: u64,
 }
 
@@ -97,22 +97,22 @@ impl std::fmt::Debug for CompactionJob {
 
 /// Where in the sources the job reads.
 #[derive(Default)]
-struct Reading {
-    at: usize,
+struct SourceCursor {
+    source_index: usize,
     position: u64,
     reader: Option<SegmentReader>,
 }
 
 impl CompactionJob {
-    pub(crate) fn new(input: JobInput) -> CompactionJob {
-        let noted_to = input.compacted_to;
+    pub(crate) fn new(input: CompactionInput) -> CompactionJob {
+        let keys_collected_to = input.compacted_to;
         CompactionJob {
-            reading: Reading::behind_compacted(&input.sources),
+            cursor: SourceCursor::at_first_segment(&input.sources),
             input,
-            stage: Stage::Keys,
+            stage: Stage::CollectKeys,
             newest: NewestOffsets::default(),
-            noted_to,
-            intermediate: Vec::new(),
+            keys_collected_to,
+            intermediate_files: Vec::new(),
             processed_bytes: 0,
         }
     }
@@ -131,15 +131,16 @@ impl CompactionJob {
     /// for its keys, then all of them to copy.
     pub fn read_and_total_bytes(&self) -> (u64, u64) {
         let sources = &self.input.sources;
-        let size = |source: &Source| source.size_bytes;
-        let all: u64 = sources.iter().map(size).sum();
+        let size = |source: &SourceFile| source.size_bytes;
+        let all_bytes: u64 = sources.iter().map(size).sum();
         let compacted: u64 = sources.iter().filter(|source| source.compacted).map(size).sum();
-        let position = sources.iter().take(self.reading.at).map(size).sum::<u64>() + self.reading.position;
-        let total = 2 * all - compacted;
+        let position =
+            sources.iter().take(self.cursor.source_index).map(size).sum::<u64>() + self.cursor.position;
+        let total = 2 * all_bytes - compacted;
         let read = match self.stage {
-            Stage::Keys => position.saturating_sub(compacted),
-            Stage::Copy { .. } => all - compacted + position,
-            Stage::Ended => total,
+            Stage::CollectKeys => position.saturating_sub(compacted),
+            Stage::Copy { .. } => all_bytes - compacted + position,
+            Stage::Finished => total,
         };
         (read.min(total), total)
     }
@@ -150,27 +151,27 @@ impl CompactionJob {
     /// [`LogError::Corrupt`] if the log is damaged, [`LogError::DiskFull`] if there is no room for the new files; what
     /// was written is removed then.
     pub fn step(&mut self, bytes: u64) -> Result<CompactionProgress, LogError> {
-        let stepped = self.work(bytes);
-        if stepped.is_err() {
-            self.give_up();
+        let result = self.run_step(bytes);
+        if result.is_err() {
+            self.abort();
         }
-        stepped
+        result
     }
 
-    fn work(&mut self, bytes: u64) -> Result<CompactionProgress, LogError> {
-        let enough = self.processed_bytes + bytes;
-        while self.processed_bytes < enough {
-            let done = match &self.stage {
-                Stage::Keys => self.note_next()?,
-                Stage::Copy { .. } => self.copy_next()?,
-                Stage::Ended => return Ok(CompactionProgress::Working),
+    fn run_step(&mut self, bytes: u64) -> Result<CompactionProgress, LogError> {
+        let target_bytes = self.processed_bytes + bytes;
+        while self.processed_bytes < target_bytes {
+            let outcome = match &self.stage {
+                Stage::CollectKeys => self.collect_next_keys()?,
+                Stage::Copy { .. } => self.copy_next_batch()?,
+                Stage::Finished => return Ok(CompactionProgress::Working),
             };
-            match done {
-                Moved::Bytes(moved) => self.processed_bytes += moved,
-                Moved::AllKeys => self.begin_copy(),
-                Moved::AllBatches => {
-                    if let Some(done) = self.end_pass()? {
-                        return Ok(CompactionProgress::Done(done));
+            match outcome {
+                StepOutcome::Bytes(processed) => self.processed_bytes += processed,
+                StepOutcome::KeysCollected => self.begin_copy(),
+                StepOutcome::BatchesCopied => {
+                    if let Some(outcome) = self.end_pass()? {
+                        return Ok(CompactionProgress::Done(outcome));
                     }
                 }
             }
@@ -179,73 +180,74 @@ impl CompactionJob {
     }
 
     /// Notes the keys of one batch.
-    fn note_next(&mut self) -> Result<Moved, LogError> {
+    fn collect_next_keys(&mut self) -> Result<StepOutcome, LogError> {
         if self.newest.len() >= COMPACTION_KEYS_MAX {
-            return Ok(Moved::AllKeys);
+            return Ok(StepOutcome::KeysCollected);
         }
         let up_to = self.input.plan.up_to;
-        let (header, batch) = match self.reading.next(&self.input, self.noted_to, up_to)? {
-            Next::Batch(header, batch) => (header, batch),
-            Next::Skipped(bytes) => return Ok(Moved::Bytes(bytes)),
-            Next::End => return Ok(Moved::AllKeys),
+        let (header, batch) = match self.cursor.read_next(&self.input, self.keys_collected_to, up_to)? {
+            NextEntry::Batch(header, batch) => (header, batch),
+            NextEntry::Skipped(bytes) => return Ok(StepOutcome::Bytes(bytes)),
+            NextEntry::End => return Ok(StepOutcome::KeysCollected),
         };
-        note_keys(&mut self.newest, &self.input.aborted, &batch);
-        self.noted_to = header.next_offset();
-        Ok(Moved::Bytes(header.stored_bytes()))
+        collect_keys(&mut self.newest, &self.input.aborted, &batch);
+        self.keys_collected_to = header.next_offset();
+        Ok(StepOutcome::Bytes(header.stored_bytes()))
     }
 
     fn begin_copy(&mut self) {
         let input = &self.input;
-        let pass_end = self.noted_to;
-        let id = self.id_at(pass_end);
+        let pass_end = self.keys_collected_to;
+        let id = self.prefix_id_at(pass_end);
         let (disk, file_bytes) = (Arc::clone(&input.disk), input.plan.file_bytes);
-        let writer = Box::new(PrefixWriter::new(disk, &input.dir, id, file_bytes, input.interval));
-        self.reading = Reading::default();
+        let writer =
+            Box::new(PrefixWriter::new(disk, &input.dir, id, file_bytes, input.index_interval_bytes));
+        self.cursor = SourceCursor::default();
         self.stage = Stage::Copy { writer, pass_end };
     }
 
     /// The prefix that a pass up to `pass_end` writes.
-    fn id_at(&self, pass_end: Offset) -> PrefixId {
+    fn prefix_id_at(&self, pass_end: Offset) -> PrefixId {
         (pass_end, self.input.plan.tombstones_below.min(pass_end))
     }
 
     /// Copies what is left of one batch.
-    fn copy_next(&mut self) -> Result<Moved, LogError> {
-        let Stage::Copy { writer, pass_end } = &mut self.stage else { return Ok(Moved::AllBatches) };
-        let (header, batch) = match self.reading.next(&self.input, Offset::ZERO, *pass_end)? {
-            Next::Batch(header, batch) => (header, batch),
-            Next::Skipped(bytes) => return Ok(Moved::Bytes(bytes)),
-            Next::End => return Ok(Moved::AllBatches),
+    fn copy_next_batch(&mut self) -> Result<StepOutcome, LogError> {
+        let Stage::Copy { writer, pass_end } = &mut self.stage else { return Ok(StepOutcome::BatchesCopied) };
+        let (header, batch) = match self.cursor.read_next(&self.input, Offset::ZERO, *pass_end)? {
+            NextEntry::Batch(header, batch) => (header, batch),
+            NextEntry::Skipped(bytes) => return Ok(StepOutcome::Bytes(bytes)),
+            NextEntry::End => return Ok(StepOutcome::BatchesCopied),
         };
-        let filter = Filter {
+        let filter = BatchFilter {
             newest: &self.newest,
             aborted: &self.input.aborted,
             up_to: *pass_end,
             tombstones_below: self.input.plan.tombstones_below,
             log_start: self.input.log_start,
         };
-        let written = match filter.pass(&batch) {
-            Some(left) => {
+        let written = match filter.filter_batch(&batch) {
+            Some(filtered) => {
                 yield_cpu();
-                writer.write(&header, left.batch, left.removable)?
+                writer.write(&header, filtered.batch, filtered.first_removable)?
             }
             None => 0,
         };
-        Ok(Moved::Bytes(header.stored_bytes() + written))
+        Ok(StepOutcome::Bytes(header.stored_bytes() + written))
     }
 
     /// The log is copied up to the end of this pass: either all is done, or the next pass goes on from there.
     fn end_pass(&mut self) -> Result<Option<CompactionDone>, LogError> {
         if let Stage::Copy { writer, .. } = &mut self.stage {
-            writer.close()?;
+            writer.close_file()?;
         }
-        let Stage::Copy { writer, pass_end } = std::mem::replace(&mut self.stage, Stage::Ended) else {
+        let Stage::Copy { writer, pass_end } = std::mem::replace(&mut self.stage, Stage::Finished) else {
             return Ok(None);
         };
         let (mut files, removable_from) = writer.into_files();
-        let id = self.id_at(pass_end);
-        let names: Vec<String> = files.iter().map(|file| file_name(id, file.mark.number)).collect();
-        let superseded = std::mem::replace(&mut self.intermediate, names);
+        let id = self.prefix_id_at(pass_end);
+        let names: Vec<String> = files.iter().map(|file| file_name(id, file.metadata.number)).collect();
+        let superseded = std::mem::replace(&mut self.intermediate_files, names);
         superseded.iter().try_for_each(|name| self.input.disk.remove(&self.input.dir, name))?;
         let end = files.last().map(|file| file.segment.end_offset);
         if end != Some(pass_end) {
@@ -258,48 +260,48 @@ impl CompactionJob {
         }
         if pass_end == self.input.plan.up_to {
             let (disk, dir) = (&self.input.disk, &self.input.dir);
-            let manifest = self.manifest(&files, removable_from);
-            write_manifest(&**disk, dir, &manifest_of_job(&manifest), &manifest)?;
-            for (file, name) in files.iter_mut().zip(self.intermediate.drain(..)) {
+            let manifest = self.build_manifest(&files, removable_from);
+            write_manifest(&**disk, dir, &job_manifest_name(&manifest), &manifest)?;
+            for (file, name) in files.iter_mut().zip(self.intermediate_files.drain(..)) {
                 if let Ok(written) = disk.open(dir, &name) {
-                    file.describe(disk, dir, id, &*written);
+                    file.write_index_file(disk, dir, id, &*written);
                 }
             }
             return Ok(Some(CompactionDone { generation: self.input.generation, manifest, files }));
         }
-        let source = |file: &PrefixFile| Source {
-            name: file_name(id, file.mark.number),
-            id: segment_id(id, file.mark.number),
-            size_bytes: file.mark.size_bytes,
+        let source = |file: &PrefixFile| SourceFile {
+            name: file_name(id, file.metadata.number),
+            id: segment_id(id, file.metadata.number),
+            size_bytes: file.metadata.size_bytes,
             compacted: true,
         };
         let segments = self.input.sources.drain(..).filter(|source| !source.compacted);
         self.input.sources = files.iter().map(source).chain(segments).collect();
         self.input.compacted_to = pass_end;
         self.newest.clear();
-        self.reading = Reading::behind_compacted(&self.input.sources);
-        self.stage = Stage::Keys;
+        self.cursor = SourceCursor::at_first_segment(&self.input.sources);
+        self.stage = Stage::CollectKeys;
         Ok(None)
     }
 
-    fn manifest(&self, files: &[PrefixFile], removable_from: Option<Offset>) -> Manifest {
+    fn build_manifest(&self, files: &[PrefixFile], removable_from: Option<Offset>) -> Manifest {
         let input = &self.input;
         Manifest {
             up_to: input.plan.up_to,
             tombstones_below: input.plan.tombstones_below,
-            starts_at: input.log_start,
+            log_start: input.log_start,
             removable_from,
             terms: input.terms.clone(),
-            files: files.iter().map(|file| file.mark).collect(),
+            files: files.iter().map(|file| file.metadata).collect(),
         }
     }
 
     /// Removes what was written so far, as far as the disk lets it.
-    fn give_up(&mut self) {
-        if let Stage::Copy { writer, .. } = std::mem::replace(&mut self.stage, Stage::Ended) {
-            writer.abandon();
+    fn abort(&mut self) {
+        if let Stage::Copy { writer, .. } = std::mem::replace(&mut self.stage, Stage::Finished) {
+            writer.discard();
         }
-        for name in self.intermediate.drain(..) {
+        for name in self.intermediate_files.drain(..) {
             let _ = self.input.disk.remove(&self.input.dir, &name);
         }
     }
@@ -312,7 +314,7 @@ pub(crate) fn write_manifest(
     name: &str,
     manifest: &Manifest,
 ) -> Result<(), LogError> {
-    let file = disk.create_anew(dir, name)?;
+    let file = disk.create_or_replace(dir, name)?;
     let written = file.append(&[manifest.encode()]).and_then(|_| file.sync());
     if let Err(error) = written {
         // What cannot be removed now is removed when the log is opened.
@@ -323,33 +325,41 @@ pub(crate) fn write_manifest(
 }
 
 /// The temporary name of a manifest that a job writes. The log may write another meanwhile.
-pub(crate) fn manifest_of_job(manifest: &Manifest) -> String {
+pub(crate) fn job_manifest_name(manifest: &Manifest) -> String {
     format!("{MANIFEST_FILE}-{}-{}{TEMPORARY_SUFFIX}", manifest.up_to.0, manifest.tombstones_below.0)
 }
 
 /// What one step of a stage did.
-enum Moved {
+enum StepOutcome {
     Bytes(u64),
-    AllKeys,
-    AllBatches,
+    KeysCollected,
+    BatchesCopied,
 }
 
-enum Next {
+enum NextEntry {
     Batch(EntryHeader, BatchView),
     /// This many bytes were passed over.
     Skipped(u64),
     End,
 }
 
-impl Reading {
+impl SourceCursor {
     /// At the first segment: its keys are the first that are not known to be distinct.
-    fn behind_compacted(sources: &[Source]) -> Reading {
-        Reading { at: sources.iter().take_while(|source| source.compacted).count(), ..Reading::default() }
+    fn at_first_segment(sources: &[SourceFile]) -> SourceCursor {
+        SourceCursor {
+            source_index: sources.iter().take_while(|source| source.compacted).count(),
+            ..SourceCursor::default()
+        }
     }
 
     /// The next entry: a batch between `from` and `up_to`, or something to be passed over.
-    fn next(&mut self, input: &JobInput, from: Offset, up_to: Offset) -> Result<Next, LogError> {
-        let Some(source) = input.sources.get(self.at) else { return Ok(Next::End) };
+    fn read_next(
+        &mut self,
+        input: &CompactionInput,
+        from: Offset,
+        up_to: Offset,
+    ) -> Result<NextEntry, LogError> {
+        let Some(source) = input.sources.get(self.source_index) else { return Ok(NextEntry::End) };
         let path = || format!("{}/{}", input.dir, source.name);
         let position = self.position.max(SEGMENT_HEADER_BYTES as u64);
         let fault = |fault| match fault {
@@ -364,16 +374,16 @@ impl Reading {
             }
         };
         let Some(header) = reader.header(position).map_err(fault)? else {
-            *self = Reading { at: self.at + 1, ..Reading::default() };
-            return Ok(Next::Skipped(0));
+            *self = SourceCursor { source_index: self.source_index + 1, ..SourceCursor::default() };
+            return Ok(NextEntry::Skipped(0));
         };
         let from = if source.compacted { from } else { from.max(input.compacted_to) };
         if header.kind != EntryKind::Batch || header.base_offset < from {
             self.position = position + header.stored_bytes();
-            return Ok(Next::Skipped(header.stored_bytes()));
+            return Ok(NextEntry::Skipped(header.stored_bytes()));
         }
         if header.next_offset() > up_to {
-            return Ok(Next::End);
+            return Ok(NextEntry::End);
         }
         yield_cpu();
         let data: Bytes = reader.data(position, &header).map_err(fault)?;
@@ -381,6 +391,6 @@ impl Reading {
         self.position = position + header.stored_bytes();
         let batch =
             BatchView::parse(data).map_err(|error| LogError::corrupt(path(), position, error.to_string()))?;
-        Ok(Next::Batch(header, batch))
+        Ok(NextEntry::Batch(header, batch))
     }
 }

@@ -10,9 +10,9 @@ use chronik_wire::types::Offset;
 
 /// A map whose keys are hashes already.
 #[derive(Default)]
-struct AsItIs(u64);
+struct PassThroughHasher(u64);
 
-impl Hasher for AsItIs {
+impl Hasher for PassThroughHasher {
     fn finish(&self) -> u64 {
         self.0
     }
@@ -31,7 +31,7 @@ impl Hasher for AsItIs {
 #[derive(PartialEq, Eq)]
 struct Fingerprint {
     primary: u64,
-    check: u64,
+    secondary: u64,
 }
 
 impl Hash for Fingerprint {
@@ -41,32 +41,32 @@ impl Hash for Fingerprint {
 }
 
 impl Fingerprint {
-    fn of(key: &[u8]) -> Fingerprint {
+    fn from_key(key: &[u8]) -> Fingerprint {
         let mut hasher = DefaultHasher::new();
         hasher.write(key);
         let primary = hasher.finish();
         // The state of the first hash goes on: a second one that differs in what it has read.
         hasher.write_u8(0xC4);
-        Fingerprint { primary, check: hasher.finish() }
+        Fingerprint { primary, secondary: hasher.finish() }
     }
 }
 
 /// The largest offset at which each key was met.
 #[derive(Default)]
 pub(super) struct NewestOffsets {
-    by_key: HashMap<Fingerprint, Offset, BuildHasherDefault<AsItIs>>,
+    by_key: HashMap<Fingerprint, Offset, BuildHasherDefault<PassThroughHasher>>,
 }
 
 impl NewestOffsets {
     /// The key was met at `offset`.
     pub(super) fn insert(&mut self, key: &[u8], offset: Offset) {
-        let newest = self.by_key.entry(Fingerprint::of(key)).or_insert(offset);
+        let newest = self.by_key.entry(Fingerprint::from_key(key)).or_insert(offset);
         *newest = offset.max(*newest);
     }
 
     /// Whether the key was met at a larger offset.
-    pub(super) fn supersedes(&self, key: &[u8], offset: Offset) -> bool {
-        self.by_key.get(&Fingerprint::of(key)).is_some_and(|newest| *newest > offset)
+    pub(super) fn is_superseded(&self, key: &[u8], offset: Offset) -> bool {
+        self.by_key.get(&Fingerprint::from_key(key)).is_some_and(|newest| *newest > offset)
     }
 
     /// Keys remembered.
@@ -85,18 +85,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_offset_counts_in_whatever_order_it_comes() {
+    fn largest_offset_wins_regardless_of_insertion_order() {
         let mut newest = NewestOffsets::default();
         for (key, offset) in [(&b"a"[..], 5), (b"b", 6), (b"a", 9), (b"a", 2), (b"", 1)] {
             newest.insert(key, Offset(offset));
         }
         assert_eq!(newest.len(), 3);
-        assert!(newest.supersedes(b"a", Offset(5)) && !newest.supersedes(b"a", Offset(9)));
-        assert!(!newest.supersedes(b"b", Offset(6)) && !newest.supersedes(b"c", Offset(0)));
+        assert!(newest.is_superseded(b"a", Offset(5)) && !newest.is_superseded(b"a", Offset(9)));
+        assert!(!newest.is_superseded(b"b", Offset(6)) && !newest.is_superseded(b"c", Offset(0)));
     }
 
     #[test]
-    fn keys_that_look_alike_are_told_apart() {
+    fn similar_keys_do_not_collide() {
         let mut newest = NewestOffsets::default();
         for number in 0..50_000_u32 {
             newest.insert(&number.to_be_bytes(), Offset(i64::from(number)));

@@ -9,7 +9,7 @@ use crate::error::LogError;
 use crate::limits::{COMPACTED_FILES_MAX, MANIFEST_BYTES_MAX, MANIFEST_TERMS_MAX};
 use crate::segment_header::SegmentId;
 use crate::terms::TermStart;
-use crate::{Index, sealed};
+use crate::{Index, checksummed};
 
 /// Name of the manifest in a partition's directory.
 pub(crate) const MANIFEST_FILE: &str = "compacted";
@@ -18,9 +18,9 @@ const MAGIC: [u8; 8] = *b"CHRONCMP";
 const VERSION: u32 = 1;
 const NO_OFFSET: i64 = -1;
 const FIXED_BYTES: usize = 56;
-const FILE_BYTES: usize = 32;
+const FILE_METADATA_BYTES: usize = 32;
 const _: () = assert!(
-    FIXED_BYTES + MANIFEST_TERMS_MAX * TermStart::BYTES + COMPACTED_FILES_MAX * FILE_BYTES
+    FIXED_BYTES + MANIFEST_TERMS_MAX * TermStart::BYTES + COMPACTED_FILES_MAX * FILE_METADATA_BYTES
         <= MANIFEST_BYTES_MAX as usize
 );
 const PREFIX: &str = "compacted-";
@@ -29,7 +29,7 @@ const INDEX_SUFFIX: &str = ".index";
 
 /// One file of a compacted prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileMark {
+pub(crate) struct PrefixFileMetadata {
     pub(crate) number: u32,
     pub(crate) first_index: Index,
     pub(crate) base_offset: Offset,
@@ -38,9 +38,9 @@ pub(crate) struct FileMark {
     pub(crate) crc: u32,
 }
 
-impl FileMark {
-    fn decode(reader: &mut Reader) -> Result<FileMark, DecodeError> {
-        Ok(FileMark {
+impl PrefixFileMetadata {
+    fn decode(reader: &mut Reader) -> Result<PrefixFileMetadata, DecodeError> {
+        Ok(PrefixFileMetadata {
             number: reader.read_u32()?,
             crc: reader.read_u32()?,
             first_index: Index(reader.read_u64()?),
@@ -56,13 +56,13 @@ pub(crate) struct Manifest {
     pub(crate) up_to: Offset,
     pub(crate) tombstones_below: Offset,
     /// Everything readable from here on is in the files; the log start lies nowhere below.
-    pub(crate) starts_at: Offset,
+    pub(crate) log_start: Offset,
     /// The first tombstone or marker that is left.
     pub(crate) removable_from: Option<Offset>,
     /// The terms that began below `up_to`.
     pub(crate) terms: Vec<TermStart>,
     /// In the order of their offsets.
-    pub(crate) files: Vec<FileMark>,
+    pub(crate) files: Vec<PrefixFileMetadata>,
 }
 
 /// Tells one prefix from another: by purity of compaction, two that agree here hold the same.
@@ -94,12 +94,13 @@ impl Manifest {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let bytes = FIXED_BYTES + self.files.len() * FILE_BYTES + self.terms.len() * TermStart::BYTES;
-        let mut out = sealed::begin(MAGIC, bytes);
+        let bytes =
+            FIXED_BYTES + self.files.len() * FILE_METADATA_BYTES + self.terms.len() * TermStart::BYTES;
+        let mut out = checksummed::begin(MAGIC, bytes);
         out.put_u32(VERSION);
         out.put_i64(self.up_to.0);
         out.put_i64(self.tombstones_below.0);
-        out.put_i64(self.starts_at.0);
+        out.put_i64(self.log_start.0);
         out.put_i64(self.removable_from.map_or(NO_OFFSET, |offset| offset.0));
         out.put_u32(self.terms.len() as u32);
         out.put_u32(self.files.len() as u32);
@@ -111,18 +112,18 @@ impl Manifest {
             out.put_i64(file.base_offset.0);
             out.put_u64(file.size_bytes);
         }
-        sealed::seal(&mut out);
+        checksummed::finish(&mut out);
         out.freeze()
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Manifest, DecodeError> {
-        let mut reader = sealed::open("manifest", MAGIC, bytes)?;
+        let mut reader = checksummed::open("manifest", MAGIC, bytes)?;
         let version = reader.read_u32()?;
         if version != VERSION {
             return Err(DecodeError::unknown("manifest version", version));
         }
         let (up_to, tombstones_below) = (Offset(reader.read_i64()?), Offset(reader.read_i64()?));
-        let (starts_at, removable_from) = (Offset(reader.read_i64()?), reader.read_i64()?);
+        let (log_start, removable_from) = (Offset(reader.read_i64()?), reader.read_i64()?);
         let (terms, files) = (reader.read_u32()? as usize, reader.read_u32()? as usize);
         if terms > MANIFEST_TERMS_MAX || files > COMPACTED_FILES_MAX {
             return Err(DecodeError::inconsistent("manifest lists too many terms or files"));
@@ -130,28 +131,28 @@ impl Manifest {
         let manifest = Manifest {
             up_to,
             tombstones_below,
-            starts_at,
+            log_start,
             removable_from: (removable_from != NO_OFFSET).then_some(Offset(removable_from)),
             terms: (0..terms).map(|_| TermStart::decode(&mut reader)).collect::<Result<_, _>>()?,
-            files: (0..files).map(|_| FileMark::decode(&mut reader)).collect::<Result<_, _>>()?,
+            files: (0..files).map(|_| PrefixFileMetadata::decode(&mut reader)).collect::<Result<_, _>>()?,
         };
         reader.finish()?;
-        manifest.check()?;
+        manifest.validate()?;
         Ok(manifest)
     }
 
     /// A manifest may come from another node: what it says is believed only as far as it makes sense.
-    fn check(&self) -> Result<(), DecodeError> {
+    fn validate(&self) -> Result<(), DecodeError> {
         let ordered = self.files.is_sorted_by(|a, b| a.base_offset < b.base_offset && a.number < b.number)
             && self.terms.is_sorted_by(|a, b| {
                 a.term < b.term && a.first_index < b.first_index && a.start_offset <= b.start_offset
             });
-        let within =
+        let in_range =
             self.files.iter().all(|file| file.base_offset >= Offset::ZERO && file.base_offset < self.up_to)
                 && self.tombstones_below >= Offset::ZERO
                 && self.tombstones_below <= self.up_to
-                && self.starts_at >= Offset::ZERO;
-        if ordered && within { Ok(()) } else { Err(DecodeError::inconsistent("manifest is inconsistent")) }
+                && self.log_start >= Offset::ZERO;
+        if ordered && in_range { Ok(()) } else { Err(DecodeError::inconsistent("manifest is inconsistent")) }
     }
 }
 
@@ -177,18 +178,18 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(PrefixId, u32)> {
 }
 
 /// Name of the index file of a file of a compacted prefix.
-pub(crate) fn index_name(file_name: &str) -> String {
+pub(crate) fn index_file_name(file_name: &str) -> String {
     format!("{}{INDEX_SUFFIX}", file_name.strip_suffix(SUFFIX).unwrap_or(file_name))
 }
 
 /// Whether a name is that of a file of a compacted prefix, or of its index file.
-pub(crate) fn is_of_prefix(name: &str) -> bool {
-    let described = name.strip_suffix(INDEX_SUFFIX).map(|stem| format!("{stem}{SUFFIX}"));
-    parse_file_name(described.as_deref().unwrap_or(name)).is_some()
+pub(crate) fn is_prefix_file_name(name: &str) -> bool {
+    let data_file_name = name.strip_suffix(INDEX_SUFFIX).map(|stem| format!("{stem}{SUFFIX}"));
+    parse_file_name(data_file_name.as_deref().unwrap_or(name)).is_some()
 }
 
 /// The place that the name of a file of a compacted prefix says; `None` for any other file.
-pub(crate) fn id_of_file(name: &str) -> Option<SegmentId> {
+pub(crate) fn parse_segment_id(name: &str) -> Option<SegmentId> {
     parse_file_name(name).map(|(id, number)| segment_id(id, number))
 }
 
@@ -198,13 +199,13 @@ mod tests {
     use crate::Term;
 
     #[test]
-    fn a_manifest_survives_the_round_trip_and_no_damage_does() {
+    fn manifest_round_trips_and_corruption_is_rejected() {
         let term = |term, first_index, offset| TermStart {
             term: Term(term),
             first_index: Index(first_index),
             start_offset: Offset(offset),
         };
-        let file = |number, base_offset| FileMark {
+        let file = |number, base_offset| PrefixFileMetadata {
             number,
             first_index: Index(3),
             base_offset: Offset(base_offset),
@@ -214,7 +215,7 @@ mod tests {
         let manifest = Manifest {
             up_to: Offset(40),
             tombstones_below: Offset(10),
-            starts_at: Offset(2),
+            log_start: Offset(2),
             removable_from: Some(Offset(11)),
             terms: vec![term(1, 1, 0), term(4, 9, 20)],
             files: vec![file(0, 2), file(1, 30)],
@@ -232,27 +233,31 @@ mod tests {
             bad[bit / 8] ^= 1 << (bit % 8);
             assert!(Manifest::decode(&Bytes::from(bad)).is_err(), "bit {bit}");
         }
-        for wrong in [
+        for inconsistent in [
             Manifest { files: vec![file(1, 30), file(0, 2)], ..manifest.clone() },
             Manifest { tombstones_below: Offset(41), ..manifest.clone() },
             Manifest { files: vec![file(0, 40)], ..manifest },
         ] {
-            assert!(Manifest::decode(&wrong.encode()).is_err());
+            assert!(Manifest::decode(&inconsistent.encode()).is_err());
         }
     }
 
     #[test]
-    fn names_survive_the_round_trip() {
+    fn file_names_round_trip() {
         let id = (Offset(40), Offset(10));
         assert_eq!(parse_file_name(&file_name(id, 7)), Some((id, 7)));
-        let index = index_name(&file_name(id, 7));
-        assert!(is_of_prefix(&file_name(id, 7)) && is_of_prefix(&index) && parse_file_name(&index).is_none());
+        let index = index_file_name(&file_name(id, 7));
+        assert!(
+            is_prefix_file_name(&file_name(id, 7))
+                && is_prefix_file_name(&index)
+                && parse_file_name(&index).is_none()
+        );
         assert!(crate::index_file::parse_file_name(&index).is_none());
         for other in
             ["compacted", "compacted-1.log", "compacted.tmp", "state", "00000000-00000000000000000001.log"]
         {
             assert_eq!(parse_file_name(other), None, "{other}");
-            assert!(!is_of_prefix(other), "{other}");
+            assert!(!is_prefix_file_name(other), "{other}");
         }
         assert_eq!(crate::segment::parse_file_name(&file_name(id, 7)), None);
     }

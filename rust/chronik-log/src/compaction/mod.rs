@@ -49,11 +49,13 @@ pub use decision::CompactionRules;
 pub use incoming::PrefixPosition;
 pub use job::{CompactionDone, CompactionJob, CompactionProgress};
 
-pub(crate) use decision::{candidate, is_aged};
-pub(crate) use filter::Aborted;
-pub(crate) use incoming::Incoming;
-pub(crate) use job::{JobInput, Source, manifest_of_job, write_manifest};
-pub(crate) use manifest::{MANIFEST_FILE, Manifest, PrefixId, id_of_file, index_name, is_of_prefix};
+pub(crate) use decision::{has_batch_older_than, select_compaction_end};
+pub(crate) use filter::AbortedRanges;
+pub(crate) use incoming::IncomingPrefix;
+pub(crate) use job::{CompactionInput, SourceFile, job_manifest_name, write_manifest};
+pub(crate) use manifest::{
+    MANIFEST_FILE, Manifest, PrefixId, index_file_name, is_prefix_file_name, parse_segment_id,
+};
 pub(crate) use prefix::{Prefix, PrefixCheck};
 
 /// A decision to compact, the same at every replica.

@@ -10,7 +10,7 @@ use chronik_wire::types::Offset;
 use crc32c::crc32c_append;
 
 use super::CompactedInfo;
-use super::manifest::{FileMark, Manifest, PrefixId, file_name, index_name, segment_id};
+use super::manifest::{Manifest, PrefixFileMetadata, PrefixId, file_name, index_file_name, segment_id};
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryKind};
 use crate::error::LogError;
@@ -25,7 +25,7 @@ use crate::{Index, Term};
 /// One file, with its sparse index.
 #[derive(Debug)]
 pub(crate) struct PrefixFile {
-    pub(crate) mark: FileMark,
+    pub(crate) metadata: PrefixFileMetadata,
     pub(crate) segment: Segment,
 }
 
@@ -47,35 +47,35 @@ impl Prefix {
         }
     }
 
-    pub(crate) fn id_of(&self, at: usize) -> SegmentId {
-        segment_id(self.manifest.id(), self.files[at].mark.number)
+    pub(crate) fn segment_id_at(&self, file_index: usize) -> SegmentId {
+        segment_id(self.manifest.id(), self.files[file_index].metadata.number)
     }
 
-    pub(crate) fn name_of(&self, at: usize) -> String {
-        file_name(self.manifest.id(), self.files[at].mark.number)
+    pub(crate) fn file_name_at(&self, file_index: usize) -> String {
+        file_name(self.manifest.id(), self.files[file_index].metadata.number)
     }
 
     /// Names of all its files.
-    pub(crate) fn names(&self) -> Vec<String> {
-        (0..self.files.len()).map(|at| self.name_of(at)).collect()
+    pub(crate) fn file_names(&self) -> Vec<String> {
+        (0..self.files.len()).map(|file_index| self.file_name_at(file_index)).collect()
     }
 
     /// The check of a file that opening the log passed over; `None` if there is none.
     pub(crate) fn next_check(&self) -> Option<PrefixCheck> {
-        let at = self.files.iter().position(|file| file.segment.unread)?;
+        let file_index = self.files.iter().position(|file| file.segment.unverified)?;
         Some(PrefixCheck {
-            id: self.id_of(at),
-            name: self.name_of(at),
-            mark: self.files[at].mark,
+            id: self.segment_id_at(file_index),
+            name: self.file_name_at(file_index),
+            metadata: self.files[file_index].metadata,
             position: 0,
             crc: 0,
         })
     }
 
     /// Notes whether the file `id` has yet to be checked; false if it is none of this prefix.
-    pub(crate) fn set_unread(&mut self, id: SegmentId, unread: bool) -> bool {
-        let at = (0..self.files.len()).find(|at| self.id_of(*at) == id);
-        at.map(|at| self.files[at].segment.unread = unread).is_some()
+    pub(crate) fn set_unverified(&mut self, id: SegmentId, unverified: bool) -> bool {
+        let file_index = (0..self.files.len()).find(|file_index| self.segment_id_at(*file_index) == id);
+        file_index.map(|file_index| self.files[file_index].segment.unverified = unverified).is_some()
     }
 
     /// Reads a prefix back. Only damage can keep it from being what its manifest says: the manifest got its name when
@@ -84,35 +84,41 @@ impl Prefix {
         disk: &Arc<dyn Disk>,
         dir: &str,
         manifest: Manifest,
-        interval: u32,
+        index_interval_bytes: u32,
     ) -> Result<Prefix, LogError> {
         let id = manifest.id();
         let mut files = Vec::with_capacity(manifest.files.len());
         let mut end_offset = Offset::ZERO;
-        for mark in &manifest.files {
-            let name = file_name(id, mark.number);
+        for metadata in &manifest.files {
+            let name = file_name(id, metadata.number);
             let path = || format!("{dir}/{name}");
             let file = disk.open(dir, &name)?;
-            if file.len() != mark.size_bytes {
+            if file.len() != metadata.size_bytes {
                 return Err(LogError::corrupt(path(), file.len(), "compacted file has an unexpected length"));
             }
-            let described = described(disk, dir, id, mark, &*file)?;
-            let described = described.filter(|segment| segment.base_offset >= end_offset);
-            let is_described = described.is_some();
-            let scanned = match described {
+            let indexed = load_from_index_file(disk, dir, id, metadata, &*file)?;
+            let indexed = indexed.filter(|segment| segment.base_offset >= end_offset);
+            let is_indexed = indexed.is_some();
+            let scanned = match indexed {
                 Some(segment) => Ok(segment),
-                None => scan(Arc::clone(&file), segment_id(id, mark.number), mark, end_offset, interval),
+                None => scan_file(
+                    Arc::clone(&file),
+                    segment_id(id, metadata.number),
+                    metadata,
+                    end_offset,
+                    index_interval_bytes,
+                ),
             };
             let segment = scanned.map_err(|(position, fault)| match fault {
                 ReadFault::Disk(error) => error.into(),
                 ReadFault::Corrupt(reason) => LogError::corrupt(path(), position, reason),
             })?;
             end_offset = segment.end_offset;
-            let mut read = PrefixFile { mark: *mark, segment };
-            if !is_described {
-                read.describe(disk, dir, id, &*file);
+            let mut prefix_file = PrefixFile { metadata: *metadata, segment };
+            if !is_indexed {
+                prefix_file.write_index_file(disk, dir, id, &*file);
             }
-            files.push(read);
+            files.push(prefix_file);
         }
         if end_offset != manifest.up_to {
             return Err(LogError::corrupt(
@@ -128,30 +134,37 @@ impl Prefix {
 impl PrefixFile {
     /// Writes the file's index, so that the next opening need not read the file. Nobody needs it: an error leaves it
     /// out, and it is not synced, since a torn one is found out.
-    pub(super) fn describe(&mut self, disk: &Arc<dyn Disk>, dir: &str, id: PrefixId, file: &dyn DiskFile) {
+    pub(super) fn write_index_file(
+        &mut self,
+        disk: &Arc<dyn Disk>,
+        dir: &str,
+        id: PrefixId,
+        file: &dyn DiskFile,
+    ) {
         let segment = &mut self.segment;
         let Some(points) = segment.index.all() else { return };
-        let Ok(last) = file.read_at(segment.last_entry_at, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES) else {
+        let Ok(last) = file.read_at(segment.last_entry_position, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES)
+        else {
             return;
         };
         let mut summary = SegmentSummary {
-            header: file_header(segment_id(id, self.mark.number), self.mark.base_offset),
+            header: file_header(segment_id(id, self.metadata.number), self.metadata.base_offset),
             next_index: segment.next_index,
             end_offset: segment.end_offset,
             size_bytes: segment.size_bytes,
             max_timestamp: segment.max_timestamp,
             first_timestamp: segment.first_timestamp(),
-            last_entry_at: segment.last_entry_at,
-            last_entry: [0; ENTRY_HEADER_BYTES],
+            last_entry_position: segment.last_entry_position,
+            last_entry_header: [0; ENTRY_HEADER_BYTES],
             // The manifest has them.
             terms: Vec::new(),
         };
-        summary.last_entry.copy_from_slice(&last[..ENTRY_HEADER_BYTES]);
-        let name = index_name(&file_name(id, self.mark.number));
+        summary.last_entry_header.copy_from_slice(&last[..ENTRY_HEADER_BYTES]);
+        let name = index_file_name(&file_name(id, self.metadata.number));
         let encoded = index_file::encode(&summary, points);
-        if disk.create_anew(dir, &name).and_then(|index| index.append(&[encoded])).is_ok() {
-            let index = IndexFile::of(Arc::clone(disk), dir, name, &summary, points.len());
-            segment.index.store_in(index);
+        if disk.create_or_replace(dir, &name).and_then(|index| index.append(&[encoded])).is_ok() {
+            let index = IndexFile::new(Arc::clone(disk), dir, name, &summary, points.len());
+            segment.index.offload_to(index);
         } else {
             // What cannot be removed now is removed when the log is opened.
             let _ = disk.remove(dir, &name);
@@ -160,21 +173,21 @@ impl PrefixFile {
 }
 
 /// A file as its index file describes it; `None` without one that fits.
-fn described(
+fn load_from_index_file(
     disk: &Arc<dyn Disk>,
     dir: &str,
     id: PrefixId,
-    mark: &FileMark,
+    metadata: &PrefixFileMetadata,
     file: &dyn DiskFile,
 ) -> Result<Option<Segment>, LogError> {
-    let file_id = segment_id(id, mark.number);
-    let name = index_name(&file_name(id, mark.number));
+    let file_id = segment_id(id, metadata.number);
+    let name = index_file_name(&file_name(id, metadata.number));
     let Some((summary, points, index)) = index_file::load(disk, dir, name, file_id)? else { return Ok(None) };
-    let fits = summary.header == file_header(file_id, mark.base_offset)
-        && (is_injected(Mutant::IndexFileBelieved) || summary.is_of(file)?);
-    Ok(fits.then(|| {
-        let mut segment = Segment::unread(&summary, SparseIndex::stored(points, index));
-        segment.first_index = mark.first_index;
+    let is_match = summary.header == file_header(file_id, metadata.base_offset)
+        && (is_injected(Mutant::IndexFileBelieved) || summary.matches_file(file)?);
+    Ok(is_match.then(|| {
+        let mut segment = Segment::from_summary(&summary, SparseIndex::backed_by_file(points, index));
+        segment.first_index = metadata.first_index;
         segment
     }))
 }
@@ -184,7 +197,7 @@ fn described(
 pub(crate) struct PrefixCheck {
     pub(crate) id: SegmentId,
     name: String,
-    mark: FileMark,
+    metadata: PrefixFileMetadata,
     position: u64,
     crc: u32,
 }
@@ -196,9 +209,9 @@ impl PrefixCheck {
         let corrupt =
             |position, reason: &str| Err(LogError::corrupt(format!("{dir}/{}", self.name), position, reason));
         let before = self.position;
-        while self.position < self.mark.size_bytes && self.position - before < bytes {
-            let rest = usize::try_from(self.mark.size_bytes - self.position).unwrap_or(usize::MAX);
-            let length = rest.min(SCAN_WINDOW_BYTES);
+        while self.position < self.metadata.size_bytes && self.position - before < bytes {
+            let remaining = usize::try_from(self.metadata.size_bytes - self.position).unwrap_or(usize::MAX);
+            let length = remaining.min(SCAN_WINDOW_BYTES);
             let read = match file.read_at(self.position, length, length) {
                 Err(DiskError::PastEnd { .. }) => {
                     return corrupt(file.len(), "compacted file has an unexpected length");
@@ -208,11 +221,11 @@ impl PrefixCheck {
             self.crc = crc32c_append(self.crc, &read[..length]);
             self.position += length as u64;
         }
-        let is_whole = self.position == self.mark.size_bytes;
-        if is_whole && self.crc != self.mark.crc {
+        let is_complete = self.position == self.metadata.size_bytes;
+        if is_complete && self.crc != self.metadata.crc {
             return corrupt(0, "compacted file has a CRC mismatch");
         }
-        Ok((self.position - before, is_whole))
+        Ok((self.position - before, is_complete))
     }
 }
 
@@ -227,37 +240,38 @@ pub(super) fn file_header(id: SegmentId, base_offset: Offset) -> SegmentHeader {
 }
 
 /// Reads one file from end to end.
-pub(super) fn scan(
+pub(super) fn scan_file(
     file: Arc<dyn DiskFile>,
     id: SegmentId,
-    mark: &FileMark,
-    begins_after: Offset,
-    interval: u32,
+    metadata: &PrefixFileMetadata,
+    previous_end: Offset,
+    index_interval_bytes: u32,
 ) -> Result<Segment, (u64, ReadFault)> {
-    let mut reader = SegmentReader::new(file, id, mark.size_bytes, SCAN_WINDOW_BYTES);
+    let mut reader = SegmentReader::new(file, id, metadata.size_bytes, SCAN_WINDOW_BYTES);
     let corrupt = |position, reason| (position, ReadFault::Corrupt(reason));
-    let header = reader.take(0, SEGMENT_HEADER_BYTES).map_err(|fault| (0, fault))?;
+    let header = reader.read_bytes(0, SEGMENT_HEADER_BYTES).map_err(|fault| (0, fault))?;
     let header = SegmentHeader::decode(&header).map_err(|reason| corrupt(0, reason))?;
-    if header != file_header(id, mark.base_offset) || mark.base_offset < begins_after {
+    if header != file_header(id, metadata.base_offset) || metadata.base_offset < previous_end {
         return Err(corrupt(0, "header belongs to a different file"));
     }
-    let mut segment = Segment::new(mark.first_index, mark.base_offset);
+    let mut segment = Segment::new(metadata.first_index, metadata.base_offset);
     loop {
         let position = segment.size_bytes;
         let fault = |fault| (position, fault);
         let Some(header) = reader.header(position).map_err(fault)? else { break };
-        if !follows(&segment, &header) {
+        if !is_valid_next_entry(&segment, &header) {
             return Err(corrupt(position, "batch is not contiguous with the previous batch"));
         }
         reader.data(position, &header).map_err(fault)?;
-        segment.note_compacted(&header, interval);
+        segment.record_compacted_entry(&header, index_interval_bytes);
     }
     Ok(segment)
 }
 
-fn follows(segment: &Segment, header: &EntryHeader) -> bool {
-    let first = segment.size_bytes == SEGMENT_HEADER_BYTES as u64;
-    let begins = !first || (header.index, header.base_offset) == (segment.first_index, segment.base_offset);
-    let ascends = header.index >= segment.next_index && header.base_offset >= segment.end_offset;
-    header.kind == EntryKind::Batch && header.index > Index::ZERO && begins && ascends
+fn is_valid_next_entry(segment: &Segment, header: &EntryHeader) -> bool {
+    let is_first = segment.size_bytes == SEGMENT_HEADER_BYTES as u64;
+    let matches_file_start =
+        !is_first || (header.index, header.base_offset) == (segment.first_index, segment.base_offset);
+    let is_ascending = header.index >= segment.next_index && header.base_offset >= segment.end_offset;
+    header.kind == EntryKind::Batch && header.index > Index::ZERO && matches_file_start && is_ascending
 }

@@ -51,23 +51,23 @@ struct History {
     /// Offset, key, value and whether the record counts; markers have no key.
     records: Vec<(Offset, Option<u8>, Option<Bytes>, bool)>,
     /// Ends of batches.
-    ends: Vec<Offset>,
+    batch_ends: Vec<Offset>,
 }
 
 impl History {
-    fn of(batches: &[Batch]) -> History {
+    fn from_batches(batches: &[Batch]) -> History {
         let mut history = History::default();
         history.push(EntryKind::Noop, Bytes::new());
         for (number, batch) in (0_i64..).zip(batches) {
             let first = history.end;
             match batch {
                 Batch::Records { codec, records } => {
-                    history.batch(BatchBuilder::new().compression(*codec), records, true);
+                    history.push_batch(BatchBuilder::new().compression(*codec), records, true);
                 }
                 Batch::Transaction { records, commits } => {
                     let producer = 100 + number;
                     let builder = BatchBuilder::new().producer(producer, 0, 0).transactional();
-                    history.batch(builder, records, *commits);
+                    history.push_batch(builder, records, *commits);
                     let marker = if *commits { ControlMarker::Commit } else { ControlMarker::Abort };
                     let last = history.end;
                     history.records.push((last, None, None, true));
@@ -85,13 +85,13 @@ impl History {
         history
     }
 
-    fn batch(&mut self, builder: BatchBuilder, records: &[(u8, bool)], counts: bool) {
+    fn push_batch(&mut self, builder: BatchBuilder, records: &[(u8, bool)], is_committed: bool) {
         let mut builder = builder.base_offset(self.end);
         for (at, (key, tombstone)) in (0_i64..).zip(records) {
             let offset = Offset(self.end.0 + at);
             let value = (!tombstone).then(|| Bytes::from(format!("value {key} {offset} {}", "x".repeat(40))));
             builder = builder.record(1_000 + offset.0, Some(&[*key]), value.as_deref());
-            self.records.push((offset, Some(*key), value, counts));
+            self.records.push((offset, Some(*key), value, is_committed));
         }
         self.push(EntryKind::Batch, builder.build().unwrap());
     }
@@ -103,32 +103,34 @@ impl History {
         entry.base_offset = self.end;
         self.end = entry.next_offset();
         if kind == EntryKind::Batch {
-            self.ends.push(self.end);
+            self.batch_ends.push(self.end);
         }
         self.entries.push(entry);
     }
 
     /// Offsets of the records that a plan leaves.
-    fn left(&self, up_to: Offset, tombstones_below: Offset, log_start: Offset) -> Vec<Offset> {
+    fn retained_offsets(&self, up_to: Offset, tombstones_below: Offset, log_start: Offset) -> Vec<Offset> {
         let mut newest: BTreeMap<u8, Offset> = BTreeMap::new();
-        for (offset, key, _, counts) in &self.records {
-            if let (Some(key), true, true) = (key, counts, *offset < up_to) {
+        for (offset, key, _, is_committed) in &self.records {
+            if let (Some(key), true, true) = (key, is_committed, *offset < up_to) {
                 newest.insert(*key, *offset);
             }
         }
-        let stays = |(offset, key, value, counts): &&(Offset, Option<u8>, Option<Bytes>, bool)| {
-            let compacted = match key {
-                Some(key) => {
-                    let tombstone_goes = value.is_none() && *offset < tombstones_below;
-                    *counts && newest.get(key) == Some(offset) && !tombstone_goes
-                }
-                None => *offset >= tombstones_below,
+        let is_retained =
+            |(offset, key, value, is_committed): &&(Offset, Option<u8>, Option<Bytes>, bool)| {
+                let compacted = match key {
+                    Some(key) => {
+                        let tombstone_expired = value.is_none() && *offset < tombstones_below;
+                        *is_committed && newest.get(key) == Some(offset) && !tombstone_expired
+                    }
+                    None => *offset >= tombstones_below,
+                };
+                *offset >= log_start && (*offset >= up_to || compacted)
             };
-            *offset >= log_start && (*offset >= up_to || compacted)
-        };
-        let mut left: Vec<Offset> = self.records.iter().filter(stays).map(|record| record.0).collect();
-        left.dedup();
-        left
+        let mut retained: Vec<Offset> =
+            self.records.iter().filter(is_retained).map(|record| record.0).collect();
+        retained.dedup();
+        retained
     }
 }
 
@@ -175,8 +177,8 @@ fn compact(log: &mut PartitionLog, history: &History, plan: CompactionPlan) -> R
     loop {
         let before = job.processed_bytes();
         if let CompactionProgress::Done(done) = job.step(300)? {
-            let counts = log.finish_compaction(done)?;
-            return log.run_snapshot_jobs().map(|()| counts);
+            let installed = log.finish_compaction(done)?;
+            return log.run_snapshot_jobs().map(|()| installed);
         }
         // Whoever bounds its speed counts on this.
         assert!(job.processed_bytes() >= before + 300, "a step does what it is asked for");
@@ -196,7 +198,7 @@ fn read_all(log: &PartitionLog, max_bytes: usize) -> Vec<Bytes> {
     batches
 }
 
-fn records(batches: &[Bytes]) -> Vec<Record> {
+fn decode_records(batches: &[Bytes]) -> Vec<Record> {
     let views = batches.iter().map(|batch| BatchView::parse(batch.clone()).unwrap());
     views
         .inspect(|view| view.verify_checksum().unwrap())
@@ -205,15 +207,15 @@ fn records(batches: &[Bytes]) -> Vec<Record> {
         .collect()
 }
 
-fn check(log: &PartitionLog, history: &History, plan: Option<CompactionPlan>) {
+fn check_against_model(log: &PartitionLog, history: &History, plan: Option<CompactionPlan>) {
     let (up_to, tombstones_below) =
         plan.map_or((Offset::ZERO, Offset::ZERO), |plan| (plan.up_to, plan.tombstones_below));
     let first = log.log_start();
     let read: Vec<Record> =
-        records(&read_all(log, 700)).into_iter().filter(|record| record.offset >= first).collect();
+        decode_records(&read_all(log, 700)).into_iter().filter(|record| record.offset >= first).collect();
     let offsets: Vec<Offset> = read.iter().map(|record| record.offset).collect();
     let expected: Vec<Offset> = history
-        .left(up_to, tombstones_below, first)
+        .retained_offsets(up_to, tombstones_below, first)
         .into_iter()
         .filter(|offset| *offset < log.log_end())
         .collect();
@@ -230,8 +232,8 @@ fn check(log: &PartitionLog, history: &History, plan: Option<CompactionPlan>) {
 }
 
 /// Lookups by time and by epoch know nothing of what is gone, and everything that is left.
-fn check_lookups(log: &PartitionLog, history: &History, left: &[Offset]) {
-    let data: Vec<Offset> = left
+fn check_lookups(log: &PartitionLog, history: &History, retained: &[Offset]) {
+    let data: Vec<Offset> = retained
         .iter()
         .copied()
         .filter(|offset| history.records.iter().any(|(known, key, ..)| known == offset && key.is_some()))
@@ -260,23 +262,27 @@ fn check_lookups(log: &PartitionLog, history: &History, left: &[Offset]) {
 }
 
 /// Ends of batches at which this log can be compacted, and plans that follow each other.
-fn plans(history: &History, shares: &[(usize, usize)]) -> Vec<CompactionPlan> {
+fn build_plans(history: &History, percentages: &[(usize, usize)]) -> Vec<CompactionPlan> {
     let mut plans: Vec<CompactionPlan> = Vec::new();
-    for (reach, expiry) in shares {
+    for (end_percent, expiry_percent) in percentages {
         let before = plans.last().copied();
-        let (least, bound) =
+        let (previous_up_to, previous_tombstones_below) =
             before.map_or((Offset::ZERO, Offset::ZERO), |plan| (plan.up_to, plan.tombstones_below));
-        let open: Vec<Offset> =
-            history.ends.iter().copied().filter(|end| *end >= least && stable(history, *end)).collect();
-        let Some(up_to) = open.get(reach * open.len() / 100).copied() else { continue };
-        let tombstones_below = if *expiry < 50 { bound } else { least };
+        let candidates: Vec<Offset> = history
+            .batch_ends
+            .iter()
+            .copied()
+            .filter(|end| *end >= previous_up_to && is_stable(history, *end))
+            .collect();
+        let Some(up_to) = candidates.get(end_percent * candidates.len() / 100).copied() else { continue };
+        let tombstones_below = if *expiry_percent < 50 { previous_tombstones_below } else { previous_up_to };
         plans.push(CompactionPlan { up_to, tombstones_below, file_bytes: 900 });
     }
     plans
 }
 
 /// Whether no transaction is open at an offset.
-fn stable(history: &History, end: Offset) -> bool {
+fn is_stable(history: &History, end: Offset) -> bool {
     let marker_at =
         |offset: Offset| history.records.iter().any(|(known, key, ..)| *known == offset && key.is_none());
     !marker_at(end)
@@ -286,18 +292,18 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     #[test]
-    fn replicas_that_compact_differently_read_the_same(
+    fn replicas_with_different_compaction_schedules_return_the_same_bytes(
         batches in proptest::collection::vec(any_batch(), 8..60),
-        shares in proptest::collection::vec((0_usize..100, 0_usize..100), 1..5),
+        percentages in proptest::collection::vec((0_usize..100, 0_usize..100), 1..5),
         log_start in 0_usize..60,
     ) {
-        let history = History::of(&batches);
-        let plans = plans(&history, &shares);
+        let history = History::from_batches(&batches);
+        let plans = build_plans(&history, &percentages);
         let (disks, configs) = ([MemDisk::new(), MemDisk::new()], [config(600, 0), config(2_500, 1_000)]);
         let mut logs = [open(&disks[0], &configs[0]), open(&disks[1], &configs[1])];
         for log in &mut logs {
             fill(log, &history, history.entries.len());
-            check(log, &history, None);
+            check_against_model(log, &history, None);
         }
         // One carries out every plan and is started again now and then, the other only the last.
         for (number, plan) in plans.iter().enumerate() {
@@ -306,18 +312,18 @@ proptest! {
                 disks[0].crash(UnsyncedPolicy::Torn { seed: number as u64 });
                 logs[0] = open(&disks[0], &configs[0]);
             }
-            check(&logs[0], &history, Some(*plan));
+            check_against_model(&logs[0], &history, Some(*plan));
         }
         if let Some(last) = plans.last() {
             compact(&mut logs[1], &history, *last).unwrap();
             prop_assert_eq!(read_all(&logs[0], 700), read_all(&logs[1], 5_000));
             if log_start < 30 {
-                let to = history.ends[log_start * history.ends.len() / 60];
+                let to = history.batch_ends[log_start * history.batch_ends.len() / 60];
                 for log in &mut logs {
                     log.set_log_start(to).unwrap();
                     log.drop_segments_below_log_start().unwrap();
 log.run_snapshot_jobs().unwrap();
-                    check(log, &history, Some(*last));
+                    check_against_model(log, &history, Some(*last));
                 }
                 prop_assert_eq!(read_all(&logs[0], 700), read_all(&logs[1], 5_000));
                 for (log, (disk, config)) in logs.iter_mut().zip(disks.iter().zip(&configs)) {
@@ -325,14 +331,14 @@ log.run_snapshot_jobs().unwrap();
                     disk.kill();
                     *log = open(disk, config);
                     prop_assert_eq!(log.log_start(), to);
-                    check(log, &history, Some(*last));
+                    check_against_model(log, &history, Some(*last));
                 }
             }
         }
     }
 }
 
-fn some_history() -> History {
+fn sample_history() -> History {
     let batch = |number: u8| match number % 9 {
         4 => Batch::Transaction { records: vec![(number % 5, false)], commits: number.is_multiple_of(2) },
         _ => Batch::Records {
@@ -340,22 +346,23 @@ fn some_history() -> History {
             records: vec![(number % 11, false), (number % 7, number.is_multiple_of(3))],
         },
     };
-    History::of(&(0..60).map(batch).collect::<Vec<_>>())
+    History::from_batches(&(0..60).map(batch).collect::<Vec<_>>())
 }
 
 fn two_plans(history: &History) -> [CompactionPlan; 2] {
-    let end = |at: usize| *history.ends[..at].iter().rev().find(|end| stable(history, **end)).unwrap();
+    let end =
+        |at: usize| *history.batch_ends[..at].iter().rev().find(|end| is_stable(history, **end)).unwrap();
     let first = CompactionPlan { up_to: end(25), tombstones_below: Offset::ZERO, file_bytes: 900 };
     [first, CompactionPlan { up_to: end(50), tombstones_below: first.up_to, file_bytes: 900 }]
 }
 
 #[test]
 fn a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one() {
-    let history = some_history();
+    let history = sample_history();
     let [first, second] = two_plans(&history);
     let (mut old, mut new) = (0, 0);
     for cut in 0.. {
-        let mut goes_on = false;
+        let mut was_interrupted = false;
         // What was not synced is lost, or part of it, or nothing.
         for policy in [UnsyncedPolicy::Drop, UnsyncedPolicy::Torn { seed: cut }, UnsyncedPolicy::Keep] {
             let disk = MemDisk::new();
@@ -365,23 +372,23 @@ fn a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one() {
             compact(&mut log, &history, first).unwrap();
             disk.cut_power_after(cut);
             let done = compact(&mut log, &history, second);
-            goes_on |= disk.power_is_cut();
+            was_interrupted |= disk.is_power_cut();
             drop(log);
             disk.crash(policy);
             let mut log = open(&disk, &config);
             if log.compacted().unwrap().up_to == second.up_to {
                 new += 1;
-                check(&log, &history, Some(second));
+                check_against_model(&log, &history, Some(second));
             } else {
                 old += 1;
-                check(&log, &history, Some(first));
+                check_against_model(&log, &history, Some(first));
                 assert!(done.is_err(), "cut {cut}: a compaction that was finished is gone");
                 compact(&mut log, &history, second).unwrap();
             }
-            check(&log, &history, Some(second));
+            check_against_model(&log, &history, Some(second));
             assert!(log.first_index() > Index(1), "the segments that are compacted go");
         }
-        if !goes_on {
+        if !was_interrupted {
             break;
         }
     }
@@ -389,7 +396,7 @@ fn a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one() {
 }
 
 /// A second compaction has taken its place, and nobody has synced that.
-fn replaced(disk: &MemDisk, history: &History) -> PartitionLog {
+fn log_with_unsynced_prefix(disk: &MemDisk, history: &History) -> PartitionLog {
     let [first, second] = two_plans(history);
     let mut log = open(disk, &config(600, 0));
     fill(&mut log, history, history.entries.len());
@@ -403,36 +410,36 @@ fn replaced(disk: &MemDisk, history: &History) -> PartitionLog {
 }
 
 #[test]
-fn no_segment_is_dropped_for_a_prefix_that_a_power_cut_can_take_back() {
-    let history = some_history();
+fn no_segment_is_dropped_before_the_new_prefix_is_durable() {
+    let history = sample_history();
     let [first, _] = two_plans(&history);
     let disk = MemDisk::new();
-    let mut log = replaced(&disk, &history);
+    let mut log = log_with_unsynced_prefix(&disk, &history);
     log.set_hard_state(HardState { vote: 2, ..log.hard_state() }, true).unwrap();
     log.sync_now().unwrap();
     disk.crash(UnsyncedPolicy::Drop);
     let log = open(&disk, &config(600, 0));
     assert_eq!(log.log_start(), Offset::ZERO);
-    check(&log, &history, Some(first));
+    check_against_model(&log, &history, Some(first));
 }
 
 #[test]
-fn the_next_process_finishes_a_replacement_that_a_killed_one_began() {
-    let history = some_history();
+fn prefix_replacement_is_completed_after_a_process_kill() {
+    let history = sample_history();
     let [_, second] = two_plans(&history);
     let disk = MemDisk::new();
-    let first_index = replaced(&disk, &history).first_index();
+    let first_index = log_with_unsynced_prefix(&disk, &history).first_index();
     disk.kill();
     let mut log = open(&disk, &config(600, 0));
     log.run_snapshot_jobs().unwrap();
     assert!(log.first_index() > first_index, "the segments that are compacted go");
     disk.crash(UnsyncedPolicy::Drop);
-    check(&open(&disk, &config(600, 0)), &history, Some(second));
+    check_against_model(&open(&disk, &config(600, 0)), &history, Some(second));
 }
 
 #[test]
-fn a_full_disk_costs_the_compaction_and_nothing_else() {
-    let history = some_history();
+fn full_disk_fails_the_compaction_but_leaves_the_log_intact() {
+    let history = sample_history();
     let [first, _] = two_plans(&history);
     let disk = MemDisk::new();
     let mut log = open(&disk, &config(600, 0));
@@ -447,16 +454,16 @@ fn a_full_disk_costs_the_compaction_and_nothing_else() {
             Ok(true) => break,
             other => panic!("{other:?}"),
         }
-        check(&log, &history, None);
+        check_against_model(&log, &history, None);
     }
     disk.set_quota(None);
     compact(&mut log, &history, first).unwrap();
-    check(&log, &history, Some(first));
+    check_against_model(&log, &history, Some(first));
 }
 
 #[test]
-fn a_missing_descriptor_costs_the_compaction_and_nothing_else() {
-    let history = some_history();
+fn descriptor_exhaustion_fails_the_compaction_but_leaves_the_log_intact() {
+    let history = sample_history();
     let [plan, _] = two_plans(&history);
     let disk = MemDisk::new();
     let mut log = open(&disk, &config(700, 0));
@@ -468,19 +475,19 @@ fn a_missing_descriptor_costs_the_compaction_and_nothing_else() {
     disk.limit_open_files(None);
     log.set_hard_state(HardState { vote: 2, ..log.hard_state() }, true).unwrap();
     log.sync_now().unwrap();
-    check(&log, &history, None);
+    check_against_model(&log, &history, None);
 
     let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
     let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else { panic!("it has all the time") };
     disk.limit_open_files(Some(0));
     assert!(log.finish_compaction(done).unwrap(), "a result that is written needs none");
     disk.limit_open_files(None);
-    check(&log, &history, Some(plan));
+    check_against_model(&log, &history, Some(plan));
 }
 
 #[test]
-fn damage_is_told_and_never_copied() {
-    let history = some_history();
+fn corruption_is_reported_and_never_copied() {
+    let history = sample_history();
     let [first, second] = two_plans(&history);
     for seed in 0..60 {
         let disk = MemDisk::new();
@@ -492,7 +499,7 @@ fn damage_is_told_and_never_copied() {
         match compact(&mut log, &history, second) {
             Ok(_) => {
                 disk.flip_bit("p", &flipped.name, flipped.byte, flipped.bit);
-                check(&log, &history, Some(second));
+                check_against_model(&log, &history, Some(second));
             }
             Err(error) => assert!(matches!(error, LogError::Corrupt { .. }), "{error}"),
         }
@@ -500,25 +507,25 @@ fn damage_is_told_and_never_copied() {
 }
 
 #[test]
-fn a_failed_sync_poisons_nothing_but_the_job() {
-    let history = some_history();
+fn failed_sync_fails_the_job_but_leaves_the_log_intact() {
+    let history = sample_history();
     let [first, _] = two_plans(&history);
     let disk = MemDisk::new();
     let mut log = open(&disk, &config(600, 0));
     fill(&mut log, &history, history.entries.len());
     disk.inject(FaultPlan { fault: DiskFault::Sync, scope: FileScope::everywhere(), skip: 0, times: 1 });
     assert!(compact(&mut log, &history, first).is_err(), "the caller decides what becomes of the replica");
-    check(&log, &history, None);
+    check_against_model(&log, &history, None);
 }
 
 /// Names of the files of the compacted prefix that end so.
-fn compacted(disk: &MemDisk, suffix: &str) -> Vec<String> {
-    let ends = |name: &String| name.starts_with("compacted-") && name.ends_with(suffix);
-    disk.list("p").unwrap().into_iter().filter(ends).collect()
+fn prefix_file_names(disk: &MemDisk, suffix: &str) -> Vec<String> {
+    let has_suffix = |name: &String| name.starts_with("compacted-") && name.ends_with(suffix);
+    disk.list("p").unwrap().into_iter().filter(has_suffix).collect()
 }
 
 /// Does all that is to be done about closed files; the first error.
-fn check_files(log: &mut PartitionLog) -> Result<(), LogError> {
+fn run_segment_jobs(log: &mut PartitionLog) -> Result<(), LogError> {
     while let Some(mut job) = log.begin_segment_job() {
         let report = std::iter::from_fn(|| Some(job.step(100))).flatten().next().unwrap();
         log.finish_segment_job(report)?;
@@ -527,8 +534,8 @@ fn check_files(log: &mut PartitionLog) -> Result<(), LogError> {
 }
 
 #[test]
-fn opening_passes_over_compacted_files_and_a_job_checks_them() {
-    let history = some_history();
+fn open_skips_indexed_prefix_files_and_a_background_job_verifies_them() {
+    let history = sample_history();
     let [first, second] = two_plans(&history);
     let disk = MemDisk::new();
     let config = config(600, 0);
@@ -536,29 +543,33 @@ fn opening_passes_over_compacted_files_and_a_job_checks_them() {
     fill(&mut log, &history, history.entries.len());
     for plan in [first, second] {
         compact(&mut log, &history, plan).unwrap();
-        assert!(compacted(&disk, ".log").len() > 1);
-        assert_eq!(compacted(&disk, ".index").len(), compacted(&disk, ".log").len(), "old ones go");
+        assert!(prefix_file_names(&disk, ".log").len() > 1);
+        assert_eq!(
+            prefix_file_names(&disk, ".index").len(),
+            prefix_file_names(&disk, ".log").len(),
+            "old ones go"
+        );
     }
     let mut log = open(&disk, &config);
-    check(&log, &history, Some(second));
-    check_files(&mut log).unwrap();
+    check_against_model(&log, &history, Some(second));
+    run_segment_jobs(&mut log).unwrap();
     assert!(log.begin_segment_job().is_none());
 
-    let victim = &compacted(&disk, ".log")[0];
+    let victim = &prefix_file_names(&disk, ".log")[0];
     assert!(disk.flip_bit("p", victim, 130, 1));
-    assert!(log.recheck(&format!("p/{victim}")));
-    assert!(matches!(check_files(&mut log), Err(LogError::Corrupt { .. })), "a reader met it");
+    assert!(log.schedule_verification(&format!("p/{victim}")));
+    assert!(matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })), "a reader met it");
     let mut log = open(&disk, &config);
-    assert!(matches!(check_files(&mut log), Err(LogError::Corrupt { .. })), "nobody has read it");
+    assert!(matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })), "nobody has read it");
     log.remove_index_files().unwrap();
-    assert!(compacted(&disk, ".index").is_empty());
+    assert!(prefix_file_names(&disk, ".index").is_empty());
     let opened = PartitionLog::open(Arc::new(disk.clone()), "p", Arc::clone(&config));
     assert!(matches!(opened, Err(LogError::Corrupt { .. })), "now it is read");
 }
 
 #[test]
-fn a_compacted_file_without_a_good_index_file_is_read_and_gets_one() {
-    let history = some_history();
+fn missing_or_corrupt_index_file_of_a_prefix_file_is_rebuilt() {
+    let history = sample_history();
     let [first, _] = two_plans(&history);
     let disk = MemDisk::new();
     let config = config(600, 0);
@@ -570,25 +581,29 @@ fn a_compacted_file_without_a_good_index_file_is_read_and_gets_one() {
             let file = disk.open("p", name).unwrap();
             file.read_at(0, file.len() as usize, 0).unwrap()
         };
-        compacted(&disk, ".index").iter().map(read).collect::<Vec<_>>()
+        prefix_file_names(&disk, ".index").iter().map(read).collect::<Vec<_>>()
     };
     let written = contents();
-    disk.remove("p", &compacted(&disk, ".index")[0]).unwrap();
-    assert!(disk.flip_bit("p", &compacted(&disk, ".index")[0], 90, 1));
+    disk.remove("p", &prefix_file_names(&disk, ".index")[0]).unwrap();
+    assert!(disk.flip_bit("p", &prefix_file_names(&disk, ".index")[0], 90, 1));
     assert_ne!(contents(), written);
-    check(&open(&disk, &config), &history, Some(first));
+    check_against_model(&open(&disk, &config), &history, Some(first));
     assert_eq!(contents(), written);
 }
 
 /// Sends the prefix of one log to another, and installs the snapshot it comes with.
-fn transfer(from: &PartitionLog, to: &mut PartitionLog, spoil: Option<usize>) -> Result<(), LogError> {
+fn transfer(
+    from: &PartitionLog,
+    to: &mut PartitionLog,
+    corrupt_chunk: Option<usize>,
+) -> Result<(), LogError> {
     let snapshot = from.snapshot()?.unwrap();
     assert!(!snapshot.prefix.is_empty());
     let mut next_position = to.receive_prefix(&snapshot.prefix)?;
     let mut chunk_count = 0;
     while let Some(position) = next_position {
         let mut chunk = from.read_prefix_chunk(position)?.unwrap();
-        if spoil == Some(chunk_count) {
+        if corrupt_chunk == Some(chunk_count) {
             let mut bad = chunk.to_vec();
             bad[60] ^= 1;
             chunk = Bytes::from(bad);
@@ -600,8 +615,8 @@ fn transfer(from: &PartitionLog, to: &mut PartitionLog, spoil: Option<usize>) ->
 }
 
 #[test]
-fn a_member_far_behind_gets_the_prefix_and_reads_the_same() {
-    let history = some_history();
+fn lagging_replica_receives_the_prefix_and_returns_the_same_bytes() {
+    let history = sample_history();
     let [first, second] = two_plans(&history);
     let (sender_disk, receiver_disk) = (MemDisk::new(), MemDisk::new());
     let config = config(600, 0);
@@ -609,17 +624,17 @@ fn a_member_far_behind_gets_the_prefix_and_reads_the_same() {
     fill(&mut sender, &history, history.entries.len());
     let mut receiver = open(&receiver_disk, &config);
     fill(&mut receiver, &history, 5);
-    for (plan, spoil) in [(first, Some(1)), (second, None)] {
+    for (plan, corrupt_chunk) in [(first, Some(1)), (second, None)] {
         compact(&mut sender, &history, plan).unwrap();
-        transfer(&sender, &mut receiver, spoil).unwrap();
+        transfer(&sender, &mut receiver, corrupt_chunk).unwrap();
         assert_eq!(receiver.first_index(), sender.first_index());
         assert_eq!(receiver.compacted().map(|info| info.up_to), Some(plan.up_to));
         fill(&mut receiver, &history, history.entries.len());
-        check(&receiver, &history, Some(plan));
+        check_against_model(&receiver, &history, Some(plan));
         assert_eq!(read_all(&receiver, 700), read_all(&sender, 700));
         receiver_disk.kill();
         receiver = open(&receiver_disk, &config);
-        check(&receiver, &history, Some(plan));
+        check_against_model(&receiver, &history, Some(plan));
         // It is as far behind again, as a follower that never heard of anything.
         receiver.destroy().unwrap();
         receiver = open(&receiver_disk, &config);
@@ -627,8 +642,8 @@ fn a_member_far_behind_gets_the_prefix_and_reads_the_same() {
 }
 
 #[test]
-fn a_crash_during_the_transfer_leaves_a_log_that_can_be_sent_it_again() {
-    let history = some_history();
+fn prefix_transfer_can_be_repeated_after_a_crash() {
+    let history = sample_history();
     let [first, _] = two_plans(&history);
     let config = config(600, 0);
     let sender_disk = MemDisk::new();
@@ -641,7 +656,7 @@ fn a_crash_during_the_transfer_leaves_a_log_that_can_be_sent_it_again() {
         fill(&mut receiver, &history, 8);
         disk.cut_power_after(cut);
         let installed = transfer(&sender, &mut receiver, None);
-        let came = disk.power_is_cut();
+        let was_interrupted = disk.is_power_cut();
         drop(receiver);
         disk.crash(if cut % 2 == 0 { UnsyncedPolicy::Drop } else { UnsyncedPolicy::Torn { seed: cut } });
         let mut receiver = open(&disk, &config);
@@ -652,16 +667,16 @@ fn a_crash_during_the_transfer_leaves_a_log_that_can_be_sent_it_again() {
             transfer(&sender, &mut receiver, None).unwrap();
         }
         fill(&mut receiver, &history, history.entries.len());
-        check(&receiver, &history, Some(first));
-        if !came {
+        check_against_model(&receiver, &history, Some(first));
+        if !was_interrupted {
             break;
         }
     }
 }
 
 #[test]
-fn a_result_that_comes_too_late_is_thrown_away() {
-    let history = some_history();
+fn outdated_compaction_result_is_discarded() {
+    let history = sample_history();
     let [first, second] = two_plans(&history);
     let disk = MemDisk::new();
     let mut log = open(&disk, &config(600, 0));
@@ -674,28 +689,31 @@ fn a_result_that_comes_too_late_is_thrown_away() {
     };
     compact(&mut log, &history, second).unwrap();
     assert!(!log.finish_compaction(done).unwrap());
-    check(&log, &history, Some(second));
+    check_against_model(&log, &history, Some(second));
     assert!(log.begin_compaction(first, []).unwrap().is_none(), "it is covered by the later one");
     disk.kill();
-    check(&open(&disk, &config(600, 0)), &history, Some(second));
+    check_against_model(&open(&disk, &config(600, 0)), &history, Some(second));
 }
 
 #[test]
-fn the_candidate_obeys_ratio_lags_and_limit() {
-    let history = some_history();
+fn compaction_candidate_respects_dirty_ratio_lags_and_limit() {
+    let history = sample_history();
     let disk = MemDisk::new();
     let mut log = open(&disk, &config(600, 0));
     fill(&mut log, &history, history.entries.len());
     let rules = CompactionRules::default();
     let now_ms = 1_000 + history.end.0;
-    let whole = log.compaction_candidate(now_ms, &rules, history.end).unwrap();
+    let full_end = log.compaction_candidate(now_ms, &rules, history.end).unwrap();
     let active = log.segments().last().unwrap().base_offset;
-    assert_eq!(whole, active, "all but the active segment");
-    let half = Offset(whole.0 / 2);
+    assert_eq!(full_end, active, "all but the active segment");
+    let half = Offset(full_end.0 / 2);
     assert!(log.compaction_candidate(now_ms, &rules, half).unwrap() <= half, "not beyond the limit");
     let lag = CompactionRules { min_lag_ms: 40, ..rules };
     let old = log.compaction_candidate(now_ms, &lag, history.end).unwrap();
-    assert!(old < whole && old.0 > now_ms - 1_000 - 40 - 40, "only what is old enough: {old} of {whole}");
+    assert!(
+        old < full_end && old.0 > now_ms - 1_000 - 40 - 40,
+        "only what is old enough: {old} of {full_end}"
+    );
     let never = CompactionRules { min_lag_ms: u64::MAX, ..rules };
     assert_eq!(log.compaction_candidate(now_ms, &never, history.end), None);
 
@@ -708,7 +726,7 @@ fn the_candidate_obeys_ratio_lags_and_limit() {
     let strict = CompactionRules { min_dirty_millionths: 900_000, ..rules };
     assert_eq!(log.compaction_candidate(now_ms, &strict, history.end), None, "too little is new");
     let overdue = CompactionRules { max_lag_ms: Some(1), ..strict };
-    assert_eq!(log.compaction_candidate(now_ms, &overdue, history.end), Some(whole));
+    assert_eq!(log.compaction_candidate(now_ms, &overdue, history.end), Some(full_end));
     log.roll_older_than(now_ms, 1);
     assert_eq!(
         log.next_snapshot_boundary(log.last_index()),

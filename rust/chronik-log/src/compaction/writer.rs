@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use chronik_wire::types::Offset;
 use crc32c::crc32c_append;
 
-use super::manifest::{FileMark, PrefixId, file_name, segment_id};
+use super::manifest::{PrefixFileMetadata, PrefixId, file_name, segment_id};
 use super::prefix::{PrefixFile, file_header};
 use crate::Index;
 use crate::disk::{Disk, DiskFile};
@@ -17,7 +17,7 @@ use crate::segment::Segment;
 use crate::segment_header::SEGMENT_HEADER_BYTES;
 
 /// The file that is being written.
-struct Open {
+struct OpenPrefixFile {
     file: Arc<dyn DiskFile>,
     segment: Segment,
     crc: u32,
@@ -25,7 +25,7 @@ struct Open {
     pending_bytes: usize,
 }
 
-impl Open {
+impl OpenPrefixFile {
     fn push(&mut self, chunk: Bytes) {
         self.crc = crc32c_append(self.crc, &chunk);
         self.pending_bytes += chunk.len();
@@ -48,8 +48,8 @@ pub(super) struct PrefixWriter {
     dir: Box<str>,
     id: PrefixId,
     file_bytes: u64,
-    interval: u32,
-    open: Option<Open>,
+    index_interval_bytes: u32,
+    open_file: Option<OpenPrefixFile>,
     files: Vec<PrefixFile>,
     removable_from: Option<Offset>,
 }
@@ -60,15 +60,15 @@ impl PrefixWriter {
         dir: &str,
         id: PrefixId,
         file_bytes: u64,
-        interval: u32,
+        index_interval_bytes: u32,
     ) -> PrefixWriter {
         PrefixWriter {
             disk,
             dir: dir.into(),
             id,
             file_bytes,
-            interval,
-            open: None,
+            index_interval_bytes,
+            open_file: None,
             files: Vec::new(),
             removable_from: None,
         }
@@ -79,67 +79,72 @@ impl PrefixWriter {
         &mut self,
         original: &EntryHeader,
         batch: Bytes,
-        removable: Option<Offset>,
+        first_removable: Option<Offset>,
     ) -> Result<u64, LogError> {
-        let header = EntryHeader::compacted(original, &batch).map_err(|reason| LogError::InvalidEntry {
-            index: original.index,
-            term: original.term,
-            reason,
+        let header = EntryHeader::for_compacted_batch(original, &batch).map_err(|reason| {
+            LogError::InvalidEntry { index: original.index, term: original.term, reason }
         })?;
-        let full = |open: &Open| open.segment.size_bytes + header.stored_bytes() > self.file_bytes;
-        if self.open.as_ref().is_some_and(full) && self.files.len() + 1 < COMPACTED_FILES_MAX {
-            self.close()?;
+        let is_full = |open_file: &OpenPrefixFile| {
+            open_file.segment.size_bytes + header.stored_bytes() > self.file_bytes
+        };
+        if self.open_file.as_ref().is_some_and(is_full) && self.files.len() + 1 < COMPACTED_FILES_MAX {
+            self.close_file()?;
         }
         let number = self.files.len() as u32;
         let id = segment_id(self.id, number);
-        if self.open.is_none() {
-            self.open = Some(self.create(number, header.index, header.base_offset)?);
+        if self.open_file.is_none() {
+            self.open_file = Some(self.create_file(number, header.index, header.base_offset)?);
         }
-        let open = self.open.as_mut().expect("a file was just created");
+        let open_file = self.open_file.as_mut().expect("a file was just created");
         let mut encoded = BytesMut::with_capacity(ENTRY_HEADER_BYTES);
-        header.encode(id.location(open.segment.size_bytes), &mut encoded);
-        open.push(encoded.freeze());
-        open.push(batch);
-        open.segment.note_compacted(&header, self.interval);
-        if open.pending_bytes >= COMPACTION_WRITE_BYTES {
-            open.flush()?;
+        header.encode(id.location(open_file.segment.size_bytes), &mut encoded);
+        open_file.push(encoded.freeze());
+        open_file.push(batch);
+        open_file.segment.record_compacted_entry(&header, self.index_interval_bytes);
+        if open_file.pending_bytes >= COMPACTION_WRITE_BYTES {
+            open_file.flush()?;
         }
-        self.removable_from = self.removable_from.or(removable);
+        self.removable_from = self.removable_from.or(first_removable);
         Ok(header.stored_bytes())
     }
 
-    fn create(&self, number: u32, first_index: Index, base_offset: Offset) -> Result<Open, LogError> {
+    fn create_file(
+        &self,
+        number: u32,
+        first_index: Index,
+        base_offset: Offset,
+    ) -> Result<OpenPrefixFile, LogError> {
         let name = file_name(self.id, number);
         // A job that was given up may have left one.
-        let file = self.disk.create_anew(&self.dir, &name)?;
-        let mut open = Open {
+        let file = self.disk.create_or_replace(&self.dir, &name)?;
+        let mut open_file = OpenPrefixFile {
             file,
             segment: Segment::new(first_index, base_offset),
             crc: 0,
             pending_chunks: Vec::new(),
             pending_bytes: 0,
         };
-        open.push(file_header(segment_id(self.id, number), base_offset).encode());
-        Ok(open)
+        open_file.push(file_header(segment_id(self.id, number), base_offset).encode());
+        Ok(open_file)
     }
 
     /// Makes the open file durable.
-    pub(super) fn close(&mut self) -> Result<(), LogError> {
-        if let Some(open) = &mut self.open {
-            open.flush()?;
-            open.file.sync()?;
+    pub(super) fn close_file(&mut self) -> Result<(), LogError> {
+        if let Some(open_file) = &mut self.open_file {
+            open_file.flush()?;
+            open_file.file.sync()?;
         }
-        let Some(open) = self.open.take() else { return Ok(()) };
-        let segment = open.segment;
+        let Some(open_file) = self.open_file.take() else { return Ok(()) };
+        let segment = open_file.segment;
         debug_assert!(segment.size_bytes > SEGMENT_HEADER_BYTES as u64, "a file is created for a batch");
-        let mark = FileMark {
+        let metadata = PrefixFileMetadata {
             number: self.files.len() as u32,
             first_index: segment.first_index,
             base_offset: segment.base_offset,
             size_bytes: segment.size_bytes,
-            crc: open.crc,
+            crc: open_file.crc,
         };
-        self.files.push(PrefixFile { mark, segment });
+        self.files.push(PrefixFile { metadata, segment });
         Ok(())
     }
 
@@ -149,8 +154,8 @@ impl PrefixWriter {
     }
 
     /// Removes what was written.
-    pub(super) fn abandon(self) {
-        let written = self.files.len() + usize::from(self.open.is_some());
+    pub(super) fn discard(self) {
+        let written = self.files.len() + usize::from(self.open_file.is_some());
         for number in 0..written {
             // What cannot be removed now is removed when the log is opened.
             let _ = self.disk.remove(&self.dir, &file_name(self.id, number as u32));

@@ -3,7 +3,7 @@
 //! would not, and could hold up everybody who needs a lock that the compaction holds.
 
 /// Records that a compaction looks at before it lets others go first: some tens of microseconds.
-const RECORDS_PER_TURN: u32 = 64;
+const RECORDS_PER_YIELD: u32 = 64;
 
 /// Lets whoever waits for this processor run now.
 pub(super) fn yield_cpu() {
@@ -12,15 +12,15 @@ pub(super) fn yield_cpu() {
 
 /// Counts the records of a batch, and gives way now and then.
 #[derive(Default)]
-pub(super) struct Turns {
+pub(super) struct YieldCounter {
     records: u32,
 }
 
-impl Turns {
+impl YieldCounter {
     /// Another record.
-    pub(super) fn pass(&mut self) {
+    pub(super) fn count_record(&mut self) {
         self.records += 1;
-        if self.records.is_multiple_of(RECORDS_PER_TURN) {
+        if self.records.is_multiple_of(RECORDS_PER_YIELD) {
             yield_cpu();
         }
     }

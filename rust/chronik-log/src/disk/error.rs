@@ -13,12 +13,12 @@ use rustix::io::Errno;
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
     /// No room left. Nothing was written.
-    #[error("{}", .shortage.message(.file))]
+    #[error("{}", .cause.message(.file))]
     Full {
         /// The file that could not grow.
         file: String,
         /// What there is too little of.
-        shortage: Shortage,
+        cause: DiskFullCause,
     },
     /// No such file.
     #[error("file {file} does not exist")]
@@ -52,7 +52,7 @@ pub enum DiskError {
     },
     /// The bytes are not in memory, and the reader [does not wait](super::at_hand).
     #[error("the requested bytes of {file} are not cached; read them from disk and retry")]
-    NotAtHand {
+    NotCached {
         /// The file.
         file: String,
     },
@@ -76,7 +76,7 @@ pub enum DiskError {
 
 /// Why there was no room for a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shortage {
+pub enum DiskFullCause {
     /// The disk is full.
     Space,
     /// The user, group or project may not have more of it.
@@ -85,31 +85,31 @@ pub enum Shortage {
     FileSize,
 }
 
-impl Shortage {
+impl DiskFullCause {
     pub(crate) fn message(self, file: &str) -> String {
         match self {
-            Shortage::Space => format!("disk is full while writing {file}; free space and retry"),
-            Shortage::Quota => {
+            DiskFullCause::Space => format!("disk is full while writing {file}; free space and retry"),
+            DiskFullCause::Quota => {
                 format!("disk quota exceeded while writing {file}; raise the quota or free space, and retry")
             }
-            Shortage::FileSize => {
+            DiskFullCause::FileSize => {
                 format!("{file} has reached the file size limit; raise the limit (ulimit -f) and retry")
             }
         }
     }
 }
 
-const PERMISSION: &str = "give the user that runs the node read and write permission for this path";
-const UNSUPPORTED: &str =
+const PERMISSION_REMEDY: &str = "give the user that runs the node read and write permission for this path";
+const UNSUPPORTED_REMEDY: &str =
     "the file system does not support this operation; use a local file system such as ext4 or XFS";
-const GONE: &str =
+const UNREACHABLE_REMEDY: &str =
     "the file server or FUSE process is not responding; remount the file system and restart the node";
-const DESCRIPTORS: &str = "raise the open file limit (ulimit -n)";
+const DESCRIPTOR_LIMIT_REMEDY: &str = "raise the open file limit (ulimit -n)";
 
 /// What to do about an error. `NOTSUP` and `OPNOTSUPP` are the same on some systems.
 const REMEDIES: &[(Errno, &str)] = &[
-    (Errno::ACCESS, PERMISSION),
-    (Errno::PERM, PERMISSION),
+    (Errno::ACCESS, PERMISSION_REMEDY),
+    (Errno::PERM, PERMISSION_REMEDY),
     (
         Errno::ROFS,
         "the file system is read-only, possibly after a disk error; repair it and remount it read-write",
@@ -120,28 +120,28 @@ const REMEDIES: &[(Errno, &str)] = &[
     ),
     (Errno::STALE, "the file handle is stale; remount the file system and restart the node"),
     (Errno::NOLCK, "the file server does not provide locks; start its lock service or use a local disk"),
-    (Errno::INVAL, UNSUPPORTED),
-    (Errno::NOSYS, UNSUPPORTED),
-    (Errno::NOTSUP, UNSUPPORTED),
-    (Errno::OPNOTSUPP, UNSUPPORTED),
-    (Errno::NOTCONN, GONE),
-    (Errno::HOSTDOWN, GONE),
-    (Errno::HOSTUNREACH, GONE),
-    (Errno::TIMEDOUT, GONE),
-    (Errno::NODEV, GONE),
-    (Errno::NXIO, GONE),
+    (Errno::INVAL, UNSUPPORTED_REMEDY),
+    (Errno::NOSYS, UNSUPPORTED_REMEDY),
+    (Errno::NOTSUP, UNSUPPORTED_REMEDY),
+    (Errno::OPNOTSUPP, UNSUPPORTED_REMEDY),
+    (Errno::NOTCONN, UNREACHABLE_REMEDY),
+    (Errno::HOSTDOWN, UNREACHABLE_REMEDY),
+    (Errno::HOSTUNREACH, UNREACHABLE_REMEDY),
+    (Errno::TIMEDOUT, UNREACHABLE_REMEDY),
+    (Errno::NODEV, UNREACHABLE_REMEDY),
+    (Errno::NXIO, UNREACHABLE_REMEDY),
     // Of a sync: a write without room waits for it.
     (Errno::NOSPC, "free space and restart the node"),
     (Errno::DQUOT, "raise the quota or free space, and restart the node"),
-    (Errno::MFILE, DESCRIPTORS),
-    (Errno::NFILE, DESCRIPTORS),
+    (Errno::MFILE, DESCRIPTOR_LIMIT_REMEDY),
+    (Errno::NFILE, DESCRIPTOR_LIMIT_REMEDY),
     (Errno::NOTDIR, "a file exists where a directory is expected; move or remove the file"),
 ];
 
 /// What directories are answered with where a file system cannot sync them, as some of file servers and of FUSE cannot.
-const CANNOT_SYNC_DIRECTORIES: &[Errno] = &[Errno::INVAL, Errno::NOTSUP, Errno::OPNOTSUPP];
+const DIRECTORY_SYNC_UNSUPPORTED_CODES: &[Errno] = &[Errno::INVAL, Errno::NOTSUP, Errno::OPNOTSUPP];
 
-fn code(error: &io::Error) -> Option<Errno> {
+fn errno_of(error: &io::Error) -> Option<Errno> {
     error.raw_os_error().map(Errno::from_raw_os_error)
 }
 
@@ -150,7 +150,7 @@ struct Remedy<'a>(&'a io::Error);
 
 impl fmt::Display for Remedy<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let code = code(self.0);
+        let code = errno_of(self.0);
         match REMEDIES.iter().find(|(known, _)| Some(*known) == code) {
             Some((_, remedy)) => write!(f, "; {remedy}"),
             None => Ok(()),
@@ -159,34 +159,34 @@ impl fmt::Display for Remedy<'_> {
 }
 
 /// Whether the process or the system has no descriptor left.
-pub(crate) fn lacks_descriptors(error: &io::Error) -> bool {
-    matches!(code(error), Some(Errno::MFILE | Errno::NFILE))
+pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
+    matches!(errno_of(error), Some(Errno::MFILE | Errno::NFILE))
 }
 
 /// Whether an error of a directory's sync says that its file system never syncs one.
-pub(super) fn cannot_sync_directories(error: &DiskError) -> bool {
+pub(super) fn is_directory_sync_unsupported(error: &DiskError) -> bool {
     let DiskError::Io { source, .. } = error else { return false };
-    code(source).is_some_and(|code| CANNOT_SYNC_DIRECTORIES.contains(&code))
+    errno_of(source).is_some_and(|code| DIRECTORY_SYNC_UNSUPPORTED_CODES.contains(&code))
 }
 
 impl DiskError {
     /// What the operating system answered when `action` was tried on `path`.
-    pub fn of_system(action: &'static str, path: &Path, source: io::Error) -> DiskError {
+    pub fn from_io(action: &'static str, path: &Path, source: io::Error) -> DiskError {
         let file = path.display().to_string();
-        let shortage = match source.kind() {
-            ErrorKind::StorageFull => Shortage::Space,
-            ErrorKind::QuotaExceeded => Shortage::Quota,
-            ErrorKind::FileTooLarge => Shortage::FileSize,
+        let cause = match source.kind() {
+            ErrorKind::StorageFull => DiskFullCause::Space,
+            ErrorKind::QuotaExceeded => DiskFullCause::Quota,
+            ErrorKind::FileTooLarge => DiskFullCause::FileSize,
             ErrorKind::NotFound => return DiskError::NotFound { file },
             ErrorKind::AlreadyExists => return DiskError::AlreadyExists { file },
             _ => return DiskError::Io { file, action, source },
         };
-        DiskError::Full { file, shortage }
+        DiskError::Full { file, cause }
     }
 
-    /// As [`of_system`](Self::of_system), for a sync. One that finds no room is a fault as any other: what was written
+    /// As [`from_io`](Self::from_io), for a sync. One that finds no room is a fault as any other: what was written
     /// before is lost, and there is nothing to try again.
-    pub(super) fn of_sync(action: &'static str, path: &Path, source: io::Error) -> DiskError {
+    pub(super) fn from_sync_failure(action: &'static str, path: &Path, source: io::Error) -> DiskError {
         DiskError::Io { file: path.display().to_string(), action, source }
     }
 }
@@ -197,13 +197,13 @@ mod tests {
 
     const PATH: &str = "/data/t-0/state";
 
-    fn system(code: Errno) -> io::Error {
+    fn os_error(code: Errno) -> io::Error {
         io::Error::from_raw_os_error(code.raw_os_error())
     }
 
     #[test]
     fn every_error_names_the_path_and_a_remedy() {
-        for (code, action, what, remedy) in [
+        for (code, action, expected, remedy) in [
             (Errno::NOSPC, "append to", "disk is full", "free space"),
             (Errno::DQUOT, "append to", "quota exceeded", "raise the quota"),
             (Errno::FBIG, "append to", "file size limit", "ulimit -f"),
@@ -218,37 +218,43 @@ mod tests {
             (Errno::IO, "sync", "cannot sync", "the kernel log"),
             (Errno::MFILE, "open", "cannot open", "ulimit -n"),
         ] {
-            let text = DiskError::of_system(action, Path::new(PATH), system(code)).to_string();
+            let text = DiskError::from_io(action, Path::new(PATH), os_error(code)).to_string();
             let (description, advice) =
                 text.split_once("; ").unwrap_or_else(|| panic!("no remedy in {text:?}"));
-            assert!(description.contains(what) && description.contains(PATH), "{text}");
+            assert!(description.contains(expected) && description.contains(PATH), "{text}");
             assert!(advice.contains(remedy), "{text}");
         }
     }
 
     #[test]
-    fn what_is_not_the_systems_has_no_remedy_of_its_own() {
-        let panicked = DiskError::of_system("sync", Path::new(PATH), io::Error::other("a panic"));
+    fn error_without_an_errno_has_no_remedy() {
+        let panicked = DiskError::from_io("sync", Path::new(PATH), io::Error::other("a panic"));
         assert_eq!(panicked.to_string(), format!("cannot sync {PATH}: a panic"));
     }
 
     #[test]
-    fn a_sync_without_room_is_a_fault_and_no_shortage() {
+    fn out_of_space_during_sync_is_an_io_error_not_disk_full() {
         for code in [Errno::NOSPC, Errno::DQUOT] {
-            let error = DiskError::of_sync("sync", Path::new(PATH), system(code));
+            let error = DiskError::from_sync_failure("sync", Path::new(PATH), os_error(code));
             assert!(matches!(error, DiskError::Io { .. }), "{error}");
             assert!(error.to_string().contains("restart the node"), "{error}");
         }
     }
 
     #[test]
-    fn only_a_file_system_that_never_does_it_is_excused_from_syncing_directories() {
-        let excused = |code| {
-            cannot_sync_directories(&DiskError::of_sync("sync directory", Path::new("/data"), system(code)))
+    fn only_unsupported_operation_errors_disable_directory_syncs() {
+        let is_unsupported = |code| {
+            is_directory_sync_unsupported(&DiskError::from_sync_failure(
+                "sync directory",
+                Path::new("/data"),
+                os_error(code),
+            ))
         };
-        assert!([Errno::INVAL, Errno::NOTSUP, Errno::OPNOTSUPP].into_iter().all(excused));
+        assert!([Errno::INVAL, Errno::NOTSUP, Errno::OPNOTSUPP].into_iter().all(is_unsupported));
         assert!(
-            ![Errno::IO, Errno::NOSPC, Errno::DQUOT, Errno::STALE, Errno::ACCESS].into_iter().any(excused)
+            ![Errno::IO, Errno::NOSPC, Errno::DQUOT, Errno::STALE, Errno::ACCESS]
+                .into_iter()
+                .any(is_unsupported)
         );
     }
 }

@@ -16,12 +16,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::at_hand::{self, ColdBytes};
-use super::directory_syncs::DirectorySyncs;
+use super::directory_syncs::DirectorySyncer;
+use super::non_blocking::{self, ColdBytes};
 use super::open_files::{Descriptor, with_descriptor};
-use super::removal::{Removals, is_removed};
-use super::reserve::Reserve;
-use super::{Disk, DiskError, DiskFile, Links, sharing};
+use super::removal::{BackgroundRemover, is_pending_removal};
+use super::reserve::DiskReserve;
+use super::{Disk, DiskError, DiskFile, LinkState, sharing};
 use crate::limits::{LINK_CHECK_INTERVAL_MS, VECTORED_CHUNKS_MAX};
 
 /// A directory of the file system that holds one directory per partition.
@@ -30,24 +30,24 @@ pub struct FileDisk {
     root: PathBuf,
     /// Directories whose own name in the root is not durable yet.
     unsynced_dirs: Mutex<BTreeSet<String>>,
-    removals: Removals,
-    reserve: Reserve,
-    directories: DirectorySyncs,
+    remover: BackgroundRemover,
+    reserve: DiskReserve,
+    directory_syncer: DirectorySyncer,
 }
 
 impl FileDisk {
     /// Uses `root`, which is created if it does not exist.
     pub fn open(root: &Path) -> Result<FileDisk, DiskError> {
-        fs::create_dir_all(root).map_err(|source| DiskError::of_system("create directory", root, source))?;
+        fs::create_dir_all(root).map_err(|source| DiskError::from_io("create directory", root, source))?;
         let disk = FileDisk {
             root: root.to_path_buf(),
             unsynced_dirs: Mutex::default(),
-            removals: Removals::default(),
-            reserve: Reserve::in_folder(root),
-            directories: DirectorySyncs::open(root)?,
+            remover: BackgroundRemover::default(),
+            reserve: DiskReserve::in_dir(root),
+            directory_syncer: DirectorySyncer::open(root)?,
         };
-        for name in names(root)?.iter().filter(|name| is_removed(name)) {
-            disk.removals.resume(root.join(name));
+        for name in list_names(root)?.iter().filter(|name| is_pending_removal(name)) {
+            disk.remover.enqueue_dir(root.join(name));
         }
         Ok(disk)
     }
@@ -55,30 +55,30 @@ impl FileDisk {
     /// Whether the names of files can be made durable here. Where the file system never does it, syncs of directories
     /// are left out, and a crash of the machine may take new files with it.
     pub fn syncs_directories(&self) -> bool {
-        self.directories.are_possible()
+        self.directory_syncer.is_supported()
     }
 
     fn open_path(&self, options: &OpenOptions, path: PathBuf) -> Result<Arc<dyn DiskFile>, DiskError> {
         let descriptor = Descriptor::open(path.clone(), options)
-            .map_err(|source| DiskError::of_system("open", &path, source))?;
-        let file = descriptor.file().map_err(|source| DiskError::of_system("open", &path, source))?;
-        let length = file.metadata().map_err(|source| DiskError::of_system("inspect", &path, source))?.len();
+            .map_err(|source| DiskError::from_io("open", &path, source))?;
+        let file = descriptor.file().map_err(|source| DiskError::from_io("open", &path, source))?;
+        let length = file.metadata().map_err(|source| DiskError::from_io("inspect", &path, source))?.len();
         Ok(Arc::new(OsFile::new(descriptor, length)))
     }
 
-    fn volume(&self) -> Result<rustix::fs::StatVfs, DiskError> {
+    fn file_system_stats(&self) -> Result<rustix::fs::StatVfs, DiskError> {
         rustix::fs::statvfs(&self.root)
-            .map_err(|error| DiskError::of_system("inspect the file system of", &self.root, error.into()))
+            .map_err(|error| DiskError::from_io("inspect the file system of", &self.root, error.into()))
     }
 }
 
 impl Disk for FileDisk {
     fn list_dirs(&self) -> Result<Vec<String>, DiskError> {
-        directories(&self.root)
+        list_directories(&self.root)
     }
 
     fn list(&self, dir: &str) -> Result<Vec<String>, DiskError> {
-        names(&self.root.join(dir))
+        list_names(&self.root.join(dir))
     }
 
     fn create_dir(&self, dir: &str) -> Result<(), DiskError> {
@@ -90,7 +90,7 @@ impl Disk for FileDisk {
                 Ok(())
             }
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
-            Err(source) => Err(DiskError::of_system("create directory", &path, source)),
+            Err(source) => Err(DiskError::from_io("create directory", &path, source)),
         }
     }
 
@@ -100,9 +100,9 @@ impl Disk for FileDisk {
 
     fn remove_dirs(&self, dirs: &[String]) -> Result<(), DiskError> {
         let paths: Vec<PathBuf> = dirs.iter().map(|dir| self.root.join(dir)).collect();
-        let (renamed, failure) = self.removals.remove_dirs(&paths);
-        self.directories.sync(&self.root)?;
-        renamed.into_iter().for_each(|path| self.removals.resume(path));
+        let (renamed, failure) = self.remover.remove_dirs(&paths);
+        self.directory_syncer.sync(&self.root)?;
+        renamed.into_iter().for_each(|path| self.remover.enqueue_dir(path));
         failure.map_or(Ok(()), Err)
     }
 
@@ -119,24 +119,24 @@ impl Disk for FileDisk {
 
     fn remove(&self, dir: &str, name: &str) -> Result<(), DiskError> {
         let path = self.root.join(dir).join(name);
-        self.removals.remove_file(&path).map_err(|source| DiskError::of_system("remove", &path, source))
+        self.remover.remove_file(&path).map_err(|source| DiskError::from_io("remove", &path, source))
     }
 
     fn rename(&self, dir: &str, from: &str, to: &str) -> Result<(), DiskError> {
         let path = self.root.join(dir).join(from);
         fs::rename(&path, self.root.join(dir).join(to))
-            .map_err(|source| DiskError::of_system("rename", &path, source))
+            .map_err(|source| DiskError::from_io("rename", &path, source))
     }
 
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
-        self.directories.sync(&self.root.join(dir))?;
+        self.directory_syncer.sync(&self.root.join(dir))?;
         // One sync of the root covers every directory that was created before it.
         let covered = {
             let unsynced = self.unsynced_dirs.lock();
             unsynced.contains(dir).then(|| unsynced.clone())
         };
         if let Some(covered) = covered {
-            self.directories.sync(&self.root)?;
+            self.directory_syncer.sync(&self.root)?;
             let mut unsynced = self.unsynced_dirs.lock();
             unsynced.retain(|dir| !covered.contains(dir));
         }
@@ -144,15 +144,15 @@ impl Disk for FileDisk {
     }
 
     fn finish_removals(&self) {
-        self.removals.finish();
+        self.remover.finish();
     }
 
     fn close(&self) {
-        self.directories.close();
+        self.directory_syncer.close();
     }
 
     fn available_bytes(&self) -> Result<Option<u64>, DiskError> {
-        let stat = self.volume()?;
+        let stat = self.file_system_stats()?;
         Ok(Some(stat.f_bavail.saturating_mul(stat.f_frsize)))
     }
 
@@ -169,7 +169,7 @@ impl Disk for FileDisk {
     }
 
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {
-        let stat = self.volume()?;
+        let stat = self.file_system_stats()?;
         Ok(Some(stat.f_blocks.saturating_mul(stat.f_frsize)))
     }
 }
@@ -182,7 +182,7 @@ struct OsFile {
     /// When the file was last found to have only its own name.
     exclusive_at: Mutex<Option<Instant>>,
     /// Held during a change in place, which another thread's copy of the file would otherwise miss.
-    changing: Mutex<()>,
+    in_place_change_lock: Mutex<()>,
 }
 
 impl OsFile {
@@ -191,34 +191,34 @@ impl OsFile {
             descriptor,
             length: length.into(),
             exclusive_at: Mutex::default(),
-            changing: Mutex::default(),
+            in_place_change_lock: Mutex::default(),
         }
     }
 
     /// Prepares a change in place: continues on a private copy if the file has other hard links or, for a truncation,
     /// other readers.
-    fn begin_change(&self, truncates: bool) -> Result<MutexGuard<'_, ()>, DiskError> {
+    fn begin_in_place_change(&self, truncates: bool) -> Result<MutexGuard<'_, ()>, DiskError> {
         self.check_writable()?;
-        let changing = self.changing.lock();
-        let file = self.descriptor.file().map_err(|source| self.failed("open", source))?;
+        let guard = self.in_place_change_lock.lock();
+        let file = self.descriptor.file().map_err(|source| self.io_error("open", source))?;
         if self.has_other_links(&file)? || (truncates && sharing::is_open_elsewhere(&file) == Some(true)) {
             sharing::replace_by_copy(&self.descriptor, &file)?;
         }
-        Ok(changing)
+        Ok(guard)
     }
 
     /// Whether the file has another hard link right now. Fails if it was deleted.
     fn has_other_links(&self, file: &File) -> Result<bool, DiskError> {
         let path = self.descriptor.path();
-        match sharing::links(file, path).map_err(|source| self.failed("inspect", source))? {
-            Links::Deleted => Err(DiskError::NotFound { file: path.display().to_string() }),
-            Links::Shared => Ok(true),
-            Links::Exclusive => Ok(false),
+        match sharing::link_state(file, path).map_err(|source| self.io_error("inspect", source))? {
+            LinkState::Deleted => Err(DiskError::NotFound { file: path.display().to_string() }),
+            LinkState::Shared => Ok(true),
+            LinkState::Exclusive => Ok(false),
         }
     }
 
-    fn failed(&self, action: &'static str, source: io::Error) -> DiskError {
-        DiskError::of_system(action, self.descriptor.path(), source)
+    fn io_error(&self, action: &'static str, source: io::Error) -> DiskError {
+        DiskError::from_io(action, self.descriptor.path(), source)
     }
 
     fn check_writable(&self) -> Result<(), DiskError> {
@@ -228,24 +228,24 @@ impl OsFile {
         Ok(())
     }
 
-    fn change<T>(&self, change: impl FnOnce(&File) -> Result<T, DiskError>) -> Result<T, DiskError> {
+    fn modify<T>(&self, change: impl FnOnce(&File) -> Result<T, DiskError>) -> Result<T, DiskError> {
         self.check_writable()?;
-        self.descriptor.write(change).map_err(|source| self.failed("open", source))?
+        self.descriptor.write(change).map_err(|source| self.io_error("open", source))?
     }
 
     /// The answer to a reader that does not wait for the disk. `None` for all others, and where the system cannot tell.
-    fn read_at_hand(
+    fn try_read_non_blocking(
         &self,
         file: &File,
         position: u64,
         at_least: usize,
         at_most: usize,
     ) -> Option<Result<Bytes, DiskError>> {
-        let rest = usize::try_from(self.len().saturating_sub(position)).unwrap_or(usize::MAX);
-        if !at_hand::is_enabled() || rest < at_least {
+        let remaining = usize::try_from(self.len().saturating_sub(position)).unwrap_or(usize::MAX);
+        if !non_blocking::is_enabled() || remaining < at_least {
             return None;
         }
-        let mut buffer = vec![0; at_most.max(at_least).min(rest)];
+        let mut buffer = vec![0; at_most.max(at_least).min(remaining)];
         let read = read_cached(file, &mut buffer, position)?;
         if read >= at_least {
             buffer.truncate(read);
@@ -253,11 +253,11 @@ impl OsFile {
         }
         let file = Arc::new(OsFile::new(self.descriptor.clone(), self.len()));
         let bytes = ColdBytes { file, position, length: buffer.len() };
-        Some(Err(at_hand::miss(&self.descriptor.path().display().to_string(), bytes)))
+        Some(Err(non_blocking::record_miss(&self.descriptor.path().display().to_string(), bytes)))
     }
 
     fn overwrite(&self, file: &File, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        file.write_all_at(bytes, position).map_err(|source| self.failed("write", source))?;
+        file.write_all_at(bytes, position).map_err(|source| self.io_error("write", source))?;
         self.length.fetch_max(position + bytes.len() as u64, Ordering::AcqRel);
         Ok(())
     }
@@ -266,17 +266,17 @@ impl OsFile {
         let mut position = start;
         for group in buffers.chunks(VECTORED_CHUNKS_MAX) {
             let mut slices: Vec<IoSlice<'_>> = group.iter().map(|buffer| IoSlice::new(buffer)).collect();
-            let mut rest = slices.as_mut_slice();
-            IoSlice::advance_slices(&mut rest, 0);
-            while !rest.is_empty() {
-                let written = match rustix::io::pwritev(file, rest, position) {
-                    Ok(0) => return Err(self.failed("append to", ErrorKind::WriteZero.into())),
+            let mut remaining = slices.as_mut_slice();
+            IoSlice::advance_slices(&mut remaining, 0);
+            while !remaining.is_empty() {
+                let written = match rustix::io::pwritev(file, remaining, position) {
+                    Ok(0) => return Err(self.io_error("append to", ErrorKind::WriteZero.into())),
                     Ok(written) => written,
                     Err(rustix::io::Errno::INTR) => continue,
-                    Err(error) => return Err(self.failed("append to", error.into())),
+                    Err(error) => return Err(self.io_error("append to", error.into())),
                 };
                 position += written as u64;
-                IoSlice::advance_slices(&mut rest, written);
+                IoSlice::advance_slices(&mut remaining, written);
             }
         }
         Ok(position)
@@ -289,7 +289,7 @@ impl DiskFile for OsFile {
     }
 
     fn append(&self, buffers: &[Bytes]) -> Result<u64, DiskError> {
-        self.change(|file| {
+        self.modify(|file| {
             let start = self.len();
             match self.write_buffers(file, start, buffers) {
                 Ok(end) => {
@@ -298,7 +298,7 @@ impl DiskFile for OsFile {
                 }
                 Err(error) => {
                     // A full disk takes the first part of a write: give it back, so that the append did not happen.
-                    file.set_len(start).map_err(|source| self.failed("truncate", source))?;
+                    file.set_len(start).map_err(|source| self.io_error("truncate", source))?;
                     Err(error)
                 }
             }
@@ -306,49 +306,50 @@ impl DiskFile for OsFile {
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let _changing = self.begin_change(false)?;
-        self.change(|file| self.overwrite(file, position, bytes))
+        let _guard = self.begin_in_place_change(false)?;
+        self.modify(|file| self.overwrite(file, position, bytes))
     }
 
-    fn write_unpromised_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {
+    fn write_best_effort_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {
         self.check_writable()?;
-        let _changing = self.changing.lock();
-        let file = self.descriptor.file().map_err(|source| self.failed("open", source))?;
+        let _guard = self.in_place_change_lock.lock();
+        let file = self.descriptor.file().map_err(|source| self.io_error("open", source))?;
         if self.has_other_links(&file)? {
             return Ok(false);
         }
-        let written = self.descriptor.write_unpromised(|file| self.overwrite(file, position, bytes));
-        written.map_err(|source| self.failed("open", source))?.map(|()| true)
+        let written = self.descriptor.write_best_effort(|file| self.overwrite(file, position, bytes));
+        written.map_err(|source| self.io_error("open", source))?.map(|()| true)
     }
 
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError> {
-        let file = self.descriptor.file().map_err(|source| self.failed("open", source))?;
-        if let Some(read) = self.read_at_hand(&file, position, at_least, at_most) {
+        let file = self.descriptor.file().map_err(|source| self.io_error("open", source))?;
+        if let Some(read) = self.try_read_non_blocking(&file, position, at_least, at_most) {
             return read;
         }
         read_file(&file, self.descriptor.path(), self.len(), position, at_least..=at_most)
     }
 
-    fn links(&self) -> Links {
+    fn link_state(&self) -> LinkState {
         let mut exclusive_at = self.exclusive_at.lock();
         let now = Instant::now();
         if exclusive_at.is_some_and(|at| now - at < Duration::from_millis(LINK_CHECK_INTERVAL_MS)) {
-            return Links::Exclusive;
+            return LinkState::Exclusive;
         }
         // A file that cannot be inspected is left to the write, which reports the error.
-        let links = self.descriptor.file().and_then(|file| sharing::links(&file, self.descriptor.path()));
-        *exclusive_at = matches!(links, Ok(Links::Exclusive)).then_some(now);
-        links.unwrap_or(Links::Exclusive)
+        let links =
+            self.descriptor.file().and_then(|file| sharing::link_state(&file, self.descriptor.path()));
+        *exclusive_at = matches!(links, Ok(LinkState::Exclusive)).then_some(now);
+        links.unwrap_or(LinkState::Exclusive)
     }
 
     fn unshare(&self) -> Result<(), DiskError> {
-        self.begin_change(true).map(drop)
+        self.begin_in_place_change(true).map(drop)
     }
 
     fn truncate(&self, length: u64) -> Result<(), DiskError> {
-        let _changing = self.begin_change(true)?;
-        self.change(|file| {
-            file.set_len(length).map_err(|source| self.failed("truncate", source))?;
+        let _guard = self.begin_in_place_change(true)?;
+        self.modify(|file| {
+            file.set_len(length).map_err(|source| self.io_error("truncate", source))?;
             self.length.store(length, Ordering::Release);
             Ok(())
         })
@@ -356,7 +357,9 @@ impl DiskFile for OsFile {
 
     fn sync(&self) -> Result<(), DiskError> {
         self.check_writable()?;
-        self.descriptor.sync().map_err(|source| DiskError::of_sync("sync", self.descriptor.path(), source))
+        self.descriptor
+            .sync()
+            .map_err(|source| DiskError::from_sync_failure("sync", self.descriptor.path(), source))
     }
 }
 
@@ -377,22 +380,22 @@ fn read_cached(_: &File, _: &mut [u8], _: u64) -> Option<usize> {
 }
 
 /// Names of the directories in `root`, sorted, but for those that are being removed.
-pub(super) fn directories(root: &Path) -> Result<Vec<String>, DiskError> {
-    let mut names = names(root)?;
-    names.retain(|name| !is_removed(name) && root.join(name).is_dir());
+pub(super) fn list_directories(root: &Path) -> Result<Vec<String>, DiskError> {
+    let mut names = list_names(root)?;
+    names.retain(|name| !is_pending_removal(name) && root.join(name).is_dir());
     Ok(names)
 }
 
 /// Names of what is in a directory, sorted; none if it does not exist.
-pub(super) fn names(path: &Path) -> Result<Vec<String>, DiskError> {
+pub(super) fn list_names(path: &Path) -> Result<Vec<String>, DiskError> {
     let entries = match with_descriptor(|| fs::read_dir(path)) {
         Ok(entries) => entries,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(source) => return Err(DiskError::of_system("list", path, source)),
+        Err(source) => return Err(DiskError::from_io("list", path, source)),
     };
     let mut names = Vec::new();
     for entry in entries {
-        let entry = entry.map_err(|source| DiskError::of_system("list", path, source))?;
+        let entry = entry.map_err(|source| DiskError::from_io("list", path, source))?;
         // Names that are not UTF-8 are none of ours.
         names.extend(entry.file_name().into_string());
     }
@@ -415,17 +418,17 @@ pub(super) fn read_file(
     if at_least > available {
         return Err(past_end());
     }
-    let most = at_least.max(*requested.end()).min(available);
-    let mut buffer = Vec::with_capacity(most);
-    while buffer.len() < most {
+    let max_length = at_least.max(*requested.end()).min(available);
+    let mut buffer = Vec::with_capacity(max_length);
+    while buffer.len() < max_length {
         let from = position + buffer.len() as u64;
         // Into memory as it is: to clear it first would cost more than the copy.
         match rustix::io::pread(file, rustix::buffer::spare_capacity(&mut buffer), from) {
             Ok(0) => return Err(past_end()),
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
-            Err(source) => return Err(DiskError::of_system("read", path, source.into())),
+            Err(source) => return Err(DiskError::from_io("read", path, source.into())),
         }
     }
-    buffer.truncate(most);
+    buffer.truncate(max_length);
     Ok(Bytes::from(buffer))
 }

@@ -9,12 +9,12 @@
 //! the order they were made (journaling file systems do so); a write inside one 512-byte sector is not torn, and
 //! bytes that never arrived read as zeros, never as those of another file.
 
-mod at_hand;
 mod directory_syncs;
 mod error;
 #[allow(clippy::disallowed_methods, reason = "the way to files")]
 mod file;
 mod mem;
+mod non_blocking;
 #[allow(clippy::disallowed_methods, reason = "the way to files")]
 mod open_files;
 #[allow(clippy::disallowed_methods, reason = "the way to files")]
@@ -31,17 +31,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-pub use at_hand::{ColdBytes, at_hand};
-pub(crate) use error::lacks_descriptors;
-pub use error::{DiskError, Shortage};
+pub(crate) use error::is_out_of_descriptors;
+pub use error::{DiskError, DiskFullCause};
 pub use file::FileDisk;
 pub use mem::{BitFlip, DiskFault, DiskImage, FaultPlan, FileScope, MemDisk, UnsyncedPolicy};
+pub use non_blocking::{ColdBytes, read_non_blocking};
 pub use open_files::limit_open_files;
 pub use read_only::ReadOnlyDisk;
 
 /// The names that an open file has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Links {
+pub enum LinkState {
     /// Only the name by which it was opened.
     Exclusive,
     /// Other hard links too, such as those of a backup.
@@ -53,7 +53,7 @@ pub enum Links {
 /// An open file. Shared with the disk thread, which syncs it and records the last segment in the state file.
 ///
 /// Overwriting and truncating never change what other hard links show. A caller that appends checks
-/// [`links`](DiskFile::links) first.
+/// [`link_state`](DiskFile::link_state) first.
 pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Current length, bytes.
     fn len(&self) -> u64;
@@ -72,7 +72,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
 
     /// The same for bytes that nothing rests on: nobody needs to hear of it if the system fails to write them later.
     /// Returns false without writing if the file has another hard link, because such bytes are not worth a copy.
-    fn write_unpromised_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {
+    fn write_best_effort_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {
         self.write_at(position, bytes).map(|()| true)
     }
 
@@ -84,8 +84,8 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     fn truncate(&self, length: u64) -> Result<(), DiskError>;
 
     /// The names of the file. Cheap enough for every append, because a change may be noticed up to a second late.
-    fn links(&self) -> Links {
-        Links::Exclusive
+    fn link_state(&self) -> LinkState {
+        LinkState::Exclusive
     }
 
     /// Continues on a private copy if the file has other hard links or readers, so that a truncation that follows needs
@@ -122,7 +122,7 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn create(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError>;
 
     /// Creates an empty file, in place of what an interrupted write may have left under that name.
-    fn create_anew(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
+    fn create_or_replace(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         match self.create(dir, name) {
             Err(DiskError::AlreadyExists { .. }) => {
                 self.remove(dir, name)?;

@@ -12,17 +12,17 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::error::lacks_descriptors;
+use super::error::is_out_of_descriptors;
 
 /// Files that are looked at to find one that can be closed.
 const EVICTION_SCAN_MAX: usize = 1024;
 /// Files that are closed one after the other while the system has no descriptor left.
-const CLOSED_FOR_ONE_MAX: usize = 16;
+const EVICTIONS_PER_OPEN_MAX: usize = 16;
 
 /// The log files of this process, whoever's they are: descriptors are the process's.
 static OPEN_FILES: OpenFiles = OpenFiles {
     max: AtomicUsize::new(usize::MAX),
-    open: Mutex::new(Open { files: BTreeMap::new(), next: 0, clock_hand: 0 }),
+    open: Mutex::new(OpenFileTable { files: BTreeMap::new(), last_slot: 0, clock_hand: 0 }),
 };
 
 /// Bounds the log files that this process keeps open. Those in use at one instant may exceed it.
@@ -32,13 +32,13 @@ pub fn limit_open_files(max: usize) {
 
 struct OpenFiles {
     max: AtomicUsize,
-    open: Mutex<Open>,
+    open: Mutex<OpenFileTable>,
 }
 
-struct Open {
+struct OpenFileTable {
     /// In the order in which they were opened.
-    files: BTreeMap<u64, Weak<Inner>>,
-    next: u64,
+    files: BTreeMap<u64, Weak<DescriptorState>>,
+    last_slot: u64,
     /// The last that was looked at.
     clock_hand: u64,
 }
@@ -50,9 +50,9 @@ pub(super) fn open_directory(path: &Path) -> io::Result<File> {
 
 /// Runs an operation that needs a descriptor, and closes idle log files while the process has none left.
 pub(super) fn with_descriptor<T>(mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    for _ in 0..CLOSED_FOR_ONE_MAX {
+    for _ in 0..EVICTIONS_PER_OPEN_MAX {
         match operation() {
-            Err(error) if lacks_descriptors(&error) && OPEN_FILES.close_one() => {}
+            Err(error) if is_out_of_descriptors(&error) && OPEN_FILES.evict_one() => {}
             done => return done,
         }
     }
@@ -61,15 +61,15 @@ pub(super) fn with_descriptor<T>(mut operation: impl FnMut() -> io::Result<T>) -
 
 /// A file that is open while it is used, and after that as long as there is room.
 #[derive(Clone, Debug)]
-pub(super) struct Descriptor(Arc<Inner>);
+pub(super) struct Descriptor(Arc<DescriptorState>);
 
 #[derive(Debug)]
-struct Inner {
+struct DescriptorState {
     path: PathBuf,
     /// With its place among the open ones.
     file: Mutex<Option<(u64, Arc<File>)>>,
     /// Since it was last looked at.
-    used: AtomicBool,
+    recently_used: AtomicBool,
     /// Written since the last sync began.
     unsynced: AtomicBool,
     /// Else it may hold unsynced bytes of an earlier process, or unpromised ones.
@@ -84,10 +84,10 @@ struct Inner {
 impl Descriptor {
     /// Opens a file, or creates it.
     pub(super) fn open(path: PathBuf, options: &OpenOptions) -> io::Result<Descriptor> {
-        let inner = Arc::new(Inner {
+        let inner = Arc::new(DescriptorState {
             path,
             file: Mutex::new(None),
-            used: AtomicBool::new(false),
+            recently_used: AtomicBool::new(false),
             unsynced: AtomicBool::new(false),
             was_synced: AtomicBool::new(false),
             sync_failed: AtomicBool::new(false),
@@ -117,7 +117,7 @@ impl Descriptor {
     }
 
     /// The same for a change that need not be synced before the file is closed.
-    pub(super) fn write_unpromised<T>(&self, write: impl FnOnce(&File) -> T) -> io::Result<T> {
+    pub(super) fn write_best_effort<T>(&self, write: impl FnOnce(&File) -> T) -> io::Result<T> {
         let file = self.file()?;
         let written = write(&file);
         self.0.was_synced.store(false, Ordering::Release);
@@ -160,25 +160,25 @@ impl Descriptor {
 }
 
 /// Who had a file open when it lost its name. Nobody joins them.
-pub(super) struct LastUsers(Vec<Weak<Inner>>);
+pub(super) struct RemainingHandles(Vec<Weak<DescriptorState>>);
 
-impl LastUsers {
-    pub(super) fn of(path: &Path) -> LastUsers {
-        let files: Vec<Weak<Inner>> = lock(&OPEN_FILES.open).files.values().cloned().collect();
+impl RemainingHandles {
+    pub(super) fn for_path(path: &Path) -> RemainingHandles {
+        let files: Vec<Weak<DescriptorState>> = lock(&OPEN_FILES.open).files.values().cloned().collect();
         // Outside the lock: the last to let go of a file takes it out of the list.
-        LastUsers(
+        RemainingHandles(
             files.into_iter().filter(|file| file.upgrade().is_some_and(|file| file.path == path)).collect(),
         )
     }
 
-    pub(super) fn are_gone(&self) -> bool {
+    pub(super) fn are_closed(&self) -> bool {
         self.0.iter().all(|file| file.strong_count() == 0)
     }
 }
 
-impl Inner {
-    fn open(self: &Arc<Inner>, options: &OpenOptions) -> io::Result<Arc<File>> {
-        self.used.store(true, Ordering::Relaxed);
+impl DescriptorState {
+    fn open(self: &Arc<DescriptorState>, options: &OpenOptions) -> io::Result<Arc<File>> {
+        self.recently_used.store(true, Ordering::Relaxed);
         let mut file = lock(&self.file);
         if let Some((_, file)) = &*file {
             return Ok(Arc::clone(file));
@@ -190,7 +190,7 @@ impl Inner {
     }
 
     fn sync(&self, file: &File) -> io::Result<()> {
-        let _alone = lock(&self.syncing);
+        let _guard = lock(&self.syncing);
         if self.sync_failed.load(Ordering::Acquire) {
             return Err(io::Error::other("an earlier sync of this file failed"));
         }
@@ -202,7 +202,7 @@ impl Inner {
     }
 
     /// Closes the file unless it is in use, and syncs it before if need be. False if it stays open.
-    fn close(&self) -> bool {
+    fn try_close(&self) -> bool {
         let Ok(mut file) = self.file.try_lock() else { return false };
         let Some((slot, open)) = &*file else { return false };
         if Arc::strong_count(open) > 1 || self.sync_failed.load(Ordering::Acquire) {
@@ -217,7 +217,7 @@ impl Inner {
     }
 }
 
-impl Drop for Inner {
+impl Drop for DescriptorState {
     fn drop(&mut self) {
         if let Some((slot, _)) = lock(&self.file).take() {
             OPEN_FILES.remove(slot);
@@ -228,15 +228,15 @@ impl Drop for Inner {
 impl OpenFiles {
     fn open(&self, options: &OpenOptions, path: &Path) -> io::Result<File> {
         if lock(&self.open).files.len() >= self.max.load(Ordering::Relaxed) {
-            self.close_one();
+            self.evict_one();
         }
         with_descriptor(|| options.open(path))
     }
 
-    fn add(&self, file: Weak<Inner>) -> u64 {
+    fn add(&self, file: Weak<DescriptorState>) -> u64 {
         let mut open = lock(&self.open);
-        open.next += 1;
-        let slot = open.next;
+        open.last_slot += 1;
+        let slot = open.last_slot;
         open.files.insert(slot, file);
         slot
     }
@@ -247,11 +247,12 @@ impl OpenFiles {
 
     /// Closes a file that was not used since it was last looked at, if possible one that needs no sync. False if there
     /// is none.
-    fn close_one(&self) -> bool {
+    fn evict_one(&self) -> bool {
         let next = || {
             let mut open = lock(&self.open);
-            let behind = (Bound::Excluded(open.clock_hand), Bound::Unbounded);
-            let (slot, file) = open.files.range(behind).next().or_else(|| open.files.first_key_value())?;
+            let after_hand = (Bound::Excluded(open.clock_hand), Bound::Unbounded);
+            let (slot, file) =
+                open.files.range(after_hand).next().or_else(|| open.files.first_key_value())?;
             let (slot, file) = (*slot, file.upgrade());
             open.clock_hand = slot;
             Some(file)
@@ -259,16 +260,16 @@ impl OpenFiles {
         let mut unsynced = Vec::new();
         // A file is let go of outside the lock: the last to do so takes it out of the list.
         for file in std::iter::from_fn(next).take(EVICTION_SCAN_MAX).flatten() {
-            if file.used.swap(false, Ordering::Relaxed) {
+            if file.recently_used.swap(false, Ordering::Relaxed) {
                 continue;
             }
             if file.unsynced.load(Ordering::Acquire) {
                 unsynced.push(file);
-            } else if file.close() {
+            } else if file.try_close() {
                 return true;
             }
         }
-        unsynced.iter().any(|file| file.close())
+        unsynced.iter().any(|file| file.try_close())
     }
 }
 
@@ -283,43 +284,43 @@ mod tests {
     use super::*;
 
     /// A file whose every sync fails, and so shows.
-    fn unsyncable() -> Descriptor {
+    fn unsyncable_file() -> Descriptor {
         Descriptor::open("/dev/null".into(), OpenOptions::new().read(true).write(true)).expect("Linux has it")
     }
 
     #[test]
     fn a_file_is_synced_before_it_is_closed_only_if_it_was_written() {
-        let (read, written) = (unsyncable(), unsyncable());
+        let (read, written) = (unsyncable_file(), unsyncable_file());
         assert!(written.write(|_| ()).is_ok());
-        assert!(read.0.close() && !read.sync_has_failed());
-        assert!(!written.0.close() && written.sync_has_failed());
+        assert!(read.0.try_close() && !read.sync_has_failed());
+        assert!(!written.0.try_close() && written.sync_has_failed());
     }
 
     #[test]
-    fn unpromised_bytes_are_synced_when_that_is_asked_for_and_not_to_close_the_file() {
-        let file = unsyncable();
+    fn best_effort_write_is_synced_on_request_but_not_on_close() {
+        let file = unsyncable_file();
         file.0.was_synced.store(true, Ordering::Release);
-        assert!(file.write_unpromised(|_| ()).is_ok());
-        assert!(file.0.close() && !file.sync_has_failed());
+        assert!(file.write_best_effort(|_| ()).is_ok());
+        assert!(file.0.try_close() && !file.sync_has_failed());
         assert!(file.sync().is_err());
     }
 
     #[test]
-    fn a_file_that_needs_a_sync_is_the_last_to_give_up_its_descriptor() {
-        let (written, read) = (unsyncable(), unsyncable());
+    fn file_that_needs_a_sync_is_evicted_last() {
+        let (written, read) = (unsyncable_file(), unsyncable_file());
         assert!(written.write(|_| ()).is_ok());
         let files = [&written, &read].map(|file| Arc::downgrade(&file.0));
-        let open = Open { files: (1..).zip(files).collect(), next: 2, clock_hand: 0 };
+        let open = OpenFileTable { files: (1..).zip(files).collect(), last_slot: 2, clock_hand: 0 };
         let both = OpenFiles { max: AtomicUsize::new(2), open: Mutex::new(open) };
-        assert!(both.close_one());
+        assert!(both.evict_one());
         assert!(lock(&read.0.file).is_none() && !written.sync_has_failed());
-        assert!(!both.close_one() && written.sync_has_failed(), "now it was the other's turn");
+        assert!(!both.evict_one() && written.sync_has_failed(), "now it was the other's turn");
     }
 
     #[test]
-    fn the_first_sync_reaches_a_file_that_was_closed_meanwhile() {
-        let file = unsyncable();
-        assert!(file.0.close());
+    fn first_sync_reopens_an_evicted_file() {
+        let file = unsyncable_file();
+        assert!(file.0.try_close());
         assert!(file.sync().is_err() && file.sync_has_failed());
     }
 }

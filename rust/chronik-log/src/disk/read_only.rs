@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::file::{directories, names, read_file};
+use super::file::{list_directories, list_names, read_file};
 use super::{Disk, DiskError, DiskFile};
 
 /// The files below a directory. Whatever would change them fails.
@@ -30,11 +30,11 @@ impl ReadOnlyDisk {
 
 impl Disk for ReadOnlyDisk {
     fn list_dirs(&self) -> Result<Vec<String>, DiskError> {
-        directories(&self.root)
+        list_directories(&self.root)
     }
 
     fn list(&self, dir: &str) -> Result<Vec<String>, DiskError> {
-        names(&self.root.join(dir))
+        list_names(&self.root.join(dir))
     }
 
     fn create_dir(&self, dir: &str) -> Result<(), DiskError> {
@@ -51,8 +51,8 @@ impl Disk for ReadOnlyDisk {
 
     fn open(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         let path = self.root.join(dir).join(name);
-        let file = File::open(&path).map_err(|source| DiskError::of_system("open", &path, source))?;
-        let length = file.metadata().map_err(|source| DiskError::of_system("inspect", &path, source))?.len();
+        let file = File::open(&path).map_err(|source| DiskError::from_io("open", &path, source))?;
+        let length = file.metadata().map_err(|source| DiskError::from_io("inspect", &path, source))?.len();
         Ok(Arc::new(ReadOnlyFile { file, path, length }))
     }
 
@@ -108,5 +108,5 @@ impl DiskFile for ReadOnlyFile {
 }
 
 fn read_only_error(action: &'static str, path: &Path) -> DiskError {
-    DiskError::of_system(action, path, io::Error::from(ErrorKind::ReadOnlyFilesystem))
+    DiskError::from_io(action, path, io::Error::from(ErrorKind::ReadOnlyFilesystem))
 }

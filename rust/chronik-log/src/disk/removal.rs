@@ -17,75 +17,75 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::DiskError;
-use super::open_files::{LastUsers, with_descriptor};
+use super::open_files::{RemainingHandles, with_descriptor};
 use super::sharing::is_open_elsewhere;
 
 /// Bytes up to which removing does not take long.
-const SMALL_BYTES: u64 = 16 << 20;
+const INLINE_REMOVAL_BYTES_MAX: u64 = 16 << 20;
 /// The same for directories that go together.
-const FEW_DIRECTORIES: usize = 16;
+const INLINE_REMOVAL_DIRS_MAX: usize = 16;
 /// What is taken from a file at a time, and the pause after it.
 const TRUNCATE_STEP_BYTES: u64 = 2 << 20;
 const TRUNCATE_STEP_PAUSE: Duration = Duration::from_millis(2);
 /// Files up to this size go without either.
-const TINY_BYTES: u64 = 256 << 10;
+const UNTHROTTLED_BYTES_MAX: u64 = 256 << 10;
 /// How long a file waits for those who still read it, before it is given back in one piece behind them.
-const LAST_USERS_MAX: Duration = Duration::from_secs(10);
+const HANDLE_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Files that wait for the thread, each with a descriptor. The next one is closed where it is removed, in one piece.
-const FILES_WAITING_MAX: usize = 64;
+const QUEUED_FILES_MAX: usize = 64;
 /// What the name of a directory ends with whose files go.
-const SUFFIX: &str = ".removed";
+const REMOVED_SUFFIX: &str = ".removed";
 
-enum Removed {
+enum PendingRemoval {
     /// Has no name any more. Closing it gives its space back.
-    File(File, LastUsers),
+    File(File, RemainingHandles),
     Directory(PathBuf),
 }
 
 /// The thread, from the first large removal on. Without its owner it ends when it is done.
 #[derive(Debug, Default)]
-pub(super) struct Removals {
-    thread: Mutex<Option<(Sender<Removed>, JoinHandle<()>)>>,
-    files_waiting: Arc<AtomicUsize>,
+pub(super) struct BackgroundRemover {
+    thread: Mutex<Option<(Sender<PendingRemoval>, JoinHandle<()>)>>,
+    queued_files: Arc<AtomicUsize>,
 }
 
-impl Removals {
+impl BackgroundRemover {
     /// Removes a file.
     pub(super) fn remove_file(&self, path: &Path) -> io::Result<()> {
-        let large = fs::metadata(path)?.len() > SMALL_BYTES;
+        let large = fs::metadata(path)?.len() > INLINE_REMOVAL_BYTES_MAX;
         // One that cannot be opened is removed all the same.
         let open = if large { OpenOptions::new().write(true).open(path).ok() } else { None };
         fs::remove_file(path)?;
         if let Some(file) = open {
-            self.give_back(Removed::File(file, LastUsers::of(path)));
+            self.enqueue(PendingRemoval::File(file, RemainingHandles::for_path(path)));
         }
         Ok(())
     }
 
     /// Takes the names of directories away, and small ones with their files. Once that is durable the others, which are
-    /// returned, go to [`resume`](Self::resume). One that fails keeps no other; its error comes with them.
+    /// returned, go to [`enqueue_dir`](Self::enqueue_dir). One that fails keeps no other; its error comes with them.
     pub(super) fn remove_dirs(&self, paths: &[PathBuf]) -> (Vec<PathBuf>, Option<DiskError>) {
-        let is_little = paths.len() <= FEW_DIRECTORIES
-            && paths.iter().map(|path| size_of_dir(path)).sum::<u64>() <= SMALL_BYTES;
+        let is_small = paths.len() <= INLINE_REMOVAL_DIRS_MAX
+            && paths.iter().map(|path| size_of_dir(path)).sum::<u64>() <= INLINE_REMOVAL_BYTES_MAX;
         let (mut renamed, mut failure) = (Vec::new(), None);
         for path in paths {
-            let mut aside = path.as_os_str().to_owned();
-            aside.push(SUFFIX);
+            let mut removed_path = path.as_os_str().to_owned();
+            removed_path.push(REMOVED_SUFFIX);
             // A full disk may have no room for the new name, and an earlier directory of that name may still have it.
-            if !is_little && fs::rename(path, &aside).is_ok() {
-                renamed.push(aside.into());
+            if !is_small && fs::rename(path, &removed_path).is_ok() {
+                renamed.push(removed_path.into());
             } else if let Err(source) = with_descriptor(|| fs::remove_dir_all(path))
                 && source.kind() != io::ErrorKind::NotFound
             {
-                failure.get_or_insert(DiskError::of_system("remove directory", path, source));
+                failure.get_or_insert(DiskError::from_io("remove directory", path, source));
             }
         }
         (renamed, failure)
     }
 
     /// Goes on with a directory that has lost its name, here or in an earlier process.
-    pub(super) fn resume(&self, path: PathBuf) {
-        self.give_back(Removed::Directory(path));
+    pub(super) fn enqueue_dir(&self, path: PathBuf) {
+        self.enqueue(PendingRemoval::Directory(path));
     }
 
     /// Waits until all space is given back.
@@ -98,18 +98,18 @@ impl Removals {
         }
     }
 
-    fn give_back(&self, removed: Removed) {
-        if matches!(removed, Removed::File(..))
-            && self.files_waiting.fetch_add(1, Ordering::Relaxed) >= FILES_WAITING_MAX
+    fn enqueue(&self, removed: PendingRemoval) {
+        if matches!(removed, PendingRemoval::File(..))
+            && self.queued_files.fetch_add(1, Ordering::Relaxed) >= QUEUED_FILES_MAX
         {
-            self.files_waiting.fetch_sub(1, Ordering::Relaxed);
+            self.queued_files.fetch_sub(1, Ordering::Relaxed);
             return;
         }
         let mut thread = self.thread.lock();
         if thread.is_none() {
             let (sender, queue) = channel();
-            let files_waiting = Arc::clone(&self.files_waiting);
-            let work = move || work(queue, &files_waiting);
+            let queued_files = Arc::clone(&self.queued_files);
+            let work = move || run_remover(queue, &queued_files);
             let spawned = thread::Builder::new().name("chronik-remove".to_owned()).spawn(work);
             *thread = spawned.ok().map(|spawned| (sender, spawned));
         }
@@ -120,22 +120,22 @@ impl Removals {
     }
 }
 
-impl Removed {
-    fn give_back(self) {
+impl PendingRemoval {
+    fn free_space(self) {
         match self {
-            Removed::File(file, users) => {
+            PendingRemoval::File(file, handles) => {
                 let since = Instant::now();
-                while !users.are_gone() && since.elapsed() < LAST_USERS_MAX {
+                while !handles.are_closed() && since.elapsed() < HANDLE_WAIT_MAX {
                     thread::sleep(TRUNCATE_STEP_PAUSE);
                 }
-                if users.are_gone() {
+                if handles.are_closed() {
                     // What is left goes when the file is closed.
-                    let _ = shorten(&file);
+                    let _ = truncate_in_steps(&file);
                 }
             }
-            Removed::Directory(path) => {
+            PendingRemoval::Directory(path) => {
                 // What cannot be removed now is removed at the next start.
-                let _ = shorten_files(&path).and_then(|()| fs::remove_dir_all(&path));
+                let _ = truncate_large_files(&path).and_then(|()| fs::remove_dir_all(&path));
             }
         }
     }
@@ -147,13 +147,13 @@ fn size_of_dir(path: &Path) -> u64 {
 }
 
 /// Those that are worth a pause.
-fn shorten_files(dir: &Path) -> io::Result<()> {
+fn truncate_large_files(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
-        if entry.metadata()?.len() > TINY_BYTES {
+        if entry.metadata()?.len() > UNTHROTTLED_BYTES_MAX {
             let file = OpenOptions::new().write(true).open(entry.path())?;
             fs::remove_file(entry.path())?;
-            shorten(&file)?;
+            truncate_in_steps(&file)?;
         }
     }
     Ok(())
@@ -161,7 +161,7 @@ fn shorten_files(dir: &Path) -> io::Result<()> {
 
 /// Takes the space of a file a piece at a time. Each is synced, since others who sync wait for all that a file system
 /// has to give back at that moment.
-fn shorten(file: &File) -> io::Result<()> {
+fn truncate_in_steps(file: &File) -> io::Result<()> {
     let metadata = file.metadata()?;
     let mut length = metadata.len();
     while length > 0 && metadata.nlink() == 0 && is_open_elsewhere(file) == Some(false) {
@@ -174,15 +174,15 @@ fn shorten(file: &File) -> io::Result<()> {
 }
 
 /// Whether a directory is one whose files go.
-pub(super) fn is_removed(name: &str) -> bool {
-    name.ends_with(SUFFIX)
+pub(super) fn is_pending_removal(name: &str) -> bool {
+    name.ends_with(REMOVED_SUFFIX)
 }
 
-fn work(queue: Receiver<Removed>, files_waiting: &AtomicUsize) {
+fn run_remover(queue: Receiver<PendingRemoval>, queued_files: &AtomicUsize) {
     for removed in queue {
-        if matches!(removed, Removed::File(..)) {
-            files_waiting.fetch_sub(1, Ordering::Relaxed);
+        if matches!(removed, PendingRemoval::File(..)) {
+            queued_files.fetch_sub(1, Ordering::Relaxed);
         }
-        removed.give_back();
+        removed.free_space();
     }
 }

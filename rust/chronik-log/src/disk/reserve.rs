@@ -12,13 +12,13 @@ const FILE_NAME: &str = "space.reserved";
 
 /// The space set aside in a data directory; none until it is asked for.
 #[derive(Debug)]
-pub(super) struct Reserve {
+pub(super) struct DiskReserve {
     path: PathBuf,
 }
 
-impl Reserve {
-    pub(super) fn in_folder(root: &Path) -> Reserve {
-        Reserve { path: root.join(FILE_NAME) }
+impl DiskReserve {
+    pub(super) fn in_dir(root: &Path) -> DiskReserve {
+        DiskReserve { path: root.join(FILE_NAME) }
     }
 
     /// A file with other hard links counts as empty, because it must not be truncated.
@@ -29,19 +29,18 @@ impl Reserve {
     /// Lets it grow to so many bytes.
     pub(super) fn fill(&self, bytes: u64) -> Result<(), DiskError> {
         if fs::metadata(&self.path).is_ok_and(|file| file.nlink() > 1) {
-            fs::remove_file(&self.path)
-                .map_err(|source| DiskError::of_system("remove", &self.path, source))?;
+            fs::remove_file(&self.path).map_err(|source| DiskError::from_io("remove", &self.path, source))?;
         }
         let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&self.path);
         let filled = file.and_then(|file| allocate(&file, bytes).or_else(|_| write_up_to(&file, bytes)));
-        filled.map_err(|source| DiskError::of_system("reserve space in", &self.path, source))
+        filled.map_err(|source| DiskError::from_io("reserve space in", &self.path, source))
     }
 
     /// Gives up so many bytes, or what is left. False if that is nothing.
     pub(super) fn release(&self, bytes: u64) -> bool {
-        let held = self.bytes();
-        let shorten = |file: File| file.set_len(held.saturating_sub(bytes));
-        held > 0 && OpenOptions::new().write(true).open(&self.path).and_then(shorten).is_ok()
+        let length = self.bytes();
+        let shorten = |file: File| file.set_len(length.saturating_sub(bytes));
+        length > 0 && OpenOptions::new().write(true).open(&self.path).and_then(shorten).is_ok()
     }
 }
 
@@ -57,8 +56,8 @@ fn allocate(_: &File, _: u64) -> io::Result<()> {
 
 /// Where space cannot be allocated without writing it, as on some file servers.
 fn write_up_to(mut file: &File, bytes: u64) -> io::Result<()> {
-    let held = file.seek(SeekFrom::End(0))?;
-    io::copy(&mut io::repeat(1).take(bytes.saturating_sub(held)), &mut file).map(drop)
+    let length = file.seek(SeekFrom::End(0))?;
+    io::copy(&mut io::repeat(1).take(bytes.saturating_sub(length)), &mut file).map(drop)
 }
 
 #[cfg(test)]
@@ -70,14 +69,14 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     #[test]
-    fn the_file_takes_its_space_from_the_volume_and_gives_it_back_in_portions() {
+    fn reserve_allocates_blocks_and_releases_them_in_steps() {
         let folder = tempfile::tempdir().unwrap();
-        let reserve = Reserve::in_folder(folder.path());
-        let taken = || fs::metadata(&reserve.path).unwrap().blocks() * 512;
+        let reserve = DiskReserve::in_dir(folder.path());
+        let allocated = || fs::metadata(&reserve.path).unwrap().blocks() * 512;
         assert!(!reserve.release(MIB));
         reserve.fill(2 * MIB).unwrap();
-        assert!(taken() >= 2 * MIB, "a file with holes takes nothing");
-        assert!(reserve.release(MIB) && reserve.bytes() == MIB && taken() < 2 * MIB);
+        assert!(allocated() >= 2 * MIB, "a file with holes takes nothing");
+        assert!(reserve.release(MIB) && reserve.bytes() == MIB && allocated() < 2 * MIB);
         write_up_to(&OpenOptions::new().write(true).open(&reserve.path).unwrap(), 3 * MIB).unwrap();
         assert_eq!(reserve.bytes(), 3 * MIB);
         assert!(reserve.release(9 * MIB) && !reserve.release(1));
@@ -86,7 +85,7 @@ mod tests {
     #[test]
     fn a_file_with_another_link_is_replaced_and_never_truncated() {
         let folder = tempfile::tempdir().unwrap();
-        let (reserve, link) = (Reserve::in_folder(folder.path()), folder.path().join("link"));
+        let (reserve, link) = (DiskReserve::in_dir(folder.path()), folder.path().join("link"));
         reserve.fill(2 * MIB).unwrap();
         fs::hard_link(&reserve.path, &link).unwrap();
         assert!(!reserve.release(MIB) && reserve.bytes() == 0);

@@ -6,22 +6,22 @@ use std::io::{self, ErrorKind, Seek};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use super::error::cannot_sync_directories;
+use super::error::is_directory_sync_unsupported;
 use super::open_files::{Descriptor, open_directory, with_descriptor};
-use super::{DiskError, Links};
+use super::{DiskError, LinkState};
 use crate::snapshot::TEMPORARY_SUFFIX;
 
 /// The names of `file`, which was opened as `path`.
-pub(super) fn links(file: &File, path: &Path) -> io::Result<Links> {
+pub(super) fn link_state(file: &File, path: &Path) -> io::Result<LinkState> {
     let open = file.metadata()?;
     if open.nlink() == 1 {
-        return Ok(Links::Exclusive);
+        return Ok(LinkState::Exclusive);
     }
     // Some file systems do not count links, so a count of zero is no proof of a deletion.
     match fs::metadata(path) {
-        Ok(named) if named.ino() != open.ino() => Ok(Links::Deleted),
-        Ok(named) => Ok(if named.nlink() > 1 { Links::Shared } else { Links::Exclusive }),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Links::Deleted),
+        Ok(named) if named.ino() != open.ino() => Ok(LinkState::Deleted),
+        Ok(named) => Ok(if named.nlink() > 1 { LinkState::Shared } else { LinkState::Exclusive }),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(LinkState::Deleted),
         Err(error) => Err(error),
     }
 }
@@ -63,17 +63,20 @@ pub(super) fn is_open_elsewhere(_: &File) -> Option<bool> {
 /// Replaces the file of `descriptor`, which is `shared`, by a copy, durably. Other links and readers keep the original.
 pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File) -> Result<(), DiskError> {
     let path = descriptor.path();
-    let failed = |source| DiskError::of_system("copy the shared file", path, source);
+    let to_disk_error = |source| DiskError::from_io("copy the shared file", path, source);
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(format!(".copy{TEMPORARY_SUFFIX}"));
     let temporary = PathBuf::from(temporary);
     // Opened first, so that a lack of descriptors changes nothing.
     let parent = path.parent().unwrap_or(path);
-    let directory = open_directory(parent).map_err(failed)?;
+    let directory = open_directory(parent).map_err(to_disk_error)?;
     let copy = write_copy(shared, &temporary).and_then(|copy| fs::rename(&temporary, path).map(|()| copy));
-    descriptor.replace(copy.inspect_err(|_| drop(fs::remove_file(&temporary))).map_err(failed)?);
-    match directory.sync_all().map_err(|source| DiskError::of_sync("sync directory", parent, source)) {
-        Err(error) if cannot_sync_directories(&error) => Ok(()),
+    descriptor.replace(copy.inspect_err(|_| drop(fs::remove_file(&temporary))).map_err(to_disk_error)?);
+    match directory
+        .sync_all()
+        .map_err(|source| DiskError::from_sync_failure("sync directory", parent, source))
+    {
+        Err(error) if is_directory_sync_unsupported(&error) => Ok(()),
         synced => synced,
     }
 }

@@ -52,10 +52,10 @@ impl StoredEntries {
         if file.has_index
             && from > Offset::ZERO
             && let Some((summary, points, index)) = index_file::load(disk, dir, file.index_name(), file.id)?
-            && summary.begins(&*opened)?
+            && summary.matches_start_of_file(&*opened)?
         {
-            position =
-                Segment::unread(&summary, SparseIndex::stored(points, index)).position_before_offset(from);
+            position = Segment::from_summary(&summary, SparseIndex::backed_by_file(points, index))
+                .position_before_offset(from);
         }
         Ok(StoredEntries {
             reader: SegmentReader::new(Arc::clone(&opened), file.id, opened.len(), SCAN_WINDOW_BYTES),
@@ -69,28 +69,28 @@ impl StoredEntries {
     }
 
     /// Whether an entry holds nothing from the first wanted offset on.
-    fn is_before(&self, header: &EntryHeader) -> bool {
+    fn is_before_start(&self, header: &EntryHeader) -> bool {
         match header.kind {
             EntryKind::Batch => header.next_offset() <= self.from,
             EntryKind::Noop | EntryKind::ConfigChange | EntryKind::Control => header.base_offset < self.from,
         }
     }
 
-    fn read(&mut self) -> Result<Option<StoredEntry>, LogError> {
+    fn read_next(&mut self) -> Result<Option<StoredEntry>, LogError> {
         while self.position < self.file.len() {
             let position = self.position;
             let header = match self.reader.header(position) {
                 Ok(None) => break,
                 Ok(Some(header)) => header,
-                Err(fault) => return self.pass_over(position, position + 1, fault),
+                Err(fault) => return self.skip_corruption(position, position + 1, fault),
             };
             self.position += header.stored_bytes();
-            if self.is_before(&header) {
+            if self.is_before_start(&header) {
                 continue;
             }
             return match self.reader.data(position, &header) {
                 Ok(data) => Ok(Some(StoredEntry { position, entry: header.into_entry(data) })),
-                Err(fault) => self.pass_over(position, self.position, fault),
+                Err(fault) => self.skip_corruption(position, self.position, fault),
             };
         }
         Ok(None)
@@ -98,7 +98,7 @@ impl StoredEntries {
 
     /// Goes on at the next entry from byte `from` on. What a write that was cut short leaves at the end of the log is
     /// no damage.
-    fn pass_over(
+    fn skip_corruption(
         &mut self,
         position: u64,
         from: u64,
@@ -110,7 +110,7 @@ impl StoredEntries {
             ReadFault::Disk(error) => return Err(error.into()),
             ReadFault::Corrupt(reason) => reason,
         };
-        match self.next_entry(from)? {
+        match self.find_next_entry(from)? {
             Some(next) => self.position = next,
             None if self.is_last && is_torn(&*self.file, self.id, position)? => return Ok(None),
             None => {}
@@ -118,7 +118,7 @@ impl StoredEntries {
         Err(LogError::corrupt(self.path.as_str(), position, reason))
     }
 
-    fn next_entry(&self, from: u64) -> Result<Option<u64>, DiskError> {
+    fn find_next_entry(&self, from: u64) -> Result<Option<u64>, DiskError> {
         search::visit_headers(&*self.file, self.id, from, |position, _| ControlFlow::Break(position))
     }
 }
@@ -127,6 +127,6 @@ impl Iterator for StoredEntries {
     type Item = Result<StoredEntry, LogError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.read().transpose()
+        self.read_next().transpose()
     }
 }

@@ -17,10 +17,10 @@ use std::sync::Arc;
 use chronik_wire::types::Offset;
 
 use crate::compaction::{self, Manifest};
+use crate::dir_listing::DirListing;
 use crate::disk::{Disk, DiskError};
 use crate::error::LogError;
-use crate::limits::INSPECTIONS_MAX;
-use crate::names::Names;
+use crate::limits::INSPECTION_ATTEMPTS_MAX;
 use crate::segment::{file_name, parse_file_name};
 use crate::segment_header::SegmentId;
 use crate::snapshot::{self, Snapshot};
@@ -67,7 +67,7 @@ impl LogFiles {
     /// The disk fails. Damage is no error, see [`corruptions`](Self::corruptions).
     pub fn open(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
         // A node that writes, rolls or drops a segment between two reads is no damage: then another look finds none.
-        for _ in 1..INSPECTIONS_MAX {
+        for _ in 1..INSPECTION_ATTEMPTS_MAX {
             if let Ok(files) = inspect_dir(disk, dir)
                 && files.corruptions.is_empty()
             {
@@ -83,7 +83,7 @@ impl LogFiles {
     /// The disk fails.
     pub fn open_file(disk: &Arc<dyn Disk>, dir: &str, name: &str) -> Result<Option<LogFiles>, LogError> {
         let id = parse_file_name(name).map(|(generation, first_index)| SegmentId { generation, first_index });
-        let compacted = compaction::id_of_file(name);
+        let compacted = compaction::parse_segment_id(name);
         let Some(id) = id.or(compacted) else { return Ok(None) };
         let is_compacted = compacted.is_some();
         let file = EntryFile { name: name.to_owned(), id, is_compacted, has_index: false };
@@ -92,7 +92,7 @@ impl LogFiles {
             files: vec![file],
             ..LogFiles::empty(disk, dir)
         };
-        files.find_ends()?;
+        files.read_bounds()?;
         Ok(Some(files))
     }
 
@@ -164,30 +164,41 @@ impl LogFiles {
         self.corruptions
     }
 
-    /// Describes segment `at`, which is less than [`segment_count`](Self::segment_count); `None` if it was removed
+    /// Describes segment `file_index`, which is less than [`segment_count`](Self::segment_count); `None` if it was removed
     /// since.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn segment(&self, at: usize) -> Result<Option<StoredSegment>, LogError> {
-        gone_is_none(segment::describe(&self.disk, &self.dir, &self.files[at], self.is_last(at)))
+    pub fn segment(&self, file_index: usize) -> Result<Option<StoredSegment>, LogError> {
+        none_if_not_found(segment::describe(
+            &self.disk,
+            &self.dir,
+            &self.files[file_index],
+            self.is_last(file_index),
+        ))
     }
 
-    /// The entries of segment `at` that reach beyond `from`; `None` if it was removed since.
+    /// The entries of segment `file_index` that reach beyond `from`; `None` if it was removed since.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn entries(&self, at: usize, from: Offset) -> Result<Option<StoredEntries>, LogError> {
-        gone_is_none(StoredEntries::open(&self.disk, &self.dir, &self.files[at], self.is_last(at), from))
+    pub fn entries(&self, file_index: usize, from: Offset) -> Result<Option<StoredEntries>, LogError> {
+        none_if_not_found(StoredEntries::open(
+            &self.disk,
+            &self.dir,
+            &self.files[file_index],
+            self.is_last(file_index),
+            from,
+        ))
     }
 
-    fn is_last(&self, at: usize) -> bool {
-        at + 1 == self.files.len()
+    fn is_last(&self, file_index: usize) -> bool {
+        file_index + 1 == self.files.len()
     }
 
     /// Reads where the log begins and where it ends.
-    fn find_ends(&mut self) -> Result<(), LogError> {
-        let Some(last) = self.files.len().checked_sub(1) else { return self.find_end_without_entries() };
+    fn read_bounds(&mut self) -> Result<(), LogError> {
+        let Some(last) = self.files.len().checked_sub(1) else { return self.read_bounds_from_snapshot() };
         let mut newest = segment::describe(&self.disk, &self.dir, &self.files[last], true)?;
         self.first_offset = match last {
             0 => newest.base_offset,
@@ -206,19 +217,19 @@ impl LogFiles {
     }
 
     /// A log of which retention has left nothing stands where the snapshot before its first entry does.
-    fn find_end_without_entries(&mut self) -> Result<(), LogError> {
+    fn read_bounds_from_snapshot(&mut self) -> Result<(), LogError> {
         let before = self.state.map_or(Index::ZERO, |state| state.first_index.prev());
         if self.snapshots.contains(&before) {
             match snapshot::load(&*self.disk, &self.dir, before) {
                 Ok(snapshot) => self.first_offset = snapshot.next_offset,
-                Err(error) => self.note(error)?,
+                Err(error) => self.record_corruption(error)?,
             }
         }
         Ok(())
     }
 
     /// Lists the files that count, as opening the log would.
-    fn find_files(&mut self, names: &Names) -> Result<(), LogError> {
+    fn find_files(&mut self, names: &DirListing) -> Result<(), LogError> {
         if names.has_manifest {
             match Manifest::read(&*self.disk, &self.dir) {
                 Ok(manifest) => self.files.extend(manifest.files().map(|(name, id)| EntryFile {
@@ -227,15 +238,15 @@ impl LogFiles {
                     is_compacted: true,
                     has_index: false,
                 })),
-                Err(error) => self.note(error)?,
+                Err(error) => self.record_corruption(error)?,
             }
         }
         // Without a state, the files of the newest generation are the most likely ones.
         let newest = names.segments.iter().map(|(generation, _)| *generation).max().unwrap_or(0);
         let (generation, first) =
             self.state.map_or((newest, Index::ZERO), |state| (state.generation, state.first_index));
-        let counted = names.segments.iter().filter(|found| found.0 == generation && found.1 >= first);
-        self.files.extend(counted.map(|(generation, first_index)| EntryFile {
+        let live_segments = names.segments.iter().filter(|found| found.0 == generation && found.1 >= first);
+        self.files.extend(live_segments.map(|(generation, first_index)| EntryFile {
             name: file_name(*generation, *first_index),
             id: SegmentId { generation: *generation, first_index: *first_index },
             is_compacted: false,
@@ -245,7 +256,7 @@ impl LogFiles {
     }
 
     /// Keeps damage for the caller; any other error ends the look.
-    fn note(&mut self, error: LogError) -> Result<(), LogError> {
+    fn record_corruption(&mut self, error: LogError) -> Result<(), LogError> {
         if !matches!(error, LogError::Corrupt { .. }) {
             return Err(error);
         }
@@ -259,9 +270,9 @@ fn inspect_dir(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
     // The state comes first: whatever it says was synced is in the files that are listed after it.
     match state::read(&**disk, dir) {
         Ok(state) => files.state = state,
-        Err(error) => files.note(error)?,
+        Err(error) => files.record_corruption(error)?,
     }
-    let names = Names::read(&**disk, dir)?;
+    let names = DirListing::read(&**disk, dir)?;
     if !names.has_state && !names.segments.is_empty() {
         let reason = "segments without a state file";
         files.corruptions.push(LogError::corrupt(format!("{dir}/{STATE_FILE}"), 0, reason));
@@ -269,14 +280,14 @@ fn inspect_dir(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
     files.find_files(&names)?;
     for name in disk.list(dir)? {
         files.size_bytes +=
-            gone_is_none(disk.open(dir, &name).map_err(LogError::from))?.map_or(0, |file| file.len());
+            none_if_not_found(disk.open(dir, &name).map_err(LogError::from))?.map_or(0, |file| file.len());
     }
     files.snapshots.clone_from(&names.snapshots);
-    files.find_ends()?;
+    files.read_bounds()?;
     Ok(files)
 }
 
-fn gone_is_none<T>(found: Result<T, LogError>) -> Result<Option<T>, LogError> {
+fn none_if_not_found<T>(found: Result<T, LogError>) -> Result<Option<T>, LogError> {
     match found {
         Err(LogError::Disk(DiskError::NotFound { .. })) => Ok(None),
         found => found.map(Some),

@@ -10,7 +10,7 @@ use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader, NO_TIMESTAMP};
 use crate::error::LogError;
 use crate::index_file::{self, SegmentSummary};
 use crate::limits::ENTRIES_WITHOUT_BATCH_MAX;
-use crate::log::tear;
+use crate::log::torn_write;
 use crate::reader::{ReadFault, SegmentReader};
 use crate::search;
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
@@ -81,9 +81,9 @@ pub(super) fn describe(
         corruptions: Vec::new(),
     };
     if file.has_index {
-        match agreeing_index(disk, dir, file, &*opened)? {
+        match load_matching_summary(disk, dir, file, &*opened)? {
             Some(summary) if summary.size_bytes == segment.size_bytes => {
-                segment.take_summary(&summary);
+                segment.apply_summary(&summary);
                 return Ok(segment);
             }
             Some(_) => segment.index = IndexCheck::Begins,
@@ -103,11 +103,11 @@ pub(super) fn describe(
 pub(super) fn base_offset(disk: &dyn Disk, dir: &str, file: &EntryFile) -> Result<Option<Offset>, LogError> {
     let opened = disk.open(dir, &file.name)?;
     let mut reader = SegmentReader::new(Arc::clone(&opened), file.id, opened.len(), SEGMENT_HEADER_BYTES);
-    Ok(header_of(&mut reader)?.ok().map(|header| header.base_offset))
+    Ok(read_segment_header(&mut reader)?.ok().map(|header| header.base_offset))
 }
 
 /// What the index file of a segment says, if the segment is that or begins with it.
-fn agreeing_index(
+fn load_matching_summary(
     disk: &Arc<dyn Disk>,
     dir: &str,
     file: &EntryFile,
@@ -116,11 +116,11 @@ fn agreeing_index(
     let Some((summary, ..)) = index_file::load(disk, dir, file.index_name(), file.id)? else {
         return Ok(None);
     };
-    Ok(if summary.begins(opened)? { Some(summary) } else { None })
+    Ok(if summary.matches_start_of_file(opened)? { Some(summary) } else { None })
 }
 
-fn header_of(reader: &mut SegmentReader) -> Result<Result<SegmentHeader, &'static str>, LogError> {
-    match reader.take(0, SEGMENT_HEADER_BYTES) {
+fn read_segment_header(reader: &mut SegmentReader) -> Result<Result<SegmentHeader, &'static str>, LogError> {
+    match reader.read_bytes(0, SEGMENT_HEADER_BYTES) {
         Ok(bytes) => Ok(SegmentHeader::decode(&bytes)),
         Err(ReadFault::Corrupt(reason)) => Ok(Err(reason)),
         Err(ReadFault::Disk(error)) => Err(error.into()),
@@ -128,14 +128,14 @@ fn header_of(reader: &mut SegmentReader) -> Result<Result<SegmentHeader, &'stati
 }
 
 impl StoredSegment {
-    fn take_summary(&mut self, summary: &SegmentSummary) {
-        let location = summary.id().location(summary.last_entry_at);
-        let last = EntryHeader::decode(location, &summary.last_entry).ok();
+    fn apply_summary(&mut self, summary: &SegmentSummary) {
+        let location = summary.id().location(summary.last_entry_position);
+        let last = EntryHeader::decode(location, &summary.last_entry_header).ok();
         self.index = IndexCheck::Agrees;
         self.last_entry = last.map(|last| (last.index, last.term));
         (self.base_offset, self.end_offset) = (summary.header.base_offset, summary.end_offset);
-        self.first_timestamp_ms = stamped(summary.first_timestamp);
-        self.max_timestamp_ms = stamped(summary.max_timestamp);
+        self.first_timestamp_ms = timestamp_if_set(summary.first_timestamp);
+        self.max_timestamp_ms = timestamp_if_set(summary.max_timestamp);
     }
 
     fn read_first_and_last_entries(
@@ -150,15 +150,15 @@ impl StoredSegment {
         let mut reader = SegmentReader::new(Arc::clone(opened), file.id, size_bytes, window_bytes);
         let corrupt =
             |position, reason: &str| LogError::corrupt(format!("{dir}/{}", file.name), position, reason);
-        match header_of(&mut reader)? {
+        match read_segment_header(&mut reader)? {
             Ok(header) => self.base_offset = header.base_offset,
-            Err(_) if is_last && tear::explains(&**opened, 0, SEGMENT_HEADER_BYTES as u64)? => {}
+            Err(_) if is_last && torn_write::may_be_torn(&**opened, 0, SEGMENT_HEADER_BYTES as u64)? => {}
             Err(reason) => self.corruptions.push(corrupt(0, reason)),
         }
         self.end_offset = self.base_offset;
         let mut end = size_bytes;
         let last = loop {
-            let Some((at, last)) = search::last_entry(&**opened, file.id, end)? else { break None };
+            let Some((at, last)) = search::find_last_entry(&**opened, file.id, end)? else { break None };
             match reader.data(at, &last) {
                 Err(ReadFault::Disk(error)) => return Err(error.into()),
                 // A power cut may leave a header without all that belongs to it.
@@ -206,7 +206,7 @@ fn first_timestamp(reader: &mut SegmentReader) -> Option<i64> {
 fn last_timestamp(file: &dyn DiskFile, id: SegmentId, end: u64) -> Result<Option<i64>, DiskError> {
     let mut end = end;
     for _ in 0..ENTRIES_WITHOUT_BATCH_MAX {
-        match search::last_entry(file, id, end)? {
+        match search::find_last_entry(file, id, end)? {
             Some((at, header)) if header.max_timestamp == NO_TIMESTAMP => end = at,
             found => return Ok(found.map(|(_, header)| header.max_timestamp)),
         }
@@ -220,9 +220,13 @@ pub(super) fn is_torn(file: &dyn DiskFile, id: SegmentId, position: u64) -> Resu
         Err(DiskError::PastEnd { .. }) => return Ok(true),
         read => EntryHeader::decode(id.location(position), &read?),
     };
-    tear::explains(file, position, header.map_or(ENTRY_HEADER_BYTES as u64, |header| header.stored_bytes()))
+    torn_write::may_be_torn(
+        file,
+        position,
+        header.map_or(ENTRY_HEADER_BYTES as u64, |header| header.stored_bytes()),
+    )
 }
 
-fn stamped(timestamp: i64) -> Option<i64> {
+fn timestamp_if_set(timestamp: i64) -> Option<i64> {
     (timestamp != NO_TIMESTAMP).then_some(timestamp)
 }

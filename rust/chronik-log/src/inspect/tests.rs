@@ -13,7 +13,7 @@ const DIR: &str = "p";
 const RECORDS: i64 = 2;
 
 /// A log of `count` batches of two records behind a no-op, in segments of some entries.
-fn written(disk: &MemDisk, count: u64) -> PartitionLog {
+fn write_log(disk: &MemDisk, count: u64) -> PartitionLog {
     let config = LogConfig { segment_bytes: 1000, index_interval_bytes: 100, ..LogConfig::default() };
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::new(config)).unwrap();
     log.append(&[noop(1, 3)]).unwrap();
@@ -40,7 +40,7 @@ fn inspect(disk: &MemDisk) -> LogFiles {
 }
 
 /// What reading everything from an offset on gives.
-fn read(files: &LogFiles, from: i64) -> (Vec<Entry>, Vec<LogError>) {
+fn read_entries(files: &LogFiles, from: i64) -> (Vec<Entry>, Vec<LogError>) {
     let (mut entries, mut errors) = (Vec::new(), Vec::new());
     for at in 0..files.segment_count() {
         for found in files.entries(at, Offset(from)).unwrap().unwrap() {
@@ -61,35 +61,38 @@ fn error_location(error: &LogError) -> (&str, u64) {
 }
 
 #[test]
-fn a_look_says_what_the_log_says_and_changes_nothing() {
+fn inspection_matches_the_open_log_and_changes_nothing() {
     let disk = MemDisk::new();
-    let log = written(&disk, 30);
+    let log = write_log(&disk, 30);
     let (names, bytes) = (disk.list(DIR).unwrap(), disk.used_bytes());
     let files = inspect(&disk);
     assert!(files.corruptions().is_empty(), "{:?}", files.corruptions());
     assert_eq!((files.log_start(), files.log_end()), (log.log_start(), log.log_end()));
     assert_eq!((files.last_term(), files.hard_state().unwrap().term), (Some(Term(3)), Term(4)));
     assert_eq!(files.segment_count(), log.segments().len());
-    for (at, known) in log.segments().iter().enumerate() {
+    for (at, expected) in log.segments().iter().enumerate() {
         let found = files.segment(at).unwrap().unwrap();
         assert_eq!(
             (found.first_index, found.last_entry),
-            (known.first_index, Some((known.last_index, Term(3))))
+            (expected.first_index, Some((expected.last_index, Term(3))))
         );
-        assert_eq!((found.base_offset, found.end_offset), (known.base_offset, known.end_offset));
-        assert_eq!((found.size_bytes, found.max_timestamp_ms), (known.size_bytes, known.max_timestamp_ms));
+        assert_eq!((found.base_offset, found.end_offset), (expected.base_offset, expected.end_offset));
+        assert_eq!(
+            (found.size_bytes, found.max_timestamp_ms),
+            (expected.size_bytes, expected.max_timestamp_ms)
+        );
         assert_eq!(found.index, IndexCheck::Agrees);
     }
-    let (entries, errors) = read(&files, 0);
+    let (entries, errors) = read_entries(&files, 0);
     assert!(errors.is_empty() && entries.len() == 31);
-    assert_eq!(read(&files, 33).0.first().map(|entry| entry.base_offset), Some(Offset(32)));
+    assert_eq!(read_entries(&files, 33).0.first().map(|entry| entry.base_offset), Some(Offset(32)));
     assert_eq!((disk.list(DIR).unwrap(), disk.used_bytes()), (names, bytes));
 }
 
 #[test]
-fn without_index_files_the_ends_of_a_segment_tell_the_same() {
+fn segments_are_described_the_same_without_index_files() {
     let disk = MemDisk::new();
-    let mut log = written(&disk, 30);
+    let mut log = write_log(&disk, 30);
     let newest = inspect(&disk).newest.unwrap().max_timestamp_ms;
     log.append(&[noop(32, 3)]).unwrap();
     assert_eq!(inspect(&disk).newest.unwrap().max_timestamp_ms, newest, "that of the last batch");
@@ -102,33 +105,33 @@ fn without_index_files_the_ends_of_a_segment_tell_the_same() {
         })
         .collect::<Vec<_>>()
     };
-    let with = describe();
+    let with_index_files = describe();
     for name in disk.list(DIR).unwrap().iter().filter(|name| name.ends_with(".index")) {
         disk.remove(DIR, name).unwrap();
     }
-    assert_eq!(describe(), with);
+    assert_eq!(describe(), with_index_files);
 }
 
 #[test]
-fn damage_is_named_and_what_is_around_it_is_read() {
+fn corrupt_entry_is_reported_and_the_other_entries_are_read() {
     let disk = MemDisk::new();
-    let log = written(&disk, 30);
+    let log = write_log(&disk, 30);
     let files = inspect(&disk);
     let name = files.segment(1).unwrap().unwrap().name;
-    let all = read(&files, 0).0;
-    let at = files.entries(1, Offset::ZERO).unwrap().unwrap().nth(1).unwrap().unwrap();
+    let all = read_entries(&files, 0).0;
+    let stored = files.entries(1, Offset::ZERO).unwrap().unwrap().nth(1).unwrap().unwrap();
     drop(log);
     // In the magic, in a field and in the payload of its header.
     for byte in [0, 20, 100] {
-        assert!(disk.flip_bit(DIR, &name, at.position + byte, 1));
-        let (entries, errors) = read(&inspect(&disk), 0);
+        assert!(disk.flip_bit(DIR, &name, stored.position + byte, 1));
+        let (entries, errors) = read_entries(&inspect(&disk), 0);
         assert_eq!(
             errors.iter().map(error_location).collect::<Vec<_>>(),
-            [(&*format!("{DIR}/{name}"), at.position)]
+            [(&*format!("{DIR}/{name}"), stored.position)]
         );
-        let others: Vec<_> = all.iter().filter(|entry| entry.index != at.entry.index).cloned().collect();
+        let others: Vec<_> = all.iter().filter(|entry| entry.index != stored.entry.index).cloned().collect();
         assert_eq!(entries, others, "byte {byte}");
-        disk.flip_bit(DIR, &name, at.position + byte, 1);
+        disk.flip_bit(DIR, &name, stored.position + byte, 1);
     }
     assert!(disk.flip_bit(DIR, "state", 20, 1));
     assert_eq!(inspect(&disk).corruptions().iter().map(error_location).collect::<Vec<_>>(), [("p/state", 0)]);
@@ -136,9 +139,9 @@ fn damage_is_named_and_what_is_around_it_is_read() {
 }
 
 #[test]
-fn an_index_file_of_another_segment_is_named() {
+fn corrupt_index_file_is_reported() {
     let disk = MemDisk::new();
-    written(&disk, 30);
+    write_log(&disk, 30);
     let index = disk.list(DIR).unwrap().into_iter().find(|name| name.ends_with(".index")).unwrap();
     assert!(disk.flip_bit(DIR, &index, 50, 1));
     let segment = inspect(&disk).segment(0).unwrap().unwrap();
@@ -151,9 +154,9 @@ fn an_index_file_of_another_segment_is_named() {
 }
 
 #[test]
-fn a_torn_tail_is_the_end_unless_it_was_synced() {
+fn torn_tail_is_corruption_only_if_it_was_synced() {
     let disk = MemDisk::new();
-    let mut log = written(&disk, 30);
+    let mut log = write_log(&disk, 30);
     log.append(&[batch_entry(32, 3, 60, 2, &[7; 400])]).unwrap();
     let files = inspect(&disk);
     assert_eq!(files.log_end(), Offset(62));
@@ -166,7 +169,7 @@ fn a_torn_tail_is_the_end_unless_it_was_synced() {
         let files = inspect(&disk);
         assert!(files.corruptions().is_empty(), "{missing}: {:?}", files.corruptions());
         assert_eq!(files.log_end(), Offset(60), "{missing}");
-        let (entries, errors) = read(&files, 0);
+        let (entries, errors) = read_entries(&files, 0);
         assert!(errors.is_empty() && entries.len() == 31);
         log = {
             drop(log);
@@ -184,13 +187,13 @@ fn a_torn_tail_is_the_end_unless_it_was_synced() {
 }
 
 #[test]
-fn a_copy_of_one_segment_is_read_by_its_name() {
+fn single_segment_file_can_be_inspected_by_name() {
     let disk = MemDisk::new();
-    written(&disk, 30);
+    write_log(&disk, 30);
     let name = inspect(&disk).segment(1).unwrap().unwrap().name;
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let files = LogFiles::open_file(&disk, DIR, &name).unwrap().unwrap();
-    let entries = read(&files, 0).0;
+    let entries = read_entries(&files, 0).0;
     assert_eq!(entries.first().map(|entry| entry.base_offset), Some(files.log_start()));
     assert_eq!(entries.last().map(Entry::next_offset), Some(files.log_end()));
     assert!(LogFiles::open_file(&disk, DIR, "state").unwrap().is_none());
@@ -208,7 +211,7 @@ fn a_log_without_entries_begins_and_ends_at_its_snapshot() {
         state_machine: Default::default(),
         prefix: Default::default(),
     };
-    written(&disk, 2).install_snapshot(&snapshot).unwrap();
+    write_log(&disk, 2).install_snapshot(&snapshot).unwrap();
     let files = inspect(&disk);
     assert_eq!((files.segment_count(), files.log_start(), files.log_end()), (0, Offset(6), Offset(6)));
 }

@@ -34,7 +34,7 @@ impl PartitionLog {
             self.dir()
         );
 
-        let headers = self.describe_entries(entries)?;
+        let headers = self.build_headers(entries)?;
         if first.index <= last {
             self.truncate_from(first.index)?;
         }
@@ -49,7 +49,7 @@ impl PartitionLog {
     }
 
     /// Headers for entries that will follow the one before the first.
-    fn describe_entries(&self, entries: &[Entry]) -> Result<Vec<EntryHeader>, LogError> {
+    fn build_headers(&self, entries: &[Entry]) -> Result<Vec<EntryHeader>, LogError> {
         let Some(first) = entries.first() else { return Ok(Vec::new()) };
         let mut end = self.offset_after_index(first.index.prev())?;
         let mut term = self.term(first.index.prev())?;
@@ -66,7 +66,7 @@ impl PartitionLog {
             assert!(entry.term >= term, "entry {index} of term {} follows term {term}", entry.term);
             // Without fsync, written counts as persisted: so damage before a later entry is never a torn tail.
             let persisted_through = if self.config.fsync { synced_through } else { index.prev() };
-            let mut header = EntryHeader::describe(entry, end, persisted_through)
+            let mut header = EntryHeader::for_entry(entry, end, persisted_through)
                 .map_err(|reason| LogError::InvalidEntry { index, term: entry.term, reason })?;
             header.written_with_fsync = self.config.fsync;
             end = header.next_offset();
@@ -79,13 +79,13 @@ impl PartitionLog {
 
     fn write_entries(&mut self, mut headers: &[EntryHeader], mut entries: &[Entry]) -> Result<(), LogError> {
         while !headers.is_empty() {
-            let fitting = self.segments.roll_and_count_fitting(headers, &self.config);
-            let (now, later) = headers.split_at(fitting);
-            let (entries_now, entries_later) = entries.split_at(fitting);
+            let count = self.segments.roll_and_count_fitting(headers, &self.config);
+            let (now, later) = headers.split_at(count);
+            let (entries_now, entries_later) = entries.split_at(count);
             let previous_term = self.terms.term_at(self.last_index());
             self.segments.append(now, entries_now, previous_term, &mut self.dir, &self.config)?;
             for (header, entry) in now.iter().zip(entries_now) {
-                self.terms.note(header.term, header.index, header.base_offset);
+                self.terms.record_entry(header.term, header.index, header.base_offset);
                 let entry = Entry { base_offset: header.base_offset, ..entry.clone() };
                 self.tail.push(entry, self.config.tail_bytes);
             }

@@ -7,8 +7,8 @@ use chronik_wire::types::Offset;
 use super::PartitionLog;
 use super::walk::EntryFiles;
 use crate::compaction::{
-    self, Aborted, AbortedRecords, CompactionDone, CompactionJob, CompactionPlan, CompactionRules, JobInput,
-    Prefix, Source,
+    self, AbortedRanges, AbortedRecords, CompactionDone, CompactionInput, CompactionJob, CompactionPlan,
+    CompactionRules, Prefix, SourceFile,
 };
 use crate::error::LogError;
 use crate::limits::MANIFEST_TERMS_MAX;
@@ -30,22 +30,25 @@ impl PartitionLog {
         let dirty = closed
             .skip_while(|segment| segment.end_offset <= clean_end)
             .take_while(|segment| segment.end_offset <= limit);
-        let can_start_behind = |segment: &Segment| self.snapshots.is_taken(segment.last_index());
-        compaction::candidate(now_ms, rules, clean_bytes, dirty, can_start_behind)
+        let has_snapshot_at_end =
+            |segment: &Segment| self.snapshots.is_stored_or_pending(segment.last_index());
+        compaction::select_compaction_end(now_ms, rules, clean_bytes, dirty, has_snapshot_at_end)
     }
 
     /// Closes the active segment if it holds batches and the first of them is older than `age_ms`, so that it can be
     /// compacted although nothing more is appended.
     pub fn roll_older_than(&mut self, now_ms: i64, age_ms: u64) {
-        let is_aged =
-            self.segments.active().is_some_and(|segment| compaction::is_aged(segment, now_ms, age_ms));
-        if is_aged && self.config.allows_age(age_ms, now_ms) {
+        let is_aged = self
+            .segments
+            .active()
+            .is_some_and(|segment| compaction::has_batch_older_than(segment, now_ms, age_ms));
+        if is_aged && self.config.can_reach_age(age_ms, now_ms) {
             self.segments.close_active();
         }
     }
 
     /// Whether the active segment holds records below `offset`.
-    pub fn is_active_below(&self, offset: Offset) -> bool {
+    pub fn active_segment_has_records_below(&self, offset: Offset) -> bool {
         self.segments.active().is_some_and(|segment| segment.has_batches() && segment.base_offset < offset)
     }
 
@@ -76,23 +79,24 @@ impl PartitionLog {
             plan.up_to,
             self.log_end()
         );
-        let files = self.compacted.prefix().into_iter().flat_map(|prefix| sources(prefix, true, |_| true));
+        let files =
+            self.compacted.prefix().into_iter().flat_map(|prefix| compaction_sources(prefix, true, |_| true));
         let needed =
             |segment: &Segment| segment.end_offset > compacted_to && segment.base_offset < plan.up_to;
         // A manifest holds a bounded number of terms. Without the oldest, only their leader epochs become unknown.
-        let mut terms = self.terms.begun_below(plan.up_to);
+        let mut terms = self.terms.starts_below(plan.up_to);
         terms.drain(..terms.len().saturating_sub(MANIFEST_TERMS_MAX));
-        Ok(Some(CompactionJob::new(JobInput {
+        Ok(Some(CompactionJob::new(CompactionInput {
             disk: Arc::clone(self.dir.disk()),
             dir: self.dir().into(),
             generation: self.segments.generation(),
             plan,
             log_start: self.log_start(),
             compacted_to,
-            aborted: Aborted::new(aborted),
-            sources: files.chain(sources(&self.segments, false, needed)).collect(),
+            aborted: AbortedRanges::new(aborted),
+            sources: files.chain(compaction_sources(&self.segments, false, needed)).collect(),
             terms,
-            interval: self.config.index_interval_bytes,
+            index_interval_bytes: self.config.index_interval_bytes,
         })))
     }
 
@@ -103,7 +107,7 @@ impl PartitionLog {
         let CompactionDone { generation, manifest, files } = done;
         let prefix = Prefix { manifest, files };
         if generation != self.segments.generation() || is_outdated(&prefix, self.compacted.prefix()) {
-            self.compacted.throw_away(&prefix, &self.dir);
+            self.compacted.discard(&prefix, &self.dir);
             return Ok(false);
         }
         let old = self.compacted.replace(prefix, &mut self.dir)?;
@@ -113,24 +117,26 @@ impl PartitionLog {
     }
 }
 
-fn sources(
+fn compaction_sources(
     files: &impl EntryFiles,
     compacted: bool,
     needed: impl Fn(&Segment) -> bool,
-) -> impl Iterator<Item = Source> {
-    files.known_from(0).filter(move |(_, known)| needed(known)).map(move |(at, known)| Source {
-        name: files.name(at),
-        id: files.id(at),
-        size_bytes: known.size_bytes,
-        compacted,
+) -> impl Iterator<Item = SourceFile> {
+    files.segments_from(0).filter(move |(_, segment)| needed(segment)).map(move |(ordinal, segment)| {
+        SourceFile {
+            name: files.name(ordinal),
+            id: files.id(ordinal),
+            size_bytes: segment.size_bytes,
+            compacted,
+        }
     })
 }
 
 /// Whether the present prefix is the new one, or is compacted farther in any way.
-fn is_outdated(new: &Prefix, present: Option<&Prefix>) -> bool {
+fn is_outdated(new: &Prefix, current: Option<&Prefix>) -> bool {
     let (up_to, tombstones_below) = new.manifest.id();
-    present.is_some_and(|present| {
-        let present = present.manifest.id();
-        present == (up_to, tombstones_below) || up_to < present.0 || tombstones_below < present.1
+    current.is_some_and(|current| {
+        let current = current.manifest.id();
+        current == (up_to, tombstones_below) || up_to < current.0 || tombstones_below < current.1
     })
 }

@@ -10,8 +10,8 @@ use chronik_wire::types::Offset;
 use super::dir::LogDir;
 use super::walk::EntryFiles;
 use crate::compaction::{
-    Incoming, MANIFEST_FILE, Manifest, Prefix, PrefixId, PrefixPosition, index_name, manifest_of_job,
-    write_manifest,
+    IncomingPrefix, MANIFEST_FILE, Manifest, Prefix, PrefixId, PrefixPosition, index_file_name,
+    job_manifest_name, write_manifest,
 };
 use crate::error::LogError;
 use crate::limits::PREFIX_CHUNK_BYTES_MAX;
@@ -21,29 +21,28 @@ use crate::snapshot::TEMPORARY_SUFFIX;
 
 /// What comes before the segments, if the log was compacted, and what another member sends of such a prefix.
 #[derive(Debug)]
-pub(super) struct Compacted {
+pub(super) struct CompactedState {
     prefix: Option<Box<Prefix>>,
-    incoming: Option<Box<Incoming>>,
+    incoming: Option<Box<IncomingPrefix>>,
     /// The prefix whose manifest may lose its name to a power cut, until a job has synced the directory.
     unsynced: Option<PrefixId>,
 }
 
-impl Compacted {
+impl CompactedState {
     /// What opening the log found. A segment that the prefix stands for would have gone after the sync.
-    pub(super) fn new(prefix: Option<Box<Prefix>>, oldest: Option<&Segment>) -> Compacted {
-        let stands_for_oldest =
+    pub(super) fn new(prefix: Option<Box<Prefix>>, oldest: Option<&Segment>) -> CompactedState {
+        let covers_oldest =
             |manifest: &&Manifest| oldest.is_some_and(|oldest| oldest.end_offset <= manifest.up_to);
-        let unsynced =
-            prefix.as_ref().map(|prefix| &prefix.manifest).filter(stands_for_oldest).map(Manifest::id);
-        Compacted { prefix, incoming: None, unsynced }
+        let unsynced = prefix.as_ref().map(|prefix| &prefix.manifest).filter(covers_oldest).map(Manifest::id);
+        CompactedState { prefix, incoming: None, unsynced }
     }
 
-    pub(super) fn unsynced(&self) -> Option<PrefixId> {
+    pub(super) fn unsynced_prefix(&self) -> Option<PrefixId> {
         self.unsynced
     }
 
     /// The directory was synced since this prefix took its place.
-    pub(super) fn note_synced(&mut self, id: Option<PrefixId>) {
+    pub(super) fn mark_synced(&mut self, id: Option<PrefixId>) {
         self.unsynced = self.unsynced.filter(|unsynced| Some(*unsynced) != id);
     }
 
@@ -65,38 +64,39 @@ impl Compacted {
     }
 
     /// Notes whether a file has yet to be checked; false if it is none of the prefix.
-    pub(super) fn set_unread(&mut self, id: SegmentId, unread: bool) -> bool {
-        self.prefix.as_mut().is_some_and(|prefix| prefix.set_unread(id, unread))
+    pub(super) fn set_unverified(&mut self, id: SegmentId, unverified: bool) -> bool {
+        self.prefix.as_mut().is_some_and(|prefix| prefix.set_unverified(id, unverified))
     }
 
     /// Removes all index files.
     pub(super) fn remove_index_files(&self, dir: &mut LogDir) -> Result<(), LogError> {
-        self.names().iter().try_for_each(|name| dir.remove_if_there(&index_name(name)))
+        self.names().iter().try_for_each(|name| dir.remove_if_exists(&index_file_name(name)))
     }
 
     /// Names of the files that count.
     fn names(&self) -> Vec<String> {
-        self.prefix.as_deref().map(Prefix::names).unwrap_or_default()
+        self.prefix.as_deref().map(Prefix::file_names).unwrap_or_default()
     }
 
     /// Puts the prefix that a job has written in the place of the present one. The files that may go once the directory
     /// is synced.
     pub(super) fn replace(&mut self, prefix: Prefix, dir: &mut LogDir) -> Result<Vec<String>, LogError> {
-        let old = self.names_beside(&prefix);
+        let old = self.names_not_in(&prefix);
         if is_injected(Mutant::OldFilesGoFirst) {
             remove_files(&old, dir)?;
         }
-        dir.rename(&manifest_of_job(&prefix.manifest), MANIFEST_FILE)?;
+        dir.rename(&job_manifest_name(&prefix.manifest), MANIFEST_FILE)?;
         self.unsynced = Some(prefix.manifest.id());
         self.prefix = Some(Box::new(prefix));
-        Ok(old.into_iter().flat_map(|name| [index_name(&name), name]).collect())
+        Ok(old.into_iter().flat_map(|name| [index_file_name(&name), name]).collect())
     }
 
     /// Removes what a job has written of a prefix that does not count, but no file of the one that does.
-    pub(super) fn throw_away(&self, prefix: &Prefix, dir: &LogDir) {
+    pub(super) fn discard(&self, prefix: &Prefix, dir: &LogDir) {
         let current = self.names();
-        let own = prefix.names().into_iter().filter(|name| !current.contains(name));
-        for name in own.flat_map(|name| [index_name(&name), name]).chain([manifest_of_job(&prefix.manifest)])
+        let own = prefix.file_names().into_iter().filter(|name| !current.contains(name));
+        for name in
+            own.flat_map(|name| [index_file_name(&name), name]).chain([job_manifest_name(&prefix.manifest)])
         {
             // What cannot be removed now is removed when the log is opened.
             let _ = dir.disk().remove(dir.name(), &name);
@@ -104,8 +104,8 @@ impl Compacted {
     }
 
     /// Names of the files that count and are none of `next`.
-    fn names_beside(&self, next: &Prefix) -> Vec<String> {
-        let kept = next.names();
+    fn names_not_in(&self, next: &Prefix) -> Vec<String> {
+        let kept = next.file_names();
         self.names().into_iter().filter(|name| !kept.contains(name)).collect()
     }
 
@@ -124,7 +124,7 @@ impl Compacted {
         }
         if below == prefix.files.len() {
             // Without its manifest it is gone; the files go when they can.
-            let names = prefix.names();
+            let names = prefix.file_names();
             dir.remove(MANIFEST_FILE)?;
             self.prefix = None;
             // A manifest that a power failure brings back must find its files.
@@ -133,13 +133,13 @@ impl Compacted {
         }
         let mut manifest = prefix.manifest.clone();
         manifest.files.drain(..below);
-        manifest.starts_at = log_start;
-        let gone: Vec<String> = (0..below).map(|at| prefix.name_of(at)).collect();
-        write_manifest_of(&manifest, dir)?;
+        manifest.log_start = log_start;
+        let removed: Vec<String> = (0..below).map(|ordinal| prefix.file_name_at(ordinal)).collect();
+        write_temporary_manifest(&manifest, dir)?;
         publish_manifest(dir)?;
         prefix.files.drain(..below);
         prefix.manifest = manifest;
-        remove_files(&gone, dir)
+        remove_files(&removed, dir)
     }
 
     /// Bytes of the prefix from `position` on, at most as many as one piece has; `None` if that prefix is not
@@ -153,15 +153,15 @@ impl Compacted {
         if prefix.manifest.id() != (position.up_to, position.tombstones_below) {
             return Ok(None);
         }
-        let Some(at) = prefix.files.iter().position(|file| file.mark.number == position.file) else {
+        let Some(ordinal) = prefix.files.iter().position(|file| file.metadata.number == position.file) else {
             return Ok(None);
         };
-        let rest = prefix.files[at].mark.size_bytes.saturating_sub(position.position);
+        let rest = prefix.files[ordinal].metadata.size_bytes.saturating_sub(position.position);
         let bytes = usize::try_from(rest).unwrap_or(usize::MAX).min(PREFIX_CHUNK_BYTES_MAX);
         if bytes == 0 {
             return Ok(None);
         }
-        Ok(Some(dir.open(&prefix.name_of(at))?.read_at(position.position, bytes, bytes)?))
+        Ok(Some(dir.open(&prefix.file_name_at(ordinal))?.read_at(position.position, bytes, bytes)?))
     }
 
     /// Whether the prefix that this manifest names is being received, or has come whole.
@@ -170,8 +170,8 @@ impl Compacted {
     }
 
     /// Begins to receive a prefix.
-    pub(super) fn receive(&mut self, manifest: Manifest) {
-        self.incoming = Some(Box::new(Incoming::new(manifest)));
+    pub(super) fn begin_receiving(&mut self, manifest: Manifest) {
+        self.incoming = Some(Box::new(IncomingPrefix::new(manifest)));
     }
 
     /// What is needed next of the prefix that is being received.
@@ -192,17 +192,17 @@ impl Compacted {
         else {
             return Ok(());
         };
-        let taken = incoming.take(dir.disk(), dir.name(), bytes, interval);
+        let taken = incoming.write_chunk(dir.disk(), dir.name(), bytes, interval);
         if taken.is_err() {
-            self.forget_incoming(dir);
+            self.abort_incoming(dir);
         }
         dir.poison_unless_transient(taken).map(drop)
     }
 
     /// Stops receiving.
-    pub(super) fn forget_incoming(&mut self, dir: &LogDir) {
+    pub(super) fn abort_incoming(&mut self, dir: &LogDir) {
         if let Some(incoming) = self.incoming.take() {
-            incoming.abandon(&**dir.disk(), dir.name());
+            incoming.discard(&**dir.disk(), dir.name());
         }
     }
 
@@ -210,20 +210,20 @@ impl Compacted {
     ///
     /// # Panics
     /// If it is not whole.
-    pub(super) fn adopt_incoming(&mut self, manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
+    pub(super) fn install_incoming(&mut self, manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
         assert!(
             self.is_receiving(manifest) && self.next_chunk_position().is_none(),
             "a snapshot is installed when its prefix is there"
         );
         // A full disk is met here, and what has come stays for another attempt.
-        write_manifest_of(manifest, dir)?;
+        write_temporary_manifest(manifest, dir)?;
         let Some(prefix) = self.incoming.take().and_then(|incoming| incoming.into_prefix()) else {
             return Ok(());
         };
-        for name in prefix.names() {
+        for name in prefix.file_names() {
             dir.rename(&format!("{name}{TEMPORARY_SUFFIX}"), &name)?;
         }
-        let old = self.names_beside(&prefix);
+        let old = self.names_not_in(&prefix);
         publish_manifest(dir)?;
         self.prefix = Some(Box::new(prefix));
         remove_files(&old, dir)
@@ -231,19 +231,19 @@ impl Compacted {
 }
 
 impl EntryFiles for Prefix {
-    fn known(&self, at: usize) -> Option<&Segment> {
-        self.files.get(at).map(|file| &file.segment)
+    fn segment(&self, ordinal: usize) -> Option<&Segment> {
+        self.files.get(ordinal).map(|file| &file.segment)
     }
 
-    fn id(&self, at: usize) -> SegmentId {
-        self.id_of(at)
+    fn id(&self, ordinal: usize) -> SegmentId {
+        self.segment_id_at(ordinal)
     }
 
-    fn name(&self, at: usize) -> String {
-        self.name_of(at)
+    fn name(&self, ordinal: usize) -> String {
+        self.file_name_at(ordinal)
     }
 
-    fn of_offset(&self, offset: Offset) -> usize {
+    fn ordinal_of_offset(&self, offset: Offset) -> usize {
         self.files.partition_point(|file| file.segment.end_offset <= offset)
     }
 }
@@ -258,7 +258,7 @@ fn temporary_manifest() -> String {
 }
 
 /// Writes the manifest of a prefix under a name that does not count yet.
-fn write_manifest_of(manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
+fn write_temporary_manifest(manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
     let written = write_manifest(&**dir.disk(), dir.name(), &temporary_manifest(), manifest);
     dir.poison_unless_transient(written)
 }
@@ -273,7 +273,7 @@ fn publish_manifest(dir: &mut LogDir) -> Result<(), LogError> {
 
 fn remove_files(names: &[String], dir: &mut LogDir) -> Result<(), LogError> {
     for name in names {
-        dir.remove_if_there(&index_name(name))?;
+        dir.remove_if_exists(&index_file_name(name))?;
         dir.remove(name)?;
     }
     Ok(())

@@ -52,7 +52,10 @@ impl LogDir {
     }
 
     /// Passes a result on; any error but a full disk poisons the log.
-    pub(super) fn poisoning<T>(&mut self, result: Result<T, impl Into<LogError>>) -> Result<T, LogError> {
+    pub(super) fn poison_on_error<T>(
+        &mut self,
+        result: Result<T, impl Into<LogError>>,
+    ) -> Result<T, LogError> {
         result.map_err(|error| {
             let error = error.into();
             self.poisoned |= !matches!(error, LogError::DiskFull { .. });
@@ -60,7 +63,7 @@ impl LogDir {
         })
     }
 
-    /// As [`poisoning`](Self::poisoning), for a write before which nothing was changed: it may be tried again when the
+    /// As [`poison_on_error`](Self::poison_on_error), for a write before which nothing was changed: it may be tried again when the
     /// process has descriptors, too.
     pub(super) fn poison_unless_transient<T>(
         &mut self,
@@ -68,7 +71,7 @@ impl LogDir {
     ) -> Result<T, LogError> {
         result.map_err(|error| {
             let error = error.into();
-            self.poisoned |= !is_excused(&error);
+            self.poisoned |= !is_retriable(&error);
             error
         })
     }
@@ -104,7 +107,7 @@ impl LogDir {
     /// Syncs the directory at once.
     pub(super) fn sync(&mut self) -> Result<(), LogError> {
         let synced = self.disk.sync_dir(&self.name);
-        self.poisoning(synced)
+        self.poison_on_error(synced)
     }
 
     pub(super) fn open(&self, file: &str) -> Result<Arc<dyn DiskFile>, LogError> {
@@ -118,18 +121,18 @@ impl LogDir {
 
     pub(super) fn rename(&mut self, from: &str, to: &str) -> Result<(), LogError> {
         let renamed = self.disk.rename(&self.name, from, to);
-        self.poisoning(renamed)
+        self.poison_on_error(renamed)
     }
 
     pub(super) fn remove(&mut self, file: &str) -> Result<(), LogError> {
         let removed = self.disk.remove(&self.name, file);
-        self.poisoning(removed)
+        self.poison_on_error(removed)
     }
 
-    pub(super) fn remove_if_there(&mut self, file: &str) -> Result<(), LogError> {
+    pub(super) fn remove_if_exists(&mut self, file: &str) -> Result<(), LogError> {
         match self.disk.remove(&self.name, file) {
             Err(DiskError::NotFound { .. }) => Ok(()),
-            removed => self.poisoning(removed),
+            removed => self.poison_on_error(removed),
         }
     }
 
@@ -140,7 +143,7 @@ impl LogDir {
 }
 
 /// Whether a write that failed before it changed anything may be tried again.
-fn is_excused(error: &LogError) -> bool {
+fn is_retriable(error: &LogError) -> bool {
     let stops = is_injected(Mutant::TransientErrorStops) && !matches!(error, LogError::DiskFull { .. });
     error.is_transient() && !stops
 }

@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use chronik_wire::types::Offset;
 
-use super::compacted::{self, Compacted};
+use super::compacted::{self, CompactedState};
 use super::dir::LogDir;
 use super::{PartitionLog, snapshots};
 use crate::Index;
 use crate::compaction::{Prefix, PrefixPosition};
 use crate::error::LogError;
-use crate::snapshot::{Snapshot, SnapshotMark};
+use crate::snapshot::{Snapshot, SnapshotMetadata};
 use crate::state::LogState;
 
 impl PartitionLog {
@@ -24,9 +24,9 @@ impl PartitionLog {
             return Ok(None);
         }
         if !self.compacted.is_receiving(&manifest) {
-            self.compacted.forget_incoming(&self.dir);
+            self.compacted.abort_incoming(&self.dir);
             self.ensure_created()?;
-            self.compacted.receive(manifest);
+            self.compacted.begin_receiving(manifest);
         }
         Ok(self.compacted.next_chunk_position())
     }
@@ -58,16 +58,16 @@ impl PartitionLog {
             self.dir()
         );
         self.ensure_created()?;
-        adopt_prefix(&mut self.compacted, &mut self.dir, &snapshot.prefix)?;
-        self.compacted.forget_incoming(&self.dir);
+        install_prefix(&mut self.compacted, &mut self.dir, &snapshot.prefix)?;
+        self.compacted.abort_incoming(&self.dir);
         let snapshot = &Snapshot { prefix: Bytes::new(), ..snapshot.clone() };
-        if !self.snapshots.has(index) {
+        if !self.snapshots.is_stored(index) {
             snapshots::store(snapshot, &mut self.dir)?;
         }
         // From this write on the old segments are leftovers: their names carry another generation.
         let old = self.state.get();
         let mut state = LogState {
-            log_start: log_start_behind(snapshot, self.log_start(), self.compacted.prefix()),
+            log_start: log_start_after_install(snapshot, self.log_start(), self.compacted.prefix()),
             first_index: index.next(),
             synced_through: index,
             generation: old.generation + 1,
@@ -77,11 +77,11 @@ impl PartitionLog {
         self.write_state_durably(state)?;
         self.terms.reset(index, snapshot.term, snapshot.next_offset);
         if let Some(prefix) = self.compacted.prefix() {
-            self.terms.precede(&prefix.manifest.terms, index);
+            self.terms.prepend(&prefix.manifest.terms, index);
         }
         self.tail.clear();
         self.segments.replace_all(state.generation, index, snapshot.next_offset, &mut self.dir)?;
-        self.snapshots.replace_all(SnapshotMark::from(snapshot), &mut self.dir)?;
+        self.snapshots.replace_all(SnapshotMetadata::from(snapshot), &mut self.dir)?;
         self.drop_segments_below_log_start()?;
         Ok(())
     }
@@ -89,22 +89,26 @@ impl PartitionLog {
 
 /// The prefix that the snapshot rests on becomes this log's. First that, then the log begins behind the
 /// snapshot: a crash between the two leaves a log whose beginning is compacted, and nothing else.
-fn adopt_prefix(compacted: &mut Compacted, dir: &mut LogDir, manifest: &Bytes) -> Result<(), LogError> {
+fn install_prefix(
+    compacted: &mut CompactedState,
+    dir: &mut LogDir,
+    manifest: &Bytes,
+) -> Result<(), LogError> {
     if manifest.is_empty() {
         return Ok(());
     }
     let manifest = compacted::decode_manifest(manifest, dir)?;
     if compacted.covers(manifest.up_to, manifest.tombstones_below) {
-        return if compacted.unsynced().is_some() { dir.sync() } else { Ok(()) };
+        return if compacted.unsynced_prefix().is_some() { dir.sync() } else { Ok(()) };
     }
-    compacted.adopt_incoming(&manifest, dir)
+    compacted.install_incoming(&manifest, dir)
 }
 
 /// What is readable once `snapshot` is installed: nothing below its end but what is compacted.
-fn log_start_behind(snapshot: &Snapshot, log_start: Offset, prefix: Option<&Prefix>) -> Offset {
+fn log_start_after_install(snapshot: &Snapshot, log_start: Offset, prefix: Option<&Prefix>) -> Offset {
     let oldest = match prefix {
         Some(prefix) if prefix.manifest.up_to >= snapshot.next_offset => {
-            prefix.manifest.starts_at.min(snapshot.next_offset)
+            prefix.manifest.log_start.min(snapshot.next_offset)
         }
         _ => snapshot.next_offset,
     };

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use chronik_wire::types::Offset;
 
 use super::dir::LogDir;
-use super::walk::{EntryFiles, Met};
+use super::walk::{EntryFiles, VisitedEntry};
 use crate::Term;
 use crate::entry::{EntryHeader, EntryKind, NO_TIMESTAMP};
 use crate::error::LogError;
@@ -27,7 +27,7 @@ pub struct ReadResult {
 
 /// A batch that a lookup found. The record within it is the caller's to find.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BatchAt {
+pub struct FoundBatch {
     /// Offset of the batch's first record.
     pub base_offset: Offset,
     /// Largest timestamp in the batch, wall-clock milliseconds.
@@ -39,19 +39,19 @@ pub struct BatchAt {
 }
 
 /// Collects batches up to a size; answers whether there is room for more.
-pub(super) struct Collector {
+pub(super) struct BatchCollector {
     pub(super) found: ReadResult,
     max_bytes: usize,
     at_least_one: bool,
 }
 
-impl Collector {
-    pub(super) fn new(from: Offset, max_bytes: usize, at_least_one: bool) -> Collector {
+impl BatchCollector {
+    pub(super) fn new(from: Offset, max_bytes: usize, at_least_one: bool) -> BatchCollector {
         let found = ReadResult { batches: Vec::new(), bytes: 0, next_offset: from };
-        Collector { found, max_bytes, at_least_one }
+        BatchCollector { found, max_bytes, at_least_one }
     }
 
-    pub(super) fn takes(&self, bytes: usize) -> bool {
+    pub(super) fn has_capacity_for(&self, bytes: usize) -> bool {
         (self.found.batches.is_empty() && self.at_least_one)
             || self.found.bytes.saturating_add(bytes) <= self.max_bytes
     }
@@ -70,43 +70,47 @@ pub(super) fn read_batches(
     from: Offset,
     up_to: Offset,
     end: Offset,
-    collector: &mut Collector,
+    collector: &mut BatchCollector,
     dir: &LogDir,
 ) -> Result<bool, LogError> {
-    let at = files.of_offset(from);
-    let Some(known) = files.known(at) else { return Ok(true) };
+    let ordinal = files.ordinal_of_offset(from);
+    let Some(segment) = files.segment(ordinal) else { return Ok(true) };
     let window = collector.max_bytes.clamp(LOOKUP_WINDOW_BYTES, SCAN_WINDOW_BYTES);
-    let more = files.walk(at, known.position_before_offset(from), window, dir, |met| {
-        if met.header.base_offset >= end {
+    let more = files.walk(ordinal, segment.position_before_offset(from), window, dir, |entry| {
+        if entry.header.base_offset >= end {
             return Ok(ControlFlow::Break(true));
         }
-        if met.header.kind != EntryKind::Batch || met.header.next_offset() <= from {
+        if entry.header.kind != EntryKind::Batch || entry.header.next_offset() <= from {
             return Ok(ControlFlow::Continue(()));
         }
-        if met.header.next_offset() > up_to || !collector.takes(met.header.data_length as usize) {
+        if entry.header.next_offset() > up_to
+            || !collector.has_capacity_for(entry.header.data_length as usize)
+        {
             return Ok(ControlFlow::Break(false));
         }
-        let batch = met.data()?;
-        collector.push(batch, met.header.next_offset());
+        let batch = entry.data()?;
+        collector.push(batch, entry.header.next_offset());
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(more.unwrap_or(true))
 }
 
-/// The first batch, in the files from `at` on, that reaches beyond `from`, ends at or below `up_to`, and has
+/// The first batch, in the files from `ordinal` on, that reaches beyond `from`, ends at or below `up_to`, and has
 /// a timestamp of `timestamp_ms` or later.
-pub(super) fn first_since(
+pub(super) fn find_batch_by_timestamp(
     files: &impl EntryFiles,
-    at: usize,
+    ordinal: usize,
     timestamp_ms: i64,
     from: Offset,
     up_to: Offset,
     dir: &LogDir,
-) -> Result<Option<BatchAt>, LogError> {
-    for (at, known) in files.known_from(at).take_while(|(_, known)| known.base_offset < up_to) {
-        let Some(position) = timestamp_search_start(known, timestamp_ms, from) else { continue };
-        let visitor = lookup(timestamp_ms, known.end_offset, from, up_to);
-        if let Some(batch) = files.walk(at, position, LOOKUP_WINDOW_BYTES, dir, visitor)?.flatten() {
+) -> Result<Option<FoundBatch>, LogError> {
+    for (ordinal, segment) in
+        files.segments_from(ordinal).take_while(|(_, segment)| segment.base_offset < up_to)
+    {
+        let Some(position) = timestamp_search_start(segment, timestamp_ms, from) else { continue };
+        let visitor = timestamp_visitor(timestamp_ms, segment.end_offset, from, up_to);
+        if let Some(batch) = files.walk(ordinal, position, LOOKUP_WINDOW_BYTES, dir, visitor)?.flatten() {
             return Ok(Some(batch));
         }
     }
@@ -122,15 +126,15 @@ pub(super) fn max_timestamp(
     dir: &LogDir,
 ) -> Result<i64, LogError> {
     let mut largest = NO_TIMESTAMP;
-    let reached = files.known_from(files.of_offset(from));
-    for (at, known) in reached.take_while(|(_, known)| known.base_offset < up_to) {
-        let within = known.base_offset >= from && known.end_offset <= up_to;
+    let reached = files.segments_from(files.ordinal_of_offset(from));
+    for (ordinal, segment) in reached.take_while(|(_, segment)| segment.base_offset < up_to) {
+        let within = segment.base_offset >= from && segment.end_offset <= up_to;
         let in_file = if within {
-            known.max_timestamp
+            segment.max_timestamp
         } else {
-            let (mut found, position) = known_before(known, from, up_to);
-            files.walk(at, position, LOOKUP_WINDOW_BYTES, dir, |met| {
-                Ok(gather(&met.header, &mut found, known.end_offset, from, up_to))
+            let (mut found, position) = indexed_max_timestamp(segment, from, up_to);
+            files.walk(ordinal, position, LOOKUP_WINDOW_BYTES, dir, |entry| {
+                Ok(update_max_timestamp(&entry.header, &mut found, segment.end_offset, from, up_to))
             })?;
             found
         };
@@ -140,7 +144,7 @@ pub(super) fn max_timestamp(
 }
 
 /// Whether an entry is a batch with a timestamp that readers may still see.
-fn counts(header: &EntryHeader, log_start: Offset) -> bool {
+fn is_readable_timestamped_batch(header: &EntryHeader, log_start: Offset) -> bool {
     header.kind == EntryKind::Batch
         && header.max_timestamp != NO_TIMESTAMP
         && header.next_offset() > log_start
@@ -148,10 +152,10 @@ fn counts(header: &EntryHeader, log_start: Offset) -> bool {
 
 /// A position in a segment at or before the first batch of that time; `None` if its largest timestamp rules it out.
 fn timestamp_search_start(segment: &Segment, timestamp_ms: i64, from: Offset) -> Option<u64> {
-    let holds = segment.end_offset > from
+    let may_match = segment.end_offset > from
         && segment.max_timestamp != NO_TIMESTAMP
         && segment.max_timestamp >= timestamp_ms;
-    holds.then(|| {
+    may_match.then(|| {
         let by_offset = segment.position_before_offset(from.max(segment.base_offset));
         segment.position_before_timestamp(timestamp_ms).max(by_offset)
     })
@@ -159,31 +163,31 @@ fn timestamp_search_start(segment: &Segment, timestamp_ms: i64, from: Offset) ->
 
 /// Finds the first batch behind `from` with a timestamp of `timestamp_ms` or later; breaks without one at `up_to` and
 /// at `end`, where its segment ends.
-fn lookup(
+fn timestamp_visitor(
     timestamp_ms: i64,
     end: Offset,
     from: Offset,
     up_to: Offset,
-) -> impl FnMut(&mut Met<'_>) -> Result<ControlFlow<Option<BatchAt>>, ReadFault> {
-    move |met| {
-        let header = met.header;
+) -> impl FnMut(&mut VisitedEntry<'_>) -> Result<ControlFlow<Option<FoundBatch>>, ReadFault> {
+    move |entry| {
+        let header = entry.header;
         if header.base_offset >= end || header.next_offset() > up_to {
             return Ok(ControlFlow::Break(None));
         }
-        if !counts(&header, from) || header.max_timestamp < timestamp_ms {
+        if !is_readable_timestamped_batch(&header, from) || header.max_timestamp < timestamp_ms {
             return Ok(ControlFlow::Continue(()));
         }
-        Ok(ControlFlow::Break(Some(BatchAt {
+        Ok(ControlFlow::Break(Some(FoundBatch {
             base_offset: header.base_offset,
             max_timestamp: header.max_timestamp,
             term: header.term,
-            batch: met.data()?,
+            batch: entry.data()?,
         })))
     }
 }
 
 /// Largest timestamp in the part of a segment that the index answers for, and where the rest begins.
-fn known_before(segment: &Segment, from: Offset, up_to: Offset) -> (i64, u64) {
+fn indexed_max_timestamp(segment: &Segment, from: Offset, up_to: Offset) -> (i64, u64) {
     if segment.base_offset >= from {
         segment.max_timestamp_before(segment.position_before_offset(up_to))
     } else {
@@ -192,7 +196,7 @@ fn known_before(segment: &Segment, from: Offset, up_to: Offset) -> (i64, u64) {
 }
 
 /// Takes one entry of a segment that ends at `end` into account.
-fn gather(
+fn update_max_timestamp(
     header: &EntryHeader,
     largest: &mut i64,
     end: Offset,
@@ -202,7 +206,7 @@ fn gather(
     if header.base_offset >= end || header.next_offset() > up_to {
         return ControlFlow::Break(());
     }
-    if counts(header, from) {
+    if is_readable_timestamped_batch(header, from) {
         *largest = header.max_timestamp.max(*largest);
     }
     ControlFlow::Continue(())

@@ -37,7 +37,7 @@ fn append(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError>
 }
 
 /// A log whose oldest segments are compacted, with a snapshot at the end of each closed segment.
-fn compacted() -> MemDisk {
+fn disk_with_compacted_log() -> MemDisk {
     let disk = MemDisk::new();
     let mut log = create(&disk);
     (1..=LAST).for_each(|index| append(&mut log, index, 1).unwrap());
@@ -83,9 +83,9 @@ fn required_files(disk: &MemDisk) -> Vec<String> {
 }
 
 #[test]
-fn a_log_without_any_required_file_is_corrupt_and_deletes_nothing() {
-    for name in required_files(&compacted()) {
-        let disk = compacted();
+fn open_fails_and_deletes_nothing_when_a_required_file_is_missing() {
+    for name in required_files(&disk_with_compacted_log()) {
+        let disk = disk_with_compacted_log();
         disk.remove(DIR, &name).unwrap();
         disk.create(DIR, "leftover.tmp").unwrap();
         let before = data_files(&disk);
@@ -109,7 +109,7 @@ fn the_last_segment_is_required_as_soon_as_its_first_entry_is_synced() {
 }
 
 #[test]
-fn no_power_failure_during_a_roll_or_truncation_looks_like_a_missing_segment() {
+fn power_failure_during_roll_or_truncation_is_not_reported_as_corruption() {
     let write = |log: &mut PartitionLog| {
         (1..=8).try_for_each(|index| append(log, index, 1))?;
         (2..=8).try_for_each(|index| append(log, index, 2))
@@ -125,7 +125,7 @@ fn no_power_failure_during_a_roll_or_truncation_looks_like_a_missing_segment() {
 }
 
 #[test]
-fn a_sync_that_ends_after_a_truncation_records_no_removed_segment() {
+fn sync_finishing_after_truncation_does_not_record_a_removed_segment() {
     let disk = MemDisk::new();
     let mut log = create(&disk);
     let entries: Vec<_> = (1..=8).map(|index| batch_entry(index, 1, index as i64 - 1, 1, &[7; 60])).collect();
@@ -139,7 +139,7 @@ fn a_sync_that_ends_after_a_truncation_records_no_removed_segment() {
 
 #[test]
 fn compacted_files_are_removed_only_after_the_removal_of_their_manifest_is_synced() {
-    let disk = compacted();
+    let disk = disk_with_compacted_log();
     let mut log = reopen(&disk).unwrap();
     log.set_log_start(log.segments()[0].base_offset).unwrap();
     let mut expected = data_files(&disk);
@@ -151,10 +151,10 @@ fn compacted_files_are_removed_only_after_the_removal_of_their_manifest_is_synce
 
 #[test]
 fn a_salvaged_log_opens_with_the_newest_run_of_entries() {
-    let required = required_files(&compacted());
+    let required = required_files(&disk_with_compacted_log());
     let newest = required.iter().rfind(|name| name.starts_with('0')).unwrap();
     for name in &required {
-        let disk = compacted();
+        let disk = disk_with_compacted_log();
         disk.remove(DIR, name).unwrap();
         let salvage = Salvage::plan(&(Arc::new(disk.clone()) as Arc<dyn Disk>), DIR).unwrap();
         let kept = salvage.offsets();
@@ -176,7 +176,7 @@ fn a_salvaged_log_opens_with_the_newest_run_of_entries() {
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
     let scenarios: [(Mutant, fn()); 2] = [
-        (Mutant::MissingManifestIgnored, a_log_without_any_required_file_is_corrupt_and_deletes_nothing),
+        (Mutant::MissingManifestIgnored, open_fails_and_deletes_nothing_when_a_required_file_is_missing),
         (Mutant::LastSegmentUnrecorded, the_last_segment_is_required_as_soon_as_its_first_entry_is_synced),
     ];
     for (mutant, scenario) in scenarios {

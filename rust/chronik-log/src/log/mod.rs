@@ -1,16 +1,15 @@
 //! One partition's log, which is its Raft log and its Kafka log at once.
 //!
 //! [`PartitionLog`] puts parts together, each of which owns its state: [`dir`] is the directory on the disk,
-//! [`small_state`] what the state file holds, [`segments`] the entries, [`compacted`] what comes before them
+//! [`state_store`] what the state file holds, [`segments`] the entries, [`compacted`] what comes before them
 //! in a compacted log, [`snapshots`] the replica's saved states, and [`leftovers`] the files that are to go. This file
 //! has the methods for the small state and for syncing, and [`read`] has the queries.
 //!
-//! Each operation that changes several parts has its methods in a file of its own: [`recovery`] and [`adopt`] for
+//! Each operation that changes several parts has its methods in a file of its own: [`recovery`] and [`sync_recovered`] for
 //! opening, [`append`] and [`truncate`] for entries, [`retention`] for old segments, [`install`] for a
 //! snapshot that replaces the log, [`compact`], [`segment_jobs`] and [`snapshot_jobs`] for jobs.
 //! Must not: look into records, decide what is committed, or know the time.
 
-mod adopt;
 mod append;
 mod compact;
 mod compacted;
@@ -26,10 +25,11 @@ mod retention;
 mod salvage;
 mod segment_jobs;
 mod segments;
-mod small_state;
 mod snapshot_jobs;
 mod snapshots;
-pub(crate) mod tear;
+mod state_store;
+mod sync_recovered;
+pub(crate) mod torn_write;
 mod truncate;
 mod walk;
 
@@ -43,10 +43,10 @@ use crate::error::LogError;
 use crate::segment::{Segment, SegmentInfo};
 use crate::state::{HardState, LogState};
 use crate::sync::{SyncBatch, SyncDone};
-use crate::tail::Tail;
+use crate::tail::TailCache;
 use crate::terms::TermTable;
 
-pub use kafka_read::{BatchAt, ReadResult};
+pub use kafka_read::{FoundBatch, ReadResult};
 pub use recovery_report::RecoveryReport;
 pub use salvage::Salvage;
 
@@ -55,15 +55,15 @@ pub use salvage::Salvage;
 pub struct PartitionLog {
     config: Arc<LogConfig>,
     dir: dir::LogDir,
-    state: small_state::SmallState,
+    state: state_store::StateStore,
     segments: segments::Segments,
     terms: TermTable,
-    tail: Tail,
-    compacted: compacted::Compacted,
+    tail: TailCache,
+    compacted: compacted::CompactedState,
     snapshots: snapshots::Snapshots,
     leftovers: leftovers::Leftovers,
     /// Segments that were closed behind this entry get no index file yet.
-    rest_behind: Index,
+    settled_through: Index,
     recovery: RecoveryReport,
 }
 
@@ -81,10 +81,10 @@ impl PartitionLog {
 
     /// Replaces the options. Turning `fsync` on syncs what was written without it.
     pub fn set_config(&mut self, config: Arc<LogConfig>) -> Result<(), LogError> {
-        let turns_on = config.fsync && !self.config.fsync;
+        let enables_fsync = config.fsync && !self.config.fsync;
         self.config = config;
         self.tail.shrink(self.config.tail_bytes);
-        if turns_on && self.state.exists() {
+        if enables_fsync && self.state.exists() {
             self.segments.sync_all(&mut self.dir)?;
             self.state.mark_dirty();
             self.dir.mark_dirty();
@@ -123,34 +123,35 @@ impl PartitionLog {
                 self.state.mark_dirty();
             }
         } else if hard != self.hard_state() {
-            self.state.write_unpromised(state, &mut self.dir, self.config.fsync)?;
+            self.state.write_best_effort(state, &mut self.dir, self.config.fsync)?;
         }
         Ok(())
     }
 
     /// Whether something must be synced before this turn's promises may leave.
-    pub fn dirty(&self) -> bool {
+    pub fn is_dirty(&self) -> bool {
         self.config.fsync && (self.state.is_dirty() || self.dir.is_dirty() || self.segments.is_dirty())
     }
 
     /// Hands out everything that must be synced; `None` if nothing must. What is written from now on belongs
     /// to the next batch. Several may be under way.
     pub fn take_sync(&mut self) -> Option<SyncBatch> {
-        if !self.dirty() {
+        if !self.is_dirty() {
             return None;
         }
         let mut files = self.segments.take_sync();
         files.extend(self.state.take_sync());
         let done = SyncDone { through: self.last_index(), truncations: self.segments.truncations() };
         let newest = self.segments.all().last();
-        let last_segment = newest.and_then(|segment| self.state.record_last_segment(segment.first_index));
+        let last_segment =
+            newest.and_then(|segment| self.state.prepare_last_segment_update(segment.first_index));
         Some(SyncBatch { last_segment, ..self.dir.take_sync(files, done) })
     }
 
     /// A batch of this log was synced. Later writes record it, so that recovery knows what was promised.
     pub fn on_synced(&mut self, done: SyncDone) {
         if done.truncations == self.segments.truncations() {
-            self.state.note_synced(done.through);
+            self.state.advance_synced_through(done.through);
         }
     }
 

@@ -11,21 +11,21 @@ use crate::error::LogError;
 use crate::limits::{LOOKUP_WINDOW_BYTES, SCAN_WINDOW_BYTES};
 
 /// Bytes that an answer may still take. The first item always fits.
-pub(super) struct Budget {
-    left: u64,
-    empty: bool,
+pub(super) struct ByteBudget {
+    remaining_bytes: u64,
+    is_first: bool,
 }
 
-impl Budget {
-    pub(super) fn new(left: u64) -> Budget {
-        Budget { left, empty: true }
+impl ByteBudget {
+    pub(super) fn new(remaining_bytes: u64) -> ByteBudget {
+        ByteBudget { remaining_bytes, is_first: true }
     }
 
-    pub(super) fn takes(&mut self, bytes: usize) -> bool {
+    pub(super) fn try_consume(&mut self, bytes: usize) -> bool {
         let bytes = bytes as u64;
-        let fits = self.empty || bytes <= self.left;
-        self.empty = false;
-        self.left = self.left.saturating_sub(bytes);
+        let fits = self.is_first || bytes <= self.remaining_bytes;
+        self.is_first = false;
+        self.remaining_bytes = self.remaining_bytes.saturating_sub(bytes);
         fits
     }
 }
@@ -35,25 +35,25 @@ pub(super) fn read_entries(
     segments: &Segments,
     low: Index,
     high: Index,
-    budget: &mut Budget,
+    budget: &mut ByteBudget,
     found: &mut Vec<Entry>,
     dir: &LogDir,
 ) -> Result<bool, LogError> {
-    let at = segments.of_index(low);
-    let Some(segment) = segments.known(at) else { return Ok(true) };
-    let window = usize::try_from(budget.left).unwrap_or(usize::MAX);
+    let ordinal = segments.ordinal_of_index(low);
+    let Some(segment) = segments.segment(ordinal) else { return Ok(true) };
+    let window = usize::try_from(budget.remaining_bytes).unwrap_or(usize::MAX);
     let window = window.clamp(LOOKUP_WINDOW_BYTES, SCAN_WINDOW_BYTES);
-    let full = segments.walk(at, segment.position_before_index(low), window, dir, |met| {
-        if met.header.index >= high {
+    let is_exhausted = segments.walk(ordinal, segment.position_before_index(low), window, dir, |entry| {
+        if entry.header.index >= high {
             return Ok(ControlFlow::Break(false));
         }
-        if met.header.index >= low {
-            if !budget.takes(met.header.data_length as usize) {
+        if entry.header.index >= low {
+            if !budget.try_consume(entry.header.data_length as usize) {
                 return Ok(ControlFlow::Break(true));
             }
-            found.push(met.header.into_entry(met.data()?));
+            found.push(entry.header.into_entry(entry.data()?));
         }
         Ok(ControlFlow::Continue(()))
     })?;
-    Ok(full != Some(true))
+    Ok(is_exhausted != Some(true))
 }

@@ -7,8 +7,8 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use chronik_wire::types::Offset;
 
-use super::kafka_read::{self, BatchAt, Collector, ReadResult};
-use super::raft_read::{self, Budget};
+use super::kafka_read::{self, BatchCollector, FoundBatch, ReadResult};
+use super::raft_read::{self, ByteBudget};
 use super::walk::EntryFiles;
 use super::{PartitionLog, snapshots};
 use crate::compaction::{CompactedInfo, Prefix, PrefixPosition};
@@ -34,17 +34,17 @@ impl PartitionLog {
         self.check_index(low, self.first_index())?;
         self.check_index(high.prev(), self.first_index())?;
         let mut found = Vec::new();
-        let mut budget = Budget::new(max_bytes);
-        let tail_first = self.tail_first();
-        if low < tail_first {
-            let end = high.min(tail_first);
+        let mut budget = ByteBudget::new(max_bytes);
+        let first_cached_index = self.first_cached_index();
+        if low < first_cached_index {
+            let end = high.min(first_cached_index);
             let more = raft_read::read_entries(&self.segments, low, end, &mut budget, &mut found, &self.dir)?;
             if !more || end == high {
                 return Ok(found);
             }
         }
-        for entry in self.tail.iter_from(low.max(tail_first)) {
-            if entry.index >= high || !budget.takes(entry.data.len()) {
+        for entry in self.tail.iter_from(low.max(first_cached_index)) {
+            if entry.index >= high || !budget.try_consume(entry.data.len()) {
                 break;
             }
             found.push(entry.clone());
@@ -53,8 +53,8 @@ impl PartitionLog {
     }
 
     /// Whether the entries from `index` on can be read without the disk.
-    pub fn holds_in_memory(&self, index: Index) -> bool {
-        index >= self.tail_first()
+    pub fn is_cached_from(&self, index: Index) -> bool {
+        index >= self.first_cached_index()
     }
 
     /// Reads whole batches from the one that holds `from`, as far as they end at or below `up_to` and fit into
@@ -69,7 +69,7 @@ impl PartitionLog {
         at_least_one: bool,
     ) -> Result<ReadResult, LogError> {
         self.check_offset(from)?;
-        let mut collector = Collector::new(from, max_bytes, at_least_one);
+        let mut collector = BatchCollector::new(from, max_bytes, at_least_one);
         let up_to = up_to.min(self.log_end());
         let compacted_end = self.compacted.end();
         if from < up_to.min(compacted_end)
@@ -90,7 +90,7 @@ impl PartitionLog {
                 continue;
             }
             let next_offset = entry.next_offset();
-            if next_offset > up_to || !collector.takes(entry.data.len()) {
+            if next_offset > up_to || !collector.has_capacity_for(entry.data.len()) {
                 break;
             }
             collector.push(entry.data.clone(), next_offset);
@@ -110,9 +110,10 @@ impl PartitionLog {
         if let Some(entry) = self.tail.get(index) {
             return Ok(entry.next_offset());
         }
-        let at = self.segments.of_index(index);
-        let position = self.segments.known(at).map_or(0, |segment| segment.position_before_index(index));
-        let header = self.find(at, position, |header| header.index == index)?;
+        let ordinal = self.segments.ordinal_of_index(index);
+        let position =
+            self.segments.segment(ordinal).map_or(0, |segment| segment.position_before_index(index));
+        let header = self.find_header(ordinal, position, |header| header.index == index)?;
         Ok(header.map_or(self.log_end(), |header| header.next_offset()))
     }
 
@@ -128,9 +129,10 @@ impl PartitionLog {
         {
             return Ok(entry.index);
         }
-        let at = self.segments.of_offset(offset);
-        let position = self.segments.known(at).map_or(0, |segment| segment.position_before_offset(offset));
-        let header = self.find(at, position, |header| header.next_offset() > offset)?;
+        let ordinal = self.segments.ordinal_of_offset(offset);
+        let position =
+            self.segments.segment(ordinal).map_or(0, |segment| segment.position_before_offset(offset));
+        let header = self.find_header(ordinal, position, |header| header.next_offset() > offset)?;
         header.map(|header| header.index).ok_or_else(|| self.out_of_range(offset))
     }
 
@@ -141,21 +143,23 @@ impl PartitionLog {
         timestamp_ms: i64,
         from: Offset,
         up_to: Offset,
-    ) -> Result<Option<BatchAt>, LogError> {
+    ) -> Result<Option<FoundBatch>, LogError> {
         let from = self.log_start().max(from);
         if let Some(prefix) = self.compacted.prefix()
-            && let Some(batch) = kafka_read::first_since(prefix, 0, timestamp_ms, from, up_to, &self.dir)?
+            && let Some(batch) =
+                kafka_read::find_batch_by_timestamp(prefix, 0, timestamp_ms, from, up_to, &self.dir)?
         {
             return Ok(Some(batch));
         }
         let from = from.max(self.compacted.end());
-        let at = self.segments.of_time(timestamp_ms).max(self.segments.of_offset(from));
-        kafka_read::first_since(&self.segments, at, timestamp_ms, from, up_to, &self.dir)
+        let ordinal =
+            self.segments.ordinal_of_timestamp(timestamp_ms).max(self.segments.ordinal_of_offset(from));
+        kafka_read::find_batch_by_timestamp(&self.segments, ordinal, timestamp_ms, from, up_to, &self.dir)
     }
 
     /// The first batch that has the largest timestamp of all at or above the log start and ending at or below
     /// `up_to`.
-    pub fn max_timestamp(&self, up_to: Offset) -> Result<Option<BatchAt>, LogError> {
+    pub fn max_timestamp(&self, up_to: Offset) -> Result<Option<FoundBatch>, LogError> {
         let log_start = self.log_start();
         let in_prefix = match self.compacted.prefix() {
             Some(prefix) => kafka_read::max_timestamp(prefix, log_start, up_to, &self.dir)?,
@@ -206,19 +210,23 @@ impl PartitionLog {
     }
 
     /// Index of the first entry that is in memory, or else will be.
-    fn tail_first(&self) -> Index {
+    fn first_cached_index(&self) -> Index {
         self.tail.first_index().unwrap_or(self.last_index().next())
     }
 
-    /// Header of the first entry from `position` of segment `at` that fits.
-    fn find(
+    /// Header of the first entry from `position` of segment `ordinal` that fits.
+    fn find_header(
         &self,
-        at: usize,
+        ordinal: usize,
         position: u64,
-        fits: impl Fn(&EntryHeader) -> bool,
+        predicate: impl Fn(&EntryHeader) -> bool,
     ) -> Result<Option<EntryHeader>, LogError> {
-        self.segments.walk(at, position, LOOKUP_WINDOW_BYTES, &self.dir, |met| {
-            Ok(if fits(&met.header) { ControlFlow::Break(met.header) } else { ControlFlow::Continue(()) })
+        self.segments.walk(ordinal, position, LOOKUP_WINDOW_BYTES, &self.dir, |entry| {
+            Ok(if predicate(&entry.header) {
+                ControlFlow::Break(entry.header)
+            } else {
+                ControlFlow::Continue(())
+            })
         })
     }
 

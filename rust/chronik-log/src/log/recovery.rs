@@ -22,31 +22,31 @@ use std::sync::Arc;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 
-use super::compacted::Compacted;
+use super::compacted::CompactedState;
 use super::dir::LogDir;
 use super::leftovers::Leftovers;
 use super::recovery_report::RecoveryReport;
-use super::segments::{FoundSegments, Segments};
-use super::small_state::SmallState;
+use super::segments::{RecoveredSegments, Segments};
 use super::snapshots::Snapshots;
-use super::{PartitionLog, tear};
+use super::state_store::StateStore;
+use super::{PartitionLog, torn_write};
 use crate::compaction::{self, MANIFEST_FILE, Manifest, Prefix};
 use crate::config::LogConfig;
+use crate::dir_listing::DirListing;
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
 use crate::index_file::{self, SegmentSummary};
 use crate::last_segment::LastSegment;
 use crate::limits::SCAN_WINDOW_BYTES;
-use crate::names::Names;
 use crate::reader::{ReadFault, SegmentReader};
 use crate::search;
 use crate::segment::{self, Segment};
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
-use crate::snapshot::{self, SnapshotMark};
+use crate::snapshot::{self, SnapshotMetadata};
 use crate::sparse_index::SparseIndex;
 use crate::state::{LogState, STATE_FILE, StateFile};
-use crate::tail::Tail;
+use crate::tail::TailCache;
 use crate::terms::TermTable;
 use crate::{Index, Term};
 
@@ -75,7 +75,7 @@ impl PartitionLog {
 
 /// Where the entries end that can be used, and why.
 struct InvalidData {
-    segment_at: usize,
+    ordinal: usize,
     position: u64,
     reason: &'static str,
     /// Whether a power cut before the sync may have left this.
@@ -88,8 +88,10 @@ fn recover(
     config: Arc<LogConfig>,
     must_exist: bool,
 ) -> Result<PartitionLog, LogError> {
-    let names = match Names::read(&*disk, dir) {
-        Err(error) if error.is_transient() && is_injected(Mutant::UnlistedLogIsEmpty) => Names::default(),
+    let names = match DirListing::read(&*disk, dir) {
+        Err(error) if error.is_transient() && is_injected(Mutant::UnlistedLogIsEmpty) => {
+            DirListing::default()
+        }
         names => names?,
     };
     if names.has_diverged {
@@ -107,7 +109,7 @@ fn recover(
     let last_segment = LastSegment::read(state_file.file().map(Arc::as_ref), &state_path)?;
     // Registration has already synced the directory of a log that was never written.
     let is_new = state_file.file().is_none_or(|file| must_exist && file.is_empty() && !has_data);
-    let mut recovery = Recovery::begin(disk, dir, config, state)?;
+    let mut recovery = Recovery::new(disk, dir, config, state)?;
     recovery.load_prefix(&names)?;
     recovery.check_start()?;
     recovery.list_segments(&names);
@@ -119,10 +121,10 @@ fn recover(
     if names.segments.iter().any(|(generation, first_index)| !state.has_segment(*generation, *first_index)) {
         // The state that does without them may be in the page cache alone.
         state_file.write(&state)?;
-        state_file.hand_out().map_or(Ok(()), |file| file.sync())?;
+        state_file.prepare_sync().map_or(Ok(()), |file| file.sync())?;
     }
     recovery.remove_leftovers(&names)?;
-    let snapshots = recovery.adopt_snapshots(&names.snapshots)?;
+    let snapshots = recovery.load_snapshots(&names.snapshots)?;
     recovery.finish(state_file, last_segment, snapshots, is_new)
 }
 
@@ -135,16 +137,16 @@ pub(super) struct IntactRun {
 
 /// Reads the log that `state` describes up to its first missing or invalid entry. With `cut`, removes all that follows,
 /// whether it was synced or not.
-pub(super) fn intact_run(
+pub(super) fn scan_intact_run(
     disk: &Arc<dyn Disk>,
     dir: &str,
     state: LogState,
-    cut: bool,
+    truncate: bool,
 ) -> Result<IntactRun, LogError> {
-    let mut recovery = Recovery::begin(Arc::clone(disk), dir, Arc::default(), state)?;
-    recovery.list_segments(&Names::read(&**disk, dir)?);
-    if let Some(invalid) = recovery.scan()?.filter(|_| cut) {
-        recovery.cut(invalid.segment_at, invalid.position)?;
+    let mut recovery = Recovery::new(Arc::clone(disk), dir, Arc::default(), state)?;
+    recovery.list_segments(&DirListing::read(&**disk, dir)?);
+    if let Some(invalid) = recovery.scan()?.filter(|_| truncate) {
+        recovery.truncate_at(invalid.ordinal, invalid.position)?;
     }
     Ok(IntactRun {
         last_index: recovery.next_index.prev(),
@@ -171,13 +173,13 @@ struct Recovery {
     /// Largest index that anything on disk says was synced.
     known_synced: Index,
     /// First entry that a sync which failed may have left in the page cache and not on the disk.
-    doubtful_from: Index,
+    rewrite_from: Index,
     report: RecoveryReport,
 }
 
 impl Recovery {
     /// Sets out from the entry before the log.
-    fn begin(
+    fn new(
         disk: Arc<dyn Disk>,
         dir: &str,
         config: Arc<LogConfig>,
@@ -211,14 +213,14 @@ impl Recovery {
             end_offset: first_offset,
             last_term,
             known_synced: state.synced_through,
-            doubtful_from: state.synced_through.next(),
+            rewrite_from: state.synced_through.next(),
             report: RecoveryReport::default(),
         })
     }
 
     /// Reads the compacted prefix back. Its manifest got its name when all of it was durable, so anything that is wrong
     /// with it is damage.
-    fn load_prefix(&mut self, names: &Names) -> Result<(), LogError> {
+    fn load_prefix(&mut self, names: &DirListing) -> Result<(), LogError> {
         if !names.has_manifest {
             return Ok(());
         }
@@ -231,7 +233,7 @@ impl Recovery {
                 }
                 other => other,
             })?;
-        self.terms.precede(&prefix.manifest.terms, self.state.first_index.prev());
+        self.terms.prepend(&prefix.manifest.terms, self.state.first_index.prev());
         self.prefix = Some(Box::new(prefix));
         Ok(())
     }
@@ -251,20 +253,20 @@ impl Recovery {
     }
 
     /// Lists the segments that count, and their index files.
-    fn list_segments(&mut self, names: &Names) {
+    fn list_segments(&mut self, names: &DirListing) {
         let state = self.state;
-        let counts = |(generation, first_index): &(u64, Index)| {
+        let first_index_if_current = |(generation, first_index): &(u64, Index)| {
             state.has_segment(*generation, *first_index).then_some(*first_index)
         };
-        self.files = names.segments.iter().filter_map(counts).collect();
-        self.indexed = names.index_files.iter().filter_map(counts).collect();
+        self.files = names.segments.iter().filter_map(first_index_if_current).collect();
+        self.indexed = names.index_files.iter().filter_map(first_index_if_current).collect();
         // An index file is created after its segment is synced, and is removed before it.
         let without_segment = self.indexed.iter().rfind(|index| self.files.binary_search(index).is_err());
         self.known_synced = self.known_synced.max(without_segment.copied().unwrap_or(Index::ZERO));
     }
 
     /// Repeats removals that a crash may have undone.
-    fn remove_leftovers(&mut self, names: &Names) -> Result<(), LogError> {
+    fn remove_leftovers(&mut self, names: &DirListing) -> Result<(), LogError> {
         for (generation, first_index) in &names.segments {
             if !self.state.has_segment(*generation, *first_index) {
                 self.disk.remove(&self.dir, &segment::file_name(*generation, *first_index))?;
@@ -278,14 +280,14 @@ impl Recovery {
                 self.disk.remove(&self.dir, &index_file::file_name(*generation, *first_index))?;
             }
         }
-        let mut current = self.prefix.as_ref().map(|prefix| prefix.names()).unwrap_or_default();
-        current.extend(current.iter().map(|name| compaction::index_name(name)).collect::<Vec<_>>());
-        let other: Vec<&String> = names.compacted.iter().filter(|name| !current.contains(name)).collect();
-        if !other.is_empty() {
+        let mut current = self.prefix.as_ref().map(|prefix| prefix.file_names()).unwrap_or_default();
+        current.extend(current.iter().map(|name| compaction::index_file_name(name)).collect::<Vec<_>>());
+        let obsolete: Vec<&String> = names.compacted.iter().filter(|name| !current.contains(name)).collect();
+        if !obsolete.is_empty() {
             // They may be those of the manifest that a power cut would bring back.
             self.disk.sync_dir(&self.dir)?;
         }
-        for name in other.into_iter().chain(&names.temporary) {
+        for name in obsolete.into_iter().chain(&names.temporary) {
             match self.disk.remove(&self.dir, name) {
                 // The last job of a log that was closed has given it its name.
                 Err(DiskError::NotFound { .. }) => {}
@@ -298,36 +300,40 @@ impl Recovery {
 
     /// Takes a segment as its index file describes it: all of it, or its beginning. `None` if there is no index file,
     /// or it is not this segment's: then the segment has to be read.
-    fn take_indexed(&mut self, first_index: Index, file: &dyn DiskFile) -> Result<Option<Segment>, LogError> {
+    fn load_indexed_segment(
+        &mut self,
+        first_index: Index,
+        file: &dyn DiskFile,
+    ) -> Result<Option<Segment>, LogError> {
         if !self.indexed.contains(&first_index) {
             return Ok(None);
         }
         let expected = self.expected_header(first_index);
         let name = index_file::file_name(self.state.generation, first_index);
-        let goes_on = |summary: &SegmentSummary| {
+        let may_grow = |summary: &SegmentSummary| {
             self.files.last() == Some(&first_index) || file.len() > summary.size_bytes
         };
         if let Some((summary, points, index_file)) =
             index_file::load(&self.disk, &self.dir, name.clone(), self.id(first_index))?
             && summary.header == expected
-            && (is_injected(Mutant::IndexFileBelieved) || summary.begins(file)?)
-            && let Some(index) = if goes_on(&summary) {
-                SparseIndex::continued(&index_file)
+            && (is_injected(Mutant::IndexFileBelieved) || summary.matches_start_of_file(file)?)
+            && let Some(index) = if may_grow(&summary) {
+                SparseIndex::load_into_memory(&index_file)
             } else {
-                Some(SparseIndex::stored(points, index_file))
+                Some(SparseIndex::backed_by_file(points, index_file))
             }
         {
-            let segment = Segment::unread(&summary, index).behind(self.segments.last());
+            let segment = Segment::from_summary(&summary, index).following(self.segments.last());
             for start in &summary.terms {
-                self.terms.note(start.term, start.first_index, start.start_offset);
+                self.terms.record_entry(start.term, start.first_index, start.start_offset);
                 self.last_term = start.term;
             }
             self.next_index = segment.next_index;
             self.end_offset = segment.end_offset;
             self.state.synced_through = self.state.synced_through.max(segment.last_index());
             self.known_synced = self.known_synced.max(segment.last_index());
-            self.doubtful_from = self.doubtful_from.max(segment.next_index);
-            self.report.unread_segments += 1;
+            self.rewrite_from = self.rewrite_from.max(segment.next_index);
+            self.report.skipped_segments += 1;
             return Ok(Some(segment));
         }
         self.report.rejected_index_files += 1;
@@ -347,8 +353,8 @@ impl Recovery {
 
     /// Reads all segments up to the first damage.
     fn scan(&mut self) -> Result<Option<InvalidData>, LogError> {
-        for segment_at in 0..self.files.len() {
-            if let Some(invalid) = self.scan_segment(segment_at)? {
+        for ordinal in 0..self.files.len() {
+            if let Some(invalid) = self.scan_segment(ordinal)? {
                 return Ok(Some(invalid));
             }
         }
@@ -356,21 +362,20 @@ impl Recovery {
     }
 
     /// Reads one segment, up to the first damage.
-    fn scan_segment(&mut self, segment_at: usize) -> Result<Option<InvalidData>, LogError> {
-        let first_index = self.files[segment_at];
-        let invalid_at = |position, reason, may_be_torn| {
-            Ok(Some(InvalidData { segment_at, position, reason, may_be_torn }))
-        };
+    fn scan_segment(&mut self, ordinal: usize) -> Result<Option<InvalidData>, LogError> {
+        let first_index = self.files[ordinal];
+        let invalid_at =
+            |position, reason, may_be_torn| Ok(Some(InvalidData { ordinal, position, reason, may_be_torn }));
         if first_index != self.next_index {
             return invalid_at(0, "segment is not contiguous with the previous segment", true);
         }
         let file = self.open_file(first_index)?;
         let mut reader =
             SegmentReader::new(Arc::clone(&file), self.id(first_index), file.len(), SCAN_WINDOW_BYTES);
-        let mut segment = match self.take_indexed(first_index, &*file)? {
+        let mut segment = match self.load_indexed_segment(first_index, &*file)? {
             Some(described) => described,
             None => {
-                let header = match reader.take(0, SEGMENT_HEADER_BYTES) {
+                let header = match reader.read_bytes(0, SEGMENT_HEADER_BYTES) {
                     Ok(bytes) => SegmentHeader::decode(&bytes),
                     Err(fault) => Err(self.invalid_data_reason(fault)?),
                 };
@@ -379,13 +384,13 @@ impl Recovery {
                         return invalid_at(
                             0,
                             reason,
-                            tear::explains(&*file, 0, SEGMENT_HEADER_BYTES as u64)?,
+                            torn_write::may_be_torn(&*file, 0, SEGMENT_HEADER_BYTES as u64)?,
                         );
                     }
                     Ok(header) if header != self.expected_header(first_index) => {
                         return invalid_at(0, "header belongs to a different segment", false);
                     }
-                    Ok(_) => Segment::new(first_index, self.end_offset).behind(self.segments.last()),
+                    Ok(_) => Segment::new(first_index, self.end_offset).following(self.segments.last()),
                 }
             }
         };
@@ -395,15 +400,16 @@ impl Recovery {
             match self.scan_entry(&mut reader, position) {
                 Ok(None) => break,
                 Ok(Some(header)) => {
-                    segment.note(&header, self.config.index_interval_bytes);
-                    self.terms.note(header.term, header.index, header.base_offset);
+                    segment.record_entry(&header, self.config.index_interval_bytes);
+                    self.terms.record_entry(header.term, header.index, header.base_offset);
                     self.next_index = segment.next_index;
                     self.end_offset = segment.end_offset;
                     self.last_term = header.term;
                     self.known_synced = self.known_synced.max(header.synced_through);
                     // What was written without fsync was never taken for clean by a failed one.
-                    let clear = if header.written_with_fsync { header.synced_through } else { header.index };
-                    self.doubtful_from = self.doubtful_from.max(clear.next());
+                    let skip_through =
+                        if header.written_with_fsync { header.synced_through } else { header.index };
+                    self.rewrite_from = self.rewrite_from.max(skip_through.next());
                 }
                 Err(fault) => {
                     let reason = self.invalid_data_reason(fault)?;
@@ -411,7 +417,11 @@ impl Recovery {
                         Ok(Some(header)) => header.stored_bytes(),
                         _ => ENTRY_HEADER_BYTES as u64,
                     };
-                    invalid = invalid_at(position, reason, tear::explains(&*file, position, stored_bytes)?)?;
+                    invalid = invalid_at(
+                        position,
+                        reason,
+                        torn_write::may_be_torn(&*file, position, stored_bytes)?,
+                    )?;
                     break;
                 }
             }
@@ -450,16 +460,16 @@ impl Recovery {
 
     /// Cuts the log before the damage, unless the entry that belongs there may have been synced once.
     fn truncate_if_torn(&mut self, invalid: InvalidData) -> Result<(), LogError> {
-        let InvalidData { segment_at, position, reason, may_be_torn } = invalid;
-        for at in segment_at..self.files.len() {
-            let from = if at == segment_at { position } else { 0 };
-            let proof = self.proof_in(self.files[at], from)?;
-            self.known_synced = self.known_synced.max(proof);
+        let InvalidData { ordinal, position, reason, may_be_torn } = invalid;
+        for at in ordinal..self.files.len() {
+            let from = if at == ordinal { position } else { 0 };
+            let synced_through = self.find_synced_index(self.files[at], from)?;
+            self.known_synced = self.known_synced.max(synced_through);
         }
         let lost = self.next_index;
         if is_injected(Mutant::CorruptionTruncated) {
             self.known_synced = lost.prev();
-            return self.cut(segment_at, position);
+            return self.truncate_at(ordinal, position);
         }
         let reason = if self.known_synced >= lost {
             format!(
@@ -469,41 +479,41 @@ impl Recovery {
         } else if !may_be_torn {
             format!("{reason}, and a torn write cannot explain this at entry {lost}")
         } else {
-            return self.cut(segment_at, position);
+            return self.truncate_at(ordinal, position);
         };
-        Err(LogError::corrupt(self.path(self.files[segment_at]), position, reason))
+        Err(LogError::corrupt(self.path(self.files[ordinal]), position, reason))
     }
 
     /// The largest synced index that any entry header says, in the rest of a file that may hold anything.
-    fn proof_in(&self, first_index: Index, from: u64) -> Result<Index, LogError> {
+    fn find_synced_index(&self, first_index: Index, from: u64) -> Result<Index, LogError> {
         let file = self.open_file(first_index)?;
-        let mut proof = Index::ZERO;
+        let mut synced_through = Index::ZERO;
         search::visit_headers(&*file, self.id(first_index), from, |_, header| {
             if header.index >= self.next_index {
-                proof = proof.max(header.synced_through.min(header.index.prev()));
+                synced_through = synced_through.max(header.synced_through.min(header.index.prev()));
             }
             ControlFlow::<()>::Continue(())
         })?;
-        Ok(proof)
+        Ok(synced_through)
     }
 
     /// Removes the segments behind the damage, newest first, then cuts the damaged one.
-    fn cut(&mut self, segment_at: usize, position: u64) -> Result<(), LogError> {
-        let keeps_entries = self.segments.get(segment_at).is_some_and(|s| s.next_index > s.first_index);
-        let kept = segment_at + usize::from(keeps_entries);
+    fn truncate_at(&mut self, ordinal: usize, position: u64) -> Result<(), LogError> {
+        let keeps_entries = self.segments.get(ordinal).is_some_and(|s| s.next_index > s.first_index);
+        let kept = ordinal + usize::from(keeps_entries);
         for first_index in self.files.drain(kept..).rev() {
             if self.indexed.remove(&first_index) {
                 self.disk.remove(&self.dir, &index_file::file_name(self.state.generation, first_index))?;
             }
             let name = segment::file_name(self.state.generation, first_index);
-            self.report.cut_bytes += self.disk.open(&self.dir, &name)?.len();
+            self.report.truncated_bytes += self.disk.open(&self.dir, &name)?.len();
             self.disk.remove(&self.dir, &name)?;
         }
         self.segments.truncate(kept);
         self.disk.sync_dir(&self.dir)?;
         if keeps_entries {
-            let file = self.open_file(self.files[segment_at])?;
-            self.report.cut_bytes += file.len() - position;
+            let file = self.open_file(self.files[ordinal])?;
+            self.report.truncated_bytes += file.len() - position;
             file.truncate(position)?;
             file.sync()?;
         }
@@ -522,15 +532,15 @@ impl Recovery {
     }
 
     /// The snapshots that agree with the log; the others are removed.
-    fn adopt_snapshots(&mut self, indexes: &[Index]) -> Result<Vec<SnapshotMark>, LogError> {
-        let mut marks = Vec::new();
+    fn load_snapshots(&mut self, indexes: &[Index]) -> Result<Vec<SnapshotMetadata>, LogError> {
+        let mut valid_snapshots = Vec::new();
         let before = self.state.first_index.prev();
         for index in indexes {
-            let known = *index >= before && *index < self.next_index;
-            let loaded = if known { Some(snapshot::load(&*self.disk, &self.dir, *index)) } else { None };
+            let is_in_log = *index >= before && *index < self.next_index;
+            let loaded = if is_in_log { Some(snapshot::load(&*self.disk, &self.dir, *index)) } else { None };
             match loaded {
                 Some(Ok(snapshot)) if self.terms.term_at(*index) == snapshot.term => {
-                    marks.push(SnapshotMark::from(&snapshot));
+                    valid_snapshots.push(SnapshotMetadata::from(&snapshot));
                 }
                 Some(Err(error)) if !matches!(error, LogError::Corrupt { .. }) => return Err(error),
                 _ => {
@@ -539,7 +549,7 @@ impl Recovery {
                 }
             }
         }
-        Ok(marks)
+        Ok(valid_snapshots)
     }
 
     /// Makes durable what was read, since Raft counts everything in the log as persisted from now on.
@@ -547,11 +557,11 @@ impl Recovery {
         mut self,
         state_file: StateFile,
         last_segment: LastSegment,
-        snapshots: Vec<SnapshotMark>,
+        snapshots: Vec<SnapshotMetadata>,
         is_new: bool,
     ) -> Result<PartitionLog, LogError> {
         let last = self.next_index.prev();
-        let newest = snapshots.last().map_or(Index::ZERO, |mark| mark.index);
+        let newest = snapshots.last().map_or(Index::ZERO, |metadata| metadata.index);
         let hard = &mut self.state.hard;
         hard.commit = hard.commit.min(last).max(self.state.first_index.prev()).max(newest);
         if is_injected(Mutant::TailTakenForCommitted) {
@@ -562,16 +572,16 @@ impl Recovery {
             hard.term = self.last_term;
             hard.vote = 0;
         }
-        let written_log_start = self.state.log_start;
+        let stored_log_start = self.state.log_start;
         let oldest = match &self.prefix {
             Some(prefix) if prefix.manifest.up_to >= self.first_offset => {
-                prefix.manifest.starts_at.min(self.first_offset)
+                prefix.manifest.log_start.min(self.first_offset)
             }
             _ => self.first_offset,
         };
-        self.state.log_start = written_log_start.max(oldest).min(self.end_offset);
-        let compacted = Compacted::new(self.prefix, self.segments.first());
-        let found = FoundSegments {
+        self.state.log_start = stored_log_start.max(oldest).min(self.end_offset);
+        let compacted = CompactedState::new(self.prefix, self.segments.first());
+        let found = RecoveredSegments {
             generation: self.state.generation,
             segments: self.segments,
             next_index: self.next_index,
@@ -583,22 +593,22 @@ impl Recovery {
             segments: Segments::new(found, &dir)?,
             dir,
             config: self.config,
-            state: SmallState::new(self.state, state_file, last_segment),
+            state: StateStore::new(self.state, state_file, last_segment),
             terms: self.terms,
-            tail: Tail::default(),
+            tail: TailCache::default(),
             compacted,
             snapshots: Snapshots::new(snapshots),
             leftovers: Leftovers::new(),
-            rest_behind: Index(u64::MAX),
+            settled_through: Index(u64::MAX),
             recovery: self.report,
         };
-        if log.log_start() < written_log_start {
+        if log.log_start() < stored_log_start {
             // The records up to there were lost without fsync. New ones will take their offsets, and the next opening
             // must not take those for deleted.
             log.write_state(log.state.get())?;
         }
         if log.config.fsync && !is_new {
-            log.adopt_recovered(self.doubtful_from)?;
+            log.sync_recovered_entries(self.rewrite_from)?;
         }
         Ok(log)
     }

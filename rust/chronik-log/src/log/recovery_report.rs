@@ -4,11 +4,11 @@
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
     /// Bytes of a torn tail, never synced, that were cut.
-    pub cut_bytes: u64,
+    pub truncated_bytes: u64,
     /// Files of earlier states, removals that a crash had prevented, that were removed.
     pub leftover_files: u32,
     /// Closed segments that were not read, since an index file describes them.
-    pub unread_segments: u32,
+    pub skipped_segments: u32,
     /// Index files that were damaged or described something else: their segments were read.
     pub rejected_index_files: u32,
 }
@@ -16,6 +16,6 @@ pub struct RecoveryReport {
 impl RecoveryReport {
     /// Whether files were changed.
     pub(super) fn has_repaired(&self) -> bool {
-        self.cut_bytes > 0 || self.leftover_files > 0
+        self.truncated_bytes > 0 || self.leftover_files > 0
     }
 }

@@ -35,17 +35,17 @@ impl PartitionLog {
         up_to: Offset,
     ) -> Option<Offset> {
         let log_start = self.log_start();
-        let retention_ms = retention_ms.filter(|age_ms| self.config.allows_age(*age_ms, now_ms));
+        let retention_ms = retention_ms.filter(|age_ms| self.config.can_reach_age(*age_ms, now_ms));
         let mut size_bytes: u64 = self.readable_segments().map(|segment| segment.size_bytes).sum();
         let mut candidate = log_start;
         for segment in self.readable_segments() {
             if segment.end_offset > up_to {
                 break;
             }
-            let expired = retention_ms.is_some_and(|limit| is_older(segment, now_ms, limit));
-            let superfluous =
+            let expired = retention_ms.is_some_and(|limit| is_expired(segment, now_ms, limit));
+            let exceeds_size =
                 retention_bytes.is_some_and(|limit| size_bytes >= limit.saturating_add(segment.size_bytes));
-            if segment.has_batches() && !expired && !superfluous {
+            if segment.has_batches() && !expired && !exceeds_size {
                 break;
             }
             size_bytes -= segment.size_bytes;
@@ -57,7 +57,7 @@ impl PartitionLog {
     /// What holds the records behind the log start, oldest first: files of the compacted prefix, then segments.
     fn readable_segments(&self) -> impl Iterator<Item = &Segment> {
         let (log_start, compacted_end) = (self.log_start(), self.compacted.end());
-        let files = self.compacted.prefix().into_iter().flat_map(|prefix| prefix.known_from(0));
+        let files = self.compacted.prefix().into_iter().flat_map(|prefix| prefix.segments_from(0));
         let files = files.map(|(_, segment)| segment);
         let segments = self.segments.all().iter().filter(move |segment| segment.end_offset > compacted_end);
         files.chain(segments).filter(move |segment| segment.end_offset > log_start)
@@ -82,21 +82,22 @@ impl PartitionLog {
         let closed = self.segments.closed();
         // A power cut may still take back a prefix that is not synced.
         let compacted_end =
-            if self.compacted.unsynced().is_some() { Offset::ZERO } else { self.compacted.end() };
+            if self.compacted.unsynced_prefix().is_some() { Offset::ZERO } else { self.compacted.end() };
         let below =
             closed.partition_point(|segment| segment.end_offset <= self.log_start().max(compacted_end));
-        let droppable = (0..below).rev().find(|at| self.snapshots.has(closed[*at].last_index()));
-        let Some(at) = droppable else {
+        let droppable =
+            (0..below).rev().find(|ordinal| self.snapshots.is_stored(closed[*ordinal].last_index()));
+        let Some(ordinal) = droppable else {
             self.drop_compacted_files()?;
             return Ok(0);
         };
 
-        let (count, last_dropped) = (at + 1, closed[at].last_index());
+        let (count, last_dropped) = (ordinal + 1, closed[ordinal].last_index());
         // A job makes this durable before it removes a file; whatever removal a crash prevents, recovery repeats.
         self.write_state(LogState { first_index: last_dropped.next(), ..self.state.get() })?;
         self.terms.drop_before(last_dropped, self.log_start());
-        self.leftovers.add(self.segments.forget_oldest(count));
-        self.leftovers.add(self.snapshots.forget_before(last_dropped));
+        self.leftovers.add(self.segments.drop_oldest(count));
+        self.leftovers.add(self.snapshots.remove_before(last_dropped));
         // Entries of dropped segments must not be answered from memory.
         self.tail.drop_before(last_dropped.next());
         self.drop_compacted_files()?;
@@ -114,7 +115,7 @@ impl PartitionLog {
     }
 }
 
-fn is_older(segment: &Segment, now_ms: i64, limit_ms: u64) -> bool {
+fn is_expired(segment: &Segment, now_ms: i64, limit_ms: u64) -> bool {
     let limit_ms = i64::try_from(limit_ms).unwrap_or(i64::MAX);
     segment.max_timestamp != NO_TIMESTAMP && now_ms.saturating_sub(segment.max_timestamp) > limit_ms
 }

@@ -13,9 +13,9 @@ use chronik_wire::types::Offset;
 use super::recovery::{self, IntactRun};
 use crate::compaction::{MANIFEST_FILE, Manifest, Prefix};
 use crate::config::LogConfig;
+use crate::dir_listing::DirListing;
 use crate::disk::Disk;
 use crate::error::LogError;
-use crate::names::Names;
 use crate::state::{self, LogState};
 use crate::{Index, index_file, snapshot};
 
@@ -35,12 +35,12 @@ impl Salvage {
     /// # Errors
     /// The disk fails.
     pub fn plan(disk: &Arc<dyn Disk>, dir: &str) -> Result<Salvage, LogError> {
-        let names = Names::read(&**disk, dir)?;
+        let names = DirListing::read(&**disk, dir)?;
         // An index file would let the scan pass over corrupt entries.
-        let of_segments =
+        let segment_index_files =
             names.index_files.iter().map(|(generation, at)| index_file::file_name(*generation, *at));
-        let of_prefix = names.compacted.iter().filter(|name| name.ends_with(".index")).cloned();
-        of_segments.chain(of_prefix).try_for_each(|name| disk.remove(dir, &name))?;
+        let prefix_index_files = names.compacted.iter().filter(|name| name.ends_with(".index")).cloned();
+        segment_index_files.chain(prefix_index_files).try_for_each(|name| disk.remove(dir, &name))?;
 
         let old = unless_corrupt(state::read(&**disk, dir))?.flatten().unwrap_or_default();
         let generation = names.segments.last().map_or(0, |(generation, _)| *generation).max(old.generation);
@@ -48,13 +48,13 @@ impl Salvage {
         for index in &names.snapshots {
             starts.extend(unless_corrupt(snapshot::load(&**disk, dir, *index))?.map(|_| index.next()));
         }
-        let without_segments = starts[starts.len() - 1];
+        let fallback_start = starts[starts.len() - 1];
         starts.retain(|start| names.segments.binary_search(&(generation, *start)).is_ok());
 
-        let mut first_index = starts.first().copied().unwrap_or(without_segments);
+        let mut first_index = starts.first().copied().unwrap_or(fallback_start);
         let (mut state, run) = loop {
             let state = LogState { first_index, synced_through: first_index.prev(), generation, ..old };
-            let run = recovery::intact_run(disk, dir, state, false)?;
+            let run = recovery::scan_intact_run(disk, dir, state, false)?;
             match starts.iter().find(|start| **start > run.last_index.next()) {
                 Some(later) => first_index = *later,
                 None => break (state, run),
@@ -85,7 +85,7 @@ impl Salvage {
         if drops_prefix {
             disk.remove(&dir, MANIFEST_FILE)?;
         }
-        recovery::intact_run(&disk, &dir, state, true)?;
+        recovery::scan_intact_run(&disk, &dir, state, true)?;
         Ok(state::replace(&*disk, &dir, &state)?)
     }
 }

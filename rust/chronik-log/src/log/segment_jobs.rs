@@ -12,10 +12,10 @@ use crate::compaction;
 use crate::entry::ENTRY_HEADER_BYTES;
 use crate::error::LogError;
 use crate::index_file::{self, SegmentSummary};
-use crate::limits::{ACTIVE_GROWTH_PARTS, ACTIVE_UNINDEXED_BYTES_MAX, RESTING_BYTES_MAX};
+use crate::limits::{ACTIVE_GROWTH_DIVISOR, ACTIVE_UNINDEXED_BYTES_MAX, UNSETTLED_BYTES_MAX};
 use crate::segment::Segment;
 use crate::segment_header::{SegmentHeader, SegmentId};
-use crate::segment_job::{SegmentDone, SegmentJob, SegmentReport, Work, temporary_name};
+use crate::segment_job::{SegmentJob, SegmentJobReport, SegmentOutcome, SegmentWork, temporary_name};
 
 impl PartitionLog {
     /// What is to be done about a closed segment, the oldest first, or about the compacted prefix; `None` if there is
@@ -25,55 +25,59 @@ impl PartitionLog {
             return None;
         }
         let (all, closed) = (self.segments.all(), self.segments.closed());
-        let unindexed = closed[..self.rested_segments()].iter().position(|known| !known.index.is_stored());
-        let grown = || self.active_has_grown().then_some(closed.len());
-        let unread = || all.iter().position(|known| known.unread);
-        let work = if let Some(at) = unindexed.or_else(grown) {
-            Work::Index {
-                summary: self.summary_of(&all[at]),
-                points: all[at].index.all().unwrap_or_default().to_vec(),
-                unsynced: !self.config.fsync,
+        let unindexed = closed[..self.count_indexable_segments()]
+            .iter()
+            .position(|segment| !segment.index.is_backed_by_file());
+        let grown = || self.should_index_active_segment().then_some(closed.len());
+        let unverified = || all.iter().position(|segment| segment.unverified);
+        let work = if let Some(ordinal) = unindexed.or_else(grown) {
+            SegmentWork::Index {
+                summary: self.summary_of(&all[ordinal]),
+                points: all[ordinal].index.all().unwrap_or_default().to_vec(),
+                needs_sync: !self.config.fsync,
             }
-        } else if let Some(at) = unread() {
-            Work::Check { summary: self.summary_of(&all[at]), checked: None }
+        } else if let Some(ordinal) = unverified() {
+            SegmentWork::Verify { summary: self.summary_of(&all[ordinal]), progress: None }
         } else {
-            Work::CheckPrefix(Box::new(self.compacted.prefix()?.next_check()?))
+            SegmentWork::VerifyPrefix(Box::new(self.compacted.prefix()?.next_check()?))
         };
         Some(SegmentJob {
             disk: Arc::clone(self.dir.disk()),
             dir: self.dir().into(),
             truncations: self.segments.truncations(),
-            is_of_active: unindexed.is_none() && matches!(work, Work::Index { .. }),
+            indexes_active_segment: unindexed.is_none() && matches!(work, SegmentWork::Index { .. }),
             work,
-            state: None,
-            moved_bytes: 0,
+            replica_snapshot: None,
+            io_bytes: 0,
         })
     }
 
     /// Whether the active segment shall have an index file, or a newer one.
-    fn active_has_grown(&self) -> bool {
+    fn should_index_active_segment(&self) -> bool {
         let Some(segment) = self.segments.active() else { return false };
-        let rests = segment.last_index() <= self.rest_behind;
+        let is_settled = segment.last_index() <= self.settled_through;
         let is_durable =
-            if self.config.fsync { self.last_index() <= self.state.get().synced_through } else { rests };
+            if self.config.fsync { self.last_index() <= self.state.get().synced_through } else { is_settled };
         let grown = segment.size_bytes - segment.indexed_bytes;
-        let least = ACTIVE_UNINDEXED_BYTES_MAX.min(self.config.segment_bytes_bounded() / 8);
-        is_durable && grown > least && (rests || grown > segment.indexed_bytes / ACTIVE_GROWTH_PARTS)
+        let min_growth_bytes = ACTIVE_UNINDEXED_BYTES_MAX.min(self.config.clamped_segment_bytes() / 8);
+        is_durable
+            && grown > min_growth_bytes
+            && (is_settled || grown > segment.indexed_bytes / ACTIVE_GROWTH_DIVISOR)
     }
 
     /// How many closed segments may get an index file.
-    fn rested_segments(&self) -> usize {
+    fn count_indexable_segments(&self) -> usize {
         let closed = self.segments.closed();
         if self.config.fsync {
             let synced_through = self.state.get().synced_through;
-            return closed.partition_point(|known| known.last_index() <= synced_through);
+            return closed.partition_point(|segment| segment.last_index() <= synced_through);
         }
-        let mut resting_bytes = 0;
-        let rests = |known: &&Segment| {
-            resting_bytes += known.size_bytes;
-            known.last_index() > self.rest_behind && resting_bytes <= RESTING_BYTES_MAX
+        let mut unsettled_bytes = 0;
+        let is_postponed = |segment: &&Segment| {
+            unsettled_bytes += segment.size_bytes;
+            segment.last_index() > self.settled_through && unsettled_bytes <= UNSETTLED_BYTES_MAX
         };
-        closed.len() - closed.iter().rev().take_while(rests).count()
+        closed.len() - closed.iter().rev().take_while(is_postponed).count()
     }
 
     fn summary_of(&self, segment: &Segment) -> SegmentSummary {
@@ -89,12 +93,12 @@ impl PartitionLog {
             size_bytes: segment.size_bytes,
             max_timestamp: segment.max_timestamp,
             first_timestamp: segment.first_timestamp(),
-            last_entry_at: segment.last_entry_at,
-            last_entry: [0; ENTRY_HEADER_BYTES],
+            last_entry_position: segment.last_entry_position,
+            last_entry_header: [0; ENTRY_HEADER_BYTES],
             terms: if is_injected(Mutant::IndexFileForgetsTerms) {
                 Vec::new()
             } else {
-                self.terms.begun_between(segment.first_index, segment.next_index)
+                self.terms.starts_between(segment.first_index, segment.next_index)
             },
         }
     }
@@ -103,47 +107,47 @@ impl PartitionLog {
     pub fn may_need_segment_job(&self) -> bool {
         !self.segments.closed().is_empty()
             || self.compacted.prefix().is_some()
-            || self.segments.all().last().is_some_and(|segment| segment.unread)
-            || self.active_has_grown()
+            || self.segments.all().last().is_some_and(|segment| segment.unverified)
+            || self.should_index_active_segment()
     }
 
     /// A read met damage in `file`: if that is a segment or of the compacted prefix, a job shall read it. Whether it is
     /// one.
-    pub fn recheck(&mut self, file: &str) -> bool {
+    pub fn schedule_verification(&mut self, file: &str) -> bool {
         // The disk names a missing file by its whole path.
         let name = file.rsplit('/').next();
-        if let Some(id) = name.and_then(compaction::id_of_file) {
-            return self.compacted.set_unread(id, true);
+        if let Some(id) = name.and_then(compaction::parse_segment_id) {
+            return self.compacted.set_unverified(id, true);
         }
         let segments = &mut self.segments;
-        let at = (0..segments.all().len()).find(|at| name == Some(&segments.name(*at)));
-        at.map(|at| segments.set_unread(at, true)).is_some()
+        let ordinal = (0..segments.all().len()).find(|ordinal| name == Some(&segments.name(*ordinal)));
+        ordinal.map(|ordinal| segments.set_unverified(ordinal, true)).is_some()
     }
 
     /// Takes note of what a job did. [`LogError::Corrupt`] if it found damage.
-    pub fn finish_segment_job(&mut self, report: SegmentReport) -> Result<(), LogError> {
+    pub fn finish_segment_job(&mut self, report: SegmentJobReport) -> Result<(), LogError> {
         self.dir.check_writable()?;
-        if self.compacted.set_unread(report.id, report.result.is_err()) {
+        if self.compacted.set_unverified(report.id, report.result.is_err()) {
             return report.result.map(drop);
         }
-        if let Some(state) = report.state {
+        if let Some(state) = report.replica_snapshot {
             self.on_snapshot_stored(state);
         }
         let SegmentId { generation, first_index } = report.id;
         let temporary = temporary_name(generation, first_index);
-        let known = self.segments.all().binary_search_by_key(&first_index, |segment| segment.first_index);
-        let same =
+        let found = self.segments.all().binary_search_by_key(&first_index, |segment| segment.first_index);
+        let is_current =
             (generation, report.truncations) == (self.segments.generation(), self.segments.truncations());
-        let Some(at) = known.ok().filter(|_| same) else {
+        let Some(ordinal) = found.ok().filter(|_| is_current) else {
             // The log went another way meanwhile.
-            return self.dir.remove_if_there(&temporary);
+            return self.dir.remove_if_exists(&temporary);
         };
         match report.result? {
-            SegmentDone::Indexed(file, indexed_bytes) => {
+            SegmentOutcome::Indexed(file, indexed_bytes) => {
                 self.dir.rename(&temporary, &index_file::file_name(generation, first_index))?;
-                self.segments.note_indexed(at, indexed_bytes, file);
+                self.segments.mark_indexed(ordinal, indexed_bytes, file);
             }
-            SegmentDone::Checked => self.segments.set_unread(at, false),
+            SegmentOutcome::Verified => self.segments.set_unverified(ordinal, false),
         }
         Ok(())
     }
@@ -151,8 +155,8 @@ impl PartitionLog {
     /// Says that what lies behind `index` was written a moment ago; the caller moves it on as time passes. In a log
     /// that does not sync, segments rest until then: an index file needs a segment that is on the disk, and to sync one
     /// that was just written holds up whoever writes to the same file system.
-    pub fn rest_behind(&mut self, index: Index) {
-        self.rest_behind = index;
+    pub fn set_settled_through(&mut self, index: Index) {
+        self.settled_through = index;
     }
 
     /// Removes all index files: the next opening reads everything.
@@ -164,14 +168,14 @@ impl PartitionLog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{DIR, entries, filled, open};
+    use super::super::tests::{DIR, entries, filled_log, open};
     use super::*;
     use crate::{Disk, LogConfig, MemDisk, Offset, Term};
 
     const LAST: u64 = 60;
 
     /// Does all that is to be done; the first error.
-    fn finish_segments(log: &mut PartitionLog) -> Result<(), LogError> {
+    fn run_segment_jobs(log: &mut PartitionLog) -> Result<(), LogError> {
         while let Some(mut job) = log.begin_segment_job() {
             let report = std::iter::from_fn(|| Some(job.step(100))).flatten().next().unwrap();
             log.finish_segment_job(report)?;
@@ -179,10 +183,10 @@ mod tests {
         Ok(())
     }
 
-    fn indexed(disk: &MemDisk) -> PartitionLog {
-        let mut log = filled(disk, LAST);
+    fn indexed_log(disk: &MemDisk) -> PartitionLog {
+        let mut log = filled_log(disk, LAST);
         assert!(log.segments().len() > 5);
-        finish_segments(&mut log).unwrap();
+        run_segment_jobs(&mut log).unwrap();
         log
     }
 
@@ -190,7 +194,7 @@ mod tests {
         disk.list(DIR).unwrap().into_iter().filter(|name| name.ends_with(suffix)).collect()
     }
 
-    fn check(log: &PartitionLog, last: u64, term: u64) {
+    fn assert_log_contents(log: &PartitionLog, last: u64, term: u64) {
         assert_eq!(log.last_index(), Index(last));
         let found = log.entries(Index(1), Index(last + 1), u64::MAX).unwrap();
         for entry in &found {
@@ -198,74 +202,74 @@ mod tests {
             if entry.next_offset() > entry.base_offset {
                 assert_eq!(log.index_of_offset(entry.base_offset).unwrap(), entry.index);
                 let timestamp = i64::try_from(entry.index.0).unwrap() * 10;
-                let at = log.offset_for_timestamp(timestamp, Offset(0), log.log_end()).unwrap().unwrap();
-                assert_eq!(at.base_offset, entry.base_offset);
+                let batch = log.offset_for_timestamp(timestamp, Offset(0), log.log_end()).unwrap().unwrap();
+                assert_eq!(batch.base_offset, entry.base_offset);
             }
         }
         assert_eq!(log.term(Index(last)).unwrap(), Term(term));
     }
 
     #[test]
-    fn opening_reads_what_no_index_describes_and_a_job_reads_the_rest() {
+    fn recovery_skips_indexed_segments_and_a_job_verifies_them() {
         let disk = MemDisk::new();
-        check(&indexed(&disk), LAST, 1);
+        assert_log_contents(&indexed_log(&disk), LAST, 1);
         let segments = files(&disk, ".log");
         assert_eq!(files(&disk, ".index").len(), segments.len());
         let mut log = open(&disk).unwrap();
-        check(&log, LAST, 1);
-        assert!(log.segments.all().iter().all(|segment| segment.unread));
-        finish_segments(&mut log).unwrap();
-        assert!(log.segments.all().iter().all(|segment| !segment.unread));
+        assert_log_contents(&log, LAST, 1);
+        assert!(log.segments.all().iter().all(|segment| segment.unverified));
+        run_segment_jobs(&mut log).unwrap();
+        assert!(log.segments.all().iter().all(|segment| !segment.unverified));
 
         assert!(disk.flip_bit(DIR, &segments[1], 300, 2));
         let mut log = open(&disk).expect("nobody reads that segment now");
-        assert!(matches!(finish_segments(&mut log), Err(LogError::Corrupt { .. })));
+        assert!(matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })));
         log.remove_index_files().unwrap();
         assert!(matches!(open(&disk), Err(LogError::Corrupt { .. })), "now it is read");
     }
 
     #[test]
-    fn a_segment_that_grew_is_read_from_where_its_index_file_ends() {
+    fn grown_segment_is_scanned_from_the_end_of_its_indexed_part() {
         let disk = MemDisk::new();
         let config = Arc::new(LogConfig { segment_bytes: 100_000, ..LogConfig::default() });
         let open = || PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)).unwrap();
         let mut log = open();
         log.append(&entries(1..=200, 1)).unwrap();
         log.sync_now().unwrap();
-        finish_segments(&mut log).unwrap();
+        run_segment_jobs(&mut log).unwrap();
         let indexed_bytes = log.segments.all()[0].indexed_bytes;
         assert_eq!(indexed_bytes, log.segments.all()[0].size_bytes);
         log.append(&entries(201..=230, 1)).unwrap();
         log.sync_now().unwrap();
-        finish_segments(&mut log).unwrap();
+        run_segment_jobs(&mut log).unwrap();
         assert_eq!(log.segments.all()[0].indexed_bytes, indexed_bytes, "it has not grown enough");
 
         let mut log = open();
-        check(&log, 230, 1);
-        assert_eq!((log.recovery().unread_segments, log.segments.active().is_some()), (1, true));
+        assert_log_contents(&log, 230, 1);
+        assert_eq!((log.recovery().skipped_segments, log.segments.active().is_some()), (1, true));
         log.append(&entries(231..=300, 1)).unwrap();
         log.sync_now().unwrap();
-        finish_segments(&mut log).unwrap();
-        assert!(log.segments.all()[0].indexed_bytes > indexed_bytes && !log.segments.all()[0].unread);
-        check(&open(), 300, 1);
+        run_segment_jobs(&mut log).unwrap();
+        assert!(log.segments.all()[0].indexed_bytes > indexed_bytes && !log.segments.all()[0].unverified);
+        assert_log_contents(&open(), 300, 1);
 
         // What replaces entries that an index file describes is read.
         let mut log = open();
         log.append(&entries(150..=310, 2)).unwrap();
         log.sync_now().unwrap();
         let log = open();
-        check(&log, 310, 2);
-        assert_eq!(log.recovery().unread_segments, 0);
+        assert_log_contents(&log, 310, 2);
+        assert_eq!(log.recovery().skipped_segments, 0);
     }
 
     #[test]
-    fn closed_segments_of_a_log_that_does_not_sync_rest() {
+    fn without_fsync_recent_segments_are_indexed_only_once_settled() {
         let disk = MemDisk::new();
         let config = LogConfig { fsync: false, segment_bytes: 300, ..LogConfig::default() };
         let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::new(config)).unwrap();
-        log.rest_behind(Index(0));
-        let indexed = |log: &mut PartitionLog| {
-            finish_segments(log).unwrap();
+        log.set_settled_through(Index(0));
+        let count_index_files = |log: &mut PartitionLog| {
+            run_segment_jobs(log).unwrap();
             files(&disk, ".index").len()
         };
         let fill = |log: &mut PartitionLog, indexes: std::ops::RangeInclusive<u64>| {
@@ -273,83 +277,84 @@ mod tests {
         };
         fill(&mut log, 1..=8);
         assert!(log.segments.closed().len() > 1);
-        assert_eq!(indexed(&mut log), 0);
+        assert_eq!(count_index_files(&mut log), 0);
         fill(&mut log, 9..=LAST);
         let closed = log.segments.closed().len();
-        let resting = closed - indexed(&mut log);
-        let resting_bytes = |count: usize| {
+        let unsettled = closed - count_index_files(&mut log);
+        let unsettled_bytes = |count: usize| {
             log.segments.closed().iter().rev().take(count).map(|segment| segment.size_bytes).sum::<u64>()
         };
         assert!(
-            resting_bytes(resting) <= RESTING_BYTES_MAX && resting_bytes(resting + 1) > RESTING_BYTES_MAX
+            unsettled_bytes(unsettled) <= UNSETTLED_BYTES_MAX
+                && unsettled_bytes(unsettled + 1) > UNSETTLED_BYTES_MAX
         );
-        log.rest_behind(Index(LAST));
-        assert_eq!(indexed(&mut log), closed + 1, "and the active one");
+        log.set_settled_through(Index(LAST));
+        assert_eq!(count_index_files(&mut log), closed + 1, "and the active one");
     }
 
     #[test]
-    fn a_read_that_met_damage_has_the_segment_checked() {
+    fn corruption_found_by_a_read_schedules_verification() {
         let disk = MemDisk::new();
-        let mut log = indexed(&disk);
+        let mut log = indexed_log(&disk);
         assert!(log.begin_segment_job().is_none());
         assert!(disk.flip_bit(DIR, &files(&disk, ".log")[1], 300, 2));
         let read = log.entries(Index(1), Index(LAST), u64::MAX);
         let Err(LogError::Corrupt { file, .. }) = read else { panic!("{read:?}") };
-        assert!(log.recheck(&file) && !log.recheck("partition/state"));
-        assert!(matches!(finish_segments(&mut log), Err(LogError::Corrupt { .. })));
+        assert!(log.schedule_verification(&file) && !log.schedule_verification("partition/state"));
+        assert!(matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })));
     }
 
     #[test]
-    fn a_closed_segment_stays_closed_when_the_one_behind_it_is_cut() {
-        let mut cut = 0;
+    fn closed_segment_stays_closed_when_recovery_removes_its_successor() {
+        let mut closed_count = 0;
         for seed in 0..60 {
             let disk = MemDisk::new();
-            let mut log = filled(&disk, LAST);
+            let mut log = filled_log(&disk, LAST);
             log.segments.close_active();
-            finish_segments(&mut log).unwrap();
+            run_segment_jobs(&mut log).unwrap();
             disk.sync_dir(DIR).unwrap();
             log.append(&entries(LAST + 1..=LAST + 2, 1)).unwrap();
             drop(log);
             disk.crash(crate::UnsyncedPolicy::Torn { seed });
             let mut log = open(&disk).unwrap();
-            cut += u32::from(log.segments.active().is_none());
+            closed_count += u32::from(log.segments.active().is_none());
             let next = log.last_index().0 + 1;
             log.append(&entries(next..=LAST + 9, 1)).unwrap();
-            check(&log, LAST + 9, 1);
+            assert_log_contents(&log, LAST + 9, 1);
             log.sync_now().unwrap();
-            finish_segments(&mut log).unwrap();
+            run_segment_jobs(&mut log).unwrap();
             drop(log);
-            check(&open(&disk).unwrap(), LAST + 9, 1);
+            assert_log_contents(&open(&disk).unwrap(), LAST + 9, 1);
         }
-        assert!(cut > 5, "only {cut} crashes left a torn file behind it");
+        assert!(closed_count > 5, "only {closed_count} crashes left a torn file behind it");
     }
 
     #[test]
-    fn an_index_file_that_is_damaged_or_gone_costs_time_and_nothing_else() {
+    fn corrupt_or_missing_index_file_is_harmless_and_is_rebuilt() {
         let disk = MemDisk::new();
-        drop(indexed(&disk));
+        drop(indexed_log(&disk));
         let victim = &files(&disk, ".index")[2];
         for byte in 0..disk.file_bytes(DIR, victim).unwrap() {
             let before = disk.open(DIR, victim).unwrap();
             let content = before.read_at(0, before.len() as usize, before.len() as usize).unwrap();
             assert!(disk.flip_bit(DIR, victim, byte, 5));
-            check(&open(&disk).unwrap(), LAST, 1);
-            disk.create_anew(DIR, victim).unwrap().append(&[content]).unwrap();
+            assert_log_contents(&open(&disk).unwrap(), LAST, 1);
+            disk.create_or_replace(DIR, victim).unwrap().append(&[content]).unwrap();
         }
         disk.remove(DIR, victim).unwrap();
         let mut log = open(&disk).unwrap();
-        check(&log, LAST, 1);
-        finish_segments(&mut log).unwrap();
+        assert_log_contents(&log, LAST, 1);
+        run_segment_jobs(&mut log).unwrap();
         assert!(files(&disk, ".index").contains(victim), "it is written again");
     }
 
     #[test]
-    fn an_index_file_that_outlived_its_entries_is_not_believed() {
+    fn stale_index_file_of_replaced_entries_is_rejected() {
         let disk = MemDisk::new();
-        let mut log = filled(&disk, 1);
+        let mut log = filled_log(&disk, 1);
         log.append(&entries(2..=LAST, 1)).unwrap();
         log.sync_now().unwrap();
-        finish_segments(&mut log).unwrap();
+        run_segment_jobs(&mut log).unwrap();
         let stale = files(&disk, ".index").into_iter().map(|name| {
             let file = disk.open(DIR, &name).unwrap();
             (name, file.read_at(0, file.len() as usize, file.len() as usize).unwrap())
@@ -363,13 +368,13 @@ mod tests {
         for (name, content) in stale {
             disk.create(DIR, &name).unwrap().append(&[content]).unwrap();
         }
-        check(&open(&disk).unwrap(), LAST, 4);
+        assert_log_contents(&open(&disk).unwrap(), LAST, 4);
     }
 
     #[test]
-    fn a_job_whose_segment_was_replaced_meanwhile_changes_nothing() {
+    fn job_result_is_discarded_if_its_segment_was_replaced() {
         let disk = MemDisk::new();
-        let mut log = filled(&disk, 1);
+        let mut log = filled_log(&disk, 1);
         log.append(&entries(2..=LAST, 1)).unwrap();
         log.sync_now().unwrap();
         let mut job = log.begin_segment_job().unwrap();
@@ -377,7 +382,7 @@ mod tests {
         log.append(&entries(2..=LAST, 4)).unwrap();
         log.finish_segment_job(report).unwrap();
         assert!(files(&disk, ".index").is_empty() && files(&disk, ".tmp").is_empty());
-        check(&log, LAST, 4);
+        assert_log_contents(&log, LAST, 4);
     }
 
     /// With its bug planted the scenario fails.
@@ -385,7 +390,7 @@ mod tests {
     #[test]
     fn the_scenarios_above_kill_their_bugs() {
         let _planted = chronik_mutants::inject(chronik_mutants::Mutant::IndexFileBelieved);
-        let outcome = std::panic::catch_unwind(an_index_file_that_outlived_its_entries_is_not_believed);
+        let outcome = std::panic::catch_unwind(stale_index_file_of_replaced_entries_is_rejected);
         assert!(outcome.is_err(), "it survives");
     }
 }

@@ -6,8 +6,8 @@ use super::PartitionLog;
 use crate::Index;
 use crate::error::LogError;
 use crate::segment::Segment;
-use crate::snapshot::{Snapshot, SnapshotMark};
-use crate::snapshot_job::{SnapshotJob, SnapshotReport, SyncFirst};
+use crate::snapshot::{Snapshot, SnapshotMetadata};
+use crate::snapshot_job::{SnapshotJob, SnapshotJobReport, SyncBeforeRemoval};
 
 impl PartitionLog {
     /// The last index of the first closed segment, at or above `applied`, that has no snapshot yet.
@@ -17,7 +17,10 @@ impl PartitionLog {
     pub fn next_snapshot_boundary(&self, applied: Index) -> Option<Index> {
         let closed = self.segments.closed();
         let from = closed.partition_point(|segment| segment.last_index() < applied);
-        closed[from..].iter().map(Segment::last_index).find(|index| !self.snapshots.is_taken(*index))
+        closed[from..]
+            .iter()
+            .map(Segment::last_index)
+            .find(|index| !self.snapshots.is_stored_or_pending(*index))
     }
 
     /// Has [a job](Self::begin_snapshot_job) store the replica's state as of an index of this log. Older snapshots that
@@ -27,20 +30,20 @@ impl PartitionLog {
     /// If the snapshot contradicts the log.
     pub fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
         self.dir.check_writable()?;
-        if self.snapshots.is_taken(snapshot.index) {
+        if self.snapshots.is_stored_or_pending(snapshot.index) {
             return Ok(());
         }
         self.check_snapshot(snapshot)?;
         self.ensure_created()?;
-        self.snapshots.add_waiting(snapshot.clone());
+        self.snapshots.add_pending(snapshot.clone());
         Ok(())
     }
 
     /// Whether [`begin_snapshot_job`](Self::begin_snapshot_job) brings one.
     pub fn needs_snapshot_job(&self) -> bool {
         let is_done = self.leftovers.is_empty()
-            && self.snapshots.waiting().is_empty()
-            && self.compacted.unsynced().is_none();
+            && self.snapshots.pending().is_empty()
+            && self.compacted.unsynced_prefix().is_none();
         !is_done && !self.dir.is_poisoned()
     }
 
@@ -51,15 +54,15 @@ impl PartitionLog {
             return None;
         }
         let (leftovers, log_is_open) = self.leftovers.take();
-        let prefix = self.compacted.unsynced();
-        let state = if leftovers.is_empty() && prefix.is_none() { None } else { self.state.hand_out() };
+        let prefix = self.compacted.unsynced_prefix();
+        let state = if leftovers.is_empty() && prefix.is_none() { None } else { self.state.prepare_sync() };
         Some(SnapshotJob {
             disk: Arc::clone(self.dir.disk()),
             dir: self.dir().into(),
-            sync: state.map(|state| SyncFirst { state, prefix }),
+            sync: state.map(|state| SyncBeforeRemoval { state, prefix }),
             leftovers,
             log_is_open,
-            snapshots: self.snapshots.waiting().iter().cloned().collect(),
+            snapshots: self.snapshots.pending().iter().cloned().collect(),
             synced_prefix: None,
             stored: Vec::new(),
         })
@@ -67,12 +70,12 @@ impl PartitionLog {
 
     /// Takes note of what a job did, and drops the segments that waited for its snapshots. After an error that
     /// [passes](LogError::is_passing) the next job goes on; any other poisons the log.
-    pub fn finish_snapshot_job(&mut self, report: SnapshotReport) -> Result<(), LogError> {
-        let SnapshotReport { synced_prefix, leftovers, stored, result } = report;
+    pub fn finish_snapshot_job(&mut self, report: SnapshotJobReport) -> Result<(), LogError> {
+        let SnapshotJobReport { synced_prefix, leftovers, stored, result } = report;
         self.dir.check_writable()?;
-        self.compacted.note_synced(synced_prefix);
+        self.compacted.mark_synced(synced_prefix);
         self.leftovers.add(leftovers);
-        stored.into_iter().for_each(|mark| self.on_snapshot_stored(mark));
+        stored.into_iter().for_each(|metadata| self.on_snapshot_stored(metadata));
         match self.dir.poison_unless_transient(result) {
             Ok(()) => self.drop_segments_below_log_start().map(drop),
             // What the next job removes may give a full disk the room that it lacked.
@@ -101,22 +104,22 @@ impl PartitionLog {
     }
 
     /// Takes note of a snapshot that a job has stored.
-    pub(super) fn on_snapshot_stored(&mut self, stored: SnapshotMark) {
+    pub(super) fn on_snapshot_stored(&mut self, stored: SnapshotMetadata) {
         let newest = self.snapshots.newest();
-        if self.snapshots.note_stored(stored) {
+        if self.snapshots.mark_stored(stored) {
             // Any other was looked at when it ceased to be the newest.
             newest
                 .into_iter()
                 .chain([stored.index])
-                .for_each(|index| self.forget_snapshot_if_superseded(index));
+                .for_each(|index| self.drop_snapshot_if_superseded(index));
         }
     }
 
     /// Keeps the newest snapshot, the one before the first entry, and those at boundaries.
-    fn forget_snapshot_if_superseded(&mut self, index: Index) {
+    fn drop_snapshot_if_superseded(&mut self, index: Index) {
         let before = self.first_index().prev();
         if Some(index) != self.snapshots.newest() && index != before && !self.segments.is_boundary(index) {
-            self.leftovers.add([self.snapshots.forget(index)]);
+            self.leftovers.add([self.snapshots.remove(index)]);
         }
     }
 
@@ -135,9 +138,9 @@ impl PartitionLog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{DIR, entries, filled, open, state_at};
+    use super::super::tests::{DIR, entries, filled_log, open, snapshot_at};
     use super::*;
-    use crate::limits::SNAPSHOTS_WAITING_MAX;
+    use crate::limits::PENDING_SNAPSHOTS_MAX;
     use crate::{Disk, MemDisk, UnsyncedPolicy};
 
     const LAST: u64 = 60;
@@ -147,66 +150,66 @@ mod tests {
     }
 
     /// Three segments are dropped, and their files wait for a job.
-    fn dropped(disk: &MemDisk) -> PartitionLog {
-        let mut log = filled(disk, LAST);
+    fn log_with_dropped_segments(disk: &MemDisk) -> PartitionLog {
+        let mut log = filled_log(disk, LAST);
         let third = log.segments()[2];
-        log.save_snapshot(&state_at(&log, third.last_index.0)).unwrap();
+        log.save_snapshot(&snapshot_at(&log, third.last_index.0)).unwrap();
         log.run_snapshot_jobs().unwrap();
         log.set_log_start(third.end_offset).unwrap();
         assert_eq!(log.drop_segments_below_log_start().unwrap(), 3);
         log
     }
 
-    fn check(disk: &MemDisk, last: u64) {
+    fn assert_reopens_with_entries(disk: &MemDisk, last: u64) {
         let log = open(disk).unwrap();
         let found = log.entries(log.first_index(), Index(last + 1), u64::MAX).unwrap();
         assert_eq!(found.last().unwrap().index, Index(last));
     }
 
     #[test]
-    fn no_power_cut_during_a_removal_costs_an_entry() {
+    fn power_failure_during_segment_removal_loses_no_entry() {
         for (changes, seed) in (0..8).flat_map(|changes| (0..20).map(move |seed| (changes, seed))) {
             let disk = MemDisk::new();
-            let mut log = dropped(&disk);
+            let mut log = log_with_dropped_segments(&disk);
             disk.cut_power_after(changes);
-            assert!(log.run_snapshot_jobs().is_ok() || disk.power_is_cut());
+            assert!(log.run_snapshot_jobs().is_ok() || disk.is_power_cut());
             disk.crash(UnsyncedPolicy::Torn { seed });
-            check(&disk, LAST);
+            assert_reopens_with_entries(&disk, LAST);
         }
     }
 
     #[test]
-    fn nor_one_while_the_next_process_removes_what_a_killed_one_left() {
+    fn power_failure_while_recovery_removes_leftovers_loses_no_entry() {
         for (changes, seed) in (0..8).flat_map(|changes| (0..20).map(move |seed| (changes, seed))) {
             let disk = MemDisk::new();
-            drop(dropped(&disk));
+            drop(log_with_dropped_segments(&disk));
             disk.kill();
             disk.cut_power_after(changes);
-            assert!(open(&disk).is_ok() || disk.power_is_cut());
+            assert!(open(&disk).is_ok() || disk.is_power_cut());
             disk.crash(UnsyncedPolicy::Torn { seed });
-            check(&disk, LAST);
+            assert_reopens_with_entries(&disk, LAST);
         }
     }
 
     #[test]
-    fn the_job_of_a_log_that_is_closed_removes_nothing_of_its_successor() {
+    fn job_of_closed_log_removes_no_files_of_a_new_log_in_its_directory() {
         let disk = MemDisk::new();
-        let mut log = dropped(&disk);
+        let mut log = log_with_dropped_segments(&disk);
         let mut job = log.begin_snapshot_job().unwrap();
         assert!(job.step().is_none());
         log.destroy().unwrap();
-        let _successor = filled(&disk, LAST);
+        let _successor = filled_log(&disk, LAST);
         let before = files(&disk);
         while job.step().is_none() {}
         assert_eq!(files(&disk), before);
     }
 
     #[test]
-    fn a_full_disk_is_given_room_first_and_a_snapshot_without_room_is_stored_later() {
+    fn on_full_disk_job_removes_files_first_and_retries_the_snapshot() {
         let disk = MemDisk::new();
-        let mut log = dropped(&disk);
+        let mut log = log_with_dropped_segments(&disk);
         let (boundary, used_bytes) = (log.segments()[0].last_index, disk.used_bytes());
-        log.save_snapshot(&state_at(&log, boundary.0)).unwrap();
+        log.save_snapshot(&snapshot_at(&log, boundary.0)).unwrap();
         disk.set_quota(Some(0));
         assert!(log.run_snapshot_jobs().unwrap_err().is_transient());
         assert!(disk.used_bytes() < used_bytes - 2_000);
@@ -216,29 +219,29 @@ mod tests {
     }
 
     #[test]
-    fn room_for_one_snapshot_is_enough_to_free_a_full_disk() {
+    fn space_for_one_snapshot_is_enough_to_free_a_full_disk() {
         let disk = MemDisk::new();
-        let mut log = filled(&disk, LAST);
+        let mut log = filled_log(&disk, LAST);
         let segments = log.segments();
         segments[..3]
             .iter()
-            .for_each(|segment| log.save_snapshot(&state_at(&log, segment.last_index.0)).unwrap());
+            .for_each(|segment| log.save_snapshot(&snapshot_at(&log, segment.last_index.0)).unwrap());
         log.set_log_start(segments[2].end_offset).unwrap();
-        let snapshot_bytes = state_at(&log, LAST).encode().len() as u64;
+        let snapshot_bytes = snapshot_at(&log, LAST).encode().len() as u64;
         disk.set_quota(Some(disk.used_bytes() + snapshot_bytes));
         log.run_snapshot_jobs().unwrap();
         assert_eq!(log.segments(), segments[3..]);
     }
 
     #[test]
-    fn few_snapshots_wait_for_a_slow_disk_and_the_newest_is_among_them() {
+    fn pending_snapshots_are_bounded_and_include_the_newest() {
         let disk = MemDisk::new();
-        let mut log = filled(&disk, 1);
+        let mut log = filled_log(&disk, 1);
         log.append(&entries(2..=400, 1)).unwrap();
         let boundaries: Vec<Index> = log.segments().iter().map(|segment| segment.last_index).collect();
-        assert!(boundaries.len() > 2 * SNAPSHOTS_WAITING_MAX);
-        boundaries.iter().for_each(|index| log.save_snapshot(&state_at(&log, index.0)).unwrap());
-        assert_eq!(log.snapshots.waiting().len(), SNAPSHOTS_WAITING_MAX);
+        assert!(boundaries.len() > 2 * PENDING_SNAPSHOTS_MAX);
+        boundaries.iter().for_each(|index| log.save_snapshot(&snapshot_at(&log, index.0)).unwrap());
+        assert_eq!(log.snapshots.pending().len(), PENDING_SNAPSHOTS_MAX);
         log.set_log_start(log.log_end()).unwrap();
         log.run_snapshot_jobs().unwrap();
         assert_eq!((log.first_index(), files(&disk).len()), (Index(401), 2), "the state and one snapshot");
@@ -249,7 +252,7 @@ mod tests {
     #[test]
     fn the_scenarios_above_kill_their_bugs() {
         let _planted = chronik_mutants::inject(chronik_mutants::Mutant::SegmentsGoFirst);
-        let outcome = std::panic::catch_unwind(no_power_cut_during_a_removal_costs_an_entry);
+        let outcome = std::panic::catch_unwind(power_failure_during_segment_removal_loses_no_entry);
         assert!(outcome.is_err(), "it survives");
     }
 }

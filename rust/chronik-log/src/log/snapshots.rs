@@ -3,78 +3,78 @@
 use super::dir::LogDir;
 use crate::Index;
 use crate::error::LogError;
-use crate::limits::SNAPSHOTS_WAITING_MAX;
-use crate::snapshot::{self, Snapshot, SnapshotMark, Writer};
+use crate::limits::PENDING_SNAPSHOTS_MAX;
+use crate::snapshot::{self, Snapshot, SnapshotMetadata, SnapshotWriter};
 
 /// Which snapshots are on the disk, and which wait for a job to store them.
 #[derive(Debug)]
 pub(super) struct Snapshots {
     /// Ascending.
-    marks: Vec<SnapshotMark>,
+    stored: Vec<SnapshotMetadata>,
     /// In the order in which they were taken.
-    waiting: Vec<Snapshot>,
+    pending: Vec<Snapshot>,
 }
 
 impl Snapshots {
-    pub(super) fn new(marks: Vec<SnapshotMark>) -> Snapshots {
-        Snapshots { marks, waiting: Vec::new() }
+    pub(super) fn new(stored: Vec<SnapshotMetadata>) -> Snapshots {
+        Snapshots { stored, pending: Vec::new() }
     }
 
     /// Whether that one is on the disk.
-    pub(super) fn has(&self, index: Index) -> bool {
-        self.marks.binary_search_by_key(&index, |mark| mark.index).is_ok()
+    pub(super) fn is_stored(&self, index: Index) -> bool {
+        self.stored.binary_search_by_key(&index, |metadata| metadata.index).is_ok()
     }
 
     /// Whether it is on the disk, or on its way there.
-    pub(super) fn is_taken(&self, index: Index) -> bool {
-        self.has(index) || self.waiting.iter().any(|snapshot| snapshot.index == index)
+    pub(super) fn is_stored_or_pending(&self, index: Index) -> bool {
+        self.is_stored(index) || self.pending.iter().any(|snapshot| snapshot.index == index)
     }
 
     pub(super) fn newest(&self) -> Option<Index> {
-        self.marks.last().map(|mark| mark.index)
+        self.stored.last().map(|metadata| metadata.index)
     }
 
-    pub(super) fn waiting(&self) -> &[Snapshot] {
-        &self.waiting
+    pub(super) fn pending(&self) -> &[Snapshot] {
+        &self.pending
     }
 
     /// Where the disk cannot keep up, the newest takes the place of the one before, whose segment then goes with the
     /// next.
-    pub(super) fn add_waiting(&mut self, snapshot: Snapshot) {
-        self.waiting.truncate(SNAPSHOTS_WAITING_MAX - 1);
-        self.waiting.push(snapshot);
+    pub(super) fn add_pending(&mut self, snapshot: Snapshot) {
+        self.pending.truncate(PENDING_SNAPSHOTS_MAX - 1);
+        self.pending.push(snapshot);
     }
 
     /// Records that a job has stored this snapshot. Returns false if it was on the disk already.
-    pub(super) fn note_stored(&mut self, mark: SnapshotMark) -> bool {
-        self.waiting.retain(|snapshot| snapshot.index != mark.index);
-        if self.has(mark.index) {
+    pub(super) fn mark_stored(&mut self, metadata: SnapshotMetadata) -> bool {
+        self.pending.retain(|snapshot| snapshot.index != metadata.index);
+        if self.is_stored(metadata.index) {
             return false;
         }
-        let at = self.marks.partition_point(|known| known.index < mark.index);
-        self.marks.insert(at, mark);
+        let at = self.stored.partition_point(|known| known.index < metadata.index);
+        self.stored.insert(at, metadata);
         true
     }
 
     /// Forgets the snapshot at `index` and returns the name of its file.
-    pub(super) fn forget(&mut self, index: Index) -> String {
-        self.marks.retain(|mark| mark.index != index);
+    pub(super) fn remove(&mut self, index: Index) -> String {
+        self.stored.retain(|metadata| metadata.index != index);
         snapshot::file_name(index)
     }
 
     /// Forgets those before the one at `index`; the names of their files.
-    pub(super) fn forget_before(&mut self, index: Index) -> Vec<String> {
-        self.waiting.retain(|snapshot| snapshot.index > index);
-        let count = self.marks.partition_point(|mark| mark.index < index);
-        self.marks.drain(..count).map(|mark| snapshot::file_name(mark.index)).collect()
+    pub(super) fn remove_before(&mut self, index: Index) -> Vec<String> {
+        self.pending.retain(|snapshot| snapshot.index > index);
+        let count = self.stored.partition_point(|metadata| metadata.index < index);
+        self.stored.drain(..count).map(|metadata| snapshot::file_name(metadata.index)).collect()
     }
 
     /// Removes all but this one, which is on the disk.
-    pub(super) fn replace_all(&mut self, by: SnapshotMark, dir: &mut LogDir) -> Result<(), LogError> {
-        self.waiting.clear();
-        let old = std::mem::replace(&mut self.marks, vec![by]);
-        let mut others = old.iter().filter(|mark| mark.index != by.index);
-        others.try_for_each(|mark| dir.remove(&snapshot::file_name(mark.index)))
+    pub(super) fn replace_all(&mut self, kept: SnapshotMetadata, dir: &mut LogDir) -> Result<(), LogError> {
+        self.pending.clear();
+        let old = std::mem::replace(&mut self.stored, vec![kept]);
+        let mut others = old.iter().filter(|metadata| metadata.index != kept.index);
+        others.try_for_each(|metadata| dir.remove(&snapshot::file_name(metadata.index)))
     }
 }
 
@@ -84,7 +84,7 @@ pub(super) fn load(index: Index, dir: &LogDir) -> Result<Snapshot, LogError> {
 
 /// Writes a snapshot, durably.
 pub(super) fn store(snapshot: &Snapshot, dir: &mut LogDir) -> Result<(), LogError> {
-    let stored = snapshot::store(&**dir.disk(), dir.name(), snapshot, Writer::Log);
+    let stored = snapshot::store(&**dir.disk(), dir.name(), snapshot, SnapshotWriter::Log);
     dir.poison_unless_transient(stored)?;
     dir.mark_synced();
     Ok(())

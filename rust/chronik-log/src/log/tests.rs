@@ -33,7 +33,7 @@ fn offset_of(index: u64) -> Offset {
     Offset(i64::try_from(index.saturating_sub(2)).unwrap() * 3)
 }
 
-pub(super) fn filled(disk: &MemDisk, last: u64) -> PartitionLog {
+pub(super) fn filled_log(disk: &MemDisk, last: u64) -> PartitionLog {
     let mut log = open(disk).unwrap();
     for index in 1..=last {
         log.append(&entries(index..=index, 1)).unwrap();
@@ -43,7 +43,7 @@ pub(super) fn filled(disk: &MemDisk, last: u64) -> PartitionLog {
     log
 }
 
-pub(super) fn state_at(log: &PartitionLog, index: u64) -> Snapshot {
+pub(super) fn snapshot_at(log: &PartitionLog, index: u64) -> Snapshot {
     Snapshot {
         index: Index(index),
         term: log.term(Index(index)).unwrap(),
@@ -56,9 +56,9 @@ pub(super) fn state_at(log: &PartitionLog, index: u64) -> Snapshot {
 }
 
 #[test]
-fn what_was_appended_is_read_by_index_and_by_offset() {
+fn appended_entries_are_readable_by_index_and_by_offset() {
     let disk = MemDisk::new();
-    let log = filled(&disk, 60);
+    let log = filled_log(&disk, 60);
     assert!(log.segments().len() > 3, "the log must have rolled");
     assert!(log.tail_bytes() < 1000, "most reads must be cold");
     let expected: Vec<Entry> = log.entries(Index(1), Index(61), u64::MAX).unwrap();
@@ -81,9 +81,9 @@ fn what_was_appended_is_read_by_index_and_by_offset() {
 }
 
 #[test]
-fn a_read_stops_at_its_bounds() {
+fn read_respects_offset_and_size_limits() {
     let disk = MemDisk::new();
-    let log = filled(&disk, 60);
+    let log = filled_log(&disk, 60);
     let batch = entries(2..=2, 1)[0].data.len();
     for from in [0, 3, 90, 165] {
         let all = log.read(Offset(from), log.log_end(), usize::MAX, false).unwrap();
@@ -151,20 +151,20 @@ fn a_conflicting_suffix_is_replaced() {
 #[test]
 #[should_panic(expected = "replaces committed ones")]
 fn committed_entries_are_never_replaced() {
-    let mut log = filled(&MemDisk::new(), 10);
+    let mut log = filled_log(&MemDisk::new(), 10);
     let _ = log.append(&entries(10..=10, 2));
 }
 
 #[test]
 #[should_panic(expected = "leaves a gap")]
 fn a_gap_is_never_written() {
-    let mut log = filled(&MemDisk::new(), 10);
+    let mut log = filled_log(&MemDisk::new(), 10);
     let _ = log.append(&entries(12..=12, 2));
 }
 
 #[test]
-fn an_invalid_batch_is_refused_and_changes_nothing() {
-    let mut log = filled(&MemDisk::new(), 10);
+fn invalid_batch_is_rejected_and_leaves_the_log_unchanged() {
+    let mut log = filled_log(&MemDisk::new(), 10);
     let mut wrong = batch_entry(11, 1, 0, 1, b"wrong offset");
     for data in [wrong.data.clone(), Bytes::from_static(b"no batch")] {
         wrong = Entry::new(Index(11), Term(1), crate::EntryKind::Batch, data);
@@ -175,23 +175,23 @@ fn an_invalid_batch_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn synced_entries_and_votes_survive_a_power_cut_and_others_do_not() {
+fn only_synced_entries_and_votes_survive_power_failure() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 30);
+    let mut log = filled_log(&disk, 30);
     log.append(&entries(31..=40, 1)).unwrap();
     log.set_hard_state(HardState { term: Term(9), vote: 3, commit: Index(30) }, true).unwrap();
-    assert!(log.dirty() && disk.unsynced_bytes() > 0);
+    assert!(log.is_dirty() && disk.unsynced_bytes() > 0);
     disk.crash(UnsyncedPolicy::Drop);
     let log = open(&disk).unwrap();
     assert_eq!(log.last_index(), Index(30));
     assert_eq!(log.hard_state(), HardState { term: Term(1), vote: 1, commit: Index(30) });
-    assert!(!log.dirty());
+    assert!(!log.is_dirty());
 }
 
 #[test]
-fn a_killed_process_loses_nothing_and_what_it_wrote_is_synced_on_opening() {
+fn unsynced_entries_of_killed_process_are_recovered_and_synced() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 30);
+    let mut log = filled_log(&disk, 30);
     log.append(&entries(31..=40, 1)).unwrap();
     disk.kill();
     assert!(
@@ -204,7 +204,7 @@ fn a_killed_process_loses_nothing_and_what_it_wrote_is_synced_on_opening() {
 }
 
 #[test]
-fn names_are_lost_without_a_directory_sync() {
+fn new_files_are_lost_without_a_directory_sync() {
     let disk = MemDisk::new();
     let mut log = open(&disk).unwrap();
     log.append(&entries(1..=3, 1)).unwrap();
@@ -226,10 +226,10 @@ fn an_empty_log_writes_nothing() {
 }
 
 #[test]
-fn a_full_disk_refuses_the_append_and_recovers_by_itself() {
+fn append_fails_on_full_disk_and_succeeds_once_space_is_free() {
     for free_bytes in (0..4000).step_by(37) {
         let disk = MemDisk::new();
-        let mut log = filled(&disk, 10);
+        let mut log = filled_log(&disk, 10);
         disk.set_quota(Some(disk.used_bytes() + free_bytes));
         let used = disk.used_bytes();
         match log.append(&entries(11..=40, 1)) {
@@ -248,9 +248,9 @@ fn a_full_disk_refuses_the_append_and_recovers_by_itself() {
 }
 
 #[test]
-fn a_failed_sync_poisons_the_log_until_it_is_opened_anew() {
+fn failed_sync_poisons_the_log_until_it_is_reopened() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 10);
+    let mut log = filled_log(&disk, 10);
     disk.fail_next_syncs(1);
     log.append(&entries(11..=11, 1)).unwrap();
     assert!(log.sync_now().is_err());
@@ -263,15 +263,15 @@ fn a_failed_sync_poisons_the_log_until_it_is_opened_anew() {
 }
 
 #[test]
-fn a_batch_synced_on_another_thread_covers_what_was_written_before_it() {
+fn sync_batch_on_another_thread_covers_all_earlier_writes() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 10);
+    let mut log = filled_log(&disk, 10);
     log.append(&entries(11..=30, 1)).unwrap();
     let batch = log.take_sync().unwrap();
     assert!(batch.file_count() > 1, "the append must have crossed segments");
-    assert!(!log.dirty());
+    assert!(!log.is_dirty());
     log.append(&entries(31..=31, 1)).unwrap();
-    assert!(log.dirty());
+    assert!(log.is_dirty());
     let done = std::thread::spawn(move || batch.sync()).join().unwrap().unwrap();
     log.on_synced(done);
     disk.crash(UnsyncedPolicy::Drop);
@@ -279,9 +279,9 @@ fn a_batch_synced_on_another_thread_covers_what_was_written_before_it() {
 }
 
 #[test]
-fn segments_begun_after_the_first_sync_survive_a_power_cut() {
+fn segments_created_after_the_first_sync_survive_power_failure() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 10);
+    let mut log = filled_log(&disk, 10);
     log.append(&entries(11..=60, 1)).unwrap();
     log.sync_now().unwrap();
     disk.crash(UnsyncedPolicy::Drop);
@@ -289,8 +289,8 @@ fn segments_begun_after_the_first_sync_survive_a_power_cut() {
 }
 
 #[test]
-fn terms_follow_a_suffix_that_is_replaced_twice() {
-    let mut log = filled(&MemDisk::new(), 1);
+fn terms_are_correct_after_a_suffix_is_replaced_twice() {
+    let mut log = filled_log(&MemDisk::new(), 1);
     log.append(&entries(2..=40, 1)).unwrap();
     log.append(&entries(20..=21, 3)).unwrap();
     log.append(&entries(19..=22, 5)).unwrap();
@@ -299,10 +299,10 @@ fn terms_follow_a_suffix_that_is_replaced_twice() {
 }
 
 #[test]
-fn a_sync_proves_nothing_that_was_written_after_a_truncation() {
+fn sync_started_before_truncation_does_not_mark_new_entries_synced() {
     for seed in 0..200 {
         let disk = MemDisk::new();
-        let mut log = filled(&disk, 10);
+        let mut log = filled_log(&disk, 10);
         log.append(&entries(11..=40, 1)).unwrap();
         let batch = log.take_sync().unwrap();
         log.append(&entries(30..=45, 3)).unwrap();
@@ -316,9 +316,9 @@ fn a_sync_proves_nothing_that_was_written_after_a_truncation() {
 }
 
 #[test]
-fn a_flipped_bit_in_a_synced_entry_is_never_cut_away() {
+fn flipped_bit_in_synced_data_is_an_error_and_never_truncated() {
     let disk = MemDisk::new();
-    drop(filled(&disk, 30));
+    drop(filled_log(&disk, 30));
     drop(open(&disk).unwrap());
     for name in crate::Disk::list(&disk, DIR).unwrap() {
         for byte in 0..disk.file_bytes(DIR, &name).unwrap() {
@@ -336,20 +336,20 @@ fn a_flipped_bit_in_a_synced_entry_is_never_cut_away() {
 }
 
 #[test]
-fn a_bit_that_flips_under_an_open_log_is_found_by_the_read() {
+fn read_detects_a_bit_flipped_while_the_log_is_open() {
     let disk = MemDisk::new();
-    let log = filled(&disk, 30);
+    let log = filled_log(&disk, 30);
     let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
-    let whole = log.read(Offset(0), Offset(3), 1, true).unwrap();
+    let intact = log.read(Offset(0), Offset(3), 1, true).unwrap();
     // Past the segment header, the no-op's header and the batch entry's header.
     disk.flip_bit(DIR, name, 48 + 64 + 64 + 70, 0);
     let corrupted = log.read(Offset(0), Offset(3), 1, true);
-    assert!(matches!(corrupted, Err(LogError::Corrupt { .. })), "{whole:?} became {corrupted:?}");
+    assert!(matches!(corrupted, Err(LogError::Corrupt { .. })), "{intact:?} became {corrupted:?}");
     assert!(matches!(log.entries(Index(2), Index(3), 9), Err(LogError::Corrupt { .. })));
 }
 
 #[test]
-fn every_cut_of_an_unsynced_tail_recovers_to_a_prefix() {
+fn torn_tail_is_truncated_at_any_position_but_garbage_is_corruption() {
     let disk = MemDisk::new();
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::default()).unwrap();
     log.append(&entries(1..=5, 1)).unwrap();
@@ -357,10 +357,10 @@ fn every_cut_of_an_unsynced_tail_recovers_to_a_prefix() {
     let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
     let synced = disk.file_bytes(DIR, name).unwrap();
     log.append(&entries(6..=8, 1)).unwrap();
-    let whole = disk.file_bytes(DIR, name).unwrap();
+    let full_length = disk.file_bytes(DIR, name).unwrap();
     let file = crate::Disk::open(&disk, DIR, name).unwrap();
-    let bytes = file.read_at(0, usize::try_from(whole).unwrap(), 0).unwrap();
-    let each = (whole - synced) / 3;
+    let bytes = file.read_at(0, usize::try_from(full_length).unwrap(), 0).unwrap();
+    let entry_bytes = (full_length - synced) / 3;
     let reopen = |content: Bytes| {
         file.truncate(0).unwrap();
         file.append(&[content]).unwrap();
@@ -369,11 +369,11 @@ fn every_cut_of_an_unsynced_tail_recovers_to_a_prefix() {
         crate::Disk::open(&disk, DIR, "state").unwrap().truncate(0).unwrap();
         opened.map(|log| log.last_index())
     };
-    for cut in synced..=whole {
-        let last = Index(5 + (cut - synced) / each);
+    for cut in synced..=full_length {
+        let last = Index(5 + (cut - synced) / entry_bytes);
         let prefix = bytes.slice(..usize::try_from(cut).unwrap());
         assert_eq!(reopen(prefix.clone()).unwrap(), last, "cut at {cut}");
-        let lost = usize::try_from(whole - cut).unwrap();
+        let lost = usize::try_from(full_length - cut).unwrap();
         if cut % crate::limits::SECTOR_BYTES == 0 || cut == synced {
             let zeros = Bytes::from([&prefix[..], &vec![0; lost]].concat());
             assert_eq!(reopen(zeros).unwrap(), last, "zeros from {cut} on");
@@ -386,9 +386,9 @@ fn every_cut_of_an_unsynced_tail_recovers_to_a_prefix() {
 }
 
 #[test]
-fn a_synced_log_that_lost_its_end_is_refused() {
+fn open_fails_when_synced_entries_are_missing_at_the_end() {
     let disk = MemDisk::new();
-    drop(filled(&disk, 30));
+    drop(filled_log(&disk, 30));
     drop(open(&disk).unwrap());
     let names = crate::Disk::list(&disk, DIR).unwrap();
     let last = names.iter().rfind(|name| name.ends_with(".log")).unwrap();
@@ -400,9 +400,9 @@ fn a_synced_log_that_lost_its_end_is_refused() {
 }
 
 #[test]
-fn a_log_without_its_state_file_is_refused() {
+fn open_fails_without_the_state_file() {
     let disk = MemDisk::new();
-    drop(filled(&disk, 3));
+    drop(filled_log(&disk, 3));
     crate::Disk::remove(&disk, DIR, "state").unwrap();
     assert!(matches!(open(&disk), Err(LogError::Corrupt { .. })));
 }
@@ -410,7 +410,7 @@ fn a_log_without_its_state_file_is_refused() {
 #[test]
 fn retention_drops_whole_segments_once_their_boundary_has_a_snapshot() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 40);
+    let mut log = filled_log(&disk, 40);
     let segments = log.segments();
     let target = segments[2].end_offset;
     let now_ms = segments[2].max_timestamp_ms.unwrap() + 101;
@@ -428,7 +428,7 @@ fn retention_drops_whole_segments_once_their_boundary_has_a_snapshot() {
     assert_eq!(log.drop_segments_below_log_start().unwrap(), 0, "no snapshot, no drop");
     let boundary = log.next_snapshot_boundary(segments[1].last_index).unwrap();
     assert_eq!(boundary, segments[1].last_index);
-    log.save_snapshot(&state_at(&log, boundary.0)).unwrap();
+    log.save_snapshot(&snapshot_at(&log, boundary.0)).unwrap();
     assert_eq!(log.next_snapshot_boundary(boundary), Some(segments[2].last_index));
     log.run_snapshot_jobs().unwrap();
     assert_eq!(log.segments(), segments[2..]);
@@ -461,7 +461,7 @@ fn an_expired_active_segment_is_closed_and_dropped() {
     assert_eq!(log.next_snapshot_boundary(Index(10)), None);
     assert_eq!(log.drop_segments_below_log_start().unwrap(), 0);
     assert_eq!(log.next_snapshot_boundary(Index(10)), Some(Index(10)));
-    log.save_snapshot(&state_at(&log, 10)).unwrap();
+    log.save_snapshot(&snapshot_at(&log, 10)).unwrap();
     log.run_snapshot_jobs().unwrap();
     assert_eq!((log.size_bytes(), log.first_index(), log.last_index()), (0, Index(11), Index(10)));
     assert_eq!(log.retention_candidate(i64::MAX, Some(0), Some(0), log.log_end()), None);
@@ -473,9 +473,9 @@ fn an_expired_active_segment_is_closed_and_dropped() {
 }
 
 #[test]
-fn an_installed_snapshot_replaces_the_log_and_survives_a_power_cut() {
+fn installed_snapshot_replaces_the_log_and_survives_power_failure() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 20);
+    let mut log = filled_log(&disk, 20);
     let snapshot = Snapshot {
         index: Index(500),
         term: Term(4),
@@ -504,7 +504,7 @@ fn an_installed_snapshot_replaces_the_log_and_survives_a_power_cut() {
 #[test]
 fn timestamps_and_epochs_are_looked_up_among_visible_batches() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 30);
+    let mut log = filled_log(&disk, 30);
     log.append(&[noop(31, 5)]).unwrap();
     log.append(&[batch_entry(32, 5, log.log_end().0, 1, b"x")]).unwrap();
     let end = log.log_end();
@@ -537,7 +537,7 @@ fn timestamps_and_epochs_are_looked_up_among_visible_batches() {
 }
 
 #[test]
-fn times_in_no_order_are_found_in_many_segments() {
+fn timestamp_lookup_handles_unordered_timestamps_across_segments() {
     let disk = MemDisk::new();
     let mut log = open(&disk).unwrap();
     // Later batches are mostly newer, and now and then far older or newer than their neighbours.
@@ -568,13 +568,13 @@ fn times_in_no_order_are_found_in_many_segments() {
 }
 
 #[test]
-fn without_fsync_nothing_is_dirty_and_damage_in_the_middle_is_still_found() {
+fn without_fsync_log_is_never_dirty_and_corruption_is_still_detected() {
     let disk = MemDisk::new();
     let config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)).unwrap();
     log.append(&entries(1..=5, 1)).unwrap();
     log.set_hard_state(HardState { term: Term(1), vote: 1, commit: Index(5) }, true).unwrap();
-    assert!(!log.dirty() && log.take_sync().is_none());
+    assert!(!log.is_dirty() && log.take_sync().is_none());
     assert_eq!(disk.sync_count(), 0);
     let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
     let position = 48 + 64 + 64 + 30;
@@ -589,9 +589,9 @@ fn without_fsync_nothing_is_dirty_and_damage_in_the_middle_is_still_found() {
 }
 
 #[test]
-fn what_a_failed_sync_forgot_is_written_again_when_the_process_restarts() {
+fn entries_of_a_failed_sync_are_rewritten_on_restart() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 10);
+    let mut log = filled_log(&disk, 10);
     log.append(&entries(11..=24, 1)).unwrap();
     disk.fail_next_syncs(3);
     assert!(log.sync_now().is_err());
@@ -608,14 +608,14 @@ fn what_a_failed_sync_forgot_is_written_again_when_the_process_restarts() {
 #[test]
 fn a_log_is_destroyed_with_its_directory() {
     let disk = MemDisk::new();
-    filled(&disk, 5).destroy().unwrap();
+    filled_log(&disk, 5).destroy().unwrap();
     disk.crash(UnsyncedPolicy::Drop);
     assert!(crate::Disk::list_dirs(&disk).unwrap().is_empty());
     assert_eq!(disk.used_bytes(), 0);
 }
 
 #[test]
-fn later_entries_prove_what_was_synced_when_the_state_file_does_not() {
+fn recovery_uses_synced_index_from_later_entry_headers() {
     for (corrupted, synced_before) in [(3, true), (5, true), (6, false)] {
         let disk = MemDisk::new();
         let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::default()).unwrap();
@@ -644,17 +644,18 @@ fn later_entries_prove_what_was_synced_when_the_state_file_does_not() {
 }
 
 #[test]
-fn what_was_written_without_fsync_never_counts_as_synced() {
+fn state_file_does_not_mark_entries_synced_without_fsync() {
     let disk = MemDisk::new();
-    let lax = Arc::new(LogConfig { segment_bytes: 1 << 10, fsync: false, ..LogConfig::default() });
-    let open_lax = || PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&lax)).unwrap();
-    let mut log = open_lax();
+    let no_fsync = Arc::new(LogConfig { segment_bytes: 1 << 10, fsync: false, ..LogConfig::default() });
+    let open_without_fsync =
+        || PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&no_fsync)).unwrap();
+    let mut log = open_without_fsync();
     let mut sizes = vec![0];
     for index in 1..=30 {
         log.append(&entries(index..=index, 1)).unwrap();
         sizes.push(log.segments().last().unwrap().size_bytes);
     }
-    let mut log = open_lax();
+    let mut log = open_without_fsync();
     log.set_hard_state(HardState { term: Term(2), vote: 2, commit: Index(30) }, true).unwrap();
 
     // The page cache lost the last two entries, and the state file it did not lose claims nothing about them.
@@ -662,7 +663,7 @@ fn what_was_written_without_fsync_never_counts_as_synced() {
     let last = names.iter().rfind(|name| name.ends_with(".log")).unwrap();
     assert!(sizes[28] < sizes[30], "the last entries must share a segment");
     crate::Disk::open(&disk, DIR, last).unwrap().truncate(sizes[28]).unwrap();
-    assert_eq!(open_lax().last_index(), Index(28));
+    assert_eq!(open_without_fsync().last_index(), Index(28));
 
     // Opened with fsync, everything there becomes a promise.
     assert_eq!(open(&disk).unwrap().last_index(), Index(28));
@@ -671,11 +672,11 @@ fn what_was_written_without_fsync_never_counts_as_synced() {
 }
 
 #[test]
-fn a_log_whose_first_snapshot_is_gone_is_refused() {
+fn open_fails_without_the_snapshot_before_the_first_entry() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 40);
+    let mut log = filled_log(&disk, 40);
     let boundary = log.segments()[1].last_index;
-    log.save_snapshot(&state_at(&log, boundary.0)).unwrap();
+    log.save_snapshot(&snapshot_at(&log, boundary.0)).unwrap();
     log.run_snapshot_jobs().unwrap();
     log.set_log_start(log.segments()[2].end_offset).unwrap();
     assert_eq!(log.drop_segments_below_log_start().unwrap(), 2);
@@ -692,11 +693,11 @@ fn a_log_whose_first_snapshot_is_gone_is_refused() {
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
     let scenarios: [(Mutant, fn()); 5] = [
-        (Mutant::SegmentNamesNotSynced, segments_begun_after_the_first_sync_survive_a_power_cut),
-        (Mutant::TermsNotTruncated, terms_follow_a_suffix_that_is_replaced_twice),
+        (Mutant::SegmentNamesNotSynced, segments_created_after_the_first_sync_survive_power_failure),
+        (Mutant::TermsNotTruncated, terms_are_correct_after_a_suffix_is_replaced_twice),
         (Mutant::CacheNotTruncated, a_conflicting_suffix_is_replaced),
-        (Mutant::CorruptionTruncated, a_flipped_bit_in_a_synced_entry_is_never_cut_away),
-        (Mutant::PayloadsUnverified, a_bit_that_flips_under_an_open_log_is_found_by_the_read),
+        (Mutant::CorruptionTruncated, flipped_bit_in_synced_data_is_an_error_and_never_truncated),
+        (Mutant::PayloadsUnverified, read_detects_a_bit_flipped_while_the_log_is_open),
     ];
     for (mutant, scenario) in scenarios {
         let planted = chronik_mutants::inject(mutant);
@@ -707,9 +708,9 @@ fn the_scenarios_above_kill_their_bugs() {
 }
 
 #[test]
-fn a_commit_index_is_promised_only_by_a_write_that_must_be_synced() {
+fn commit_index_is_marked_for_sync_only_with_must_sync() {
     let disk = MemDisk::new();
-    let mut log = filled(&disk, 10);
+    let mut log = filled_log(&disk, 10);
     log.append(&entries(11..=12, 1)).unwrap();
     // These entries begin a segment, and the sync that records it includes the state file.
     log.sync_now().unwrap();
@@ -722,27 +723,27 @@ fn a_commit_index_is_promised_only_by_a_write_that_must_be_synced() {
 }
 
 /// A log whose state file says that all of it is synced, as a replica at rest leaves it.
-fn at_rest(disk: &MemDisk) -> PartitionLog {
-    let mut log = filled(disk, 10);
+fn fully_synced_log(disk: &MemDisk) -> PartitionLog {
+    let mut log = filled_log(disk, 10);
     log.set_hard_state(log.hard_state(), true).unwrap();
     log.sync_now().unwrap();
     log
 }
 
 #[test]
-fn a_log_that_was_at_rest_opens_without_a_sync() {
+fn fully_synced_log_opens_without_a_sync() {
     let disk = MemDisk::new();
-    drop(at_rest(&disk));
+    drop(fully_synced_log(&disk));
     let before = disk.sync_count();
     let log = open(&disk).unwrap();
-    assert_eq!((log.last_index(), log.dirty(), disk.sync_count()), (Index(10), false, before));
+    assert_eq!((log.last_index(), log.is_dirty(), disk.sync_count()), (Index(10), false, before));
 }
 
 #[test]
 fn a_vote_in_a_term_without_an_entry_is_synced_again_after_a_kill() {
     let disk = MemDisk::new();
     let voted = HardState { term: Term(2), vote: 3, commit: Index(10) };
-    at_rest(&disk).set_hard_state(voted, true).unwrap();
+    fully_synced_log(&disk).set_hard_state(voted, true).unwrap();
     disk.kill();
     open(&disk).unwrap().sync_now().unwrap();
     disk.crash(UnsyncedPolicy::Drop);

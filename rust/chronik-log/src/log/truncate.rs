@@ -21,15 +21,15 @@ impl PartitionLog {
             self.dir()
         );
         let end_offset = self.offset_after_index(last)?;
-        self.segments.open_what_is_cut(index, &mut self.dir)?;
+        self.segments.prepare_truncation(index, &mut self.dir)?;
         let lowered = self.state.lower_last_segment(last, &mut self.dir)?;
-        let known = self.state.get();
-        if lowered || known.synced_through > last || known.hard.commit > last {
-            let mut state = LogState { synced_through: known.synced_through.min(last), ..known };
+        let current = self.state.get();
+        if lowered || current.synced_through > last || current.hard.commit > last {
+            let mut state = LogState { synced_through: current.synced_through.min(last), ..current };
             state.hard.commit = state.hard.commit.min(last);
             if self.config.fsync { self.write_state_durably(state)? } else { self.write_state(state)? }
         }
-        self.segments.cut_from(index, end_offset, &mut self.dir, &self.config)?;
+        self.segments.truncate_from(index, end_offset, &mut self.dir, &self.config)?;
         if !is_injected(Mutant::CacheNotTruncated) {
             self.tail.truncate_from(index);
         }
@@ -42,11 +42,11 @@ impl PartitionLog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{entries, filled, open};
+    use super::super::tests::{entries, filled_log, open};
     use crate::{Index, LogError, MemDisk};
 
     #[test]
-    fn what_a_missing_descriptor_prevents_changes_nothing_and_can_be_tried_again() {
+    fn append_without_free_file_descriptor_changes_nothing_and_is_retriable() {
         let disk = MemDisk::new();
         let mut log = open(&disk).unwrap();
         disk.limit_open_files(Some(0));
@@ -56,17 +56,17 @@ mod tests {
         log.append(&entries(1..=2, 1)).unwrap();
 
         let disk = MemDisk::new();
-        let mut log = filled(&disk, 1);
+        let mut log = filled_log(&disk, 1);
         log.append(&entries(2..=60, 1)).unwrap();
         log.sync_now().unwrap();
         log.clear_tail();
-        let at = log.segments()[log.segments().len() / 2].first_index;
+        let segment_start = log.segments()[log.segments().len() / 2].first_index;
         disk.limit_open_files(Some(0));
-        let replaced = log.append(&entries(at.0 + 1..=at.0 + 2, 4));
+        let replaced = log.append(&entries(segment_start.0 + 1..=segment_start.0 + 2, 4));
         assert!(replaced.as_ref().is_err_and(LogError::is_transient), "{replaced:?}");
         assert_eq!(log.last_index(), Index(60));
         disk.limit_open_files(None);
-        log.append(&entries(at.0 + 1..=at.0 + 2, 4)).unwrap();
-        assert_eq!(log.last_index(), Index(at.0 + 2));
+        log.append(&entries(segment_start.0 + 1..=segment_start.0 + 2, 4)).unwrap();
+        assert_eq!(log.last_index(), Index(segment_start.0 + 2));
     }
 }

@@ -83,9 +83,9 @@ impl NodeDisk {
     ///
     /// # Errors
     /// It is a folder of files.
-    pub(crate) fn load(&self, image: &DiskImage) -> Result<(), ClusterError> {
+    pub(crate) fn restore(&self, image: &DiskImage) -> Result<(), ClusterError> {
         match self {
-            NodeDisk::Memory(disk) => disk.load(image),
+            NodeDisk::Memory(disk) => disk.restore(image),
             NodeDisk::Files { .. } => return Err(ClusterError::NotInMemory),
         }
         Ok(())

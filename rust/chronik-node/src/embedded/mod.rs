@@ -92,7 +92,7 @@ impl std::fmt::Debug for Cluster {
 impl Cluster {
     /// Starts a cluster. Returns when every node knows every node and the controller, and accepts clients.
     pub fn start(mut options: ClusterOptions) -> Result<Cluster, ClusterError> {
-        options.check()?;
+        options.validate()?;
         if let Some(snapshot) = options.snapshot.clone() {
             snapshot.fill_in(&mut options);
         }

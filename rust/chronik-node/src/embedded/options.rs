@@ -160,7 +160,7 @@ impl ClusterOptions {
             .collect()
     }
 
-    pub(crate) fn check(&self) -> Result<(), ClusterError> {
+    pub(crate) fn validate(&self) -> Result<(), ClusterError> {
         let invalid = |text: String| Err(ClusterError::InvalidOption(text));
         if !(1..=limits::NODES_MAX).contains(&self.nodes) {
             return invalid(format!(
@@ -190,7 +190,7 @@ impl ClusterOptions {
             }
         }
         self.check_listeners()?;
-        self.profile.check().map_err(|error| ClusterError::InvalidOption(error.to_string()))
+        self.profile.validate().map_err(|error| ClusterError::InvalidOption(error.to_string()))
     }
 
     /// The port of a listener counts up from the first node's: two listeners need room between them for all nodes.

@@ -140,7 +140,7 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, FormatError> {
         put_text(&mut out, &image.rack);
         out.put_i8(image.ran.into());
         let disk = MemDisk::new();
-        disk.load(&image.disk);
+        disk.restore(&image.disk);
         for dir in disk.list_dirs()? {
             for name in disk.list(&dir)? {
                 // An empty file has one empty block.

@@ -84,7 +84,7 @@ impl Snapshot {
     /// Puts a node that is down back to it. Whether it ran then.
     pub(super) fn load(&self, record: &NodeRecord) -> Result<bool, ClusterError> {
         let Some(image) = self.nodes.get(&record.node()) else { return Ok(false) };
-        record.disk.load(&image.disk)?;
+        record.disk.restore(&image.disk)?;
         record.log_info("put back to an earlier state");
         Ok(image.ran)
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use chronik_log::{Disk, LogError, Members, NodeIdentity, StoredLevels};
+use chronik_log::{Disk, InitialMembers, LogError, NodeIdentity, StoredLevels};
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -72,7 +72,7 @@ fn discover_cluster(
     options: &NodeOptions,
     own_address: String,
     security: &PeerSecurity,
-) -> Result<(Members, BTreeMap<NodeId, String>), NodeError> {
+) -> Result<(InitialMembers, BTreeMap<NodeId, String>), NodeError> {
     let runtime = runtime()?;
     let own = admin_handshake(options.node, &options.cluster_name, own_address);
     let begun = Instant::now();

@@ -78,7 +78,7 @@ impl NodeServer {
     /// Starts the node. Returns when it accepts clients; opening its logs and finding its peers may take longer
     /// ([`NodeServer::wait_ready`]).
     pub fn start(options: NodeOptions) -> Result<NodeServer, NodeError> {
-        options.check()?;
+        options.validate()?;
         // Raises the limit of descriptors before logs are opened.
         let admission = Admission::new(Clients::Elsewhere, options.data_dir.is_some());
         let (config, warnings) =

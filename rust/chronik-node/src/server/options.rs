@@ -85,7 +85,7 @@ impl NodeOptions {
         }
     }
 
-    pub(super) fn check(&self) -> Result<(), NodeError> {
+    pub(super) fn validate(&self) -> Result<(), NodeError> {
         let invalid = |text: String| Err(NodeError::InvalidOption(text));
         if self.node.0 < 0 {
             return invalid(format!("invalid node id {}; expected 0 or greater", self.node));
@@ -109,6 +109,6 @@ impl NodeOptions {
                 limits::SHARDS_MAX
             ));
         }
-        self.profile.check().map_err(|error| NodeError::InvalidOption(error.to_string()))
+        self.profile.validate().map_err(|error| NodeError::InvalidOption(error.to_string()))
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::limits;
 
-/// Kafka's default of `log.retention.check.interval.ms`. Tests write records with old timestamps; they must not vanish
+/// Kafka's default of `log.retention.validate.interval.ms`. Tests write records with old timestamps; they must not vanish
 /// sooner than with Kafka.
 const RETENTION_CHECK_MS: u64 = 300_000;
 
@@ -67,7 +67,7 @@ impl Profile {
     }
 
     /// Checks the products, in milliseconds: timeouts given in ticks have become elections after 50 ms before.
-    pub fn check(&self) -> Result<(), ProfileError> {
+    pub fn validate(&self) -> Result<(), ProfileError> {
         let election_ms = self.tick_ms * self.election_ticks as u64;
         let heartbeat_ms = self.tick_ms * self.heartbeat_ticks as u64;
         if self.tick_ms == 0
@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn both_profiles_keep_their_promise() {
         for (profile, failover_ms) in [(Profile::TEST, 500), (Profile::SERVER, 2_000)] {
-            assert_eq!(profile.check(), Ok(()));
+            assert_eq!(profile.validate(), Ok(()));
             let election_ms = profile.tick_ms * profile.election_ticks as u64;
             assert!(2 * election_ms <= failover_ms, "an election alone may take {} ms", 2 * election_ms);
         }
@@ -143,10 +143,10 @@ mod tests {
     #[test]
     fn ticks_taken_for_milliseconds_are_refused() {
         let hasty = Profile { tick_ms: 5, ..Profile::TEST };
-        assert_eq!(hasty.check(), Err(ProfileError::Election { election_ms: 75 }));
+        assert_eq!(hasty.validate(), Err(ProfileError::Election { election_ms: 75 }));
         let deaf = Profile { heartbeat_ticks: 8, ..Profile::TEST };
-        assert!(matches!(deaf.check(), Err(ProfileError::Heartbeat { .. })));
+        assert!(matches!(deaf.validate(), Err(ProfileError::Heartbeat { .. })));
         let slow_peer_heartbeat = Profile { peer_heartbeat_ms: 100, ..Profile::TEST };
-        assert!(matches!(slow_peer_heartbeat.check(), Err(ProfileError::PeerHeartbeat { .. })));
+        assert!(matches!(slow_peer_heartbeat.validate(), Err(ProfileError::PeerHeartbeat { .. })));
     }
 }

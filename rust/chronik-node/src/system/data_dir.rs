@@ -51,7 +51,7 @@ impl Drop for FolderLock {
 pub(crate) fn open_data_dir(folder: &Path) -> Result<(Arc<dyn Disk>, FolderLock), NodeError> {
     let failed = |problem: String| NodeError::DataDirectory { path: folder.display().to_string(), problem };
     let failed_at = |action: &'static str, path: &Path, source: io::Error| {
-        failed(DiskError::of_system(action, path, source).to_string())
+        failed(DiskError::from_io(action, path, source).to_string())
     };
     // Before anything is written. Other errors of the identity are reported when the node opens it.
     if let Err(error @ LogError::UnsupportedLevel { .. }) = read_levels(&ReadOnlyDisk::new(folder)) {
@@ -63,7 +63,7 @@ pub(crate) fn open_data_dir(folder: &Path) -> Result<(Arc<dyn Disk>, FolderLock)
         }
         _ => failed_at("create", folder, source),
     })?;
-    let claim = FolderClaim::of(folder).map_err(|source| failed_at("open", folder, source))?;
+    let claim = FolderClaim::new(folder).map_err(|source| failed_at("open", folder, source))?;
     let path = folder.join("lock");
     let lock = create_private_file(&path).map_err(|source| failed_at("write", &path, source))?;
     match rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive) {

@@ -75,7 +75,7 @@ pub(crate) struct FolderClaim(PathBuf);
 
 impl FolderClaim {
     /// Claims an existing folder, before anything in it is opened.
-    pub(crate) fn of(folder: &Path) -> io::Result<FolderClaim> {
+    pub(crate) fn new(folder: &Path) -> io::Result<FolderClaim> {
         // As the system names it: that is how a descriptor is asked for its file.
         let folder = folder.canonicalize()?;
         *claims().folders.entry(folder.clone()).or_default() += 1;
@@ -141,7 +141,7 @@ mod tests {
     fn files_belong_to_the_folder_they_are_in() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().canonicalize().unwrap();
-        let claim = FolderClaim::of(folder.path()).unwrap();
+        let claim = FolderClaim::new(folder.path()).unwrap();
         assert!(claims().has_file(&path.join("lock")));
         assert!(!claims().has_file(&path.with_extension("other")));
         drop(claim);

@@ -19,7 +19,7 @@ impl ColdRead {
 
     /// Waits for the disk. The host is to be told by [`Host::on_cold_read`] afterwards.
     pub fn run(&self) {
-        self.bytes.fetch(limits::COLD_READ_BYTES);
+        self.bytes.prefetch(limits::COLD_READ_BYTES);
     }
 
     /// The partition.

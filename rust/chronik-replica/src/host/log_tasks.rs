@@ -9,7 +9,7 @@ use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use chronik_log::compaction::{CompactionDone, CompactionJob, CompactionProgress};
-use chronik_log::{DiskError, LogError, SegmentJob, SegmentReport, SnapshotJob, SnapshotReport};
+use chronik_log::{DiskError, LogError, SegmentJob, SegmentJobReport, SnapshotJob, SnapshotJobReport};
 use chronik_wire::types::PartitionKey;
 
 use super::replicas::{Replicas, panic_text};
@@ -56,8 +56,8 @@ pub struct LogTaskReport {
 #[derive(Debug)]
 enum LogJobOutput {
     Compaction(CompactionDone),
-    Segment(SegmentReport),
-    Snapshot(SnapshotReport),
+    Segment(SegmentJobReport),
+    Snapshot(SnapshotJobReport),
 }
 
 impl LogTask {
@@ -83,7 +83,7 @@ impl LogTask {
     pub fn processed_bytes(&self) -> u64 {
         match &self.job {
             LogJob::Compaction(job) => job.processed_bytes(),
-            LogJob::Segment(job) => job.moved_bytes(),
+            LogJob::Segment(job) => job.io_bytes(),
             LogJob::Snapshot(_) => 0,
         }
     }

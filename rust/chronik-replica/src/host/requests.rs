@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use chronik_log::BatchAt;
+use chronik_log::FoundBatch;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionKey};
 use tokio::sync::oneshot;
 
@@ -216,7 +216,7 @@ impl Host {
         timestamp_ms: i64,
         from: Offset,
         up_to: Offset,
-    ) -> Result<Option<BatchAt>, ReadError> {
+    ) -> Result<Option<FoundBatch>, ReadError> {
         let found = self.replica_for_read(key)?.offset_for_timestamp(timestamp_ms, from, up_to);
         self.check_for_corruption(key, found)
     }
@@ -225,7 +225,11 @@ impl Host {
     ///
     /// # Errors
     /// Not hosted, stopped, or damaged bytes.
-    pub fn max_timestamp(&mut self, key: PartitionKey, up_to: Offset) -> Result<Option<BatchAt>, ReadError> {
+    pub fn max_timestamp(
+        &mut self,
+        key: PartitionKey,
+        up_to: Offset,
+    ) -> Result<Option<FoundBatch>, ReadError> {
         let found = self.replica_for_read(key)?.max_timestamp(up_to);
         self.check_for_corruption(key, found)
     }

@@ -1,6 +1,6 @@
 //! Room on the disk. What clients write ends while some is left, so that the cluster can still do what frees space.
 
-use chronik_log::{LogError, Shortage};
+use chronik_log::{DiskFullCause, LogError};
 use chronik_wire::types::PartitionKey;
 use raft::eraftpb::Entry;
 
@@ -89,7 +89,7 @@ impl DiskBudget {
         env: &Environment,
     ) -> bool {
         let bytes = data_bytes(entries);
-        matches!(error, LogError::DiskFull { shortage: Shortage::Space | Shortage::Quota, .. })
+        matches!(error, LogError::DiskFull { shortage: DiskFullCause::Space | DiskFullCause::Quota, .. })
             && self.may_use_reserved(bytes, entries.iter().all(is_housekeeping_entry), env)
             && env.disk.release_reserved(bytes as u64 + limits::RESERVE_RELEASE_OVERHEAD_BYTES)
     }

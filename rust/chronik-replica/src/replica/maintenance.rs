@@ -61,7 +61,7 @@ impl Replica {
         let producers = &self.state.producers;
         let clock_is_due = now_wall_ms.saturating_sub(producers.clock_ms()) >= interval_ms;
         if producers.len() > 0 && clock_is_due && !self.controls.is_producer_clock_pending(self.applied()) {
-            let may_expire = self.log().config().allows_age(self.settings.producer_expiry_ms, now_wall_ms);
+            let may_expire = self.log().config().can_reach_age(self.settings.producer_expiry_ms, now_wall_ms);
             let forget_before_ms = if may_expire { now_wall_ms.saturating_sub(expiry_ms) } else { 0 };
             self.propose_control(
                 Control::ProducerClock { now_ms: now_wall_ms, forget_before_ms },
@@ -148,7 +148,7 @@ impl Replica {
         let Some(mut rules) = self.settings.compaction.filter(|_| self.member.is_confirmed()) else {
             return self.is_cleanup_idle();
         };
-        if self.log().is_active_below(end) {
+        if self.log().active_segment_has_records_below(end) {
             match self.log().config().segment_ms {
                 _ if is_forced => self.member.log_mut().roll(),
                 Some(age_ms) => self.member.log_mut().roll_older_than(now_wall_ms, age_ms),

@@ -129,8 +129,8 @@ fn count_repairs(opened: &Result<PartitionLog, ReplicaError>, counters: &Replica
     match opened {
         Ok(log) => {
             let recovery = log.recovery();
-            counters.torn_tails_cut.add(u64::from(recovery.cut_bytes > 0));
-            counters.segments_unread.add(u64::from(recovery.unread_segments));
+            counters.torn_tails_cut.add(u64::from(recovery.truncated_bytes > 0));
+            counters.segments_unread.add(u64::from(recovery.skipped_segments));
             counters.index_files_refused.add(u64::from(recovery.rejected_index_files));
         }
         Err(ReplicaError::Log { source: LogError::Corrupt { .. }, .. }) => {

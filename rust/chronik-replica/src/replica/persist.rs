@@ -74,7 +74,7 @@ impl PendingReadies {
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> Result<(), LogError> {
-        if member.log().dirty() && env.config.sync != SyncMode::Inline {
+        if member.log().is_dirty() && env.config.sync != SyncMode::Inline {
             self.unsynced.push_back(UnsyncedReady { number: 0, needs_sync: true, messages: Vec::new() });
         }
         sync_or_schedule(member, env, queues)
@@ -101,21 +101,21 @@ impl PendingReadies {
             messages = kept;
         }
         // A log that never syncs (durability `os`) is never dirty: written is persisted there.
-        let mut needs_sync = ready.must_sync() && member.log().dirty();
+        let mut needs_sync = ready.must_sync() && member.log().is_dirty();
         if is_injected(Mutant::WrittenCountsAsPersisted) {
             needs_sync = false;
         }
         member.on_written(ready);
         self.unsynced.push_back(UnsyncedReady { number, needs_sync, messages });
         let inline = env.config.sync == SyncMode::Inline || installed.is_some();
-        if inline && member.log().dirty() {
+        if inline && member.log().is_dirty() {
             member.log_mut().sync_now().inspect_err(|_| env.counters.sync_failures.increment())?;
             env.counters.syncs.increment();
         }
         if inline || env.config.sync == SyncMode::Never {
             self.on_persisted(number, member, env, outbox);
         } else {
-            if member.log().dirty() {
+            if member.log().is_dirty() {
                 queues.unsynced.insert(member.key());
             }
             self.release_synced(member, env, outbox);
@@ -244,7 +244,7 @@ pub(super) fn sync_or_schedule(
     env: &Environment,
     queues: &mut WorkQueues,
 ) -> Result<(), LogError> {
-    if !member.log().dirty() {
+    if !member.log().is_dirty() {
         return Ok(());
     }
     if env.config.sync != SyncMode::Inline {

@@ -3,7 +3,7 @@
 //! Nothing here passes the read gate. The caller enters it first and then takes one view.
 
 use bytes::Bytes;
-use chronik_log::{BatchAt, Index, LogError, Term};
+use chronik_log::{FoundBatch, Index, LogError, Term};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::batch::{assert_readable, empty_marker_as_data};
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
@@ -157,13 +157,13 @@ impl Replica {
         timestamp_ms: i64,
         from: Offset,
         up_to: Offset,
-    ) -> Result<Option<BatchAt>, ReadError> {
+    ) -> Result<Option<FoundBatch>, ReadError> {
         self.require_running()?;
         let up_to = up_to.min(self.high_watermark);
         self.log().offset_for_timestamp(timestamp_ms, from, up_to).map_err(ReadError::Storage)
     }
 
-    pub(crate) fn max_timestamp(&self, up_to: Offset) -> Result<Option<BatchAt>, ReadError> {
+    pub(crate) fn max_timestamp(&self, up_to: Offset) -> Result<Option<FoundBatch>, ReadError> {
         self.require_running()?;
         self.log().max_timestamp(up_to.min(self.high_watermark)).map_err(ReadError::Storage)
     }

@@ -3,7 +3,7 @@
 
 use std::fmt::Display;
 
-use chronik_log::{Index, LogError, SegmentJob, SegmentReport};
+use chronik_log::{Index, LogError, SegmentJob, SegmentJobReport};
 use chronik_wire::level::Level;
 
 use super::Replica;
@@ -23,7 +23,7 @@ impl LastIndexSample {
     /// What was there when the log was opened is old enough.
     pub(super) fn at_open(member: &mut RaftMember, env: &Environment) -> LastIndexSample {
         let opened_at = member.log().last_index();
-        member.log_mut().rest_behind(opened_at);
+        member.log_mut().set_settled_through(opened_at);
         LastIndexSample { last_index: opened_at, since_ms: env.now_ms }
     }
 }
@@ -39,7 +39,7 @@ impl Replica {
                 &mut self.last_index_sample,
                 LastIndexSample { last_index, since_ms: env.now_ms },
             );
-            self.member.log_mut().rest_behind(previous.last_index);
+            self.member.log_mut().set_settled_through(previous.last_index);
             request_segment_job(&self.member, queues);
         }
     }
@@ -48,7 +48,7 @@ impl Replica {
     pub(crate) fn take_segment_job(&self, level: Level) -> Option<SegmentJob> {
         let mut job = self.log().begin_segment_job().filter(|_| !self.member.is_stopped())?;
         if job.needs_snapshot() && self.applied() > Index::ZERO {
-            job.store_state(self.snapshot(level));
+            job.set_snapshot(self.snapshot(level));
         }
         Some(job)
     }
@@ -60,13 +60,13 @@ impl Replica {
         if self.member.is_stopped() {
             return;
         }
-        self.member.log_mut().rest_behind(Index(u64::MAX));
+        self.member.log_mut().set_settled_through(Index(u64::MAX));
         while should_continue()
             && let Some(mut job) =
                 self.take_segment_job(shared.env.level).filter(|job| !job.is_verification())
         {
             let Some(report) = job.step(u64::MAX) else { return };
-            let is_done = report.is_done();
+            let is_done = report.is_ok();
             self.on_segment_job_done(report, shared);
             if !is_done {
                 return;
@@ -76,12 +76,12 @@ impl Replica {
     }
 
     /// A job ended. What it could not do for the time being is tried when the log rests again.
-    pub(crate) fn on_segment_job_done(&mut self, report: SegmentReport, shared: &mut Shared) {
+    pub(crate) fn on_segment_job_done(&mut self, report: SegmentJobReport, shared: &mut Shared) {
         let member = &mut self.member;
         if member.is_stopped() {
             return;
         }
-        let is_checked = report.is_checked();
+        let is_checked = report.is_verified();
         match member.log_mut().finish_segment_job(report) {
             Ok(()) => {
                 let counters = &shared.env.counters;
@@ -99,7 +99,7 @@ impl Replica {
 
     /// A reader met damage: if it lies in a closed segment, a job makes sure of it.
     pub(crate) fn recheck_segment(&mut self, file: &str, queues: &mut WorkQueues) {
-        if !self.member.is_stopped() && self.member.log_mut().recheck(file) {
+        if !self.member.is_stopped() && self.member.log_mut().schedule_verification(file) {
             queues.closed_segments.insert(self.key());
         }
     }

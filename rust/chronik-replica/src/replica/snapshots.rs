@@ -1,7 +1,7 @@
 //! Snapshots are stored, and the files of dropped segments removed, by a job that runs elsewhere (see
 //! `host/log_tasks`); with [`SyncMode::Inline`], at once.
 
-use chronik_log::{LogError, SnapshotJob, SnapshotReport};
+use chronik_log::{LogError, SnapshotJob, SnapshotJobReport};
 
 use super::Replica;
 use super::disk_budget::is_disk_full;
@@ -56,7 +56,7 @@ impl Replica {
     }
 
     /// The job ended. What it could not do for the time being is tried when the log is next looked at.
-    pub(crate) fn on_snapshot_job_done(&mut self, report: SnapshotReport, shared: &mut Shared) {
+    pub(crate) fn on_snapshot_job_done(&mut self, report: SnapshotJobReport, shared: &mut Shared) {
         let member = &mut self.member;
         if member.is_stopped() {
             return;

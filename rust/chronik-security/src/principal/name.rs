@@ -56,8 +56,8 @@ impl DistinguishedName {
 
     /// The name at the front of `der`; `None` if the encoding is invalid.
     pub fn from_der(der: &[u8]) -> Option<DistinguishedName> {
-        let mut rdns = Der(der).enter(SEQUENCE)?.all(|name| {
-            let attributes = name.enter(SET)?.all(|rdn| {
+        let mut rdns = Der(der).enter(SEQUENCE)?.read_all(|name| {
+            let attributes = name.enter(SET)?.read_all(|rdn| {
                 let mut attribute = rdn.enter(SEQUENCE)?;
                 let oid = dotted(attribute.enter(OBJECT_IDENTIFIER)?.0)?;
                 let (tag, value) = attribute.element()?;
@@ -159,7 +159,7 @@ impl<'a> Der<'a> {
         self.element().filter(|(tag, _)| *tag == expected).map(|(_, content)| Der(content))
     }
 
-    fn all<T>(mut self, read: impl Fn(&mut Der<'a>) -> Option<T>) -> Option<Vec<T>> {
+    fn read_all<T>(mut self, read: impl Fn(&mut Der<'a>) -> Option<T>) -> Option<Vec<T>> {
         std::iter::from_fn(|| (!self.0.is_empty()).then(|| read(&mut self))).collect()
     }
 }

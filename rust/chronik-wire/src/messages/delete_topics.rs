@@ -52,7 +52,7 @@ impl ErrorResponse for DeleteTopicsRequest {
             return Named::names(self.topic_names.iter());
         }
         let name = |topic: &DeleteTopicState| {
-            TopicName::of(topic.name.is_none(), topic.name.as_deref().unwrap_or_default(), topic.topic_id)
+            TopicName::new(topic.name.is_none(), topic.name.as_deref().unwrap_or_default(), topic.topic_id)
         };
         Named::Topics(self.topics.iter().map(name).collect())
     }

@@ -76,7 +76,7 @@ message! {
 impl ErrorResponse for OffsetCommitRequest {
     fn topics_named(&self, version: i16) -> Named {
         let name = |topic: &OffsetCommitRequestTopic| {
-            TopicName::of(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id)
+            TopicName::new(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id)
         };
         Named::Topics(self.topics.iter().map(name).collect())
     }

@@ -130,7 +130,7 @@ impl ErrorResponse for OffsetFetchRequest {
         for group in &self.groups {
             let Some(topics) = &group.topics else { return Named::AllTopics };
             let by_id = version >= COMMIT_BY_ID_FROM;
-            named.extend(topics.iter().map(|topic| TopicName::of(by_id, &topic.name, topic.topic_id)));
+            named.extend(topics.iter().map(|topic| TopicName::new(by_id, &topic.name, topic.topic_id)));
         }
         Named::Topics(named)
     }

@@ -26,7 +26,7 @@ enum Mutation {
     Insert { at: u16, bytes: Vec<u8> },
     Remove { at: u16, count: u8 },
     Repeat { at: u16, count: u8 },
-    Cut { at: u16 },
+    Truncate { at: u16 },
 }
 
 fn any_mutation() -> impl Strategy<Value = Mutation> {
@@ -51,7 +51,7 @@ fn any_mutation() -> impl Strategy<Value = Mutation> {
             .prop_map(|(at, bytes)| Mutation::Insert { at, bytes }),
         1 => (any::<u16>(), 1..32_u8).prop_map(|(at, count)| Mutation::Remove { at, count }),
         1 => (any::<u16>(), 1..32_u8).prop_map(|(at, count)| Mutation::Repeat { at, count }),
-        1 => any::<u16>().prop_map(|at| Mutation::Cut { at }),
+        1 => any::<u16>().prop_map(|at| Mutation::Truncate { at }),
     ]
 }
 
@@ -85,7 +85,7 @@ fn spoil(input: &mut Vec<u8>, mutation: &Mutation) {
             let repeated = input[at..end].to_vec();
             input.splice(at..at, repeated);
         }
-        Mutation::Cut { at } => input.truncate(position(*at, input.len())),
+        Mutation::Truncate { at } => input.truncate(position(*at, input.len())),
     }
 }
 

@@ -405,7 +405,7 @@ impl Simulation {
             Owner::Node(id),
             Box::pin(async move {
                 let response = broker.handle(&connection, frame).await;
-                if disk.power_is_cut() {
+                if disk.is_power_cut() {
                     return;
                 }
                 let response = match response {

@@ -18,7 +18,7 @@ impl Authorized for OffsetCommitRequest {
     }
 
     one_by_one!(topics => topics, |version, permissions, topic| {
-        let name = TopicName::of(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
+        let name = TopicName::new(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
         permissions.topic_named(&name)
     });
 }
@@ -54,7 +54,7 @@ impl Authorized for OffsetFetchRequest {
         for group in &mut self.groups {
             let Some(topics) = &mut group.topics else { continue };
             let of_topic = |topic: &offset_fetch::OffsetFetchRequestTopics| {
-                let name = TopicName::of(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
+                let name = TopicName::new(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
                 permissions.topic_named(&name)
             };
             let denied = split(topics, of_topic).into_iter().flat_map(|(code, topics)| {
@@ -93,7 +93,7 @@ impl Authorized for OffsetFetchRequest {
         response.topics.retain(|topic| permissions.can_describe_topic(&topic.name));
         for group in &mut response.groups {
             group.topics.retain(|topic| {
-                let name = TopicName::of(topic.name.is_empty(), &topic.name, topic.topic_id);
+                let name = TopicName::new(topic.name.is_empty(), &topic.name, topic.topic_id);
                 permissions.can_describe_topic_name_or_id(&name)
             });
         }

@@ -26,7 +26,7 @@ impl Authorized for ProduceRequest {
     }
 
     one_by_one!(topic_data => responses, |version, permissions, topic| {
-        let name = TopicName::of(version >= PRODUCE_BY_ID_FROM, &topic.name, topic.topic_id);
+        let name = TopicName::new(version >= PRODUCE_BY_ID_FROM, &topic.name, topic.topic_id);
         permissions.topic_named(&name)
     });
 

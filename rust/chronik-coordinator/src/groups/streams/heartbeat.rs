@@ -14,10 +14,10 @@ use chronik_wire::messages::streams_group_heartbeat::{Status, status};
 use chronik_wire::messages::streams_group_records::StreamsGroupMemberMetadataValue;
 use chronik_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::check::check;
 use super::record::StreamsGroupRecord;
 use super::tasks::{Assignment, to_list};
 use super::topology::{ConfiguredTopology, configure};
+use super::validate::check;
 use super::{endpoints, leave, restart_session, update};
 use crate::groups::classics::{Classics, group_exists};
 use crate::groups::context::Context;

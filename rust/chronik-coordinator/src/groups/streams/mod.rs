@@ -2,13 +2,12 @@
 //! is built, has its internal topics created, and hands out its tasks.
 //!
 //! Everything but the timers and [`SoftState`] is hard: it lives in [`crate::groups::state::StreamsGroup`] and changes
-//! only by records. A member says how the application is built and what it has (`heartbeat`, `check`); that is laid
+//! only by records. A member says how the application is built and what it has (`heartbeat`, `validate`); that is laid
 //! beside the topics there are (`topology`, `repartition`); what is missing leaves with the answer for the broker to
 //! create. Then the group's epoch rises, targets are computed (`update`, `assignor`), and the member moves a step
 //! (`reconcile`). `endpoints` tells the application's processes where to ask for each other's state.
 
 mod assignor;
-mod check;
 mod describe;
 mod endpoints;
 mod group;
@@ -22,6 +21,7 @@ mod sizes_tests;
 mod tasks;
 mod topology;
 mod update;
+mod validate;
 
 use std::sync::Arc;
 

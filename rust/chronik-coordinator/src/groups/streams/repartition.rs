@@ -24,7 +24,7 @@ pub(super) fn decide<'a>(parts: &'a [Subtopology], sizes: &mut Sizes<'a>) -> Res
     }
     let fixed = read().filter(|topic| topic.partitions != 0);
     sizes.decided.extend(fixed.map(|topic| (topic.name.as_str(), topic.partitions)));
-    let mut flow = Flow::of(parts, sizes);
+    let mut flow = Flow::new(parts, sizes);
     while let Some((index, part)) = flow.next() {
         let largest = sources(part).filter_map(|source| flow.size(sizes, source)).max();
         let Some(largest) = largest else {
@@ -58,7 +58,7 @@ struct Flow<'a> {
 }
 
 impl<'a> Flow<'a> {
-    fn of(parts: &'a [Subtopology], sizes: &Sizes<'a>) -> Flow<'a> {
+    fn new(parts: &'a [Subtopology], sizes: &Sizes<'a>) -> Flow<'a> {
         let mut flow = Flow {
             parts,
             readers: BTreeMap::new(),

@@ -69,7 +69,7 @@ pub(super) fn acknowledge(
     rules: &DeliveryRules,
     now_ms: i64,
 ) -> Result<Accepted, ErrorCode> {
-    check(window, member, acknowledgements)?;
+    validate(window, member, acknowledgements)?;
     let mut written = false;
     for one in acknowledgements {
         for (first, end, kind) in one.spans() {
@@ -92,7 +92,7 @@ pub(super) fn acknowledge(
 }
 
 /// Whether a member may say that.
-fn check(window: &Window, member: &str, acknowledgements: &[Acknowledgement]) -> Result<(), ErrorCode> {
+fn validate(window: &Window, member: &str, acknowledgements: &[Acknowledgement]) -> Result<(), ErrorCode> {
     let mut spoken_of = i64::MIN;
     let mut more_runs = 0;
     for one in acknowledgements {

@@ -23,7 +23,7 @@ impl Chunk {
     }
 
     /// The part of it in `from..to`; `None` if there is none.
-    fn within(&self, from: u64, to: u64) -> Option<Chunk> {
+    fn slice(&self, from: u64, to: u64) -> Option<Chunk> {
         let (start, end) = (self.start.max(from), self.end().min(to));
         let range = usize::try_from(start.checked_sub(self.start)?).ok()?
             ..usize::try_from(end.checked_sub(self.start)?).ok()?;
@@ -34,12 +34,12 @@ impl Chunk {
 /// What brings back the durable bytes of a range that was overwritten or cut.
 #[derive(Debug)]
 enum Undo {
-    /// `forgotten`: a sync of these bytes failed, and the system takes them for clean now. No later sync writes them.
+    /// `sync_failed`: a sync of these bytes failed, and the system takes them for clean now. No later sync writes them.
     Overwrite {
         start: u64,
         end: u64,
         old: Vec<Chunk>,
-        forgotten: bool,
+        sync_failed: bool,
     },
     Truncate {
         length: u64,
@@ -48,8 +48,8 @@ enum Undo {
 }
 
 impl Undo {
-    fn is_forgotten(&self) -> bool {
-        matches!(self, Undo::Overwrite { forgotten: true, .. })
+    fn has_failed_sync(&self) -> bool {
+        matches!(self, Undo::Overwrite { sync_failed: true, .. })
     }
 }
 
@@ -61,7 +61,7 @@ pub(super) struct Content {
     /// Sorted, without overlap; gaps read as zeros.
     chunks: Vec<Chunk>,
     /// Packed small appends at the end of the file, not yet a chunk.
-    open: Vec<u8>,
+    slab: Vec<u8>,
     length: u64,
     clean_length: u64,
     undo: Vec<Undo>,
@@ -71,10 +71,10 @@ pub(super) struct Content {
 
 impl Content {
     /// The same bytes, as if all of them had been synced. Shares what is packed.
-    pub(super) fn copy(&self) -> Content {
+    pub(super) fn synced_copy(&self) -> Content {
         Content {
             chunks: self.chunks.clone(),
-            open: self.open.clone(),
+            slab: self.slab.clone(),
             length: self.length,
             clean_length: self.length,
             ..Content::default()
@@ -97,11 +97,11 @@ impl Content {
 
     pub(super) fn append(&mut self, buffers: &[Bytes], total: usize) {
         if total <= PACKED_APPEND_BYTES_MAX {
-            if self.open.len() + total > SLAB_BYTES {
+            if self.slab.len() + total > SLAB_BYTES {
                 self.close_slab();
             }
             for buffer in buffers {
-                self.open.extend_from_slice(buffer);
+                self.slab.extend_from_slice(buffer);
             }
             self.length += total as u64;
             return;
@@ -119,10 +119,10 @@ impl Content {
         }
         self.close_slab();
         let end = position + bytes.len() as u64;
-        self.remind(position, end);
-        let old = self.cut(position, end);
+        self.mark_dirty_again(position, end);
+        let old = self.remove_range(position, end);
         if position < self.clean_length {
-            self.remember_overwrite(position, end.min(self.clean_length), old);
+            self.record_overwrite(position, end.min(self.clean_length), old);
         }
         let at = self.chunks.partition_point(|chunk| chunk.start < position);
         self.chunks.insert(at, Chunk { start: position, bytes: Bytes::copy_from_slice(bytes) });
@@ -135,8 +135,8 @@ impl Content {
             return;
         }
         self.close_slab();
-        self.remind(length, self.length);
-        let mut old = self.cut(length, self.length);
+        self.mark_dirty_again(length, self.length);
+        let mut old = self.remove_range(length, self.length);
         self.length = length;
         if length < self.clean_length {
             for chunk in &mut old {
@@ -145,7 +145,7 @@ impl Content {
             }
             self.undo.push(Undo::Truncate { length: self.clean_length, old });
             self.clean_length = length;
-            self.bound_undo();
+            self.limit_undo_log();
         }
     }
 
@@ -154,27 +154,27 @@ impl Content {
         if position + at_least as u64 > self.length {
             return None;
         }
-        let open_start = self.length - self.open.len() as u64;
-        if position >= open_start {
-            let from = usize::try_from(position - open_start).ok()?;
-            let rest = self.open.get(from..)?;
+        let slab_start = self.length - self.slab.len() as u64;
+        if position >= slab_start {
+            let from = usize::try_from(position - slab_start).ok()?;
+            let rest = self.slab.get(from..)?;
             return Some(Bytes::copy_from_slice(&rest[..rest.len().min(at_most.max(at_least))]));
         }
         let at = self.chunks.partition_point(|chunk| chunk.end() <= position);
         if let Some(chunk) = self.chunks.get(at).filter(|chunk| chunk.start <= position) {
             let from = usize::try_from(position - chunk.start).ok()?;
-            let have = chunk.bytes.len() - from;
-            if have >= at_least {
-                return Some(chunk.bytes.slice(from..from + have.min(at_most.max(at_least))));
+            let available = chunk.bytes.len() - from;
+            if available >= at_least {
+                return Some(chunk.bytes.slice(from..from + available.min(at_most.max(at_least))));
             }
         }
-        Some(self.gather(position, at_least))
+        Some(self.copy_range(position, at_least))
     }
 
     pub(super) fn sync(&mut self) {
         self.clean_length = self.length;
         if !self.undo.is_empty() {
-            self.undo.retain(Undo::is_forgotten);
+            self.undo.retain(Undo::has_failed_sync);
         }
     }
 
@@ -182,32 +182,33 @@ impl Content {
     /// power goes. Only writing them again makes them dirty again.
     pub(super) fn fail_sync(&mut self) {
         for undo in &mut self.undo {
-            if let Undo::Overwrite { forgotten, .. } = undo {
-                *forgotten = true;
+            if let Undo::Overwrite { sync_failed, .. } = undo {
+                *sync_failed = true;
             }
         }
         if self.clean_length < self.length {
             let (start, end) = (self.clean_length, self.length);
-            self.undo.push(Undo::Overwrite { start, end, old: Vec::new(), forgotten: true });
+            self.undo.push(Undo::Overwrite { start, end, old: Vec::new(), sync_failed: true });
             self.clean_length = self.length;
         }
     }
 
     /// These bytes are written or cut: what was forgotten of them is not any more.
-    fn remind(&mut self, from: u64, to: u64) {
-        if !self.undo.iter().any(Undo::is_forgotten) {
+    fn mark_dirty_again(&mut self, from: u64, to: u64) {
+        if !self.undo.iter().any(Undo::has_failed_sync) {
             return;
         }
         let mut undo = Vec::with_capacity(self.undo.len() + 2);
-        for known in self.undo.drain(..) {
-            match known {
-                Undo::Overwrite { start, end, old, forgotten: true } => {
+        for record in self.undo.drain(..) {
+            match record {
+                Undo::Overwrite { start, end, old, sync_failed: true } => {
                     let (low, high) = (from.clamp(start, end), to.clamp(start, end));
-                    for (start, end, forgotten) in [(start, low, true), (low, high, false), (high, end, true)]
+                    for (start, end, sync_failed) in
+                        [(start, low, true), (low, high, false), (high, end, true)]
                     {
                         if start < end {
-                            let old = old.iter().filter_map(|chunk| chunk.within(start, end)).collect();
-                            undo.push(Undo::Overwrite { start, end, old, forgotten });
+                            let old = old.iter().filter_map(|chunk| chunk.slice(start, end)).collect();
+                            undo.push(Undo::Overwrite { start, end, old, sync_failed });
                         }
                     }
                 }
@@ -218,10 +219,10 @@ impl Content {
     }
 
     /// The power goes: bytes that the system had forgotten are not on the disk.
-    fn lose_forgotten(&mut self) {
+    fn revert_failed_syncs(&mut self) {
         let mut at = 0;
         while at < self.undo.len() {
-            if self.undo[at].is_forgotten() {
+            if self.undo[at].has_failed_sync() {
                 // Nothing newer overlaps it: that would have reminded the system.
                 let undo = self.undo.remove(at);
                 self.revert(undo);
@@ -237,7 +238,7 @@ impl Content {
         self.close_slab();
         let flipped = value ^ (1 << (bit % 8));
         // Media damage, not a write: it is durable at once and nothing undoes it.
-        self.cut(byte, byte + 1);
+        self.remove_range(byte, byte + 1);
         let at = self.chunks.partition_point(|chunk| chunk.start < byte);
         self.chunks.insert(at, Chunk { start: byte, bytes: Bytes::copy_from_slice(&[flipped]) });
         true
@@ -246,8 +247,8 @@ impl Content {
     /// The machine loses power: what was not synced is gone.
     pub(super) fn crash_drop(&mut self) {
         self.close_slab();
-        self.lose_forgotten();
-        self.truncate_clean();
+        self.revert_failed_syncs();
+        self.truncate_to_clean_length();
         while let Some(undo) = self.undo.pop() {
             self.revert(undo);
         }
@@ -260,39 +261,39 @@ impl Content {
     /// sector.
     pub(super) fn crash_torn(&mut self, random: &mut SplitMix) {
         self.close_slab();
-        self.lose_forgotten();
+        self.revert_failed_syncs();
         let truncations: Vec<usize> =
             (0..self.undo.len()).filter(|at| matches!(self.undo[*at], Undo::Truncate { .. })).collect();
-        let survivors = below(random, truncations.len() + 1);
+        let survivors = random_below(random, truncations.len() + 1);
         if let Some(first_undone) = truncations.get(survivors) {
-            self.truncate_clean();
+            self.truncate_to_clean_length();
             while self.undo.len() > *first_undone
                 && let Some(undo) = self.undo.pop()
             {
                 self.revert(undo);
             }
         } else {
-            self.tear_end(random);
+            self.tear_appends(random);
         }
         self.tear_overwrites(random);
         self.sync();
     }
 
     /// Tears what was appended since the last sync: the file ends anywhere, and any sector may be missing.
-    fn tear_end(&mut self, random: &mut SplitMix) {
+    fn tear_appends(&mut self, random: &mut SplitMix) {
         let (clean, live) = (self.clean_length, self.length);
         let end = match random.below(3) {
             0 => clean,
             1 => live,
             _ => clean + random.below(live - clean + 1),
         };
-        self.cut(end, live);
+        self.remove_range(end, live);
         self.length = end;
         // One crash loses hardly a sector, another one most of them.
         let lost_of_8 = random.below(8);
-        for (from, to) in sectors(clean, end) {
+        for (from, to) in split_at_sectors(clean, end) {
             if random.below(8) < lost_of_8 {
-                self.cut(from, to);
+                self.remove_range(from, to);
             }
         }
     }
@@ -312,31 +313,31 @@ impl Content {
             .collect();
         let touched: BTreeSet<u64> = overwrites
             .iter()
-            .flat_map(|(start, end, _)| sectors(*start, *end))
+            .flat_map(|(start, end, _)| split_at_sectors(*start, *end))
             .map(|(from, _)| from - from % SECTOR_BYTES)
             .collect();
         for sector in touched {
             let sector_end = sector + SECTOR_BYTES;
-            let meets = |(start, end, _): &&(u64, u64, Vec<Chunk>)| *start < sector_end && *end > sector;
-            let undone = below(random, overwrites.iter().filter(meets).count() + 1);
-            for (start, end, old) in overwrites.iter().filter(meets).rev().take(undone) {
+            let overlaps = |(start, end, _): &&(u64, u64, Vec<Chunk>)| *start < sector_end && *end > sector;
+            let undone = random_below(random, overwrites.iter().filter(overlaps).count() + 1);
+            for (start, end, old) in overwrites.iter().filter(overlaps).rev().take(undone) {
                 let (from, to) = ((*start).max(sector), (*end).min(sector_end));
-                self.cut(from, to);
-                let old: Vec<Chunk> = old.iter().filter_map(|chunk| chunk.within(from, to)).collect();
+                self.remove_range(from, to);
+                let old: Vec<Chunk> = old.iter().filter_map(|chunk| chunk.slice(from, to)).collect();
                 self.insert(from, old);
             }
         }
     }
 
-    fn truncate_clean(&mut self) {
-        self.cut(self.clean_length, self.length);
+    fn truncate_to_clean_length(&mut self) {
+        self.remove_range(self.clean_length, self.length);
         self.length = self.clean_length;
     }
 
     fn revert(&mut self, undo: Undo) {
         let (start, old) = match undo {
             Undo::Overwrite { start, end, old, .. } => {
-                self.cut(start, end);
+                self.remove_range(start, end);
                 (start, old)
             }
             Undo::Truncate { length, old } => {
@@ -355,39 +356,39 @@ impl Content {
         self.chunks.splice(at..at, chunks.into_iter().filter(|chunk| !chunk.bytes.is_empty()));
     }
 
-    fn remember_overwrite(&mut self, start: u64, end: u64, mut old: Vec<Chunk>) {
+    fn record_overwrite(&mut self, start: u64, end: u64, mut old: Vec<Chunk>) {
         for chunk in &mut old {
             let keep = end.saturating_sub(chunk.start).min(chunk.bytes.len() as u64);
             chunk.bytes.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
         }
         // The same slot written again and again needs only its first, durable, content.
-        let known = self.undo.last().is_some_and(
-            |undo| matches!(undo, Undo::Overwrite { start: s, end: e, .. } if *s == start && *e == end && !undo.is_forgotten()),
+        let is_recorded = self.undo.last().is_some_and(
+            |undo| matches!(undo, Undo::Overwrite { start: s, end: e, .. } if *s == start && *e == end && !undo.has_failed_sync()),
         );
-        if !known {
+        if !is_recorded {
             // The state file of every idle replica keeps one of these, so spare capacity adds up.
             old.shrink_to_fit();
             self.undo.reserve_exact(usize::from(self.undo.is_empty()));
-            self.undo.push(Undo::Overwrite { start, end, old, forgotten: false });
-            self.bound_undo();
+            self.undo.push(Undo::Overwrite { start, end, old, sync_failed: false });
+            self.limit_undo_log();
         }
     }
 
-    fn bound_undo(&mut self) {
+    fn limit_undo_log(&mut self) {
         if self.undo.len() > UNSYNCED_OVERWRITES_MAX {
             self.undo.remove(0);
         }
     }
 
     fn close_slab(&mut self) {
-        if !self.open.is_empty() {
-            let bytes = Bytes::from(std::mem::take(&mut self.open).into_boxed_slice());
+        if !self.slab.is_empty() {
+            let bytes = Bytes::from(std::mem::take(&mut self.slab).into_boxed_slice());
             self.chunks.push(Chunk { start: self.length - bytes.len() as u64, bytes });
         }
     }
 
     /// Takes the bytes of `start..end` out of the chunk list, splitting chunks at the borders.
-    fn cut(&mut self, start: u64, end: u64) -> Vec<Chunk> {
+    fn remove_range(&mut self, start: u64, end: u64) -> Vec<Chunk> {
         if start >= end {
             return Vec::new();
         }
@@ -413,15 +414,15 @@ impl Content {
     }
 
     /// A copy of a range that no single chunk holds.
-    fn gather(&self, position: u64, length: usize) -> Bytes {
+    fn copy_range(&self, position: u64, length: usize) -> Bytes {
         let mut out = vec![0; length];
         let end = position + length as u64;
         let first = self.chunks.partition_point(|chunk| chunk.end() <= position);
-        let open = Chunk {
-            start: self.length - self.open.len() as u64,
-            bytes: if self.open.is_empty() { Bytes::new() } else { Bytes::copy_from_slice(&self.open) },
+        let slab_chunk = Chunk {
+            start: self.length - self.slab.len() as u64,
+            bytes: if self.slab.is_empty() { Bytes::new() } else { Bytes::copy_from_slice(&self.slab) },
         };
-        for chunk in self.chunks.iter().skip(first).chain([&open]) {
+        for chunk in self.chunks.iter().skip(first).chain([&slab_chunk]) {
             let from = chunk.start.max(position);
             let to = chunk.end().min(end);
             if from >= to {
@@ -439,7 +440,7 @@ impl Content {
 }
 
 /// The pieces into which sector borders cut a range.
-fn sectors(start: u64, end: u64) -> impl Iterator<Item = (u64, u64)> {
+fn split_at_sectors(start: u64, end: u64) -> impl Iterator<Item = (u64, u64)> {
     let mut from = start;
     std::iter::from_fn(move || {
         let to = (from - from % SECTOR_BYTES + SECTOR_BYTES).min(end);
@@ -450,13 +451,13 @@ fn sectors(start: u64, end: u64) -> impl Iterator<Item = (u64, u64)> {
 }
 
 /// A count below `bound`.
-fn below(random: &mut SplitMix, bound: usize) -> usize {
+fn random_below(random: &mut SplitMix, bound: usize) -> usize {
     usize::try_from(random.below(bound as u64)).unwrap_or(0)
 }
 
 /// A file's bytes, whatever its name.
 #[derive(Debug, Default)]
-pub(super) struct Node {
+pub(super) struct Inode {
     pub(super) content: Mutex<Content>,
 }
 
@@ -464,7 +465,7 @@ pub(super) struct Node {
 mod tests {
     use super::*;
 
-    fn all(content: &Content) -> Vec<u8> {
+    fn read_all(content: &Content) -> Vec<u8> {
         let length = usize::try_from(content.length()).unwrap();
         content.read(0, length, length).unwrap().to_vec()
     }
@@ -489,7 +490,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_cut_brings_back_what_was_synced() {
+    fn power_cut_restores_the_synced_content() {
         let mut content = Content::default();
         append(&mut content, b"abcdefgh");
         content.sync();
@@ -499,11 +500,11 @@ mod tests {
         append(&mut content, b"new tail");
         content.truncate(4);
         append(&mut content, b"!");
-        assert_eq!(all(&content), b"abZZ!");
+        assert_eq!(read_all(&content), b"abZZ!");
         content.crash_drop();
-        assert_eq!(all(&content), b"abcdefgh");
+        assert_eq!(read_all(&content), b"abcdefgh");
         content.crash_drop();
-        assert_eq!(all(&content), b"abcdefgh");
+        assert_eq!(read_all(&content), b"abcdefgh");
     }
 
     #[test]
@@ -511,29 +512,29 @@ mod tests {
         let mut content = Content::default();
         content.write_at(0, b"ab");
         content.write_at(6, b"c");
-        assert_eq!(all(&content), b"ab\0\0\0\0c");
+        assert_eq!(read_all(&content), b"ab\0\0\0\0c");
         assert!(content.flip_bit(1, 0));
         assert!(content.flip_bit(3, 7));
         assert!(!content.flip_bit(7, 0));
-        assert_eq!(all(&content), b"ac\0\x80\0\0c");
+        assert_eq!(read_all(&content), b"ac\0\x80\0\0c");
     }
 
     /// The outcome of 2,000 power cuts during the writing that `write` does.
-    fn outcomes(write: impl Fn(&mut Content)) -> Vec<Vec<u8>> {
+    fn torn_outcomes(write: impl Fn(&mut Content)) -> Vec<Vec<u8>> {
         let outcome = |seed| {
             let mut content = Content::default();
             write(&mut content);
             content.crash_torn(&mut SplitMix::new(seed));
             assert_eq!(content.unsynced_bytes(), 0);
-            all(&content)
+            read_all(&content)
         };
         assert_eq!(outcome(7), outcome(7), "the same seed must tear the same way");
         (0..2_000).map(outcome).collect()
     }
 
     #[test]
-    fn a_torn_append_keeps_what_was_synced_and_any_of_the_other_sectors() {
-        let torn = outcomes(|content| {
+    fn torn_append_keeps_synced_bytes_and_any_subset_of_unsynced_sectors() {
+        let torn = torn_outcomes(|content| {
             append(content, &[1; 700]);
             content.sync();
             append(content, &[2; 2500]);
@@ -541,7 +542,7 @@ mod tests {
         let mut shapes = BTreeSet::new();
         for bytes in &torn {
             assert_eq!(&bytes[..700], &[1; 700][..]);
-            for (from, to) in sectors(700, bytes.len() as u64) {
+            for (from, to) in split_at_sectors(700, bytes.len() as u64) {
                 let sector = &bytes[usize::try_from(from).unwrap()..usize::try_from(to).unwrap()];
                 assert!(sector.iter().all(|byte| *byte == sector[0] && (*byte == 2 || *byte == 0)));
             }
@@ -554,8 +555,8 @@ mod tests {
     }
 
     #[test]
-    fn torn_overwrites_of_different_sectors_know_no_order() {
-        let torn = outcomes(|content| {
+    fn overwrites_of_different_sectors_survive_a_crash_independently() {
+        let torn = torn_outcomes(|content| {
             content.write_at(0, b"a0");
             content.write_at(512, b"b0");
             content.sync();
@@ -573,24 +574,24 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_sync_forgets_what_only_a_new_write_brings_back() {
+    fn bytes_of_a_failed_sync_become_durable_only_if_rewritten() {
         let mut content = Content::default();
         append(&mut content, b"abcd");
         content.sync();
         content.write_at(0, b"XY");
         append(&mut content, b"efgh");
         content.fail_sync();
-        assert_eq!(all(&content), b"XYcdefgh", "it is seen for as long as there is power");
+        assert_eq!(read_all(&content), b"XYcdefgh", "it is seen for as long as there is power");
         content.write_at(4, b"ef");
         append(&mut content, b"ij");
         content.sync();
         content.crash_drop();
-        assert_eq!(all(&content), b"abcdef\0\0ij", "the second sync wrote what was new");
+        assert_eq!(read_all(&content), b"abcdef\0\0ij", "the second sync wrote what was new");
     }
 
     #[test]
-    fn a_torn_truncation_happened_or_did_not() {
-        let torn = outcomes(|content| {
+    fn truncation_is_atomic_across_a_crash() {
+        let torn = torn_outcomes(|content| {
             append(content, &[1; 2000]);
             content.sync();
             content.truncate(100);

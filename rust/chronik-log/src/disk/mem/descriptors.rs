@@ -11,15 +11,15 @@ use crate::disk::DiskError;
 
 /// How many files are open, and how many may be.
 #[derive(Debug)]
-pub(super) struct Descriptors {
+pub(super) struct DescriptorCounter {
     open: AtomicU64,
     max: AtomicU64,
     rejected_opens: AtomicU64,
 }
 
-impl Default for Descriptors {
+impl Default for DescriptorCounter {
     fn default() -> Self {
-        Descriptors {
+        DescriptorCounter {
             open: AtomicU64::new(0),
             max: AtomicU64::new(u64::MAX),
             rejected_opens: AtomicU64::new(0),
@@ -27,8 +27,8 @@ impl Default for Descriptors {
     }
 }
 
-impl Descriptors {
-    pub(super) fn limit(&self, max: Option<u64>) {
+impl DescriptorCounter {
+    pub(super) fn set_limit(&self, max: Option<u64>) {
         self.max.store(max.unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
@@ -37,11 +37,11 @@ impl Descriptors {
         self.rejected_opens.load(Ordering::Relaxed)
     }
 
-    pub(super) fn open_one(&self) {
+    pub(super) fn record_open(&self) {
         self.open.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn close_one(&self) {
+    pub(super) fn record_close(&self) {
         let one_less = |open: u64| open.checked_sub(1);
         // None are open if the process ends at this moment.
         let _ = self.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
@@ -53,7 +53,7 @@ impl Descriptors {
     }
 
     /// Fails unless there is one for another file: what the operating system answers to whatever opens something.
-    pub(super) fn check(&self, action: &'static str, path: &str) -> Result<(), DiskError> {
+    pub(super) fn check_available(&self, action: &'static str, path: &str) -> Result<(), DiskError> {
         if self.open.load(Ordering::Relaxed) < self.max.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -72,23 +72,23 @@ mod tests {
     fn files_cannot_be_opened_until_others_are_closed() {
         let disk = MemDisk::new();
         disk.create_dir("p").unwrap();
-        let one = disk.create("p", "one").unwrap();
+        let first = disk.create("p", "one").unwrap();
         disk.limit_open_files(Some(2));
-        let other = disk.create("p", "other").unwrap();
+        let second = disk.create("p", "other").unwrap();
         let error = LogError::from(disk.open("p", "one").unwrap_err());
         assert!(error.is_transient(), "{error}");
         assert!(disk.create("p", "third").is_err() && disk.list("p").is_err());
-        one.append(&["open files work".into()]).unwrap();
-        drop(other);
+        first.append(&["open files work".into()]).unwrap();
+        drop(second);
         assert_eq!(disk.list("p").unwrap(), ["one", "other"], "nothing was created");
         disk.limit_open_files(Some(1));
         assert!(disk.open("p", "one").is_err());
         disk.kill();
-        let again = disk.open("p", "one").expect("the next process begins with none");
-        drop(one);
+        let reopened = disk.open("p", "one").expect("the next process begins with none");
+        drop(first);
         assert!(disk.open("p", "one").is_err(), "a file of the last process was not this one's");
         disk.limit_open_files(None);
-        drop((again, disk.open("p", "one").unwrap()));
+        drop((reopened, disk.open("p", "one").unwrap()));
         assert_eq!(disk.rejected_opens(), 5);
     }
 }

@@ -53,7 +53,7 @@ impl DiskFault {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileScope {
     dir: Option<Box<str>>,
-    ending: Option<Box<str>>,
+    suffix: Option<Box<str>>,
 }
 
 impl FileScope {
@@ -70,14 +70,14 @@ impl FileScope {
 
     /// Only the files whose name ends like this: `.log` are segments, `.bin` snapshots, `state` holds the votes.
     #[must_use]
-    pub fn ending(self, ending: &str) -> FileScope {
-        FileScope { ending: Some(ending.into()), ..self }
+    pub fn with_suffix(self, suffix: &str) -> FileScope {
+        FileScope { suffix: Some(suffix.into()), ..self }
     }
 
-    pub(super) fn covers(&self, path: &str) -> bool {
+    pub(super) fn matches(&self, path: &str) -> bool {
         let (dir, name) = path.split_once('/').unwrap_or((path, ""));
         self.dir.as_deref().is_none_or(|scope_dir| scope_dir == dir)
-            && self.ending.as_deref().is_none_or(|ending| name.ends_with(ending))
+            && self.suffix.as_deref().is_none_or(|suffix| name.ends_with(suffix))
     }
 }
 
@@ -96,22 +96,22 @@ pub struct FaultPlan {
 
 /// The plans of one disk, and its power.
 #[derive(Debug, Default)]
-pub(super) struct Faults {
+pub(super) struct FaultInjector {
     /// Whether `state` has anything to say.
     armed: AtomicBool,
-    state: Mutex<State>,
+    state: Mutex<InjectorState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct InjectorState {
     plans: Vec<FaultPlan>,
     /// Changes until the power goes; `None` while nothing threatens it.
     changes_left: Option<u64>,
-    played: [u64; DiskFault::ALL.len()],
+    fired_counts: [u64; DiskFault::ALL.len()],
 }
 
-impl Faults {
-    fn change_state(&self, change: impl FnOnce(&mut State)) {
+impl FaultInjector {
+    fn change_state(&self, change: impl FnOnce(&mut InjectorState)) {
         let mut state = self.state.lock();
         change(&mut state);
         let armed = !state.plans.is_empty() || state.changes_left.is_some();
@@ -133,8 +133,8 @@ impl Faults {
         });
     }
 
-    pub(super) fn played(&self, fault: DiskFault) -> u64 {
-        self.state.lock().played[fault as usize]
+    pub(super) fn fired_count(&self, fault: DiskFault) -> u64 {
+        self.state.lock().fired_counts[fault as usize]
     }
 
     /// The power goes after so many changes more.
@@ -146,7 +146,7 @@ impl Faults {
         self.change_state(|state| state.changes_left = None);
     }
 
-    pub(super) fn power_is_cut(&self) -> bool {
+    pub(super) fn is_power_cut(&self) -> bool {
         self.armed.load(Ordering::Relaxed) && self.state.lock().changes_left == Some(0)
     }
 
@@ -167,44 +167,44 @@ impl Faults {
 
     /// An operation that only looks at the disk. Refused once the power is gone.
     pub(super) fn admit_read(&self, path: &str) -> Result<(), DiskError> {
-        if self.power_is_cut() {
+        if self.is_power_cut() {
             return Err(DiskError::Stale { file: path.to_owned() });
         }
         Ok(())
     }
 
     /// Whether this operation is one that a plan lets fail. Counts it.
-    pub(super) fn plays(&self, fault: DiskFault, path: &str) -> bool {
-        self.draw(fault, path).is_some()
+    pub(super) fn should_fail(&self, fault: DiskFault, path: &str) -> bool {
+        self.try_fire(fault, path).is_some()
     }
 
-    /// Like [`plays`](Self::plays), with a generator for the details of the fault.
-    pub(super) fn draw(&self, fault: DiskFault, path: &str) -> Option<SplitMix> {
+    /// Like [`plays`](Self::should_fail), with a generator for the details of the fault.
+    pub(super) fn try_fire(&self, fault: DiskFault, path: &str) -> Option<SplitMix> {
         if !self.armed.load(Ordering::Relaxed) {
             return None;
         }
         let mut state = self.state.lock();
-        let mut plays = false;
-        for plan in state.plans.iter_mut().filter(|plan| plan.fault == fault && plan.scope.covers(path)) {
+        let mut fires = false;
+        for plan in state.plans.iter_mut().filter(|plan| plan.fault == fault && plan.scope.matches(path)) {
             if plan.skip > 0 {
                 plan.skip -= 1;
-            } else if plan.times > 0 && !plays {
+            } else if plan.times > 0 && !fires {
                 plan.times -= 1;
-                plays = true;
+                fires = true;
             }
         }
-        if !plays {
+        if !fires {
             return None;
         }
         state.plans.retain(|plan| plan.times > 0);
-        let played = &mut state.played[fault as usize];
-        *played += 1;
-        Some(SplitMix::new(*played))
+        let count = &mut state.fired_counts[fault as usize];
+        *count += 1;
+        Some(SplitMix::new(*count))
     }
 
     /// Fails if a plan says so: what the operating system would answer.
     pub(super) fn check(&self, fault: DiskFault, action: &'static str, path: &str) -> Result<(), DiskError> {
-        if !self.plays(fault, path) {
+        if !self.should_fail(fault, path) {
             return Ok(());
         }
         let code = match fault {
@@ -221,26 +221,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scope_names_directories_and_endings() {
-        let segments = FileScope::everywhere().in_dir("a").ending(".log");
-        assert!(segments.covers("a/1.log"));
-        assert!(!segments.covers("b/1.log") && !segments.covers("a/state"));
-        assert!(FileScope::everywhere().covers("a/state"));
+    fn scope_matches_by_directory_and_suffix() {
+        let segments = FileScope::everywhere().in_dir("a").with_suffix(".log");
+        assert!(segments.matches("a/1.log"));
+        assert!(!segments.matches("b/1.log") && !segments.matches("a/state"));
+        assert!(FileScope::everywhere().matches("a/state"));
     }
 
     #[test]
-    fn a_plan_skips_then_plays_then_is_gone() {
-        let faults = Faults::default();
+    fn plan_skips_then_fires_then_is_removed() {
+        let faults = FaultInjector::default();
         let plan = FaultPlan { fault: DiskFault::Read, scope: FileScope::everywhere(), skip: 2, times: 2 };
         faults.inject(plan);
-        let played: Vec<bool> = (0..6).map(|_| faults.plays(DiskFault::Read, "a/b")).collect();
-        assert_eq!(played, [false, false, true, true, false, false]);
-        assert_eq!((faults.played(DiskFault::Read), faults.played(DiskFault::Write)), (2, 0));
+        let fired: Vec<bool> = (0..6).map(|_| faults.should_fail(DiskFault::Read, "a/b")).collect();
+        assert_eq!(fired, [false, false, true, true, false, false]);
+        assert_eq!((faults.fired_count(DiskFault::Read), faults.fired_count(DiskFault::Write)), (2, 0));
         assert!(faults.state.lock().plans.is_empty());
     }
 
     #[test]
-    fn the_order_of_kinds_is_their_place_in_the_counters() {
+    fn fault_discriminants_match_their_counter_indexes() {
         for (at, fault) in DiskFault::ALL.into_iter().enumerate() {
             assert_eq!(fault as usize, at);
         }

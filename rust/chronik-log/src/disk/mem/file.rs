@@ -6,22 +6,22 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use parking_lot::MutexGuard;
 
-use super::content::{Content, Node};
+use super::content::{Content, Inode};
 use super::faults::DiskFault;
-use super::shared::{Descriptor, Shared};
-use crate::disk::at_hand::{self, ColdBytes};
-use crate::disk::{DiskError, DiskFile, Shortage};
+use super::shared::{DescriptorGuard, MemDiskState};
+use crate::disk::non_blocking::{self, ColdBytes};
+use crate::disk::{DiskError, DiskFile, DiskFullCause};
 
 /// An open file of one incarnation of the node. A clone shares its descriptor.
 #[derive(Clone, Debug)]
 pub(super) struct MemFile {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<MemDiskState>,
     /// Directory and name under which it was opened.
     pub(super) path: Box<str>,
-    pub(super) node: Arc<Node>,
+    pub(super) inode: Arc<Inode>,
     pub(super) incarnation: u64,
     /// Held, never asked.
-    pub(super) _descriptor: Arc<Descriptor>,
+    pub(super) _descriptor: Arc<DescriptorGuard>,
 }
 
 impl MemFile {
@@ -29,11 +29,11 @@ impl MemFile {
         if self.shared.device.incarnation.load(Ordering::Relaxed) != self.incarnation {
             return Err(DiskError::Stale { file: self.path.to_string() });
         }
-        Ok(self.node.content.lock())
+        Ok(self.inode.content.lock())
     }
 
     /// The content, if it may be changed.
-    fn writable(&self) -> Result<MutexGuard<'_, Content>, DiskError> {
+    fn writable_content(&self) -> Result<MutexGuard<'_, Content>, DiskError> {
         let content = self.content()?;
         self.shared.device.faults.admit_change(&self.path)?;
         if content.sync_failed_in == Some(self.incarnation) {
@@ -42,18 +42,18 @@ impl MemFile {
         Ok(content)
     }
 
-    fn check(&self, fault: DiskFault, action: &'static str) -> Result<(), DiskError> {
+    fn check_fault(&self, fault: DiskFault, action: &'static str) -> Result<(), DiskError> {
         self.shared.device.faults.check(fault, action, &self.path)
     }
 
     /// Takes room on the disk, or refuses.
-    fn reserve(&self, bytes: u64) -> Result<(), DiskError> {
+    fn reserve_space(&self, bytes: u64) -> Result<(), DiskError> {
         let device = &self.shared.device;
         let quota = device.quota_bytes.load(Ordering::Relaxed);
         let used = device.used_bytes.fetch_add(bytes, Ordering::Relaxed);
         if bytes > 0 && used.saturating_add(bytes) > quota {
             device.used_bytes.fetch_sub(bytes, Ordering::Relaxed);
-            return Err(DiskError::Full { file: self.path.to_string(), shortage: Shortage::Space });
+            return Err(DiskError::Full { file: self.path.to_string(), cause: DiskFullCause::Space });
         }
         Ok(())
     }
@@ -61,29 +61,29 @@ impl MemFile {
 
 impl DiskFile for MemFile {
     fn len(&self) -> u64 {
-        self.node.content.lock().length()
+        self.inode.content.lock().length()
     }
 
     fn append(&self, buffers: &[Bytes]) -> Result<u64, DiskError> {
-        let mut content = self.writable()?;
+        let mut content = self.writable_content()?;
         let position = content.length();
-        if let Err(error) = self.check(DiskFault::Write, "append to") {
+        if let Err(error) = self.check_fault(DiskFault::Write, "append to") {
             let partial = first_half(buffers);
-            self.reserve(partial.len() as u64)?;
+            self.reserve_space(partial.len() as u64)?;
             content.append(std::slice::from_ref(&partial), partial.len());
             return Err(error);
         }
         let total = buffers.iter().map(Bytes::len).sum::<usize>();
-        self.reserve(total as u64)?;
+        self.reserve_space(total as u64)?;
         content.append(buffers, total);
         Ok(position)
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let mut content = self.writable()?;
-        self.check(DiskFault::Write, "write")?;
-        if self.shared.device.faults.plays(DiskFault::FullOnOverwrite, &self.path) {
-            return Err(DiskError::Full { file: self.path.to_string(), shortage: Shortage::Space });
+        let mut content = self.writable_content()?;
+        self.check_fault(DiskFault::Write, "write")?;
+        if self.shared.device.faults.should_fail(DiskFault::FullOnOverwrite, &self.path) {
+            return Err(DiskError::Full { file: self.path.to_string(), cause: DiskFullCause::Space });
         }
         // Files written in place are tiny and hold votes: their room counts as reserved, so that elections go
         // on when the disk is full.
@@ -97,11 +97,11 @@ impl DiskFile for MemFile {
         let content = self.content()?;
         let device = &self.shared.device;
         device.faults.admit_read(&self.path)?;
-        if at_hand::is_enabled() && device.faults.plays(DiskFault::ColdRead, &self.path) {
+        if non_blocking::is_enabled() && device.faults.should_fail(DiskFault::ColdRead, &self.path) {
             let file = Arc::new(self.clone());
-            return Err(at_hand::miss(&self.path, ColdBytes { file, position, length: at_most }));
+            return Err(non_blocking::record_miss(&self.path, ColdBytes { file, position, length: at_most }));
         }
-        self.check(DiskFault::Read, "read")?;
+        self.check_fault(DiskFault::Read, "read")?;
         let past_end = || DiskError::PastEnd {
             file: self.path.to_string(),
             length: content.length(),
@@ -111,7 +111,7 @@ impl DiskFile for MemFile {
         // A read of this length may begin at any of so many places.
         let start_positions = (content.length() + 1).checked_sub(at_least as u64).ok_or_else(past_end)?;
         let misdirected = (start_positions > 1 && position < start_positions)
-            .then(|| device.faults.draw(DiskFault::MisdirectedRead, &self.path))
+            .then(|| device.faults.try_fire(DiskFault::MisdirectedRead, &self.path))
             .flatten();
         let from = misdirected.map_or(position, |mut random| {
             (position + 1 + random.below(start_positions - 1)) % start_positions
@@ -120,8 +120,8 @@ impl DiskFile for MemFile {
     }
 
     fn truncate(&self, length: u64) -> Result<(), DiskError> {
-        let mut content = self.writable()?;
-        self.check(DiskFault::Write, "truncate")?;
+        let mut content = self.writable_content()?;
+        self.check_fault(DiskFault::Write, "truncate")?;
         let freed = content.length().saturating_sub(length);
         content.truncate(length);
         self.shared.device.used_bytes.fetch_sub(freed, Ordering::Relaxed);
@@ -129,9 +129,9 @@ impl DiskFile for MemFile {
     }
 
     fn sync(&self) -> Result<(), DiskError> {
-        let mut content = self.writable()?;
+        let mut content = self.writable_content()?;
         let device = &self.shared.device;
-        if let Err(error) = self.check(DiskFault::Sync, "sync") {
+        if let Err(error) = self.check_fault(DiskFault::Sync, "sync") {
             content.sync_failed_in = Some(self.incarnation);
             content.fail_sync();
             return Err(error);
@@ -144,7 +144,7 @@ impl DiskFile for MemFile {
 
 /// What a write that breaks off leaves behind.
 fn first_half(buffers: &[Bytes]) -> Bytes {
-    let mut whole = buffers.concat();
-    whole.truncate(whole.len() / 2);
-    Bytes::from(whole)
+    let mut bytes = buffers.concat();
+    bytes.truncate(bytes.len() / 2);
+    Bytes::from(bytes)
 }

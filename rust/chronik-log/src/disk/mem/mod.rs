@@ -15,12 +15,12 @@ use std::sync::atomic::Ordering;
 
 use chronik_splitmix::SplitMix;
 
-use self::content::Node;
-use self::descriptors::Descriptors;
-use self::faults::Faults;
+use self::content::Inode;
+use self::descriptors::DescriptorCounter;
+use self::faults::FaultInjector;
 use self::file::MemFile;
-use self::shared::{Descriptor, Shared};
-use self::tree::Tree;
+use self::shared::{DescriptorGuard, MemDiskState};
+use self::tree::DirectoryTree;
 use super::{Disk, DiskError, DiskFile};
 
 pub use self::faults::{DiskFault, FaultPlan, FileScope};
@@ -56,12 +56,12 @@ pub struct BitFlip {
 
 /// Everything that was on a disk at one instant. Shares its bytes with the disk.
 #[derive(Debug)]
-pub struct DiskImage(Tree);
+pub struct DiskImage(DirectoryTree);
 
 /// A disk in memory. Cloning gives another handle to the same disk.
 #[derive(Clone, Debug, Default)]
 pub struct MemDisk {
-    shared: Arc<Shared>,
+    shared: Arc<MemDiskState>,
 }
 
 impl MemDisk {
@@ -98,27 +98,27 @@ impl MemDisk {
     }
 
     /// Whether a power cut that was announced has come.
-    pub fn power_is_cut(&self) -> bool {
-        self.shared.device.faults.power_is_cut()
+    pub fn is_power_cut(&self) -> bool {
+        self.shared.device.faults.is_power_cut()
     }
 
     /// The disk is replaced by an empty one. Handles opened before fail from now on.
     pub fn wipe(&self) {
         self.kill();
-        *self.shared.tree.lock() = Tree::default();
+        *self.shared.tree.lock() = DirectoryTree::default();
         self.shared.device.used_bytes.store(0, Ordering::Relaxed);
     }
 
     /// Everything on the disk as of now, synced or not.
     pub fn image(&self) -> DiskImage {
-        DiskImage(self.shared.tree.lock().copy())
+        DiskImage(self.shared.tree.lock().synced_copy())
     }
 
     /// The disk holds what an image holds, all of it synced, and nothing else. Handles opened before fail from now on.
-    pub fn load(&self, image: &DiskImage) {
+    pub fn restore(&self, image: &DiskImage) {
         self.kill();
         let mut tree = self.shared.tree.lock();
-        *tree = image.0.copy();
+        *tree = image.0.synced_copy();
         self.shared.device.used_bytes.store(tree.used_bytes(), Ordering::Relaxed);
     }
 
@@ -136,8 +136,8 @@ impl MemDisk {
     }
 
     /// How often a fault was played since the disk was made.
-    pub fn faults_played(&self, fault: DiskFault) -> u64 {
-        self.shared.device.faults.played(fault)
+    pub fn faults_fired(&self, fault: DiskFault) -> u64 {
+        self.shared.device.faults.fired_count(fault)
     }
 
     /// Bounds the bytes in all files, or lifts the bound. Files already there stay.
@@ -148,7 +148,7 @@ impl MemDisk {
     /// Bounds the files that the node has open at a time, or lifts the bound. Those that are open stay so; whatever
     /// opens another one fails as it does when a process runs out of descriptors.
     pub fn limit_open_files(&self, max: Option<u64>) {
-        self.shared.device.descriptors.limit(max);
+        self.shared.device.descriptors.set_limit(max);
     }
 
     /// How often something could not be opened for want of a descriptor, since the disk was made.
@@ -168,15 +168,15 @@ impl MemDisk {
 
     /// The medium rots: one bit of a file flips. False if the file has no such byte.
     pub fn flip_bit(&self, dir: &str, name: &str, byte: u64, bit: u8) -> bool {
-        let node = self.shared.tree.lock().find(dir, name);
-        node.is_some_and(|node| node.content.lock().flip_bit(byte, bit))
+        let inode = self.shared.tree.lock().find(dir, name);
+        inode.is_some_and(|inode| inode.content.lock().flip_bit(byte, bit))
     }
 
     /// The medium rots at a place that `seed` chooses among the synced bytes of the files in `scope`; says where,
     /// or `None` if there is no such byte. [`flip_bit`](Self::flip_bit) with the same place takes it back.
     pub fn flip_random_bit(&self, seed: u64, scope: &FileScope) -> Option<BitFlip> {
         let tree = self.shared.tree.lock();
-        let files: Vec<(String, String, u64)> = tree.synced_bytes(|path| scope.covers(path));
+        let files: Vec<(String, String, u64)> = tree.synced_bytes(|path| scope.matches(path));
         drop(tree);
         let total: u64 = files.iter().map(|(.., bytes)| bytes).sum();
         let mut random = SplitMix::new(seed);
@@ -194,7 +194,7 @@ impl MemDisk {
     /// Files in `scope` are lost, with their names. Returns how many there were.
     pub fn remove_files(&self, scope: &FileScope) -> usize {
         let mut tree = self.shared.tree.lock();
-        let files = tree.synced_bytes(|path| scope.covers(path));
+        let files = tree.synced_bytes(|path| scope.matches(path));
         let freed: u64 = files.iter().filter_map(|(dir, name, _)| tree.remove(dir, name).ok()).sum();
         drop(tree);
         self.shared.device.used_bytes.fetch_sub(freed, Ordering::Relaxed);
@@ -203,8 +203,8 @@ impl MemDisk {
 
     /// Length of a file, bytes; `None` if there is none.
     pub fn file_bytes(&self, dir: &str, name: &str) -> Option<u64> {
-        let node = self.shared.tree.lock().find(dir, name)?;
-        let length = node.content.lock().length();
+        let inode = self.shared.tree.lock().find(dir, name)?;
+        let length = inode.content.lock().length();
         Some(length)
     }
 
@@ -223,21 +223,21 @@ impl MemDisk {
         self.shared.device.syncs.load(Ordering::Relaxed)
     }
 
-    fn faults(&self) -> &Faults {
+    fn faults(&self) -> &FaultInjector {
         &self.shared.device.faults
     }
 
-    fn descriptors(&self) -> &Descriptors {
+    fn descriptors(&self) -> &DescriptorCounter {
         &self.shared.device.descriptors
     }
 
-    fn handle(&self, path: String, node: Arc<Node>) -> Arc<dyn DiskFile> {
+    fn new_handle(&self, path: String, inode: Arc<Inode>) -> Arc<dyn DiskFile> {
         let incarnation = self.shared.device.incarnation.load(Ordering::Relaxed);
-        let _descriptor = Descriptor::take(&self.shared, incarnation);
+        let _descriptor = DescriptorGuard::acquire(&self.shared, incarnation);
         Arc::new(MemFile {
             shared: Arc::clone(&self.shared),
             path: path.into(),
-            node,
+            inode,
             incarnation,
             _descriptor,
         })
@@ -247,13 +247,13 @@ impl MemDisk {
 impl Disk for MemDisk {
     fn list_dirs(&self) -> Result<Vec<String>, DiskError> {
         self.faults().admit_read("")?;
-        self.descriptors().check("list", "")?;
+        self.descriptors().check_available("list", "")?;
         Ok(self.shared.tree.lock().dir_names())
     }
 
     fn list(&self, dir: &str) -> Result<Vec<String>, DiskError> {
         self.faults().admit_read(dir)?;
-        self.descriptors().check("list", dir)?;
+        self.descriptors().check_available("list", dir)?;
         Ok(self.shared.tree.lock().file_names(dir))
     }
 
@@ -274,18 +274,18 @@ impl Disk for MemDisk {
         let path = format!("{dir}/{name}");
         self.faults().admit_change(&path)?;
         self.faults().check(DiskFault::Open, "open", &path)?;
-        self.descriptors().check("open", &path)?;
-        let node = self.shared.tree.lock().create(dir, name)?;
-        Ok(self.handle(path, node))
+        self.descriptors().check_available("open", &path)?;
+        let inode = self.shared.tree.lock().create(dir, name)?;
+        Ok(self.new_handle(path, inode))
     }
 
     fn open(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         let path = format!("{dir}/{name}");
         self.faults().admit_read(&path)?;
         self.faults().check(DiskFault::Open, "open", &path)?;
-        self.descriptors().check("open", &path)?;
+        self.descriptors().check_available("open", &path)?;
         match self.shared.tree.lock().find(dir, name) {
-            Some(node) => Ok(self.handle(path, node)),
+            Some(inode) => Ok(self.new_handle(path, inode)),
             None => Err(DiskError::NotFound { file: path }),
         }
     }

@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use super::descriptors::Descriptors;
-use super::faults::Faults;
-use super::tree::Tree;
+use super::descriptors::DescriptorCounter;
+use super::faults::FaultInjector;
+use super::tree::DirectoryTree;
 
 #[derive(Debug, Default)]
-pub(super) struct Shared {
-    pub(super) tree: Mutex<Tree>,
+pub(super) struct MemDiskState {
+    pub(super) tree: Mutex<DirectoryTree>,
     pub(super) device: Device,
 }
 
@@ -21,8 +21,8 @@ pub(super) struct Device {
     pub(super) incarnation: AtomicU64,
     pub(super) used_bytes: AtomicU64,
     pub(super) quota_bytes: AtomicU64,
-    pub(super) descriptors: Descriptors,
-    pub(super) faults: Faults,
+    pub(super) descriptors: DescriptorCounter,
+    pub(super) faults: FaultInjector,
     pub(super) syncs: AtomicU64,
 }
 
@@ -32,8 +32,8 @@ impl Default for Device {
             incarnation: AtomicU64::new(0),
             used_bytes: AtomicU64::new(0),
             quota_bytes: AtomicU64::new(u64::MAX),
-            descriptors: Descriptors::default(),
-            faults: Faults::default(),
+            descriptors: DescriptorCounter::default(),
+            faults: FaultInjector::default(),
             syncs: AtomicU64::new(0),
         }
     }
@@ -41,23 +41,23 @@ impl Default for Device {
 
 /// An open file's descriptor, which is free again when this is dropped.
 #[derive(Debug)]
-pub(super) struct Descriptor {
-    shared: Arc<Shared>,
+pub(super) struct DescriptorGuard {
+    shared: Arc<MemDiskState>,
     incarnation: u64,
 }
 
-impl Descriptor {
-    pub(super) fn take(shared: &Arc<Shared>, incarnation: u64) -> Arc<Descriptor> {
-        shared.device.descriptors.open_one();
-        Arc::new(Descriptor { shared: Arc::clone(shared), incarnation })
+impl DescriptorGuard {
+    pub(super) fn acquire(shared: &Arc<MemDiskState>, incarnation: u64) -> Arc<DescriptorGuard> {
+        shared.device.descriptors.record_open();
+        Arc::new(DescriptorGuard { shared: Arc::clone(shared), incarnation })
     }
 }
 
-impl Drop for Descriptor {
+impl Drop for DescriptorGuard {
     fn drop(&mut self) {
         let device = &self.shared.device;
         if device.incarnation.load(Ordering::Relaxed) == self.incarnation {
-            device.descriptors.close_one();
+            device.descriptors.record_close();
         }
     }
 }

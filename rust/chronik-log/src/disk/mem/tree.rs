@@ -8,32 +8,32 @@ use std::sync::Arc;
 use chronik_splitmix::SplitMix;
 use parking_lot::Mutex;
 
-use super::content::Node;
+use super::content::Inode;
 use crate::disk::DiskError;
 use crate::limits::UNSYNCED_DIRECTORY_OPERATIONS_MAX;
 
-type Names = Vec<(Box<str>, Arc<Node>)>;
+type DirectoryEntries = Vec<(Box<str>, Arc<Inode>)>;
 
 #[derive(Debug)]
-enum Operation {
-    Create(Box<str>, Arc<Node>),
+enum DirectoryOperation {
+    Create(Box<str>, Arc<Inode>),
     Remove(Box<str>),
     Rename(Box<str>, Box<str>),
 }
 
 #[derive(Debug, Default)]
 struct Directory {
-    live: Names,
+    live: DirectoryEntries,
     /// Names as of the last directory sync.
-    durable: Names,
+    durable: DirectoryEntries,
     /// What happened since, oldest first.
-    unsynced: Vec<Operation>,
+    unsynced: Vec<DirectoryOperation>,
     /// Whether the directory itself survives a power cut.
     synced: bool,
 }
 
 impl Directory {
-    fn record(&mut self, operation: Operation) {
+    fn record(&mut self, operation: DirectoryOperation) {
         apply(&mut self.live, &operation);
         self.unsynced.push(operation);
         if self.unsynced.len() > UNSYNCED_DIRECTORY_OPERATIONS_MAX {
@@ -42,31 +42,31 @@ impl Directory {
     }
 
     /// The first `survivors` unsynced operations become durable, the others never happened.
-    fn settle(&mut self, survivors: usize) {
+    fn persist_first(&mut self, survivors: usize) {
         for operation in self.unsynced.drain(..).take(survivors) {
             apply(&mut self.durable, &operation);
         }
         self.live.clone_from(&self.durable);
     }
 
-    fn find(&self, name: &str) -> Option<&Arc<Node>> {
-        self.live.iter().find(|(known, _)| &**known == name).map(|(_, node)| node)
+    fn find(&self, name: &str) -> Option<&Arc<Inode>> {
+        self.live.iter().find(|(entry_name, _)| &**entry_name == name).map(|(_, inode)| inode)
     }
 }
 
-fn apply(names: &mut Names, operation: &Operation) {
+fn apply(names: &mut DirectoryEntries, operation: &DirectoryOperation) {
     match operation {
-        Operation::Create(name, node) => {
-            names.retain(|(known, _)| known != name);
-            names.push((name.clone(), Arc::clone(node)));
+        DirectoryOperation::Create(name, inode) => {
+            names.retain(|(entry_name, _)| entry_name != name);
+            names.push((name.clone(), Arc::clone(inode)));
         }
-        Operation::Remove(name) => names.retain(|(known, _)| known != name),
-        Operation::Rename(from, to) => {
-            if names.iter().any(|(known, _)| known == from) {
-                names.retain(|(known, _)| known != to);
+        DirectoryOperation::Remove(name) => names.retain(|(entry_name, _)| entry_name != name),
+        DirectoryOperation::Rename(from, to) => {
+            if names.iter().any(|(entry_name, _)| entry_name == from) {
+                names.retain(|(entry_name, _)| entry_name != to);
             }
-            for (known, _) in names.iter_mut().filter(|(known, _)| known == from) {
-                *known = to.clone();
+            for (entry_name, _) in names.iter_mut().filter(|(entry_name, _)| entry_name == from) {
+                *entry_name = to.clone();
             }
         }
     }
@@ -74,22 +74,24 @@ fn apply(names: &mut Names, operation: &Operation) {
 
 /// All directories of a disk.
 #[derive(Debug, Default)]
-pub(super) struct Tree {
+pub(super) struct DirectoryTree {
     dirs: BTreeMap<Box<str>, Directory>,
 }
 
-impl Tree {
+impl DirectoryTree {
     /// The same directories and files, as if everything had been synced.
-    pub(super) fn copy(&self) -> Tree {
+    pub(super) fn synced_copy(&self) -> DirectoryTree {
         let copy = |directory: &Directory| {
-            let file = |(name, node): &(Box<str>, Arc<Node>)| {
-                let content = node.content.lock().copy();
-                (name.clone(), Arc::new(Node { content: Mutex::new(content) }))
+            let file = |(name, inode): &(Box<str>, Arc<Inode>)| {
+                let content = inode.content.lock().synced_copy();
+                (name.clone(), Arc::new(Inode { content: Mutex::new(content) }))
             };
-            let live: Names = directory.live.iter().map(file).collect();
+            let live: DirectoryEntries = directory.live.iter().map(file).collect();
             Directory { durable: live.clone(), live, unsynced: Vec::new(), synced: true }
         };
-        Tree { dirs: self.dirs.iter().map(|(name, directory)| (name.clone(), copy(directory))).collect() }
+        DirectoryTree {
+            dirs: self.dirs.iter().map(|(name, directory)| (name.clone(), copy(directory))).collect(),
+        }
     }
 
     pub(super) fn dir_names(&self) -> Vec<String> {
@@ -112,28 +114,28 @@ impl Tree {
         self.dirs.remove(dir).map_or(0, |directory| total_bytes(&directory.live))
     }
 
-    pub(super) fn find(&self, dir: &str, name: &str) -> Option<Arc<Node>> {
+    pub(super) fn find(&self, dir: &str, name: &str) -> Option<Arc<Inode>> {
         self.dirs.get(dir)?.find(name).cloned()
     }
 
-    pub(super) fn create(&mut self, dir: &str, name: &str) -> Result<Arc<Node>, DiskError> {
+    pub(super) fn create(&mut self, dir: &str, name: &str) -> Result<Arc<Inode>, DiskError> {
         let directory =
             self.dirs.get_mut(dir).ok_or_else(|| DiskError::NotFound { file: dir.to_string() })?;
         if directory.find(name).is_some() {
             return Err(DiskError::AlreadyExists { file: format!("{dir}/{name}") });
         }
-        let node = Arc::new(Node::default());
-        directory.record(Operation::Create(name.into(), Arc::clone(&node)));
-        Ok(node)
+        let inode = Arc::new(Inode::default());
+        directory.record(DirectoryOperation::Create(name.into(), Arc::clone(&inode)));
+        Ok(inode)
     }
 
     /// Removes a file and returns the bytes that were in it.
     pub(super) fn remove(&mut self, dir: &str, name: &str) -> Result<u64, DiskError> {
         let missing = || DiskError::NotFound { file: format!("{dir}/{name}") };
         let directory = self.dirs.get_mut(dir).ok_or_else(missing)?;
-        let node = directory.find(name).cloned().ok_or_else(missing)?;
-        directory.record(Operation::Remove(name.into()));
-        let freed = node.content.lock().length();
+        let inode = directory.find(name).cloned().ok_or_else(missing)?;
+        directory.record(DirectoryOperation::Remove(name.into()));
+        let freed = inode.content.lock().length();
         Ok(freed)
     }
 
@@ -142,24 +144,24 @@ impl Tree {
         let missing = || DiskError::NotFound { file: format!("{dir}/{from}") };
         let directory = self.dirs.get_mut(dir).ok_or_else(missing)?;
         directory.find(from).ok_or_else(missing)?;
-        let freed = directory.find(to).map_or(0, |node| node.content.lock().length());
-        directory.record(Operation::Rename(from.into(), to.into()));
+        let freed = directory.find(to).map_or(0, |inode| inode.content.lock().length());
+        directory.record(DirectoryOperation::Rename(from.into(), to.into()));
         Ok(freed)
     }
 
     pub(super) fn sync_dir(&mut self, dir: &str) {
         if let Some(directory) = self.dirs.get_mut(dir) {
             directory.synced = true;
-            directory.settle(usize::MAX);
+            directory.persist_first(usize::MAX);
         }
     }
 
     pub(super) fn crash_drop(&mut self) {
         self.dirs.retain(|_, directory| directory.synced);
         for directory in self.dirs.values_mut() {
-            directory.settle(0);
-            for (_, node) in &directory.live {
-                node.content.lock().crash_drop();
+            directory.persist_first(0);
+            for (_, inode) in &directory.live {
+                inode.content.lock().crash_drop();
             }
         }
     }
@@ -169,9 +171,9 @@ impl Tree {
         for directory in self.dirs.values_mut() {
             directory.synced = true;
             let survivors = random.below(directory.unsynced.len() as u64 + 1);
-            directory.settle(usize::try_from(survivors).unwrap_or(usize::MAX));
-            for (_, node) in &directory.live {
-                node.content.lock().crash_torn(random);
+            directory.persist_first(usize::try_from(survivors).unwrap_or(usize::MAX));
+            for (_, inode) in &directory.live {
+                inode.content.lock().crash_torn(random);
             }
         }
     }
@@ -180,16 +182,14 @@ impl Tree {
         self.dirs.values().map(|directory| total_bytes(&directory.live)).sum()
     }
 
-    /// Directory, name and synced bytes of every file that `covers` takes, in the order of their paths.
-    pub(super) fn synced_bytes(&self, covers: impl Fn(&str) -> bool) -> Vec<(String, String, u64)> {
+    /// Directory, name and synced bytes of every file that `filter` takes, in the order of their paths.
+    pub(super) fn synced_bytes(&self, filter: impl Fn(&str) -> bool) -> Vec<(String, String, u64)> {
         let mut files = Vec::new();
         for (dir, directory) in &self.dirs {
-            let names = directory.live.iter().filter(|(name, _)| covers(&format!("{dir}/{name}")));
-            files.extend(
-                names.map(|(name, node)| {
-                    (dir.to_string(), name.to_string(), node.content.lock().synced_bytes())
-                }),
-            );
+            let names = directory.live.iter().filter(|(name, _)| filter(&format!("{dir}/{name}")));
+            files.extend(names.map(|(name, inode)| {
+                (dir.to_string(), name.to_string(), inode.content.lock().synced_bytes())
+            }));
         }
         files.sort();
         files
@@ -197,10 +197,10 @@ impl Tree {
 
     pub(super) fn unsynced_bytes(&self) -> u64 {
         let files = self.dirs.values().flat_map(|directory| &directory.live);
-        files.map(|(_, node)| node.content.lock().unsynced_bytes()).sum()
+        files.map(|(_, inode)| inode.content.lock().unsynced_bytes()).sum()
     }
 }
 
-fn total_bytes(names: &Names) -> u64 {
-    names.iter().map(|(_, node)| node.content.lock().length()).sum()
+fn total_bytes(names: &DirectoryEntries) -> u64 {
+    names.iter().map(|(_, inode)| inode.content.lock().length()).sum()
 }

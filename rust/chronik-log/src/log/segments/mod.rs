@@ -1,9 +1,9 @@
 //! The segments of a log, which hold its entries on the disk.
 //!
-//! They know where the log ends, as index and as offset. [`write`](mod@write) adds entries, and [`cut`] takes
+//! They know where the log ends, as index and as offset. [`write`](mod@write) adds entries, and [`remove`] takes
 //! them away, at either end.
 
-mod cut;
+mod remove;
 mod write;
 
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(super) struct Segments {
 }
 
 /// What opening a log finds of its segments.
-pub(super) struct FoundSegments {
+pub(super) struct RecoveredSegments {
     pub(super) generation: u64,
     pub(super) segments: Vec<Segment>,
     pub(super) next_index: Index,
@@ -47,14 +47,14 @@ pub(super) struct FoundSegments {
 
 impl Segments {
     /// Takes what was found, and opens the active one.
-    pub(super) fn new(found: FoundSegments, dir: &LogDir) -> Result<Segments, LogError> {
-        let FoundSegments { generation, segments, next_index, first_offset, end_offset } = found;
+    pub(super) fn new(recovered: RecoveredSegments, dir: &LogDir) -> Result<Segments, LogError> {
+        let RecoveredSegments { generation, segments, next_index, first_offset, end_offset } = recovered;
         // One whose index is not in memory stays closed, as it is after the segment behind it was cut.
-        let active = segments.last().is_some_and(|segment| !segment.index.is_stored());
+        let active = segments.last().is_some_and(|segment| !segment.index.is_backed_by_file());
         let mut segments =
             Segments { generation, segments, active, next_index, first_offset, end_offset, truncations: 0 };
-        if let Some(at) = segments.segments.len().checked_sub(1).filter(|_| active) {
-            segments.segments[at].file = Some(segments.open(at, dir)?);
+        if let Some(ordinal) = segments.segments.len().checked_sub(1).filter(|_| active) {
+            segments.segments[ordinal].file = Some(segments.open(ordinal, dir)?);
         }
         Ok(segments)
     }
@@ -108,13 +108,13 @@ impl Segments {
     }
 
     /// Segment that holds the entry at `index`.
-    pub(super) fn of_index(&self, index: Index) -> usize {
+    pub(super) fn ordinal_of_index(&self, index: Index) -> usize {
         self.segments.partition_point(|segment| segment.next_index <= index)
     }
 
     /// The first segment that may have a batch of that time or later, whatever the order in which the times
     /// came.
-    pub(super) fn of_time(&self, timestamp_ms: i64) -> usize {
+    pub(super) fn ordinal_of_timestamp(&self, timestamp_ms: i64) -> usize {
         self.segments.partition_point(|segment| segment.max_timestamp_so_far() < timestamp_ms)
     }
 
@@ -133,55 +133,55 @@ impl Segments {
     pub(super) fn take_sync(&mut self) -> Vec<Arc<dyn DiskFile>> {
         let mut files = Vec::with_capacity(2);
         let closed = self.closed().len();
-        for (at, segment) in
+        for (ordinal, segment) in
             self.segments.iter_mut().enumerate().rev().take_while(|(_, segment)| segment.dirty)
         {
             segment.dirty = false;
-            files.extend(if at < closed { segment.file.take() } else { segment.file.clone() });
+            files.extend(if ordinal < closed { segment.file.take() } else { segment.file.clone() });
         }
         files
     }
 
     /// Syncs all files at once.
     pub(super) fn sync_all(&self, dir: &mut LogDir) -> Result<(), LogError> {
-        for at in 0..self.segments.len() {
-            let file = self.open(at, dir)?;
-            dir.poisoning(file.sync())?;
+        for ordinal in 0..self.segments.len() {
+            let file = self.open(ordinal, dir)?;
+            dir.poison_on_error(file.sync())?;
         }
         Ok(())
     }
 
     /// Notes whether the entries of a segment have yet to be checked.
-    pub(super) fn set_unread(&mut self, at: usize, unread: bool) {
-        self.segments[at].unread = unread;
+    pub(super) fn set_unverified(&mut self, ordinal: usize, unverified: bool) {
+        self.segments[ordinal].unverified = unverified;
     }
 
     /// An index file now describes the first bytes of a segment. If those are all it will ever have, its
     /// index need not be in memory.
-    pub(super) fn note_indexed(&mut self, at: usize, indexed_bytes: u64, file: IndexFile) {
-        let is_closed = at < self.closed().len();
-        let segment = &mut self.segments[at];
+    pub(super) fn mark_indexed(&mut self, ordinal: usize, indexed_bytes: u64, file: IndexFile) {
+        let is_closed = ordinal < self.closed().len();
+        let segment = &mut self.segments[ordinal];
         segment.indexed_bytes = indexed_bytes;
         if is_closed && indexed_bytes == segment.size_bytes {
-            segment.index.store_in(file);
+            segment.index.offload_to(file);
         }
     }
 }
 
 impl EntryFiles for Segments {
-    fn known(&self, at: usize) -> Option<&Segment> {
-        self.segments.get(at)
+    fn segment(&self, ordinal: usize) -> Option<&Segment> {
+        self.segments.get(ordinal)
     }
 
-    fn id(&self, at: usize) -> SegmentId {
-        SegmentId { generation: self.generation, first_index: self.segments[at].first_index }
+    fn id(&self, ordinal: usize) -> SegmentId {
+        SegmentId { generation: self.generation, first_index: self.segments[ordinal].first_index }
     }
 
-    fn name(&self, at: usize) -> String {
-        segment::file_name(self.generation, self.segments[at].first_index)
+    fn name(&self, ordinal: usize) -> String {
+        segment::file_name(self.generation, self.segments[ordinal].first_index)
     }
 
-    fn of_offset(&self, offset: Offset) -> usize {
+    fn ordinal_of_offset(&self, offset: Offset) -> usize {
         self.segments.partition_point(|segment| segment.end_offset <= offset)
     }
 }

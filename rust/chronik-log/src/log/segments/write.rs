@@ -7,7 +7,7 @@ use chronik_mutants::{Mutant, is_injected};
 
 use super::Segments;
 use crate::config::LogConfig;
-use crate::disk::Links;
+use crate::disk::LinkState;
 use crate::entry::{ENTRY_HEADER_BYTES, Entry, EntryHeader};
 use crate::error::LogError;
 use crate::log::dir::LogDir;
@@ -20,10 +20,10 @@ impl Segments {
     /// Closes the active segment if it has another hard link, so that the copy stops growing. If it was deleted,
     /// nothing may be appended: the entries would be lost when the file is closed.
     pub(in crate::log) fn check_links(&mut self, dir: &mut LogDir) -> Result<(), LogError> {
-        match self.active().and_then(|segment| segment.file.as_ref()).map(|file| file.links()) {
-            None | Some(Links::Exclusive) => {}
-            Some(Links::Shared) => self.close_active(),
-            Some(Links::Deleted) => {
+        match self.active().and_then(|segment| segment.file.as_ref()).map(|file| file.link_state()) {
+            None | Some(LinkState::Exclusive) => {}
+            Some(LinkState::Shared) => self.close_active(),
+            Some(LinkState::Deleted) => {
                 dir.poison();
                 let file = dir.path_of(&self.name(self.segments.len() - 1));
                 return Err(LogError::corrupt(file, 0, "the file was deleted while the node was running"));
@@ -40,22 +40,21 @@ impl Segments {
         config: &LogConfig,
     ) -> usize {
         let Some(first) = headers.first() else { return 0 };
-        let limit_bytes = config.segment_bytes_bounded();
+        let limit_bytes = config.clamped_segment_bytes();
         let limit_ms = |header: &EntryHeader| {
-            config.segment_ms.filter(|age_ms| config.allows_age(*age_ms, header.max_timestamp))
+            config.segment_ms.filter(|age_ms| config.can_reach_age(*age_ms, header.max_timestamp))
         };
-        if self
-            .active()
-            .is_some_and(|segment| !segment.takes(first, segment.size_bytes, limit_bytes, limit_ms(first)))
-        {
+        if self.active().is_some_and(|segment| {
+            !segment.can_append(first, segment.size_bytes, limit_bytes, limit_ms(first))
+        }) {
             self.close_active();
         }
-        let fresh = Segment::new(first.index, first.base_offset);
-        let segment = self.active().unwrap_or(&fresh);
+        let empty_segment = Segment::new(first.index, first.base_offset);
+        let segment = self.active().unwrap_or(&empty_segment);
         let mut size_bytes = segment.size_bytes;
         let mut fitting = 0;
         for header in headers {
-            if !segment.takes(header, size_bytes, limit_bytes, limit_ms(header)) {
+            if !segment.can_append(header, size_bytes, limit_bytes, limit_ms(header)) {
                 break;
             }
             size_bytes += header.stored_bytes();
@@ -76,11 +75,12 @@ impl Segments {
     ) -> Result<(), LogError> {
         let Some(first) = headers.first() else { return Ok(()) };
         let mut chunks = Vec::with_capacity(entries.len() * 2 + 1);
-        let begun = if self.active { None } else { Some(self.begin(first.index, previous_term, dir)?) };
-        if let Some((_, header)) = &begun {
+        let created =
+            if self.active { None } else { Some(self.create_segment(first.index, previous_term, dir)?) };
+        if let Some((_, header)) = &created {
             chunks.push(header.clone());
         }
-        let segment = match &begun {
+        let segment = match &created {
             Some((segment, _)) => Some(segment),
             None => self.segments.last(),
         };
@@ -99,13 +99,13 @@ impl Segments {
         }
 
         let appended = file.append(&chunks);
-        if appended.is_err() && begun.is_some() {
+        if appended.is_err() && created.is_some() {
             // Best effort: if even this fails, recovery removes the empty file.
             dir.remove(&segment::file_name(self.generation, first.index))?;
         }
         let position = dir.poison_unless_transient(appended)?;
 
-        if let Some((segment, _)) = begun {
+        if let Some((segment, _)) = created {
             // An idle partition has one segment, and a first push would allocate four.
             self.segments.reserve_exact(usize::from(self.segments.is_empty()));
             self.segments.push(segment);
@@ -114,12 +114,12 @@ impl Segments {
                 dir.mark_dirty();
             }
         }
-        self.note_written(position, headers, dir, config);
+        self.record_written(position, headers, dir, config);
         Ok(())
     }
 
     /// A new segment with its open, empty file, and the bytes that go first into it.
-    fn begin(
+    fn create_segment(
         &self,
         first_index: Index,
         previous_term: Term,
@@ -132,18 +132,22 @@ impl Segments {
             previous_term,
             generation: self.generation,
         };
-        let mut segment = Segment::new(first_index, self.end_offset).behind(self.segments.last());
+        let mut segment = Segment::new(first_index, self.end_offset).following(self.segments.last());
         segment.file = Some(file);
         Ok((segment, header.encode()))
     }
 
     /// The bytes are in the file: now the last segment has the entries.
-    fn note_written(&mut self, position: u64, headers: &[EntryHeader], dir: &LogDir, config: &LogConfig) {
+    fn record_written(&mut self, position: u64, headers: &[EntryHeader], dir: &LogDir, config: &LogConfig) {
         let segment = self.segments.last_mut().expect("entries were written to the last segment");
-        let in_memory = if position == 0 { SEGMENT_HEADER_BYTES as u64 } else { position };
-        assert!(segment.size_bytes == in_memory, "segment and file disagree about where {} ends", dir.name());
+        let expected_size = if position == 0 { SEGMENT_HEADER_BYTES as u64 } else { position };
+        assert!(
+            segment.size_bytes == expected_size,
+            "segment and file disagree about where {} ends",
+            dir.name()
+        );
         for header in headers {
-            segment.note(header, config.index_interval_bytes);
+            segment.record_entry(header, config.index_interval_bytes);
         }
         segment.dirty = config.fsync;
         self.next_index = segment.next_index;

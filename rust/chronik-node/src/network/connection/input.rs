@@ -106,7 +106,7 @@ impl Input {
         let length = u32::from_be_bytes(*prefix) as usize;
         let received = self.shared.len() - PREFIX_BYTES;
         if length > limits::SHARED_FRAME_BYTES_MAX {
-            self.large = Some(Large::begin(length, &self.shared[PREFIX_BYTES..]));
+            self.large = Some(Large::new(length, &self.shared[PREFIX_BYTES..]));
             self.shared = BytesMut::new();
         } else {
             // The rest of a small frame must fit behind what is there.
@@ -133,7 +133,7 @@ impl Input {
 }
 
 impl Large {
-    fn begin(length: usize, received: &[u8]) -> Large {
+    fn new(length: usize, received: &[u8]) -> Large {
         let first = limits::LARGE_FRAME_BYTES_FIRST.max(received.len()).min(length);
         let mut buffer = BytesMut::with_capacity(first);
         buffer.put_slice(received);

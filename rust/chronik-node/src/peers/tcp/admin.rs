@@ -8,7 +8,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use chronik_log::Members;
+use chronik_log::InitialMembers;
 use chronik_log::limits::IDENTITY_MEMBERS_MAX;
 use chronik_wire::codec::Reader;
 use chronik_wire::level::Level;
@@ -43,7 +43,7 @@ pub(crate) enum AdminResponse {
     /// To `Join`.
     Members {
         /// The disks that the cluster was bootstrapped with.
-        initial_members: Members,
+        initial_members: InitialMembers,
         /// `host:port` of the peer listener of every node, that of who answers left out.
         nodes: BTreeMap<NodeId, String>,
     },
@@ -228,7 +228,7 @@ fn decode(bytes: Bytes) -> Result<AdminResponse, HandshakeError> {
     let mut reader = Reader::new(bytes);
     match reader.read_u8()? {
         KIND_MEMBERS => {
-            let mut initial_members = Members::new();
+            let mut initial_members = InitialMembers::new();
             for _ in 0..reader.read_u32()? {
                 initial_members.insert(NodeId(reader.read_i32()?), DirectoryId(reader.read_u128()?));
             }
@@ -312,7 +312,7 @@ mod tests {
         run(AdminRequest::Remove(NodeId(4)).send(&mut bytes)).unwrap();
         assert_eq!(bytes, b"\0\0\0\x05\x01\0\0\0\x04");
         bytes.clear();
-        let initial_members = Members::from([(NodeId(1), DirectoryId(5))]);
+        let initial_members = InitialMembers::from([(NodeId(1), DirectoryId(5))]);
         let nodes = BTreeMap::from([(NodeId(2), "h:1".to_owned())]);
         run(AdminResponse::Members { initial_members, nodes }.send(&mut bytes)).unwrap();
         assert_eq!(bytes[..13], *b"\0\0\0\x26\0\0\0\0\x01\0\0\0\x01");

@@ -62,7 +62,7 @@ async fn greet(
     let hellos = async {
         own.send(&mut stream).await?;
         let theirs = Handshake::receive(&mut stream).await?;
-        own.check(&theirs)?;
+        own.validate(&theirs)?;
         Ok::<_, HandshakeError>(theirs)
     };
     let theirs = timeout(limits::PEER_HANDSHAKE_TIMEOUT, hellos).await.map_err(late)??;

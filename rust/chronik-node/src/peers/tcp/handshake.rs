@@ -240,7 +240,7 @@ impl Handshake {
     }
 
     /// Whether the other side is whom this one expects.
-    pub(crate) fn check(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
+    pub(crate) fn validate(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
         let known = self.cluster_id != 0 && theirs.cluster_id != 0;
         if theirs.cluster_key != self.cluster_key || (known && theirs.cluster_id != self.cluster_id) {
             return Err(HandshakeError::ForeignCluster { from: theirs.from });
@@ -332,32 +332,35 @@ mod tests {
         bytes[3] = 66;
         let old = received(&bytes).unwrap();
         assert_eq!(old, Handshake { support: LevelSupport::RELEASE_0_1, ..handshake(2, 1) });
-        assert!(handshake(1, 2).check(&old).is_ok());
+        assert!(handshake(1, 2).validate(&old).is_ok());
         let raised = Handshake { levels: StoredLevels::at(Level::V2), ..handshake(1, 2) };
-        assert!(matches!(raised.check(&old), Err(HandshakeError::PeerOutdated { from: NodeId(2), .. })));
-        assert!(matches!(old.check(&raised), Err(HandshakeError::Outdated { .. })));
-        assert!(raised.check(&handshake(2, 1)).is_ok(), "a node with an empty disk learns the level later");
+        assert!(matches!(raised.validate(&old), Err(HandshakeError::PeerOutdated { from: NodeId(2), .. })));
+        assert!(matches!(old.validate(&raised), Err(HandshakeError::Outdated { .. })));
+        assert!(
+            raised.validate(&handshake(2, 1)).is_ok(),
+            "a node with an empty disk learns the level later"
+        );
     }
 
     #[test]
     fn validation_detects_foreign_cluster_wrong_node_and_removal() {
         let (me, back) = (handshake(1, 2), handshake(2, 1));
-        assert!(me.check(&back).is_ok());
+        assert!(me.validate(&back).is_ok());
         let foreign = Handshake { cluster_key: 8, ..back.clone() };
-        assert!(matches!(me.check(&foreign), Err(HandshakeError::ForeignCluster { from: NodeId(2) })));
+        assert!(matches!(me.validate(&foreign), Err(HandshakeError::ForeignCluster { from: NodeId(2) })));
         let lost = Handshake { to: NodeId(3), ..back.clone() };
-        assert!(matches!(me.check(&lost), Err(HandshakeError::WrongNode { expected: NodeId(3), .. })));
+        assert!(matches!(me.validate(&lost), Err(HandshakeError::WrongNode { expected: NodeId(3), .. })));
         let removed = Handshake { removed: true, ..back };
-        assert!(matches!(me.check(&removed), Err(HandshakeError::Removed)));
+        assert!(matches!(me.validate(&removed), Err(HandshakeError::Removed)));
     }
 
     #[test]
     fn clusters_of_one_name_are_told_apart_by_their_ids_once_they_have_one() {
         let with = |from, to, id: &str| Handshake { cluster_id: key_of(id), ..handshake(from, to) };
-        assert!(with(1, 2, "a").check(&with(2, 1, "a")).is_ok());
-        assert!(with(1, 2, "a").check(&handshake(2, 1)).is_ok(), "it has not heard the id yet");
-        assert!(handshake(1, 2).check(&with(2, 1, "a")).is_ok());
-        assert!(with(1, 2, "a").check(&with(2, 1, "b")).is_err());
+        assert!(with(1, 2, "a").validate(&with(2, 1, "a")).is_ok());
+        assert!(with(1, 2, "a").validate(&handshake(2, 1)).is_ok(), "it has not heard the id yet");
+        assert!(handshake(1, 2).validate(&with(2, 1, "a")).is_ok());
+        assert!(with(1, 2, "a").validate(&with(2, 1, "b")).is_err());
     }
 
     #[test]

@@ -176,7 +176,7 @@ impl Peers {
         let own = Handshake { removed, ..self.handshake_for(theirs.from) };
         // Our own hello goes out in any case: the caller then sees for itself what does not fit.
         own.send(&mut stream).await?;
-        own.check(&theirs)?;
+        own.validate(&theirs)?;
         if removed {
             return Err(HandshakeError::PeerRemoved { from: theirs.from });
         }

@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_broker::PeerMessage;
-use chronik_log::{Members, StoredLevels};
+use chronik_log::{InitialMembers, StoredLevels};
 use chronik_wire::level::LevelSupport;
 use chronik_wire::types::NodeId;
 use tokio::sync::watch;
@@ -95,7 +95,7 @@ pub(crate) struct Peers {
     removed: RefCell<BTreeMap<NodeId, u64>>,
     /// What the metadata says: the cluster's id, and the disks it was bootstrapped with.
     cluster_id: Cell<u128>,
-    initial_members: RefCell<Members>,
+    initial_members: RefCell<InitialMembers>,
     /// The cluster level as this node's disk stores it.
     levels: watch::Receiver<StoredLevels>,
     inbound_open: Cell<usize>,

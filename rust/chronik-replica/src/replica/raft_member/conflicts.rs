@@ -89,7 +89,7 @@ impl RaftMember {
         if self.term_at(entry.index)? != entry.term {
             return self.committed_conflict(entry.index, entry.term);
         }
-        if !self.log().holds_in_memory(index) {
+        if !self.log().is_cached_from(index) {
             return None;
         }
         let own = self.log().entries(index, Index(index.0 + 1), limits::APPEND_MESSAGE_BYTES_MAX).ok()?;

@@ -123,7 +123,7 @@ impl RaftMember {
         };
         let id = self.id_of(follower);
         let from_disk =
-            self.progress(id).is_some_and(|progress| !self.log().holds_in_memory(Index(progress.next_idx)));
+            self.progress(id).is_some_and(|progress| !self.log().is_cached_from(Index(progress.next_idx)));
         let window = if from_disk { queues.catch_up.window() } else { limits::APPEND_MESSAGES_IN_FLIGHT_MAX };
         self.raw.raft.adjust_max_inflight_msgs(id, window);
         let may_read = queues.catch_up.may_read(self.key, follower, env.now_ms);

@@ -30,7 +30,7 @@ struct Written {
     /// A batch whose records cannot be read: nothing is promised about keys then.
     unreadable: bool,
     /// Ends of batches.
-    ends: Vec<Offset>,
+    batch_ends: Vec<Offset>,
     aborted: Vec<AbortedRecords>,
 }
 
@@ -48,10 +48,10 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut log =
         PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)).expect("an empty disk opens");
     let written = write(&mut input, &mut log);
-    if written.ends.is_empty() {
+    if written.batch_ends.is_empty() {
         return FuzzOutcome::Rejected;
     }
-    let end = |share: u8| written.ends[usize::from(share) % written.ends.len()];
+    let end = |share: u8| written.batch_ends[usize::from(share) % written.batch_ends.len()];
     let early = CompactionPlan { up_to: end(first), tombstones_below: Offset(0), file_bytes: 400 };
     let late_end = end(second).max(early.up_to);
     let late = CompactionPlan { up_to: late_end, tombstones_below: early.up_to, file_bytes: 400 };
@@ -87,7 +87,7 @@ fn write(input: &mut Input<'_>, log: &mut PartitionLog) -> Written {
         log.append(&[entry]).expect("there is room");
         let hard = HardState { term: Term(9), vote: 1, commit: index };
         log.set_hard_state(hard, true).expect("there is room");
-        written.ends.push(log.log_end());
+        written.batch_ends.push(log.log_end());
         match BatchView::parse(batch).and_then(|view| view.records()) {
             Ok(records) => {
                 for record in records {

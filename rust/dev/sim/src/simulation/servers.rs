@@ -152,7 +152,7 @@ impl Servers {
 
     /// Takes a node down whose power has gone.
     pub(super) fn stop_if_powerless(&mut self, id: NodeId) -> bool {
-        let powerless = self.get_mut(id).filter(|server| server.disk.files().power_is_cut());
+        let powerless = self.get_mut(id).filter(|server| server.disk.files().is_power_cut());
         let Some(policy) = powerless.and_then(|server| server.disk.take_power_cut()) else { return false };
         self.board.print_event(|| format!("node {id} loses its power"));
         self.auditor.on_power_cut(id);

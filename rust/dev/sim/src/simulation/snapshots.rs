@@ -57,7 +57,7 @@ impl Snapshot {
         servers.auditor.keep(violations);
         for (id, kept) in &self.servers {
             servers.change(&[*id], |server| {
-                server.disk.files().load(&kept.disk);
+                server.disk.files().restore(&kept.disk);
                 server.disk.set_corrupt(kept.is_corrupt);
             });
         }

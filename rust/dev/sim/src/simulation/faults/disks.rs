@@ -66,7 +66,7 @@ pub(super) fn spoil_index_files(
         return false;
     };
     let Some(disk) = servers.get(id).map(|server| server.disk.files()) else { return false };
-    let index_files = FileScope::everywhere().ending(INDEX_FILE_SUFFIX);
+    let index_files = FileScope::everywhere().with_suffix(INDEX_FILE_SUFFIX);
     let spoilt = if flipped {
         let flip = |_| disk.flip_random_bit(random.next_u64(), &index_files);
         (0..FLIPPED_BITS).filter_map(flip).count()

@@ -87,7 +87,7 @@ pub(super) fn restore(servers: &mut Servers, id: NodeId, copy: &DiskImage) {
     servers.stop(id, UnsyncedPolicy::Keep);
     servers.auditor.on_restored(id);
     servers.change(&[id], |server| {
-        server.disk.files().load(copy);
+        server.disk.files().restore(copy);
         server.disk.await_repair();
     });
 }

@@ -17,23 +17,25 @@ use crate::segment_header::SEGMENT_HEADER_BYTES;
 impl Segments {
     /// The segment that `index` lies within is opened while nothing has changed yet: there may be no descriptor for it.
     /// For the same reason it is separated from its hard links and readers here: there may be no space for the copy.
-    pub(in crate::log) fn open_what_is_cut(
+    pub(in crate::log) fn prepare_truncation(
         &mut self,
         index: Index,
         dir: &mut LogDir,
     ) -> Result<(), LogError> {
         let before = self.segments.partition_point(|segment| segment.first_index < index);
-        if let Some(at) = before.checked_sub(1).filter(|at| self.segments[*at].next_index > index) {
-            let file = self.open(at, dir)?;
+        if let Some(ordinal) =
+            before.checked_sub(1).filter(|ordinal| self.segments[*ordinal].next_index > index)
+        {
+            let file = self.open(ordinal, dir)?;
             dir.poison_unless_transient(file.unshare())?;
-            self.segments[at].file = Some(file);
+            self.segments[ordinal].file = Some(file);
         }
         Ok(())
     }
 
     /// Removes the entries from `index` on, before which the log ends at `end_offset`: whole segments, newest
     /// first, then the end of the last one.
-    pub(in crate::log) fn cut_from(
+    pub(in crate::log) fn truncate_from(
         &mut self,
         index: Index,
         end_offset: Offset,
@@ -42,10 +44,10 @@ impl Segments {
     ) -> Result<(), LogError> {
         self.truncations += 1;
         self.remove_from(index, dir, config)?;
-        if let Some(at) = self.segments.len().checked_sub(1)
-            && self.segments.get(at).is_some_and(|segment| segment.next_index > index)
+        if let Some(ordinal) = self.segments.len().checked_sub(1)
+            && self.segments.get(ordinal).is_some_and(|segment| segment.next_index > index)
         {
-            self.cut_last(at, index, dir, config)?;
+            self.truncate_last(ordinal, index, dir, config)?;
         }
         self.next_index = index;
         self.end_offset = end_offset;
@@ -67,36 +69,37 @@ impl Segments {
     }
 
     /// Cuts the last segment before `index` and builds its index anew from what is left.
-    fn cut_last(
+    fn truncate_last(
         &mut self,
-        at: usize,
+        ordinal: usize,
         index: Index,
         dir: &mut LogDir,
         config: &LogConfig,
     ) -> Result<(), LogError> {
-        let file = self.open(at, dir)?;
-        let size_bytes = self.segments[at].size_bytes;
-        remove_index_file(self.generation, self.segments[at].first_index, dir)?;
-        let mut reader = SegmentReader::new(file.clone(), self.id(at), size_bytes, SCAN_WINDOW_BYTES);
-        self.segments[at].forget_entries();
+        let file = self.open(ordinal, dir)?;
+        let size_bytes = self.segments[ordinal].size_bytes;
+        remove_index_file(self.generation, self.segments[ordinal].first_index, dir)?;
+        let mut reader = SegmentReader::new(file.clone(), self.id(ordinal), size_bytes, SCAN_WINDOW_BYTES);
+        self.segments[ordinal].reset_entries();
         let mut position = SEGMENT_HEADER_BYTES as u64;
         loop {
             let header =
-                reader.header(position).map_err(|fault| self.read_error(at, position, fault, dir))?;
+                reader.header(position).map_err(|fault| self.read_error(ordinal, position, fault, dir))?;
             let Some(header) = header.filter(|header| header.index < index) else { break };
-            self.segments[at].note(&header, config.index_interval_bytes);
+            self.segments[ordinal].record_entry(&header, config.index_interval_bytes);
             position += header.stored_bytes();
         }
-        let cut = file.truncate(position).and_then(|()| if config.fsync { file.sync() } else { Ok(()) });
+        let truncated =
+            file.truncate(position).and_then(|()| if config.fsync { file.sync() } else { Ok(()) });
         // The index in memory is already cut, so the log cannot continue even if the disk was only full.
-        cut.inspect_err(|_| dir.poison())?;
-        self.segments[at].file = Some(file);
+        truncated.inspect_err(|_| dir.poison())?;
+        self.segments[ordinal].file = Some(file);
         self.active = true;
         Ok(())
     }
 
     /// Forgets the `count` oldest segments, at least one; the names of their files.
-    pub(in crate::log) fn forget_oldest(&mut self, count: usize) -> Vec<String> {
+    pub(in crate::log) fn drop_oldest(&mut self, count: usize) -> Vec<String> {
         self.first_offset = self.segments[count - 1].end_offset;
         let generation = self.generation;
         self.segments.drain(..count).flat_map(|segment| file_names(generation, segment.first_index)).collect()
@@ -138,10 +141,10 @@ fn file_names(generation: u64, first_index: Index) -> [String; 2] {
 
 fn remove_files(generation: u64, first_index: Index, dir: &mut LogDir) -> Result<(), LogError> {
     let [index, entries] = file_names(generation, first_index);
-    dir.remove_if_there(&index)?;
+    dir.remove_if_exists(&index)?;
     dir.remove(&entries)
 }
 
 fn remove_index_file(generation: u64, first_index: Index, dir: &mut LogDir) -> Result<(), LogError> {
-    dir.remove_if_there(&index_file::file_name(generation, first_index))
+    dir.remove_if_exists(&index_file::file_name(generation, first_index))
 }

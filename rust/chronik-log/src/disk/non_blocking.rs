@@ -18,7 +18,7 @@ pub struct ColdBytes {
 impl ColdBytes {
     /// Reads them, and as many as `at_least` if the file has more. Waits for the disk. A failure shows in the next read
     /// that waits, too.
-    pub fn fetch(&self, at_least: usize) {
+    pub fn prefetch(&self, at_least: usize) {
         let mut position = self.position;
         let end = position.saturating_add(self.length.max(at_least) as u64).min(self.file.len());
         while position < end {
@@ -46,52 +46,52 @@ const PREFETCH_CHUNK_BYTES: usize = 256 << 10;
 enum ReadMode {
     /// It waits for the disk.
     #[default]
-    Waits,
+    Blocking,
     /// It does not.
-    AtHand {
+    NonBlocking {
         /// The first bytes that were not there.
         missed: Option<ColdBytes>,
     },
 }
 
 thread_local! {
-    static READ_MODE: RefCell<ReadMode> = const { RefCell::new(ReadMode::Waits) };
+    static READ_MODE: RefCell<ReadMode> = const { RefCell::new(ReadMode::Blocking) };
 }
 
 /// Ends the impatience of a thread, also after a panic.
-struct Restored;
+struct BlockingModeGuard;
 
-impl Drop for Restored {
+impl Drop for BlockingModeGuard {
     fn drop(&mut self) {
-        READ_MODE.set(ReadMode::Waits);
+        READ_MODE.set(ReadMode::Blocking);
     }
 }
 
 /// Runs `read` without waiting for the disk. If something was not in memory, the result says so in some way of its own
 /// and is of no use: it comes with the bytes to fetch before the next try.
-pub fn at_hand<R>(read: impl FnOnce() -> R) -> (R, Option<ColdBytes>) {
-    READ_MODE.set(ReadMode::AtHand { missed: None });
-    let restored = Restored;
+pub fn read_non_blocking<R>(read: impl FnOnce() -> R) -> (R, Option<ColdBytes>) {
+    READ_MODE.set(ReadMode::NonBlocking { missed: None });
+    let guard = BlockingModeGuard;
     let result = read();
     let missed = match READ_MODE.take() {
-        ReadMode::AtHand { missed } => missed,
-        ReadMode::Waits => None,
+        ReadMode::NonBlocking { missed } => missed,
+        ReadMode::Blocking => None,
     };
-    drop(restored);
+    drop(guard);
     (result, missed)
 }
 
 /// Whether this thread must not wait now.
 pub(super) fn is_enabled() -> bool {
-    READ_MODE.with_borrow(|mode| matches!(mode, ReadMode::AtHand { .. }))
+    READ_MODE.with_borrow(|mode| matches!(mode, ReadMode::NonBlocking { .. }))
 }
 
 /// Notes what was not there, and gives the error that the read ends with.
-pub(super) fn miss(name: &str, bytes: ColdBytes) -> DiskError {
+pub(super) fn record_miss(name: &str, bytes: ColdBytes) -> DiskError {
     READ_MODE.with_borrow_mut(|mode| {
-        if let ReadMode::AtHand { missed } = mode {
+        if let ReadMode::NonBlocking { missed } = mode {
             missed.get_or_insert(bytes);
         }
     });
-    DiskError::NotAtHand { file: name.to_owned() }
+    DiskError::NotCached { file: name.to_owned() }
 }

@@ -13,7 +13,7 @@ use crate::state::{LogState, StateFile};
 
 /// The small state and its file, which the first write creates.
 #[derive(Debug)]
-pub(super) struct SmallState {
+pub(super) struct StateStore {
     state: LogState,
     file: StateFile,
     last_segment: LastSegment,
@@ -23,9 +23,9 @@ pub(super) struct SmallState {
     commit_marked_for_sync: Index,
 }
 
-impl SmallState {
-    pub(super) fn new(state: LogState, file: StateFile, last_segment: LastSegment) -> SmallState {
-        SmallState { state, file, last_segment, dirty: false, commit_marked_for_sync: Index::ZERO }
+impl StateStore {
+    pub(super) fn new(state: LogState, file: StateFile, last_segment: LastSegment) -> StateStore {
+        StateStore { state, file, last_segment, dirty: false, commit_marked_for_sync: Index::ZERO }
     }
 
     pub(super) fn get(&self) -> LogState {
@@ -54,18 +54,18 @@ impl SmallState {
 
     /// The file, if it must be synced.
     pub(super) fn take_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
-        if std::mem::take(&mut self.dirty) { self.file.hand_out() } else { None }
+        if std::mem::take(&mut self.dirty) { self.file.prepare_sync() } else { None }
     }
 
     /// The file, for a sync that no promise waits for.
-    pub(super) fn hand_out(&mut self) -> Option<Arc<dyn DiskFile>> {
-        self.file.hand_out()
+    pub(super) fn prepare_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
+        self.file.prepare_sync()
     }
 
     /// The step by which a sync records that the last segment begins at `index`; `None` if that is recorded.
-    pub(super) fn record_last_segment(&self, index: Index) -> Option<LastSegmentUpdate> {
+    pub(super) fn prepare_last_segment_update(&self, index: Index) -> Option<LastSegmentUpdate> {
         let file = self.file.file().filter(|_| !is_injected(Mutant::LastSegmentUnrecorded))?;
-        self.last_segment.update(file, self.state.generation, index)
+        self.last_segment.prepare_update(file, self.state.generation, index)
     }
 
     /// Stops requiring a segment after the entry at `last`. Returns true if the file was written and must be synced.
@@ -75,7 +75,7 @@ impl SmallState {
     }
 
     /// The log is synced up to `index`. The next write records it.
-    pub(super) fn note_synced(&mut self, index: Index) {
+    pub(super) fn advance_synced_through(&mut self, index: Index) {
         self.state.synced_through = self.state.synced_through.max(index);
     }
 
@@ -83,7 +83,7 @@ impl SmallState {
     pub(super) fn ensure_created(&mut self, dir: &mut LogDir, fsync: bool) -> Result<(), LogError> {
         if !self.file.exists() {
             let created = dir.disk().create_dir(dir.name());
-            dir.poisoning(created)?;
+            dir.poison_on_error(created)?;
             let created = self.file.create(&**dir.disk(), dir.name());
             dir.poison_unless_transient(created)?;
             if fsync {
@@ -103,7 +103,7 @@ impl SmallState {
     }
 
     /// The same for a state that promises no more than the one before.
-    pub(super) fn write_unpromised(
+    pub(super) fn write_best_effort(
         &mut self,
         state: LogState,
         dir: &mut LogDir,
@@ -111,7 +111,7 @@ impl SmallState {
     ) -> Result<(), LogError> {
         dir.check_writable()?;
         self.ensure_created(dir, fsync)?;
-        dir.poison_unless_transient(self.file.write_unpromised(&state))?;
+        dir.poison_unless_transient(self.file.write_best_effort(&state))?;
         self.state = state;
         Ok(())
     }
@@ -124,8 +124,8 @@ impl SmallState {
         fsync: bool,
     ) -> Result<(), LogError> {
         self.write(state, dir, fsync)?;
-        if let Some(file) = self.file.hand_out() {
-            dir.poisoning(file.sync())?;
+        if let Some(file) = self.file.prepare_sync() {
+            dir.poison_on_error(file.sync())?;
         }
         Ok(())
     }

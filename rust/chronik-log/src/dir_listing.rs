@@ -9,7 +9,7 @@ use crate::{Index, diverged, index_file, segment};
 
 /// The files of a partition's directory, by kind.
 #[derive(Default)]
-pub(crate) struct Names {
+pub(crate) struct DirListing {
     pub(crate) has_state: bool,
     pub(crate) has_diverged: bool,
     pub(crate) segments: Vec<(u64, Index)>,
@@ -21,9 +21,9 @@ pub(crate) struct Names {
     pub(crate) temporary: Vec<String>,
 }
 
-impl Names {
-    pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<Names, LogError> {
-        let mut names = Names::default();
+impl DirListing {
+    pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<DirListing, LogError> {
+        let mut names = DirListing::default();
         for name in disk.list(dir)? {
             if name == STATE_FILE {
                 names.has_state = true;
@@ -35,7 +35,7 @@ impl Names {
                 names.has_diverged = true;
             } else if name == MANIFEST_FILE {
                 names.has_manifest = true;
-            } else if compaction::is_of_prefix(&name) {
+            } else if compaction::is_prefix_file_name(&name) {
                 names.compacted.push(name);
             } else if let Some(index) = snapshot::parse_file_name(&name) {
                 names.snapshots.push(index);

@@ -22,15 +22,15 @@ use crate::state::LogState;
 use crate::terms::TermTable;
 
 impl PartitionLog {
-    /// Syncs what was found, and writes down that it is synced. The entries from `doubtful_from` on may belong to a
+    /// Syncs what was found, and writes down that it is synced. The entries from `rewrite_from` on may belong to a
     /// sync that failed.
     ///
     /// What the state file says is believed here, but not what entries say: without fsync they call persisted
     /// what was only written.
-    pub(super) fn adopt_recovered(&mut self, doubtful_from: Index) -> Result<(), LogError> {
+    pub(super) fn sync_recovered_entries(&mut self, rewrite_from: Index) -> Result<(), LogError> {
         let last = self.last_index();
         let state = self.state.get();
-        let is_synced = last > Index::ZERO && last == state.synced_through && doubtful_from > last;
+        let is_synced = last > Index::ZERO && last == state.synced_through && rewrite_from > last;
         if is_synced && !self.recovery.has_repaired() {
             if self.terms.term_at(last) == state.hard.term {
                 // As after a clean stop. The entry keeps the term through a power cut, and a vote in it counts no more:
@@ -41,28 +41,29 @@ impl PartitionLog {
             self.state.mark_dirty();
             return self.write_state(state);
         }
-        for at in self.segments.of_index(state.synced_through.next())..self.segments.all().len() {
-            if self.segments.all()[at].next_index > doubtful_from {
-                write_again(&self.segments, &self.terms, &self.dir, at, doubtful_from)?;
+        for ordinal in self.segments.ordinal_of_index(state.synced_through.next())..self.segments.all().len()
+        {
+            if self.segments.all()[ordinal].next_index > rewrite_from {
+                rewrite_entries(&self.segments, &self.terms, &self.dir, ordinal, rewrite_from)?;
             }
-            self.segments.open(at, &self.dir)?.sync()?;
+            self.segments.open(ordinal, &self.dir)?.sync()?;
         }
         self.dir.sync()?;
         self.write_state_durably(LogState { synced_through: last, ..state })
     }
 }
 
-/// Writes the entries of segment `at` from `from` on where they are, and its header with the first of them.
-fn write_again(
+/// Writes the entries of segment `ordinal` from `from` on where they are, and its header with the first of them.
+fn rewrite_entries(
     segments: &Segments,
     terms: &TermTable,
     dir: &LogDir,
-    at: usize,
+    ordinal: usize,
     from: Index,
 ) -> Result<(), LogError> {
-    let file = segments.open(at, dir)?;
-    let id = segments.id(at);
-    let segment = &segments.all()[at];
+    let file = segments.open(ordinal, dir)?;
+    let id = segments.id(ordinal);
+    let segment = &segments.all()[ordinal];
     if segment.first_index >= from {
         let header = SegmentHeader {
             first_index: segment.first_index,
@@ -74,15 +75,15 @@ fn write_again(
     }
     let mut encoded = BytesMut::with_capacity(ENTRY_HEADER_BYTES);
     let position = segment.position_before_index(from);
-    segments.walk(at, position, SCAN_WINDOW_BYTES, dir, |met| {
-        if met.header.index >= segment.next_index {
+    segments.walk(ordinal, position, SCAN_WINDOW_BYTES, dir, |entry| {
+        if entry.header.index >= segment.next_index {
             return Ok(ControlFlow::Break(()));
         }
-        let data = met.data()?;
+        let data = entry.data()?;
         encoded.clear();
-        met.header.encode(id.location(met.position), &mut encoded);
-        file.write_at(met.position, &encoded)?;
-        file.write_at(met.position + ENTRY_HEADER_BYTES as u64, &data)?;
+        entry.header.encode(id.location(entry.position), &mut encoded);
+        file.write_at(entry.position, &encoded)?;
+        file.write_at(entry.position + ENTRY_HEADER_BYTES as u64, &data)?;
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(())

@@ -7,7 +7,7 @@ use crate::disk::{DiskError, DiskFile};
 use crate::limits::{SCAN_WINDOW_BYTES, SECTOR_BYTES};
 
 /// Whether part of the `length` bytes at `position` never reached the file, as far as anybody can tell.
-pub(crate) fn explains(file: &dyn DiskFile, position: u64, length: u64) -> Result<bool, DiskError> {
+pub(crate) fn may_be_torn(file: &dyn DiskFile, position: u64, length: u64) -> Result<bool, DiskError> {
     let end = position.saturating_add(length);
     if end > file.len() {
         return Ok(true);
@@ -15,8 +15,8 @@ pub(crate) fn explains(file: &dyn DiskFile, position: u64, length: u64) -> Resul
     let mut from = position;
     while from < end {
         // Windows end at sector borders, so that no piece is looked at in two halves.
-        let border = from - from % SECTOR_BYTES + SCAN_WINDOW_BYTES as u64;
-        let size = usize::try_from(border.min(end) - from).unwrap_or(SCAN_WINDOW_BYTES);
+        let boundary = from - from % SECTOR_BYTES + SCAN_WINDOW_BYTES as u64;
+        let size = usize::try_from(boundary.min(end) - from).unwrap_or(SCAN_WINDOW_BYTES);
         let window = file.read_at(from, size, size)?;
         if has_lost_sector(from, &window) {
             return Ok(true);
@@ -28,8 +28,8 @@ pub(crate) fn explains(file: &dyn DiskFile, position: u64, length: u64) -> Resul
 
 /// Whether sector borders cut a piece out of `bytes`, which lie at `position`, that is all zeros.
 fn has_lost_sector(position: u64, bytes: &[u8]) -> bool {
-    let to_border = usize::try_from(SECTOR_BYTES - position % SECTOR_BYTES).unwrap_or(usize::MAX);
-    let (first, rest) = bytes.split_at(to_border.min(bytes.len()));
+    let to_boundary = usize::try_from(SECTOR_BYTES - position % SECTOR_BYTES).unwrap_or(usize::MAX);
+    let (first, rest) = bytes.split_at(to_boundary.min(bytes.len()));
     std::iter::once(first)
         .chain(rest.chunks(SECTOR_BYTES as usize))
         .any(|chunk| !chunk.is_empty() && chunk.iter().all(|byte| *byte == 0))
@@ -43,7 +43,7 @@ mod tests {
     use crate::disk::{Disk, MemDisk};
 
     #[test]
-    fn a_tear_is_a_missing_end_or_a_piece_of_zeros_between_sector_borders() {
+    fn only_a_short_file_or_zeros_up_to_sector_boundaries_count_as_torn() {
         let disk = MemDisk::new();
         disk.create_dir("p").unwrap();
         let file = disk.create("p", "f").unwrap();
@@ -52,15 +52,15 @@ mod tests {
         bytes[2000..2048].fill(0);
         bytes[2100..2500].fill(0);
         file.append(&[Bytes::from(bytes)]).unwrap();
-        let explains = |from, to| explains(&*file, from, to - from).unwrap();
-        assert!(explains(2900, 3001), "the file ends too early");
-        assert!(!explains(2900, 3000) && !explains(0, 1024));
-        assert!(explains(1000, 1600) && explains(1400, 1600), "a whole sector");
+        let is_torn = |from, to| may_be_torn(&*file, from, to - from).unwrap();
+        assert!(is_torn(2900, 3001), "the file ends too early");
+        assert!(!is_torn(2900, 3000) && !is_torn(0, 1024));
+        assert!(is_torn(1000, 1600) && is_torn(1400, 1600), "a whole sector");
         assert!(
-            explains(2000, 2060),
+            is_torn(2000, 2060),
             "written after what is before it, in a sector that was not written again"
         );
-        assert!(!explains(1999, 2060), "its sector holds a byte of it");
-        assert!(!explains(2048, 2560), "no write begins or ends inside it");
+        assert!(!is_torn(1999, 2060), "its sector holds a byte of it");
+        assert!(!is_torn(2048, 2560), "no write begins or ends inside it");
     }
 }

@@ -10,7 +10,7 @@ use chronik_wire::codec::{DecodeError, Reader};
 const MAGIC_BYTES: usize = 8;
 const HEAD_BYTES: usize = MAGIC_BYTES + 4;
 
-/// Begins a blob of about `bytes`, which [`seal`] completes.
+/// Begins a blob of about `bytes`, which [`finish`] completes.
 pub(crate) fn begin(magic: [u8; MAGIC_BYTES], bytes: usize) -> BytesMut {
     let mut out = BytesMut::with_capacity(bytes);
     out.put_slice(&magic);
@@ -19,19 +19,19 @@ pub(crate) fn begin(magic: [u8; MAGIC_BYTES], bytes: usize) -> BytesMut {
 }
 
 /// Fills in the CRC of all that was written.
-pub(crate) fn seal(out: &mut BytesMut) {
+pub(crate) fn finish(out: &mut BytesMut) {
     let crc = crc32c::crc32c(&out[HEAD_BYTES..]);
     out[MAGIC_BYTES..HEAD_BYTES].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// A reader of what follows the CRC, once that is right. `what` names the blob in errors.
+/// A reader of what follows the CRC, once that is right. `description` names the blob in errors.
 pub(crate) fn open(
-    what: &'static str,
+    description: &'static str,
     magic: [u8; MAGIC_BYTES],
     bytes: &Bytes,
 ) -> Result<Reader, DecodeError> {
     let mut reader = Reader::new(bytes.clone());
-    reader.at(what);
+    reader.at(description);
     let found = reader.take(MAGIC_BYTES)?;
     let crc = reader.read_u32()?;
     if found != magic[..] {
