@@ -16,7 +16,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 from .._common import clock
 from .._common.durations import Duration
 from . import trio_calls
-from .blocking import checked_timeout, is_met, pauses, timed_out
+from .blocking import checked_timeout, is_met, pauses, timeout_error
 from .predicates import RequireAwait
 from .threads import start_call
 
@@ -113,7 +113,7 @@ async def wait_for(
         if is_done:
             return
         if clock.monotonic() >= deadline:
-            raise timed_out(predicate, seconds, message)
+            raise timeout_error(predicate, seconds, message)
         await sleep(pause)
 
 

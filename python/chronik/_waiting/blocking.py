@@ -46,7 +46,7 @@ def is_met(outcome: object) -> bool:
     return bool(outcome)
 
 
-def timed_out(predicate: Callable[[], object], timeout: float, message: str | None = None) -> ClusterTimeoutError:
+def timeout_error(predicate: Callable[[], object], timeout: float, message: str | None = None) -> ClusterTimeoutError:
     """Returns the error for a condition that did not become true."""
     return ClusterTimeoutError(f"timed out after {timeout:g} s waiting for {message or _describe(predicate)}")
 
@@ -82,7 +82,7 @@ def wait_for(predicate: Callable[[], object], timeout: Duration = 5.0, message: 
         if is_done:
             return
         if clock.monotonic() >= deadline:
-            raise timed_out(predicate, seconds, message)
+            raise timeout_error(predicate, seconds, message)
         clock.sleep(pause)
 
 

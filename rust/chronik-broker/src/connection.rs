@@ -74,7 +74,7 @@ impl Connection {
     }
 
     /// Whether the client may ask for more than its login.
-    pub fn is_logged_in(&self) -> bool {
+    pub fn is_authenticated(&self) -> bool {
         self.auth.is_done()
     }
 

@@ -152,7 +152,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         return Err(CloseReason::NotLoggedIn(header.api));
     }
     let needs_access_check =
-        !connection.is_logged_in() || !Permissions::are_full_on(&broker.node.access, connection);
+        !connection.is_authenticated() || !Permissions::are_full_on(&broker.node.access, connection);
     if needs_access_check && !broker.node.membership.has_caught_up() {
         // Boxed, as it is rare and every request's future would have room for it.
         Box::pin(catch_up(&broker, header.api)).await?;

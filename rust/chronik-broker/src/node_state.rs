@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use crate::admin::quotas::ClientQuotas;
 use crate::authentication::CredentialStore;
 use crate::authorization::AccessControl;
+use crate::background_tasks::LongWork;
 use crate::cluster::node_membership::NodeMembership;
 use crate::cluster::shared_view::SharedView;
 use crate::cluster::view::ClusterView;
@@ -19,7 +20,6 @@ use crate::connection::Connection;
 use crate::coordinators::NodeCoordinators;
 use crate::counters::BrokerCounters;
 use crate::internal_rpc::node_rpc::NodeRpc;
-use crate::long_work::LongWork;
 use crate::metadata::state::MetadataState;
 use crate::partitions::local_replicas::LocalReplicas;
 use crate::release::Release;
@@ -33,7 +33,7 @@ pub struct NodeState {
     /// Counters of this node.
     pub counters: Arc<BrokerCounters>,
     /// The progress of opening and compacting its logs.
-    pub long_work: Arc<LongWork>,
+    pub background_tasks: Arc<LongWork>,
     /// Whether it has stopped at a metadata command or coordinator record.
     pub undecodable: Undecodable,
     /// Its disk identity, registration and cluster level.
@@ -65,7 +65,7 @@ impl NodeState {
         let view = Arc::new(SharedView::new(&config));
         let membership = Arc::new(NodeMembership::new(Arc::clone(&config), Arc::clone(&metadata)));
         Arc::new(NodeState {
-            long_work: Arc::default(),
+            background_tasks: Arc::default(),
             undecodable: Undecodable::default(),
             rpc: Arc::new(NodeRpc::new(&config, membership.subscribe_levels(), Arc::clone(&wake))),
             access: Arc::new(AccessControl::new(&config, Arc::clone(&metadata), Arc::clone(&membership))),

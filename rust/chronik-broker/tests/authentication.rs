@@ -73,7 +73,7 @@ fn nothing_but_the_login_is_served_before_it() {
         sasl_authenticate(&mut cluster, &client, b"\0alice\0tiger").map(|response| response.error_code),
         Ok(ErrorCode::NONE)
     );
-    assert!(client.is_logged_in() && is_served(&mut cluster, &client));
+    assert!(client.is_authenticated() && is_served(&mut cluster, &client));
     // Once is enough, and for good.
     assert_eq!(choose(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::ILLEGAL_SASL_STATE));
 }
@@ -172,7 +172,7 @@ fn a_login_by_a_token_counts_for_as_long_as_the_token() {
     let log_in = |cluster: &mut TestCluster, seconds: i64| {
         // The wall clock of these clusters, at a full second since tokens know no others.
         let now_ms = (1_700_000_000_000 + cluster.now_ms() as i64) / 1_000 * 1_000;
-        let token = issuer.token("alice", now_ms, now_ms + seconds * 1_000).expect("a token");
+        let token = issuer.issue_token("alice", now_ms, now_ms + seconds * 1_000).expect("a token");
         assert_eq!(choose(cluster, &client, "OAUTHBEARER"), Ok(ErrorCode::NONE));
         let auth_bytes = format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}").into();
         let pending = cluster.start_request_on(&client, NODE, 2, &SaslAuthenticateRequest { auth_bytes });

@@ -154,12 +154,12 @@ fn a_node_that_joins_votes_in_the_metadata_group_and_one_that_is_emptied_leaves_
     assert!(has_vote(&cluster, 4));
     let three = NodeId(3);
     let drain = Action::DrainBroker(DrainBroker { id: three, live: [1, 2, 3, 4].map(NodeId).to_vec() });
-    assert_eq!(cluster.control(NodeId(1), drain), ReplyBody::Done);
+    assert_eq!(cluster.call_controller(NodeId(1), drain), ReplyBody::Done);
     arrives(&mut cluster);
     assert!(hosts(&cluster, 4, key));
     cluster.wait_for("three voters", |cluster| quorum(cluster) == [1, 2, 4]);
     cluster.wait_for("node 3 to be empty", |cluster| image(cluster, 1).partitions_of(three).count() == 0);
-    assert_eq!(cluster.control(NodeId(1), Action::UnregisterBroker { id: three }), ReplyBody::Done);
+    assert_eq!(cluster.call_controller(NodeId(1), Action::UnregisterBroker { id: three }), ReplyBody::Done);
     cluster.kill(three);
     assert_eq!(cluster.send("t", "5"), 5);
     // The node that joined counts: with it another initial member may die.
@@ -198,7 +198,7 @@ fn a_lost_disk_is_admitted_again_everywhere_and_then_another_node_may_die() {
         image(cluster, 1).brokers.get(&three).is_some_and(|broker| !broker.votes)
     });
     assert!(!has_vote(&cluster, 3));
-    assert_eq!(cluster.control(NodeId(1), Action::ReadmitBroker { id: three }), ReplyBody::Done);
+    assert_eq!(cluster.call_controller(NodeId(1), Action::ReadmitBroker { id: three }), ReplyBody::Done);
     cluster.wait_for("it is a voter of the partition again", |cluster| {
         let leader = cluster.leader(key).expect("a leader");
         let host = cluster.node(leader).host.borrow();
@@ -294,7 +294,7 @@ fn a_node_that_the_majority_needs_is_not_removed_at_either_level() {
         let error = start_removal(&mut cluster, 2).expect_err("node 3 is down");
         assert!(error.contains("partition t-0") && error.contains("node 3 is down"), "{error}");
         // As if node 3 had failed after the check: the Raft leaders hold the steps back.
-        cluster.control(NodeId(1), Action::DrainBroker(DrainBroker { id: NodeId(2), live: vec![] }));
+        cluster.call_controller(NodeId(1), Action::DrainBroker(DrainBroker { id: NodeId(2), live: vec![] }));
         let error = finish_removal(&mut cluster, 2).expect_err("node 3 is down");
         assert!(error.contains("waiting for partition t-0 to move; node 3 is down"), "{error}");
         assert_eq!(cluster.send("t", "0"), 0);

@@ -115,7 +115,9 @@ impl TestCluster {
         let resource = ConfigResource::Group(GROUP.to_owned());
         let changes = vec![ConfigChange { resource, change: Change::Incremental(vec![op]) }];
         let action = Action::AlterConfigs(AlterConfigs::new(changes));
-        let ReplyBody::ConfigsAltered(altered) = self.control(NodeId(1), action) else { panic!("altered") };
+        let ReplyBody::ConfigsAltered(altered) = self.call_controller(NodeId(1), action) else {
+            panic!("altered")
+        };
         assert!(altered.iter().all(|(_, result)| result.is_ok()), "{altered:?}");
     }
 

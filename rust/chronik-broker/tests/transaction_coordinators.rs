@@ -213,7 +213,7 @@ fn no_marker_is_written_before_the_decision_is_committed() {
         partitions: vec![alone],
         allow_replication_factor_change: true,
     });
-    cluster.control(node, action);
+    cluster.call_controller(node, action);
     let key = cluster.key_at(0);
     cluster.wait_for("the coordinator to hold the partition alone", |cluster| {
         let image = cluster.node(node).broker.node().image();

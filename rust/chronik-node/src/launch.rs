@@ -14,10 +14,10 @@ use chronik_wire::types::NodeId;
 
 use crate::client_security::ClientSecurity;
 use crate::listeners::kafka;
-use crate::network::admission::Admission;
+use crate::network::admission::ConnectionLimiter;
 use crate::network::kafka_listeners::ListenerKind;
 use crate::network::ports::BoundPort;
-use crate::peers::tcp::{PeerPlan, Peers, directory};
+use crate::peers::tcp::{Peers, PeersConfig, directory};
 use crate::security_review::anonymous_is_super_user;
 use crate::shard::Shard;
 use crate::shard::hosted::{HostedNode, NodePlan};
@@ -84,13 +84,13 @@ impl NodeSetup {
     }
 
     /// Lets `log.dirs` name the folder the node really writes to, whatever the options say.
-    pub(crate) fn with_folder(mut self, folder: Option<&Path>) -> NodeSetup {
+    pub(crate) fn with_data_dir(mut self, directory: Option<&Path>) -> NodeSetup {
         self.config.remove("log.dir");
-        match folder {
+        match directory {
             // A path that cannot be made absolute is shown as it was given.
-            Some(folder) => {
-                let shown = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
-                self.config.insert("log.dirs".to_owned(), shown.display().to_string());
+            Some(directory) => {
+                let absolute_path = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+                self.config.insert("log.dirs".to_owned(), absolute_path.display().to_string());
             }
             None => drop(self.config.remove("log.dirs")),
         }
@@ -126,8 +126,9 @@ impl NodeSetup {
             ages_from_ms: self.ages_from_ms,
             timeline: self.timeline.clone(),
         };
-        let bell = Arc::clone(&shards[0]);
-        let state = NodeState::new(config, Arc::clone(&self.counters.broker), Arc::new(move || bell.wake()));
+        let first_shard = Arc::clone(&shards[0]);
+        let state =
+            NodeState::new(config, Arc::clone(&self.counters.broker), Arc::new(move || first_shard.wake()));
         self.counters.io.starts.add(1);
         NodePlan {
             security: Arc::clone(&self.security),
@@ -143,12 +144,12 @@ impl NodeSetup {
                 hibernate_after_ticks: self.profile.hibernate_after_ticks,
                 sync: self.sync,
                 disk_reserve_bytes: chronik_replica::limits::DISK_RESERVE_BYTES,
-                tail_bytes_max: self.memory.tails / shards.len(),
+                tail_bytes_max: self.memory.tail_bytes / shards.len(),
                 snapshot_chunk_bytes: chronik_replica::limits::SNAPSHOT_CHUNK_BYTES_MAX,
                 snapshot_message_bytes_max: chronik_replica::limits::SNAPSHOT_MESSAGE_BYTES_MAX,
                 faults: Faults { gate: self.gate },
             },
-            request_bytes_max: self.memory.requests / shards.len(),
+            request_bytes_max: self.memory.request_bytes / shards.len(),
             disk: Arc::clone(&self.disk),
             counters: self.counters.clone(),
             log: Arc::clone(&self.log),
@@ -158,31 +159,34 @@ impl NodeSetup {
 }
 
 /// A peer listener that has been bound, and whom to call.
-pub(crate) struct PeerStart {
-    pub(crate) plan: PeerPlan,
+pub(crate) struct PeerSetup {
+    pub(crate) plan: PeersConfig,
     pub(crate) port: BoundPort,
 }
 
 /// The listeners of a node, bound and not open.
 pub(crate) struct BoundListeners {
-    pub(crate) ordinary: BoundPort,
+    pub(crate) default_listener: BoundPort,
     /// The name of the ordinary one, where several have names.
-    pub(crate) ordinary_name: Option<Arc<str>>,
+    pub(crate) default_listener_name: Option<Arc<str>>,
     pub(crate) pinned: Option<BoundPort>,
     /// The others that have names.
     pub(crate) named: Vec<(Arc<str>, BoundPort)>,
 }
 
 /// Hosts a node on this shard. On shard 0 its peers are called, if it has any in other processes.
-pub(crate) fn host(shard: &Rc<Shard>, plan: NodePlan, peers: Option<PeerStart>) -> Result<(), String> {
+pub(crate) fn host_node(shard: &Rc<Shard>, plan: NodePlan, peers: Option<PeerSetup>) -> Result<(), String> {
     let hosted = HostedNode::open(&plan, shard.index(), shard.clock()).map_err(|error| error.to_string())?;
-    if let Some(PeerStart { plan, port }) = peers {
+    if let Some(PeerSetup { plan, port }) = peers {
         let listeners = port.listen().map_err(|error| format!("cannot listen for peers: {error}"))?;
         let counters = Arc::clone(&hosted.counters.io);
         let levels = hosted.state.membership.subscribe_levels();
         let peers = Peers::start(plan, listeners, levels, &hosted.scope, counters, Rc::downgrade(shard));
-        let follow =
-            directory::follow(Rc::clone(&peers), Arc::clone(&hosted.state), Rc::clone(&hosted.scope));
+        let follow = directory::follow_metadata(
+            Rc::clone(&peers),
+            Arc::clone(&hosted.state),
+            Rc::clone(&hosted.scope),
+        );
         hosted.scope.spawn(follow);
         *hosted.peers.borrow_mut() = Some(peers);
     }
@@ -207,7 +211,7 @@ pub(crate) fn open_listeners(
     shard: &Rc<Shard>,
     node: NodeId,
     listeners: BoundListeners,
-    admission: &Arc<Admission>,
+    admission: &Arc<ConnectionLimiter>,
 ) -> std::io::Result<()> {
     let Some(hosted) = shard.hosted(node) else { return Ok(()) };
     let _scope = hosted.scope.log_scope();
@@ -215,14 +219,15 @@ pub(crate) fn open_listeners(
     let rack = config.rack.as_deref().unwrap_or("none");
     match &config.pinned {
         Some(pinned) => {
-            tracing::info!(kafka = %listeners.ordinary.address(), pinned_port = pinned.port, rack, "listening");
+            tracing::info!(kafka = %listeners.default_listener.address(), pinned_port = pinned.port, rack, "listening");
         }
-        None => tracing::info!(kafka = %listeners.ordinary.address(), rack, "listening"),
+        None => tracing::info!(kafka = %listeners.default_listener.address(), rack, "listening"),
     }
     let pinned = listeners.pinned.map(|port| (port, ListenerKind::Pinned));
     let named = listeners.named.into_iter().map(|(name, port)| (port, ListenerKind::Named(name)));
-    let ordinary = listeners.ordinary_name.map_or(ListenerKind::Ordinary, ListenerKind::Named);
-    for (port, kind) in std::iter::once((listeners.ordinary, ordinary)).chain(pinned).chain(named) {
+    let default_kind = listeners.default_listener_name.map_or(ListenerKind::Ordinary, ListenerKind::Named);
+    for (port, kind) in std::iter::once((listeners.default_listener, default_kind)).chain(pinned).chain(named)
+    {
         for listener in port.listen()? {
             let (shard, kind, admission) = (Rc::clone(shard), kind.clone(), Arc::clone(admission));
             hosted.scope.spawn(kafka::accept(shard, node, listener, kind, admission));
@@ -232,24 +237,27 @@ pub(crate) fn open_listeners(
 }
 
 /// Whether a node that runs on this shard waits for its disk to open its logs.
-pub(crate) fn any_reads_logs(shard: &Shard) -> bool {
-    shard.hosted_nodes().iter().any(|hosted| !hosted.scope.is_frozen() && hosted.state.long_work.reads_logs())
+pub(crate) fn is_any_node_loading_logs(shard: &Shard) -> bool {
+    shard
+        .hosted_nodes()
+        .iter()
+        .any(|hosted| !hosted.scope.is_frozen() && hosted.state.background_tasks.reads_logs())
 }
 
 /// Whether every node that runs on this shard has opened its logs, and knows every other one, in its present
 /// incarnation, and the controller; but for those that nobody tells anything.
-pub(crate) fn all_joined(shard: &Shard) -> bool {
+pub(crate) fn have_all_nodes_joined(shard: &Shard) -> bool {
     let hosted_nodes = shard.hosted_nodes();
     let hosted_nodes: Vec<_> =
-        hosted_nodes.iter().filter(|hosted| !awaits_admission(hosted, &hosted_nodes)).collect();
+        hosted_nodes.iter().filter(|hosted| !is_awaiting_readmission(hosted, &hosted_nodes)).collect();
     hosted_nodes.iter().all(|hosted| {
         let image = hosted.state.image();
         let registered = hosted_nodes.iter().all(|other| {
             image.brokers.get(&other.node).is_some_and(|broker| broker.incarnation == other.incarnation())
         });
         registered
-            && hosted.state.long_work.opening().is_none()
-            && !hosted.state.long_work.reads_logs()
+            && hosted.state.background_tasks.opening().is_none()
+            && !hosted.state.background_tasks.reads_logs()
             && hosted.state.view(|view| {
                 hosted_nodes.iter().all(|other| view.is_alive(other.node))
                     && view.leader(chronik_wire::types::PartitionKey::META).is_some()
@@ -259,8 +267,8 @@ pub(crate) fn all_joined(shard: &Shard) -> bool {
 
 /// Whether a node has lost a disk that the cluster was not bootstrapped with: the metadata group hears of the new one
 /// when it is admitted again, while one in place of an initial member's disk follows at once.
-fn awaits_admission(hosted: &HostedNode, all: &[Rc<HostedNode>]) -> bool {
-    all.iter().any(|other| {
+fn is_awaiting_readmission(hosted: &HostedNode, hosted_nodes: &[Rc<HostedNode>]) -> bool {
+    hosted_nodes.iter().any(|other| {
         let image = other.state.image();
         let lost = image.quorum_member(hosted.node).filter(|member| member.generation != 0);
         lost.zip(image.brokers.get(&hosted.node)).is_some_and(|(lost, broker)| {
@@ -287,7 +295,7 @@ mod tests {
     use chronik_log::MemDisk;
 
     #[test]
-    fn configuration_wins_over_options() {
+    fn config_keys_override_options() {
         let setup = NodeSetup {
             node: NodeId(1),
             voters: vec![NodeId(1)],
@@ -306,7 +314,7 @@ mod tests {
             profile: Profile::TEST,
             sync: SyncMode::Inline,
             seed: 1,
-            memory: MemoryBudget::of_this_process(1),
+            memory: MemoryBudget::per_node(1),
             disk: Arc::new(MemDisk::new()),
             counters: NodeCounters::default(),
             log: NodeLog::new("c", None),
@@ -326,9 +334,9 @@ mod tests {
     }
 
     #[test]
-    fn cluster_ids_are_as_long_as_kafkas_and_differ() {
-        let (one, two) = (new_cluster_id(), new_cluster_id());
-        assert_eq!(one.len(), 22);
-        assert_ne!(one, two);
+    fn cluster_ids_have_22_characters_and_are_unique() {
+        let (first, second) = (new_cluster_id(), new_cluster_id());
+        assert_eq!(first.len(), 22);
+        assert_ne!(first, second);
     }
 }

@@ -37,21 +37,21 @@ pub use chronik_broker::{Chance, InterceptedRequest, Interception};
 pub use chronik_metadata::config_catalogue;
 pub use chronik_wire::types::{NodeId, PartitionIndex};
 
-pub use self::client_security::{Certified, Flaw};
+pub use self::client_security::{CertificateFlaw, PemKeyPair};
 pub use self::embedded::{
-    AclEntry, Cluster, ClusterError, ClusterOptions, Intercept, NewNode, NoResponse, NodeInfo,
+    AclEntry, Cluster, ClusterError, ClusterOptions, InterceptionSpec, NewNode, NoResponse, NodeInfo,
     PartitionLeader, PendingResponse, Snapshot, Transport, Unsynced,
 };
 pub use self::error::NodeError;
 pub use self::network::address::{self, HostPort};
-pub use self::network::kafka_listeners::{KafkaListener, advertised_alone, kafka_listeners};
+pub use self::network::kafka_listeners::{KafkaListener, advertised_without_listeners, kafka_listeners};
 pub use self::security_review::{PortSecurity, SecuritySummary, check_security, review_security};
 pub use self::server::{LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient};
 pub use self::shard::profile::{Profile, ProfileError};
 pub use self::system::data_dir::Durability;
 pub use self::system::fork;
 pub use self::telemetry::logs::{LogLine, NodeLogLayer, log_lines_dropped, subscribe_logs, unsubscribe_logs};
-pub use self::tls::shown_path;
+pub use self::tls::redacted_path;
 
 /// Everything that is shipped is built on this crate.
 const _: () =

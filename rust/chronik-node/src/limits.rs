@@ -7,23 +7,23 @@ use std::time::Duration;
 /// Client connections of one process, over all of its nodes.
 pub const CONNECTIONS_MAX: usize = 10_000;
 /// One descriptor in so many is for files of logs. Those of idle partitions are closed when others need theirs.
-pub const DESCRIPTORS_PER_LOG_FILE: usize = 4;
+pub const LOG_DESCRIPTORS_DIVISOR: usize = 4;
 /// Descriptors that neither client connections nor logs may take: peers and listeners live on them.
 pub const DESCRIPTORS_RESERVED: usize = 64;
 /// Addresses of one name that a node listens at.
 pub const LISTEN_ADDRESSES_MAX: usize = 8;
 /// Ports that are tried when the system chooses one that has to be free at several addresses.
-pub const PORT_CHOICES_MAX: usize = 16;
+pub const PORT_BIND_ATTEMPTS_MAX: usize = 16;
 /// Connections the kernel may hold for us before they are accepted.
 pub const ACCEPT_BACKLOG: i32 = 1_024;
 /// Time after which a client that waits for `max.connections` to let it in is looked at again, should the setting have
 /// changed.
-pub const ADMISSION_RECHECK: Duration = Duration::from_secs(1);
+pub const ADMISSION_RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after `accept` failed for want of descriptors or memory.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Shortest time between two log lines of a listener about clients it could not take.
-pub const COMPLAINT_INTERVAL: Duration = Duration::from_secs(1);
+pub const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What an idle connection keeps ready to read into.
 pub const READ_BUFFER_BYTES: usize = 4 << 10;
@@ -35,7 +35,7 @@ pub const READ_BUFFER_BYTES_MAX: usize = 64 << 10;
 /// Frames up to this size are cut out of the shared read buffer; larger ones get a buffer of their own.
 pub const SHARED_FRAME_BYTES_MAX: usize = 16 << 10;
 /// First allocation for a large frame. It grows by `LARGE_FRAME_GROWTH` as bytes arrive, never ahead of them.
-pub const LARGE_FRAME_BYTES_FIRST: usize = 64 << 10;
+pub const LARGE_FRAME_BYTES_INITIAL: usize = 64 << 10;
 /// How many times the bytes already received a frame's buffer may be.
 pub const LARGE_FRAME_GROWTH: usize = 16;
 
@@ -48,9 +48,9 @@ pub const REQUEST_BYTES_MAX: usize = 16 << 20;
 /// Memory assumed where the system does not say how much there is, in bytes.
 pub const MEMORY_BYTES_ASSUMED: u64 = 4 << 30;
 /// One byte in so many is for requests received and not yet answered.
-pub const REQUESTS_MEMORY_PART: usize = 4;
+pub const REQUESTS_MEMORY_DIVISOR: usize = 4;
 /// One byte in so many is for recent entries of logs.
-pub const TAILS_MEMORY_PART: usize = 8;
+pub const TAILS_MEMORY_DIVISOR: usize = 8;
 /// Most bytes of requests received and not yet answered, per node. Beyond it no client socket is read.
 pub const NODE_REQUEST_BYTES_MAX: usize = 512 << 20;
 /// Bytes of answers not yet taken by the client. Beyond it no further request of the connection starts.
@@ -65,17 +65,17 @@ pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest download of a key set.
 pub const KEY_SET_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shortest pause between two downloads of a key set, whatever is configured.
-pub const KEY_SET_PAUSE_MIN: Duration = Duration::from_millis(100);
+pub const KEY_SET_REFRESH_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// Size of a key set that is downloaded, in bytes.
 pub const KEY_SET_BYTES_MAX: u64 = 1 << 20;
 /// Certificate subjects that a listener remembers, in order to warn about each only once.
 pub(crate) const SUBJECTS_REMEMBERED_MAX: usize = 1_000;
 /// How long the end of an encrypted connection may take to be told to its client.
-pub const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
+pub const TLS_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longest time a frame may take from its first byte to its last.
 pub const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// What stands for no limit of silence: far enough not to matter, near enough not to overflow.
-pub const IDLE_FOREVER: Duration = Duration::from_secs(10 * 365 * 86_400);
+pub const IDLE_TIMEOUT_UNLIMITED: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 // ---- peers -------------------------------------------------------------------------------------------------------
 
@@ -100,7 +100,7 @@ pub const PEER_READ_BYTES: usize = 2 << 20;
 pub const PEER_QUEUE_MESSAGES_MAX: usize = 65_536;
 /// How long a leader that appends all the time may keep what no acknowledgement waits for, so that it goes with the
 /// next append: word of what is committed, and entries for followers beyond the majority.
-pub const PEER_APPEND_PAUSE: Duration = Duration::from_millis(1);
+pub const PEER_APPEND_LINGER: Duration = Duration::from_millis(1);
 /// Time for a connection to one address of a peer.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time for exchanging hellos over a connection that is there.
@@ -117,9 +117,9 @@ pub const PEER_INACTIVITY_TIMEOUT_FACTOR: u64 = 5;
 /// Looks at a silent peer before it is judged.
 pub const PEER_INACTIVITY_CHECKS: u32 = 4;
 /// A connection that has lasted that long was a good one: the next pause is the first again.
-pub const PEER_CONNECTION_STEADY: Duration = Duration::from_millis(100);
+pub const PEER_CONNECTION_STABLE_AFTER: Duration = Duration::from_millis(100);
 /// First and longest pause between attempts to reach a peer.
-pub const PEER_RECONNECT_PAUSE: (Duration, Duration) =
+pub const PEER_RECONNECT_BACKOFF: (Duration, Duration) =
     (Duration::from_millis(10), Duration::from_millis(1_000));
 /// Inbound peer connections of one node, those still saying hello included.
 pub const PEER_CONNECTIONS_MAX: usize = 256;
@@ -169,9 +169,9 @@ pub const SYNC_JOBS_MAX: usize = 1_024;
 /// Longest time `start` may take.
 pub const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time between two log lines of a node that still reads its logs.
-pub const START_NOTICE: Duration = Duration::from_secs(5);
+pub const START_LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a node that stops may write index files for its next start.
-pub const INDEX_BEFORE_END_MAX: Duration = Duration::from_secs(5);
+pub const SHUTDOWN_INDEX_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest time `stop` waits for a shard to end.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest time a dropped cluster is waited for.
@@ -191,7 +191,7 @@ pub const ADMIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time after which a leader transfer is asked for again.
 pub const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Longest time a stopping node waits for others to take over what it leads.
-pub const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(500);
+pub const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Longest time `advance` and `compact` wait for coordinators and replicas to finish what is due.
 pub const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -223,14 +223,14 @@ pub const LOG_TASK_STEP_BYTES: u64 = 256 << 10;
 pub const LOG_TASK_BYTES_PER_SECOND_MAX: u64 = 320 << 20;
 /// Bytes that are read per second at most to find damage before a reader does. Nobody waits for that, and readers may
 /// wait for the disk.
-pub const CHECK_BYTES_PER_SECOND_MAX: u64 = 32 << 20;
+pub const VERIFY_BYTES_PER_SECOND_MAX: u64 = 32 << 20;
 /// Of so many parts of the time a check works one at most.
-pub const CHECK_TIME_PARTS: u32 = 10;
+pub const VERIFY_TIME_DIVISOR: u32 = 10;
 /// Longest pause after a step, which may have stood still with the whole process.
 pub const LOG_TASK_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Time between the log lines that say how far long work is.
-pub const PROGRESS_NOTICE: Duration = Duration::from_secs(10);
+pub const PROGRESS_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Connections that one HTTP listener serves at a time; the oldest makes room.
 pub const HTTP_CONNECTIONS_MAX: usize = 64;
 /// How long such a connection is served before it has to.

@@ -21,13 +21,13 @@ use crate::telemetry::stats::{IoCounters, NodeCounters};
 pub type Execution = Pin<Box<dyn Future<Output = Result<Option<Vec<Bytes>>, CloseReason>>>>;
 
 /// A service made of two functions.
-struct Functions<C, E> {
+struct ClosureService<C, E> {
     class: C,
     execute: E,
 }
 
-impl<C: Fn(&Bytes) -> RequestClass, E: Fn(Bytes) -> Execution> Service for Functions<C, E> {
-    fn class(&self, frame: &Bytes) -> RequestClass {
+impl<C: Fn(&Bytes) -> RequestClass, E: Fn(Bytes) -> Execution> Service for ClosureService<C, E> {
+    fn request_class(&self, frame: &Bytes) -> RequestClass {
         (self.class)(frame)
     }
 
@@ -46,8 +46,11 @@ where
     T: AsyncRead + AsyncWrite + Unpin,
 {
     let budget = RequestBudget::new(limits::NODE_REQUEST_BYTES_MAX);
-    let service = Functions { class, execute };
-    let connection_limits = PerConnectionLimits { idle: limits::IDLE_FOREVER, frames: FrameLimits::DEFAULT };
+    let service = ClosureService { class, execute };
+    let connection_limits = PerConnectionLimits {
+        idle_timeout: limits::IDLE_TIMEOUT_UNLIMITED,
+        frame_limits: FrameLimits::DEFAULT,
+    };
     serve(stream, service, Arc::new(IoCounters::default()), budget, connection_limits).await.to_string()
 }
 

@@ -9,7 +9,10 @@ use std::time::Duration;
 
 use chronik_node::{Cluster, NodeId};
 use chronik_wire::error_code::ErrorCode;
-use support::{Client, FETCH, assert_quiet, eventually, fetch_request, produce_acked, with_topic};
+use support::{
+    Client, FETCH_VERSION, assert_no_warnings, eventually, fetch_request, produce_acked,
+    start_cluster_with_topic,
+};
 
 fn port(cluster: &Cluster) -> u16 {
     cluster.node(NodeId(1)).unwrap().port
@@ -33,8 +36,8 @@ fn framed(body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn foreign_bytes_close_their_connection_only() {
-    let cluster = with_topic(|_| {});
+fn malformed_input_closes_only_its_own_connection() {
+    let cluster = start_cluster_with_topic(|_| {});
     let mut neighbour = Client::connect(port(&cluster));
     let hostile: Vec<(&str, Vec<u8>)> = vec![
         ("http", b"GET / HTTP/1.1\r\nHost: x\r\n\r\n".to_vec()),
@@ -59,13 +62,14 @@ fn foreign_bytes_close_their_connection_only() {
 }
 
 #[test]
-fn two_thousand_idle_connections_harm_nobody() {
+fn two_thousand_idle_connections_do_not_block_other_clients() {
     let limit = rustix::process::Resource::Nofile;
     let mut descriptors = rustix::process::getrlimit(limit);
     descriptors.current = descriptors.maximum;
     rustix::process::setrlimit(limit, descriptors).unwrap();
-    let connection_count = 2_000.min(descriptors.current.map_or(2_000, |most| most as usize / 3));
-    let cluster = with_topic(|_| {});
+    let connection_count =
+        2_000.min(descriptors.current.map_or(2_000, |descriptor_limit| descriptor_limit as usize / 3));
+    let cluster = start_cluster_with_topic(|_| {});
     let idle: Vec<TcpStream> =
         (0..connection_count).map(|_| TcpStream::connect(("127.0.0.1", port(&cluster))).unwrap()).collect();
     eventually("all are open", || {
@@ -77,43 +81,43 @@ fn two_thousand_idle_connections_harm_nobody() {
         stream.write_all(&[0, 3]).unwrap();
     }
     produce_acked(&cluster, "t", b"x");
-    assert_eq!(Client::connect(port(&cluster)).latest("t").unwrap(), Ok(1));
+    assert_eq!(Client::connect(port(&cluster)).latest_offset("t").unwrap(), Ok(1));
     drop(idle);
     eventually("all are closed", || cluster.node_stats(NodeId(1)).unwrap()["connections_open"] <= 1);
-    assert_quiet(&cluster);
+    assert_no_warnings(&cluster);
 }
 
 #[test]
-fn a_client_that_leaves_unparks_its_fetch() {
-    let cluster = with_topic(|_| {});
+fn connection_is_released_when_client_disconnects_during_parked_fetch() {
+    let cluster = start_cluster_with_topic(|_| {});
     let node = cluster.followers("t", 0).unwrap()[0];
     let stats = || cluster.node_stats(node).unwrap();
-    let mut client = Client::to(&cluster, node);
-    client.send(&fetch_request("t", 0, 60_000), FETCH);
+    let mut client = Client::connect_to_node(&cluster, node);
+    client.send(&fetch_request("t", 0, 60_000), FETCH_VERSION);
     eventually("the fetch is parked", || stats()["fetches_parked"] == 1);
     drop(client);
     eventually("the connection is gone", || stats()["connections_open"] == 0);
 }
 
 #[test]
-fn a_client_that_never_reads_its_answers_does_not_hold_up_others() {
-    let cluster = with_topic(|_| {});
+fn client_that_reads_no_responses_does_not_block_other_clients() {
+    let cluster = start_cluster_with_topic(|_| {});
     let leader = cluster.leader("t", 0).unwrap();
     for _ in 0..8 {
         let value = vec![7; 900_000];
-        Client::to(&cluster, leader).produce("t", &value).unwrap().unwrap();
+        Client::connect_to_node(&cluster, leader).produce("t", &value).unwrap().unwrap();
     }
-    let mut deaf = Client::to(&cluster, leader);
-    deaf.raw().set_write_timeout(Some(Duration::from_secs(5))).unwrap();
+    let mut stalled = Client::connect_to_node(&cluster, leader);
+    stalled.stream().set_write_timeout(Some(Duration::from_secs(5))).unwrap();
     for _ in 0..40 {
-        deaf.send(&fetch_request("t", 0, 0), FETCH);
+        stalled.send(&fetch_request("t", 0, 0), FETCH_VERSION);
     }
-    let mut other = Client::to(&cluster, leader);
+    let mut other = Client::connect_to_node(&cluster, leader);
     for round in 0..20 {
         assert_eq!(other.produce("t", b"x").unwrap(), Ok(8 + round));
     }
     // It can still have everything once it reads.
     for _ in 0..40 {
-        deaf.receive_frame().unwrap();
+        stalled.receive_frame().unwrap();
     }
 }

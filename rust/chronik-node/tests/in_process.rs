@@ -7,72 +7,72 @@ mod support;
 use chronik_node::{Profile, Transport};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::unregister_broker::UnregisterBrokerRequest;
-use scenarios::{Carried, scenarios};
+use scenarios::{ScenarioSetup, scenarios};
 use support::Client;
 
-const CARRIED: Carried = Carried { transport: Transport::InProcess, shards: 1 };
+const SETUP: ScenarioSetup = ScenarioSetup { transport: Transport::InProcess, shards: 1 };
 
-scenarios!(CARRIED, records: 1_000, disks: 200);
+scenarios!(SETUP, records: 1_000, disks: 200);
 
 /// The read-your-writes claim is the gate's: with a slow link to the follower it holds, and without the gate it does
 /// not.
 #[test]
-fn a_lagging_follower_tells_the_truth_only_because_of_the_gate() {
-    let lies = |read_gate: bool| {
-        let cluster = support::with_topic(|options| options.read_gate = read_gate);
+fn lagging_follower_serves_stale_reads_only_without_the_read_gate() {
+    let stale_reads = |read_gate: bool| {
+        let cluster = support::start_cluster_with_topic(|options| options.read_gate = read_gate);
         let leader = cluster.leader("t", 0).unwrap();
         let follower = cluster.followers("t", 0).unwrap()[0];
         cluster.delay(leader, follower, 40).unwrap();
-        let mut reader = support::Client::to(&cluster, follower);
-        let lies = (0..10).filter(|_| {
+        let mut reader = support::Client::connect_to_node(&cluster, follower);
+        let stale_reads = (0..10).filter(|_| {
             let offset = support::produce_acked(&cluster, "t", b"x");
             let response = reader.fetch("t", offset, 0).unwrap();
             response.error_code == chronik_wire::error_code::ErrorCode::NONE
                 && response.high_watermark <= offset
         });
-        let lies = lies.count();
+        let stale_reads = stale_reads.count();
         let rounds = cluster.node_stats(follower).unwrap()["read_gate_rounds"];
         assert_eq!(rounds > 0, read_gate, "{rounds} rounds");
-        lies
+        stale_reads
     };
-    assert_eq!(lies(true), 0);
-    assert!(lies(false) > 0, "the lag was not seen: the test proves nothing");
+    assert_eq!(stale_reads(true), 0);
+    assert!(stale_reads(false) > 0, "the lag was not seen: the test proves nothing");
 }
 
 /// The nodes of a process share a thread, and answers go before what the followers have to do.
 #[test]
 fn no_follower_falls_behind_under_load() {
-    let cluster = support::with_topic(|_| {});
+    let cluster = support::start_cluster_with_topic(|_| {});
     let leader = cluster.leader("t", 0).unwrap();
     let applied = |node| cluster.node_stats(node).unwrap()["entries_applied"];
     let load = || {
-        let mut client = support::Client::to(&cluster, leader);
+        let mut client = support::Client::connect_to_node(&cluster, leader);
         (0..500).for_each(|_| assert!(client.produce("t", b"x").unwrap().is_ok()));
     };
-    let most_behind = std::thread::scope(|scope| {
+    let max_lag = std::thread::scope(|scope| {
         let producers: Vec<_> = (0..16).map(|_| scope.spawn(load)).collect();
-        let mut most_behind = 0;
+        let mut max_lag = 0;
         while producers.iter().any(|producer| !producer.is_finished()) {
             for follower in cluster.followers("t", 0).unwrap() {
                 // The follower is asked first: what is applied meanwhile counts against it.
-                let there = applied(follower);
-                most_behind = most_behind.max(applied(leader).saturating_sub(there));
+                let follower_applied = applied(follower);
+                max_lag = max_lag.max(applied(leader).saturating_sub(follower_applied));
             }
         }
-        most_behind
+        max_lag
     });
-    assert!(most_behind < 500, "{most_behind} entries behind");
+    assert!(max_lag < 500, "{max_lag} entries behind");
 }
 
 /// Time travel: broker time moves, and with it what retention may drop; nothing else does.
 #[test]
 fn advancing_the_clock_expires_old_records() {
-    let cluster = support::start(|_| {});
+    let cluster = support::start_cluster(|_| {});
     let hour = [("retention.ms".to_owned(), "3600000".to_owned())].into_iter().collect();
     cluster.create_topic("t", Some(1), Some(3), &hour).unwrap();
     let end = support::produce_acked(&cluster, "t", b"x") + 1;
     let follower = cluster.followers("t", 0).unwrap()[0];
-    let mut reader = support::Client::to(&cluster, follower);
+    let mut reader = support::Client::connect_to_node(&cluster, follower);
     cluster.advance(1_800_000).unwrap();
     assert_eq!(reader.fetch("t", 0, 0).unwrap().log_start_offset, 0);
     cluster.advance(3_600_000).unwrap();
@@ -85,7 +85,7 @@ fn advancing_the_clock_expires_old_records() {
 /// Calls that cannot succeed say so at once, with the node and the next step.
 #[test]
 fn invalid_calls_fail_with_descriptive_errors() {
-    let cluster = support::with_topic(|_| {});
+    let cluster = support::start_cluster_with_topic(|_| {});
     let error_message = |result: Result<(), chronik_node::ClusterError>| result.unwrap_err().to_string();
     let (unknown_node, node) = (chronik_node::NodeId(9), cluster.followers("t", 0).unwrap()[0]);
     assert!(
@@ -118,10 +118,10 @@ fn invalid_calls_fail_with_descriptive_errors() {
 
 /// As after a removal whose last answer was lost: the controller has forgotten the node, the cluster still has it.
 #[test]
-fn a_node_that_the_controller_has_forgotten_can_still_be_removed() {
-    let cluster = support::with_topic(|_| {});
+fn already_unregistered_node_can_still_be_removed() {
+    let cluster = support::start_cluster_with_topic(|_| {});
     let joined = cluster.add_node(&chronik_node::NewNode::default()).unwrap();
-    let mut admin = support::Client::to(&cluster, cluster.leader("t", 0).unwrap());
+    let mut admin = support::Client::connect_to_node(&cluster, cluster.leader("t", 0).unwrap());
     let unregister = UnregisterBrokerRequest { broker_id: joined.0 };
     assert_eq!(admin.call(&unregister, 0).unwrap().error_code, ErrorCode::NONE);
     cluster.remove_node(joined).unwrap();
@@ -131,7 +131,7 @@ fn a_node_that_the_controller_has_forgotten_can_still_be_removed() {
 }
 
 #[test]
-fn clients_are_served_between_ticks_that_take_longer_than_they_may() {
+fn clients_are_served_when_ticks_overrun_their_interval() {
     // Every group is awake, and a tick comes a millisecond after the last one, which took several.
     let profile = Profile {
         tick_ms: 1,
@@ -140,19 +140,22 @@ fn clients_are_served_between_ticks_that_take_longer_than_they_may() {
         hibernate_after_ticks: 0,
         ..Profile::TEST
     };
-    let cluster = support::start(|options| options.profile = profile);
+    let cluster = support::start_cluster(|options| options.profile = profile);
     cluster.create_topic("t", Some(400), Some(3), &Default::default()).unwrap();
     let node = cluster.node_ids()[0];
-    let mut client = Client::to(&cluster, node);
+    let mut client = Client::connect_to_node(&cluster, node);
     let turns = || cluster.stats()["turns"];
-    let mut waited: Vec<u64> = (0..15)
+    let mut turns_per_request: Vec<u64> = (0..15)
         .map(|_| {
             let before = turns();
             client.metadata(&["t"]).unwrap();
             turns() - before
         })
         .collect();
-    waited.sort_unstable();
+    turns_per_request.sort_unstable();
     // Three nodes pass a handful of times per turn of the shard.
-    assert!(waited[waited.len() / 2] < 300, "turns that clients waited for: {waited:?}");
+    assert!(
+        turns_per_request[turns_per_request.len() / 2] < 300,
+        "turns that clients waited for: {turns_per_request:?}"
+    );
 }

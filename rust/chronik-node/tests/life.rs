@@ -8,13 +8,13 @@ use std::time::Instant;
 
 use chronik_node::{ClusterError, NodeId, Transport};
 
-use support::{Client, TIMEOUT, assert_quiet, produce_acked, start, with_topic};
+use support::{Client, TIMEOUT, assert_no_warnings, produce_acked, start_cluster, start_cluster_with_topic};
 
-fn threads() -> usize {
+fn thread_count() -> usize {
     std::fs::read_dir("/proc/self/task").unwrap().count()
 }
 
-fn descriptors() -> usize {
+fn descriptor_count() -> usize {
     std::fs::read_dir("/proc/self/fd").unwrap().count()
 }
 
@@ -27,13 +27,13 @@ fn resident_kib() -> usize {
 /// Waits until the process has no more threads and descriptors than these: the kernel lists a thread for a moment
 /// after it was joined.
 #[track_caller]
-fn assert_back_to(expected: (usize, usize)) {
+fn assert_resource_counts_return_to(expected: (usize, usize)) {
     let deadline = Instant::now() + TIMEOUT;
-    while (threads(), descriptors()) != expected {
+    while (thread_count(), descriptor_count()) != expected {
         assert!(
             Instant::now() < deadline,
             "{:?} threads and descriptors, not {expected:?}",
-            (threads(), descriptors())
+            (thread_count(), descriptor_count())
         );
         std::thread::yield_now();
     }
@@ -41,53 +41,53 @@ fn assert_back_to(expected: (usize, usize)) {
 
 /// Everything about a process as a whole is one test: another one running beside it would be counted too.
 #[test]
-fn clusters_come_and_go_without_a_trace() {
-    let threads = threads();
-    a_started_cluster_is_known_at_every_node(Transport::InProcess);
-    a_started_cluster_is_known_at_every_node(Transport::Tcp);
-    a_dropped_cluster_stops(threads);
-    two_clusters_share_nothing();
-    loops_leave_nothing_behind(threads);
+fn clusters_start_and_stop_without_leaking_resources() {
+    let threads = thread_count();
+    check_every_node_lists_all_brokers_after_start(Transport::InProcess);
+    check_every_node_lists_all_brokers_after_start(Transport::Tcp);
+    check_dropped_cluster_releases_resources(threads);
+    check_two_clusters_are_independent();
+    check_repeated_starts_do_not_leak(threads);
 }
 
-fn a_started_cluster_is_known_at_every_node(transport: Transport) {
-    let cluster = start(|options| options.transport = transport);
+fn check_every_node_lists_all_brokers_after_start(transport: Transport) {
+    let cluster = start_cluster(|options| options.transport = transport);
     for node in cluster.node_ids() {
-        let metadata = Client::to(&cluster, node).metadata(&[]).unwrap();
+        let metadata = Client::connect_to_node(&cluster, node).metadata(&[]).unwrap();
         assert_eq!(metadata.brokers.len(), 3, "at node {node}");
         assert!(metadata.controller_id >= 0);
     }
-    assert_quiet(&cluster);
+    assert_no_warnings(&cluster);
     cluster.stop().unwrap();
     cluster.stop().unwrap();
     assert!(matches!(cluster.leader("t", 0), Err(ClusterError::NoLiveNode | ClusterError::Stopped)));
 }
 
-fn a_dropped_cluster_stops(threads: usize) {
-    let descriptors = descriptors();
-    let cluster = with_topic(|_| {});
+fn check_dropped_cluster_releases_resources(threads: usize) {
+    let descriptors = descriptor_count();
+    let cluster = start_cluster_with_topic(|_| {});
     let port = cluster.node(NodeId(1)).unwrap().port;
     produce_acked(&cluster, "t", b"x");
     drop(cluster);
     assert!(TcpStream::connect(("127.0.0.1", port)).is_err(), "the port is closed");
-    assert_back_to((threads, descriptors));
+    assert_resource_counts_return_to((threads, descriptors));
 }
 
-fn two_clusters_share_nothing() {
-    let (one, two) = (with_topic(|_| {}), start(|_| {}));
-    produce_acked(&one, "t", b"x");
-    assert_eq!(two.topics(), Vec::<String>::new());
-    assert_eq!(one.topics(), ["t"]);
-    assert_eq!(two.stats()["batches_appended"], 0);
+fn check_two_clusters_are_independent() {
+    let (first, second) = (start_cluster_with_topic(|_| {}), start_cluster(|_| {}));
+    produce_acked(&first, "t", b"x");
+    assert_eq!(second.topics(), Vec::<String>::new());
+    assert_eq!(first.topics(), ["t"]);
+    assert_eq!(second.stats()["batches_appended"], 0);
 }
 
-fn loops_leave_nothing_behind(threads: usize) {
-    let round = || start(|_| {}).stop().unwrap();
+fn check_repeated_starts_do_not_leak(threads: usize) {
+    let round = || start_cluster(|_| {}).stop().unwrap();
     // The first ones warm up allocator and lazily made tables.
     (0..20).for_each(|_| round());
-    let (descriptors, resident) = (descriptors(), resident_kib());
+    let (descriptors, resident) = (descriptor_count(), resident_kib());
     (0..200).for_each(|_| round());
-    assert_back_to((threads, descriptors));
+    assert_resource_counts_return_to((threads, descriptors));
     let grown = resident_kib().saturating_sub(resident);
     assert!(grown < 4 << 10, "{grown} KiB more after 200 clusters");
 }

@@ -4,7 +4,7 @@
 use chronik_node::{Cluster, ClusterError, ClusterOptions};
 
 #[test]
-fn bad_options_are_refused_before_anything_is_bound() {
+fn start_rejects_invalid_options_and_ports_in_use() {
     let start_error = |change: fn(&mut ClusterOptions)| {
         let mut options = ClusterOptions::default();
         change(&mut options);

@@ -5,8 +5,8 @@ mod scenarios;
 mod support;
 
 use chronik_node::Transport;
-use scenarios::{Carried, scenarios};
+use scenarios::{ScenarioSetup, scenarios};
 
-const CARRIED: Carried = Carried { transport: Transport::InProcess, shards: 3 };
+const SETUP: ScenarioSetup = ScenarioSetup { transport: Transport::InProcess, shards: 3 };
 
-scenarios!(CARRIED, records: 300, disks: 1000);
+scenarios!(SETUP, records: 300, disks: 1000);

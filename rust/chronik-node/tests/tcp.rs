@@ -5,8 +5,8 @@ mod scenarios;
 mod support;
 
 use chronik_node::Transport;
-use scenarios::{Carried, scenarios};
+use scenarios::{ScenarioSetup, scenarios};
 
-const CARRIED: Carried = Carried { transport: Transport::Tcp, shards: 1 };
+const SETUP: ScenarioSetup = ScenarioSetup { transport: Transport::Tcp, shards: 1 };
 
-scenarios!(CARRIED, records: 300, disks: 50);
+scenarios!(SETUP, records: 300, disks: 50);

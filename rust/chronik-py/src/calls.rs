@@ -35,17 +35,17 @@ pub(crate) fn endings() -> &'static Arc<Calls> {
 #[derive(Debug)]
 pub(crate) struct Call {
     calls: Arc<Calls>,
-    number: u64,
+    id: u64,
 }
 
 impl Calls {
     /// One more call.
     pub(crate) fn begin(self: &Arc<Self>) -> Call {
         let mut state = self.state();
-        let number = state.next;
+        let id = state.next;
         state.next += 1;
-        state.running.insert(number, false);
-        Call { calls: Arc::clone(self), number }
+        state.running.insert(id, false);
+        Call { calls: Arc::clone(self), id }
     }
 
     /// Whether no call is under way.
@@ -89,24 +89,24 @@ impl CallsGuard<'_> {
 
 impl Call {
     /// What `Calls::abandon` takes.
-    pub(crate) fn number(&self) -> u64 {
-        self.number
+    pub(crate) fn id(&self) -> u64 {
+        self.id
     }
 
     /// Waits, for `limit` at most, for the end of all older calls that were abandoned.
     pub(crate) fn wait_for_abandoned(&self, limit: Duration) {
-        self.calls.wait_for_older(self.number, limit, |is_abandoned| is_abandoned);
+        self.calls.wait_for_older(self.id, limit, |is_abandoned| is_abandoned);
     }
 
     /// Waits, for `limit` at most, for the end of all older calls.
     pub(crate) fn wait_for_all(&self, limit: Duration) {
-        self.calls.wait_for_older(self.number, limit, |_| true);
+        self.calls.wait_for_older(self.id, limit, |_| true);
     }
 }
 
 impl Drop for Call {
     fn drop(&mut self) {
-        self.calls.state().running.remove(&self.number);
+        self.calls.state().running.remove(&self.id);
         self.calls.ended.notify_all();
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use chronik_node::security::{Secret, SecurityProtocol};
 use chronik_node::{
-    AclEntry, ClusterError, ClusterOptions, Durability, Flaw, NewNode, NodeId, Transport, Unsynced,
+    AclEntry, CertificateFlaw, ClusterError, ClusterOptions, Durability, NewNode, NodeId, Transport, Unsynced,
 };
 use pyo3::prelude::*;
 
@@ -65,12 +65,12 @@ fn acl_entry((resource_type, resource_name, is_prefix, user, host, operation, de
     AclEntry { resource_type, resource_name, is_prefix, user, host, operation, denies }
 }
 
-fn flaw(kind: &str) -> Flaw {
+fn flaw(kind: &str) -> CertificateFlaw {
     match kind {
-        "expired" => Flaw::Expired,
-        "wrong-host" => Flaw::WrongHost,
-        "revoked" => Flaw::Revoked,
-        _ => Flaw::None,
+        "expired" => CertificateFlaw::Expired,
+        "wrong-host" => CertificateFlaw::WrongHost,
+        "revoked" => CertificateFlaw::Revoked,
+        _ => CertificateFlaw::None,
     }
 }
 
@@ -248,7 +248,7 @@ impl Cluster {
             port: node.port,
             pinned_port: node.pinned_port,
             is_running: node.running,
-            has_vote: node.votes,
+            has_vote: node.has_vote,
         })
     }
 
@@ -345,12 +345,12 @@ impl Cluster {
     /// What the nodes show to clients from now on.
     fn use_certificate(&self, py: Python<'_>, kind: &str) -> PyResult<()> {
         let flaw = flaw(kind);
-        self.call(py, move |cluster| cluster.show_certificate(flaw))
+        self.call(py, move |cluster| cluster.replace_node_certificate(flaw))
     }
 
     /// The authority's certificate, in PEM.
     fn trusted_certificate(&self, py: Python<'_>) -> PyResult<String> {
-        self.glance(py, chronik_node::Cluster::trusted_certificate)
+        self.glance(py, chronik_node::Cluster::ca_certificate)
     }
 
     /// The authority's revocation list, in PEM.

@@ -30,7 +30,7 @@ impl Engine {
     /// Starts a cluster. One whose start is interrupted ends as soon as it has started.
     pub(crate) fn start(py: Python<'_>, options: ClusterOptions) -> PyResult<Arc<Engine>> {
         let call = endings().begin();
-        let number = call.number();
+        let number = call.id();
         let started = crossing::leave(py, move || {
             call.wait_for_abandoned(ABANDONED_LIFECYCLE_TIMEOUT);
             // Together: where nobody takes the cluster any more the call ends after it.
@@ -46,7 +46,7 @@ impl Engine {
         self.is_ending.store(true, Ordering::Relaxed);
         let engine = Arc::clone(self);
         let call = endings().begin();
-        let number = call.number();
+        let number = call.id();
         let stopped = crossing::leave(py, move || {
             let _call = call;
             engine.end()
@@ -62,7 +62,7 @@ impl Engine {
         }
         let engine = Arc::clone(self);
         let call = endings().begin();
-        endings().abandon(call.number());
+        endings().abandon(call.id());
         let end = move || {
             let _call = call;
             // Nobody is left to hear of a failure; the nodes have logged it.
@@ -80,7 +80,7 @@ impl Engine {
     }
 
     pub(crate) fn begin_timeline(&self) {
-        self.cluster.begin_timeline();
+        self.cluster.restart_timeline();
     }
 
     /// A call that may wait.
@@ -91,7 +91,7 @@ impl Engine {
     ) -> PyResult<T> {
         let engine = Arc::clone(self);
         let call = self.calls.begin();
-        let number = call.number();
+        let number = call.id();
         let outcome = crossing::leave(py, move || {
             call.wait_for_abandoned(ABANDONED_CALL_TIMEOUT);
             work(&engine.cluster)

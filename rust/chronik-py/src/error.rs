@@ -88,7 +88,7 @@ fn cluster_class(error: &ClusterError) -> &'static str {
         ClusterError::TopicExists { .. } => "TopicExistsError",
         ClusterError::Kafka { .. } => "KafkaError",
         ClusterError::NotInMemory
-        | ClusterError::ForeignSnapshot { .. }
+        | ClusterError::SnapshotNodesMismatch { .. }
         | ClusterError::NotRunning { .. }
         | ClusterError::AlreadyRunning { .. }
         | ClusterError::Frozen { .. }

@@ -12,7 +12,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::path::PathBuf;
 use std::sync::Once;
 
-use chronik_node::fork::{Claims, Quiet, quiet, take_claims};
+use chronik_node::fork::{Claims, ForkGuard, lock_for_fork, take_claims};
 use pyo3::prelude::*;
 use rustix::net::sockopt::socket_type;
 use rustix::net::{SocketType, getsockname};
@@ -21,7 +21,7 @@ use crate::calls::{CallsGuard, endings};
 use crate::logs::{self, FeedGuard};
 
 thread_local! {
-    static HELD: RefCell<Option<(Quiet, FeedGuard, CallsGuard<'static>)>> = const { RefCell::new(None) };
+    static HELD: RefCell<Option<(ForkGuard, FeedGuard, CallsGuard<'static>)>> = const { RefCell::new(None) };
 }
 
 /// Prepares for forks; to be called before the first cluster starts.
@@ -37,7 +37,7 @@ pub(crate) fn expect_forks() {
 
 extern "C" fn hold() {
     // A thread about to end has no place for them any more, and forks all the same.
-    let _ = HELD.try_with(|held| held.replace(Some((quiet(), logs::hold_feed(), endings().hold()))));
+    let _ = HELD.try_with(|held| held.replace(Some((lock_for_fork(), logs::hold_feed(), endings().hold()))));
 }
 
 extern "C" fn release() {

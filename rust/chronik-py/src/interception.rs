@@ -1,6 +1,6 @@
 //! `Interception`: the handle of an interception, its options, and the names that they accept.
 
-use chronik_node::{Chance, Intercept, NodeId};
+use chronik_node::{Chance, InterceptionSpec, NodeId};
 use pyo3::prelude::*;
 
 /// A request that an interception has matched.
@@ -22,7 +22,7 @@ impl From<chronik_node::InterceptedRequest> for InterceptedRequest {
     }
 }
 
-/// The fields of [`Intercept`], read from the attributes of a Python object.
+/// The fields of [`InterceptionSpec`], read from the attributes of a Python object.
 #[derive(FromPyObject)]
 pub(crate) struct InterceptOptions {
     api: Option<String>,
@@ -42,10 +42,10 @@ pub(crate) struct InterceptOptions {
     drop_response: bool,
 }
 
-impl From<InterceptOptions> for Intercept {
-    fn from(options: InterceptOptions) -> Intercept {
+impl From<InterceptOptions> for InterceptionSpec {
+    fn from(options: InterceptOptions) -> InterceptionSpec {
         let seed = options.seed.unwrap_or_default();
-        Intercept {
+        InterceptionSpec {
             api: options.api,
             topic: options.topic,
             partition: options.partition,
@@ -74,7 +74,7 @@ pub(crate) struct KafkaNames {
 /// Returns the names that an interception accepts.
 #[pyfunction]
 pub(crate) fn kafka_names() -> KafkaNames {
-    KafkaNames { apis: Intercept::api_names(), errors: Intercept::error_names() }
+    KafkaNames { apis: InterceptionSpec::api_names(), errors: InterceptionSpec::error_names() }
 }
 
 /// The handle of an interception.

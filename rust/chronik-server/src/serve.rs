@@ -113,8 +113,8 @@ async fn until_end(node: &NodeServer, signals: &mut Signals) -> End {
     let ended = async {
         tokio::select! {
             signal = signals.next() => End::Orderly(signal),
-            () = node.removed() => End::Orderly("removed from the cluster"),
-            () = node.must_start_again() => End::StartAgain,
+            () = node.wait_removed() => End::Orderly("removed from the cluster"),
+            () = node.wait_restart_required() => End::StartAgain,
         }
     };
     tokio::pin!(ended);
@@ -239,7 +239,7 @@ async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
         waited += READY_POLL;
         if waited >= READY_NOTICE {
             waited = Duration::ZERO;
-            let out_of_reach = node.out_of_reach();
+            let out_of_reach = node.unreachable_members();
             if !out_of_reach.is_empty() {
                 return Err(out_of_reach);
             }

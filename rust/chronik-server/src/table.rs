@@ -74,7 +74,7 @@ pub fn table(settings: &Settings) -> String {
         if is_secret(name) {
             HIDDEN.clone_into(&mut value);
         } else if name.ends_with(".location") && !value.is_empty() {
-            value = chronik_node::shown_path(value.as_ref());
+            value = chronik_node::redacted_path(value.as_ref());
         }
         row(name, value, from);
     }

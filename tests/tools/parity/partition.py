@@ -12,7 +12,7 @@ from .batches import batch, headers
 from .broker import Broker, code
 
 # The last versions that name topics; later ones have ids.
-PRODUCE, FETCH = 12, 12
+PRODUCE_VERSION, FETCH_VERSION = 12, 12
 DAY_MS = 86_400_000
 
 
@@ -27,7 +27,7 @@ def plain(count: int = 1, timestamp: int | None = None) -> bytes:
 
 
 def produce(
-    broker: Broker, topic: str, records: bytes, *, partition: int = 0, version: int = PRODUCE, **fields: Any
+    broker: Broker, topic: str, records: bytes, *, partition: int = 0, version: int = PRODUCE_VERSION, **fields: Any
 ) -> Any:
     data = {"name": topic, "partition_data": [{"index": partition, "records": records}]}
     fields = {"transactional_id": None, "acks": -1, "timeout_ms": 10_000} | fields
@@ -47,7 +47,7 @@ def outcome(broker: Broker, topic: str, records: bytes, **options: Any) -> dict[
 
 def fetch_topics(broker: Broker, topics: list[dict[str, Any]], **fields: Any) -> Any:
     fields = {"max_wait_ms": 0, "min_bytes": 1, "max_bytes": 50 << 20, "session_epoch": -1} | fields
-    return broker.ask(FetchRequest, FETCH, topics=topics, **fields)
+    return broker.ask(FetchRequest, FETCH_VERSION, topics=topics, **fields)
 
 
 def fetch_entry(topic: str, offset: int = 0, *, partition: int = 0, **fields: Any) -> dict[str, Any]:

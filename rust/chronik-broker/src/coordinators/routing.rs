@@ -107,7 +107,7 @@ impl Context {
         let mut replies = Vec::new();
         for key in topics::partitions(&self.broker.node.image(), K::TOPIC) {
             let coordinator = self.broker.coordinators.node_of(key);
-            if coordinator.is_none() && self.broker.node.long_work.opening().is_some() {
+            if coordinator.is_none() && self.broker.node.background_tasks.opening().is_some() {
                 // Its log may be among those that are not open yet.
                 return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
             }

@@ -7,14 +7,14 @@ use chronik_replica::Host;
 use chronik_wire::messages::describe_log_dirs::WorkProgress;
 use chronik_wire::types::NodeId;
 
+use crate::background_tasks::WorkKind;
 use crate::hosts::Hosts;
-use crate::long_work::WorkKind;
 use crate::node_state::NodeState;
 
 /// The long work that a node does, and that which it sees to as a leader.
 pub(crate) async fn all_progress(node: &NodeState, hosts: &Hosts) -> Vec<WorkProgress> {
     let (image, live) = (node.image(), Arc::new(node.view(|view| view.live())));
-    let mut all = node.long_work.progress(node.config.node, &image);
+    let mut all = node.background_tasks.progress(node.config.node, &image);
     for of_shard in hosts.query_each(move |host| of_followers(host, &image, &live)) {
         all.extend(of_shard.await.unwrap_or_default());
     }

@@ -14,12 +14,12 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use crate::background_tasks::LongWork;
 use crate::cluster::node_membership::NodeMembership;
 use crate::cluster::shared_view::SharedView;
 use crate::config::BrokerConfig;
 use crate::coordinators::Coordinators;
 use crate::hosts::Hosts;
-use crate::long_work::LongWork;
 use crate::metadata::state::MetadataState;
 use crate::partitions::local_replicas::LocalReplicas;
 use crate::runtime::Runtime;
@@ -30,7 +30,7 @@ use corrupt_replicas::CorruptReplicas;
 /// What one shard does about its partitions.
 pub(crate) struct Partitions {
     config: Arc<BrokerConfig>,
-    long_work: Arc<LongWork>,
+    background_tasks: Arc<LongWork>,
     undecodable: Undecodable,
     metadata: Arc<MetadataState>,
     view: Arc<SharedView>,
@@ -55,7 +55,7 @@ impl Partitions {
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(Partitions {
             config: Arc::clone(&node.config),
-            long_work: Arc::clone(&node.long_work),
+            background_tasks: Arc::clone(&node.background_tasks),
             undecodable: node.undecodable.clone(),
             metadata: Arc::clone(&node.metadata),
             view: Arc::clone(&node.view),

@@ -53,7 +53,7 @@ impl Partitions {
         let is_own = |key: &PartitionKey| {
             *key != PartitionKey::META && Hosts::shard_of(*key, self.config.shards) == self.shard
         };
-        self.long_work.begin_opening(self.shard, keys.filter(is_own).count() as u64);
+        self.background_tasks.begin_opening(self.shard, keys.filter(is_own).count() as u64);
         let mut done = Reconciled { found, ..Reconciled::default() };
         loop {
             let image = Arc::clone(&images.borrow_and_update());
@@ -110,7 +110,7 @@ impl Partitions {
         } else if self.create_replica(new, log).is_err_and(|error| error.is_transient()) {
             done.unopened.insert(topic);
         }
-        self.long_work.note_opened(self.shard, 1);
+        self.background_tasks.note_opened(self.shard, 1);
         if done.openings.is_empty() {
             self.report_progress(done);
         }
@@ -118,10 +118,10 @@ impl Partitions {
 
     /// To whoever waits for the start, and to the repair of what was found damaged.
     fn report_progress(&self, done: &Reconciled) {
-        self.long_work.set_reading(self.shard, !done.openings.is_empty());
+        self.background_tasks.set_reading(self.shard, !done.openings.is_empty());
         if done.is_current && done.openings.is_empty() {
             // What is not open by now belongs to no topic any more.
-            self.long_work.note_opened(self.shard, u64::MAX);
+            self.background_tasks.note_opened(self.shard, u64::MAX);
         }
         self.corrupt_replicas.replace();
         self.replicas.wake_io_layer();

@@ -360,7 +360,11 @@ impl TestCluster {
     }
 
     /// Has the controller do something, by way of node `at`.
-    pub fn control(&mut self, at: NodeId, action: chronik_metadata::Action) -> chronik_metadata::ReplyBody {
+    pub fn call_controller(
+        &mut self,
+        at: NodeId,
+        action: chronik_metadata::Action,
+    ) -> chronik_metadata::ReplyBody {
         let broker = self.node(at).broker.clone();
         let deadline_ms = self.now_ms() + 5_000;
         self.run(async move { broker.controller_call(action, deadline_ms).await.expect("a controller").body })

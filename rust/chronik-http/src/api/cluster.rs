@@ -49,7 +49,7 @@ pub(super) async fn progress(context: &RequestContext<'_>, request: &Request) ->
             Some(response) => all.extend(response.progress),
             // Its shards answer nobody while they open logs.
             None if node == context.id() => {
-                all.extend(context.state().long_work.progress(node, &context.image))
+                all.extend(context.state().background_tasks.progress(node, &context.image))
             }
             None => {}
         }

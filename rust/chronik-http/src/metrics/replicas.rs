@@ -75,7 +75,7 @@ pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
             write_inventory(out, context, &inventory);
             work
         }
-        None => context.state().long_work.progress(context.id(), &context.image),
+        None => context.state().background_tasks.progress(context.id(), &context.image),
     };
     for kind in WorkKind::ALL {
         let (count, done, total) = kind.sums(&work);

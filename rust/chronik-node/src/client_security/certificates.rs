@@ -7,11 +7,11 @@ use rcgen::{
 };
 
 /// The serial number of every revoked certificate, so that one list serves for good. Others have that of their key.
-const REVOKED: u64 = 1;
+const REVOKED_SERIAL_NUMBER: u64 = 1;
 
 /// What is wrong with a certificate, if anything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Flaw {
+pub enum CertificateFlaw {
     /// It is good.
     #[default]
     None,
@@ -25,7 +25,7 @@ pub enum Flaw {
 
 /// A certificate and its key, both in PEM.
 #[derive(Clone)]
-pub struct Certified {
+pub struct PemKeyPair {
     /// The certificate.
     pub certificate: String,
     /// Its private key.
@@ -33,19 +33,19 @@ pub struct Certified {
 }
 
 /// Signs certificates. Its own key is made with it and never leaves it.
-pub(crate) struct TestAuthority(CertifiedIssuer<'static, KeyPair>);
+pub(crate) struct TestCa(CertifiedIssuer<'static, KeyPair>);
 
-impl TestAuthority {
-    pub(crate) fn new() -> Result<TestAuthority, rcgen::Error> {
+impl TestCa {
+    pub(crate) fn new() -> Result<TestCa, rcgen::Error> {
         let mut params = CertificateParams::default();
-        params.distinguished_name = named("chronik test authority");
+        params.distinguished_name = common_name("chronik test authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        Ok(TestAuthority(CertifiedIssuer::self_signed(params, new_key()?)?))
+        Ok(TestCa(CertifiedIssuer::self_signed(params, new_key()?)?))
     }
 
     /// The authority's certificate, for those who are to trust it.
-    pub(crate) fn certificate(&self) -> String {
+    pub(crate) fn certificate_pem(&self) -> String {
         self.0.pem()
     }
 
@@ -53,7 +53,7 @@ impl TestAuthority {
     pub(crate) fn revocation_list(&self) -> Result<String, rcgen::Error> {
         let since = date_time_ymd(2020, 1, 1);
         let revoked = RevokedCertParams {
-            serial_number: REVOKED.into(),
+            serial_number: REVOKED_SERIAL_NUMBER.into(),
             revocation_time: since,
             reason_code: None,
             invalidity_date: None,
@@ -70,44 +70,56 @@ impl TestAuthority {
     }
 
     /// What a node shows that is reached as `host`.
-    pub(crate) fn of_node(&self, host: &str, flaw: Flaw) -> Result<Certified, rcgen::Error> {
-        let own = ["localhost", "127.0.0.1", "::1", host].map(str::to_owned);
-        let hosts = if flaw == Flaw::WrongHost { vec!["elsewhere.invalid".to_owned()] } else { own.to_vec() };
+    pub(crate) fn issue_node_certificate(
+        &self,
+        host: &str,
+        flaw: CertificateFlaw,
+    ) -> Result<PemKeyPair, rcgen::Error> {
+        let valid_hosts = ["localhost", "127.0.0.1", "::1", host].map(str::to_owned);
+        let hosts = if flaw == CertificateFlaw::WrongHost {
+            vec!["elsewhere.invalid".to_owned()]
+        } else {
+            valid_hosts.to_vec()
+        };
         let mut params = CertificateParams::new(hosts)?;
-        params.distinguished_name = named(host);
+        params.distinguished_name = common_name(host);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         self.sign(params, flaw)
     }
 
     /// What a client shows that is `user`.
-    pub(crate) fn of_client(&self, user: &str, flaw: Flaw) -> Result<Certified, rcgen::Error> {
+    pub(crate) fn issue_client_certificate(
+        &self,
+        user: &str,
+        flaw: CertificateFlaw,
+    ) -> Result<PemKeyPair, rcgen::Error> {
         let mut params = CertificateParams::default();
-        params.distinguished_name = named(user);
+        params.distinguished_name = common_name(user);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         self.sign(params, flaw)
     }
 
-    fn sign(&self, mut params: CertificateParams, flaw: Flaw) -> Result<Certified, rcgen::Error> {
+    fn sign(&self, mut params: CertificateParams, flaw: CertificateFlaw) -> Result<PemKeyPair, rcgen::Error> {
         match flaw {
-            Flaw::Expired => {
+            CertificateFlaw::Expired => {
                 (params.not_before, params.not_after) =
                     (date_time_ymd(2020, 1, 1), date_time_ymd(2020, 1, 2));
             }
-            Flaw::Revoked => params.serial_number = Some(REVOKED.into()),
-            Flaw::None | Flaw::WrongHost => {}
+            CertificateFlaw::Revoked => params.serial_number = Some(REVOKED_SERIAL_NUMBER.into()),
+            CertificateFlaw::None | CertificateFlaw::WrongHost => {}
         }
         // Python insists on it since 3.13.
         params.use_authority_key_identifier_extension = true;
         let key = new_key()?;
         let certificate = params.signed_by(&key, &self.0)?;
-        Ok(Certified { certificate: certificate.pem(), key: key.serialize_pem() })
+        Ok(PemKeyPair { certificate: certificate.pem(), key: key.serialize_pem() })
     }
 }
 
-fn named(name: &str) -> DistinguishedName {
-    let mut named = DistinguishedName::new();
-    named.push(DnType::CommonName, name);
-    named
+fn common_name(name: &str) -> DistinguishedName {
+    let mut distinguished_name = DistinguishedName::new();
+    distinguished_name.push(DnType::CommonName, name);
+    distinguished_name
 }
 
 /// A key on the curve that every client is quick with: others cost some of them ten times as much at each connection.

@@ -13,38 +13,41 @@ use ureq::http::Uri;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Proxy};
 
-use crate::tls::renewed::Renewed;
+use crate::tls::reloadable::Reloadable;
 use crate::{limits, tls};
 
 /// The key set of a listener behind an address.
 ///
 /// # Errors
 /// It is not to be had now, is no key set, or has no usable key.
-pub(super) fn open(
+pub(super) fn open_key_source(
     config: &BTreeMap<String, String>,
     listener: &str,
     url: &str,
 ) -> Result<Arc<dyn KeySource>, String> {
-    let time = |name: &str, default_ms: u64| {
+    let duration_option = |name: &str, default_ms: u64| {
         let ms = mechanism_option_of(config, listener, Mechanism::OauthBearer, name)
             .and_then(|text| text.parse().ok());
-        Duration::from_millis(ms.unwrap_or(default_ms)).max(limits::KEY_SET_PAUSE_MIN)
+        Duration::from_millis(ms.unwrap_or(default_ms)).max(limits::KEY_SET_REFRESH_INTERVAL_MIN)
     };
     let source: Arc<dyn KeySource> = match url.split_once(':') {
         // The key set stands in the address itself (RFC 2397).
         Some(("data", text)) => Arc::new(KeySet::read(text.trim_start_matches(','))?),
         Some(("file", path)) => {
             let path = PathBuf::from(path.strip_prefix("//").unwrap_or(path));
-            Arc::new(KeyFile { keys: Renewed::read(listener, vec![path.clone()], || read(&path))?, path })
+            Arc::new(FileKeySource {
+                keys: Reloadable::read(listener, vec![path.clone()], || read_key_file(&path))?,
+                path,
+            })
         }
         Some(("http" | "https", _)) => {
             let (proxy_variable, proxy) = proxy_for(url)?.unzip();
-            Arc::new(Downloaded::start(Endpoint {
-                agent: agent(proxy),
+            Arc::new(HttpKeySource::start(JwksEndpoint {
+                agent: build_http_agent(proxy),
                 url: url.to_owned(),
                 proxy_variable,
-                refresh: time("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000),
-                backoff: time("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000),
+                refresh_interval: duration_option("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000),
+                backoff: duration_option("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000),
             })?)
         }
         _ => return Err(format!("{url} is not a supported URL; expected https://HOST/PATH or file:///PATH")),
@@ -55,7 +58,7 @@ pub(super) fn open(
 }
 
 /// Warns if a set that replaces another has no usable key.
-fn replacement(keys: KeySet) -> KeySet {
+fn warn_if_unusable(keys: KeySet) -> KeySet {
     if let Err(error) = keys.check_usable() {
         tracing::warn!(
             "the new JWKS {error}; all signed tokens are rejected until the issuer publishes a key"
@@ -65,66 +68,66 @@ fn replacement(keys: KeySet) -> KeySet {
 }
 
 #[derive(Debug)]
-struct KeyFile {
+struct FileKeySource {
     path: PathBuf,
-    keys: Renewed<KeySet>,
+    keys: Reloadable<KeySet>,
 }
 
-impl KeySource for KeyFile {
+impl KeySource for FileKeySource {
     fn current(&self) -> KeySet {
-        self.keys.get(|| read(&self.path).map(replacement)).current()
+        self.keys.get(|| read_key_file(&self.path).map(warn_if_unusable)).current()
     }
 }
 
-fn read(path: &Path) -> Result<KeySet, String> {
+fn read_key_file(path: &Path) -> Result<KeySet, String> {
     let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
     text.and_then(|text| KeySet::read(&text)).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Keys that a thread downloads again for as long as this lives.
 #[derive(Debug)]
-struct Downloaded {
+struct HttpKeySource {
     keys: Arc<Mutex<KeySet>>,
-    hurry: SyncSender<()>,
+    refresh_sender: SyncSender<()>,
 }
 
-impl Downloaded {
-    fn start(endpoint: Endpoint) -> Result<Downloaded, String> {
+impl HttpKeySource {
+    fn start(endpoint: JwksEndpoint) -> Result<HttpKeySource, String> {
         let keys = Arc::new(Mutex::new(endpoint.download()?));
-        let (hurry, hurried) = mpsc::sync_channel(1);
-        let renewed = Arc::clone(&keys);
+        let (refresh_sender, refresh_receiver) = mpsc::sync_channel(1);
+        let shared_keys = Arc::clone(&keys);
         let thread = std::thread::Builder::new().name("chronik-keys".to_owned());
         thread
-            .spawn(move || endpoint.renew(&renewed, &hurried))
+            .spawn(move || endpoint.run_refresh_loop(&shared_keys, &refresh_receiver))
             .map_err(|error| format!("cannot start the JWKS refresh thread: {error}"))?;
-        Ok(Downloaded { keys, hurry })
+        Ok(HttpKeySource { keys, refresh_sender })
     }
 }
 
-impl KeySource for Downloaded {
+impl KeySource for HttpKeySource {
     fn current(&self) -> KeySet {
         self.keys.lock().clone()
     }
 
     fn on_unknown_key(&self) {
         // If there is no room, the thread has been told already.
-        let _ = self.hurry.try_send(());
+        let _ = self.refresh_sender.try_send(());
     }
 }
 
 /// Where an issuer publishes its keys.
-struct Endpoint {
+struct JwksEndpoint {
     agent: Agent,
     url: String,
     /// The environment variable that names the proxy, if one is used.
     proxy_variable: Option<&'static str>,
     /// Pause between two downloads.
-    refresh: Duration,
+    refresh_interval: Duration,
     /// The same after a failure or an unknown key: strangers must not make a node flood the issuer.
     backoff: Duration,
 }
 
-impl Endpoint {
+impl JwksEndpoint {
     fn download(&self) -> Result<KeySet, String> {
         let url = &self.url;
         let failed = |error: ureq::Error| match self.proxy_variable {
@@ -151,11 +154,11 @@ impl Endpoint {
         KeySet::read(&text).map_err(|error| format!("{url}: {error}"))
     }
 
-    fn renew(&self, keys: &Mutex<KeySet>, hurried: &Receiver<()>) {
-        let (mut last, mut pause) = (Instant::now(), self.refresh);
+    fn run_refresh_loop(&self, keys: &Mutex<KeySet>, refresh_receiver: &Receiver<()>) {
+        let (mut last_download, mut pause) = (Instant::now(), self.refresh_interval);
         loop {
-            while let Some(left) = pause.checked_sub(last.elapsed()) {
-                match hurried.recv_timeout(left) {
+            while let Some(remaining) = pause.checked_sub(last_download.elapsed()) {
+                match refresh_receiver.recv_timeout(remaining) {
                     Ok(()) => pause = pause.min(self.backoff),
                     Err(RecvTimeoutError::Timeout) => {}
                     Err(RecvTimeoutError::Disconnected) => return,
@@ -163,15 +166,15 @@ impl Endpoint {
             }
             pause = match self.download() {
                 Ok(new) => {
-                    *keys.lock() = replacement(new);
-                    self.refresh
+                    *keys.lock() = warn_if_unusable(new);
+                    self.refresh_interval
                 }
                 Err(error) => {
                     tracing::warn!(mistake = %error, "cannot refresh the JWKS; continuing with the previous keys");
-                    self.backoff.min(self.refresh)
+                    self.backoff.min(self.refresh_interval)
                 }
             };
-            last = Instant::now();
+            last_download = Instant::now();
         }
     }
 }
@@ -186,12 +189,14 @@ fn proxy_for(url: &str) -> Result<Option<(&'static str, Proxy)>, String> {
     if is_loopback || Proxy::try_from_env().is_some_and(|proxy| proxy.is_no_proxy(&uri)) {
         return Ok(None);
     }
-    let own =
+    let scheme_variables =
         if url.starts_with("https:") { ["HTTPS_PROXY", "https_proxy"] } else { ["HTTP_PROXY", "http_proxy"] };
     let value = |variable: &'static str| {
         Some((variable, std::env::var(variable).ok().filter(|value| !value.is_empty())?))
     };
-    let Some((variable, value)) = own.into_iter().chain(["ALL_PROXY", "all_proxy"]).find_map(value) else {
+    let Some((variable, value)) =
+        scheme_variables.into_iter().chain(["ALL_PROXY", "all_proxy"]).find_map(value)
+    else {
         return Ok(None);
     };
     // The value can contain a password.
@@ -201,7 +206,7 @@ fn proxy_for(url: &str) -> Result<Option<(&'static str, Proxy)>, String> {
 }
 
 /// A client that trusts the machine's authorities. It follows no redirection, which could lead away from TLS.
-fn agent(proxy: Option<Proxy>) -> Agent {
+fn build_http_agent(proxy: Option<Proxy>) -> Agent {
     let roots = rustls_native_certs::load_native_certs().certs;
     let roots: Vec<_> = roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
     let tls = TlsConfig::builder()

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use chronik_broker::Connection;
 use chronik_broker::security::{SaslSettings, SecurityProtocol, TokenRules, UNSECURED_TOKENS};
 
-pub(crate) use self::certificates::TestAuthority;
-pub use self::certificates::{Certified, Flaw};
-use self::tls::Tls;
-pub(crate) use self::tls::{TlsError, client_auth_of};
+pub(crate) use self::certificates::TestCa;
+pub use self::certificates::{CertificateFlaw, PemKeyPair};
+use self::tls::ListenerTls;
+pub(crate) use self::tls::{TlsError, read_client_auth};
 use crate::network::kafka_listeners::{KafkaListener, ListenerKind};
 use crate::tls::TlsContext;
 
@@ -22,7 +22,7 @@ use crate::tls::TlsContext;
 #[derive(Default)]
 pub(crate) struct ListenerSecurity {
     /// Encryption; `None` in the clear.
-    pub(crate) tls: Option<Tls>,
+    pub(crate) tls: Option<ListenerTls>,
     /// The login; `None` where nobody is asked.
     pub(crate) sasl: Option<Arc<SaslSettings>>,
     /// Its clients see this node alone.
@@ -39,8 +39,8 @@ impl ListenerSecurity {
         name: &str,
         protocol: SecurityProtocol,
     ) -> Result<ListenerSecurity, String> {
-        let tls = if protocol.has_tls() { Some(Tls::read(config, name, protocol)?) } else { None };
-        let open = |url: &str| key_sets::open(config, name, url);
+        let tls = if protocol.has_tls() { Some(ListenerTls::read(config, name, protocol)?) } else { None };
+        let open = |url: &str| key_sets::open_key_source(config, name, url);
         let sasl =
             if protocol.has_sasl() { Some(Arc::new(SaslSettings::read(config, name, &open)?)) } else { None };
         if sasl.iter().flat_map(|sasl| &sasl.token_rules).any(TokenRules::takes_unsecured) {
@@ -55,7 +55,7 @@ impl ListenerSecurity {
 
     /// Whether clients get in who do not.
     pub(crate) fn allows_anonymous_clients(&self) -> bool {
-        self.sasl.is_none() && !self.tls.as_ref().is_some_and(Tls::requires_certificates)
+        self.sasl.is_none() && !self.tls.as_ref().is_some_and(ListenerTls::requires_certificates)
     }
 
     fn protocol(&self) -> SecurityProtocol {
@@ -68,8 +68,12 @@ impl ListenerSecurity {
     }
 
     /// What the broker is told of a client: that it has to log in, or who it is by its certificate.
-    pub(crate) fn connection(&self, connection: Connection, certified: Option<&str>) -> Connection {
-        match (&self.sasl, certified) {
+    pub(crate) fn configure_connection(
+        &self,
+        connection: Connection,
+        certificate_principal: Option<&str>,
+    ) -> Connection {
+        match (&self.sasl, certificate_principal) {
             (Some(settings), _) => connection.with_sasl(Arc::clone(settings)),
             (None, Some(principal)) => connection.of_principal(principal),
             (None, None) => connection,
@@ -81,21 +85,21 @@ impl ListenerSecurity {
 #[derive(Default)]
 pub(crate) struct ClientSecurity {
     /// Of the listener that every node has, and of the pinned one.
-    ordinary: Arc<ListenerSecurity>,
+    default_listener: Arc<ListenerSecurity>,
     named: BTreeMap<Arc<str>, Arc<ListenerSecurity>>,
 }
 
 impl ClientSecurity {
     /// How the ordinary listener talks.
     pub(crate) fn protocol(&self) -> SecurityProtocol {
-        self.ordinary.protocol()
+        self.default_listener.protocol()
     }
 
     /// Reads the settings of the `named` listeners. The ordinary one is the first of them, or speaks `ordinary`, whose
     /// settings stand under its own name.
     pub(crate) fn read(
         config: &BTreeMap<String, String>,
-        ordinary: Option<SecurityProtocol>,
+        default_protocol: Option<SecurityProtocol>,
         named: &[KafkaListener],
     ) -> Result<ClientSecurity, String> {
         let read = |listener: &KafkaListener| {
@@ -103,40 +107,40 @@ impl ClientSecurity {
             let security = ListenerSecurity { is_pinned: listener.is_pinned, ..security };
             Ok((Arc::from(listener.name.as_str()), Arc::new(security)))
         };
-        let all = named.iter().map(read).collect::<Result<BTreeMap<Arc<str>, _>, String>>()?;
-        let first = named.first().and_then(|first| all.get(first.name.as_str())).cloned();
-        let ordinary = match (ordinary, first) {
+        let named_security = named.iter().map(read).collect::<Result<BTreeMap<Arc<str>, _>, String>>()?;
+        let first = named.first().and_then(|first| named_security.get(first.name.as_str())).cloned();
+        let default_protocol = match (default_protocol, first) {
             (Some(protocol), _) => Arc::new(ListenerSecurity::read(config, &protocol.to_string(), protocol)?),
             (None, first) => first.unwrap_or_default(),
         };
-        Ok(ClientSecurity { ordinary, named: all })
+        Ok(ClientSecurity { default_listener, named: named_security })
     }
 
     /// Whether any listener uses TLS or SASL.
     pub(crate) fn is_enabled(&self) -> bool {
-        self.all().any(|listener| listener.protocol() != SecurityProtocol::Plaintext)
+        self.listeners().any(|listener| listener.protocol() != SecurityProtocol::Plaintext)
     }
 
     /// The TLS state of each listener. That of the ordinary listener can occur twice.
     pub(crate) fn tls_contexts(&self) -> impl Iterator<Item = Arc<TlsContext>> {
-        self.all().filter_map(|listener| Some(Arc::clone(&listener.tls.as_ref()?.context)))
+        self.listeners().filter_map(|listener| Some(Arc::clone(&listener.tls.as_ref()?.context)))
     }
 
-    fn all(&self) -> impl Iterator<Item = &Arc<ListenerSecurity>> {
-        std::iter::once(&self.ordinary).chain(self.named.values())
+    fn listeners(&self) -> impl Iterator<Item = &Arc<ListenerSecurity>> {
+        std::iter::once(&self.default_listener).chain(self.named.values())
     }
 
     /// The demands of one listener.
-    pub(crate) fn of(&self, kind: &ListenerKind) -> Arc<ListenerSecurity> {
+    pub(crate) fn for_listener(&self, kind: &ListenerKind) -> Arc<ListenerSecurity> {
         let named = match kind {
             ListenerKind::Ordinary | ListenerKind::Pinned => None,
             ListenerKind::Named(name) => self.named.get(name),
         };
-        Arc::clone(named.unwrap_or(&self.ordinary))
+        Arc::clone(named.unwrap_or(&self.default_listener))
     }
 
     /// The encryption of the ordinary listener.
-    pub(crate) fn tls(&self) -> Option<&Tls> {
-        self.ordinary.tls.as_ref()
+    pub(crate) fn default_listener_tls(&self) -> Option<&ListenerTls> {
+        self.default_listener.tls.as_ref()
     }
 }

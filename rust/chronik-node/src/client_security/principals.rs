@@ -17,38 +17,38 @@ pub(crate) enum PrincipalError {
 }
 
 /// Maps certificates to principals, and warns where the result is not that of release 0.1.
-pub(super) struct Principals {
+pub(super) struct PrincipalMapper {
     rules: PrincipalRules,
     /// The subjects that were compared with release 0.1.
-    compared: Mutex<BTreeSet<String>>,
+    checked_subjects: Mutex<BTreeSet<String>>,
 }
 
-impl Principals {
-    pub(super) fn new(rules: PrincipalRules) -> Principals {
-        Principals { rules, compared: Mutex::default() }
+impl PrincipalMapper {
+    pub(super) fn new(rules: PrincipalRules) -> PrincipalMapper {
+        PrincipalMapper { rules, checked_subjects: Mutex::default() }
     }
 
     /// The principal of a DER certificate, as `User:name`.
-    pub(super) fn of(&self, certificate: &[u8]) -> Result<String, PrincipalError> {
+    pub(super) fn map_certificate(&self, certificate: &[u8]) -> Result<String, PrincipalError> {
         let subject = DistinguishedName::of_certificate(certificate).ok_or(PrincipalError::Subject)?;
         let principal = self.rules.principal(&subject)?;
         let (text, legacy_text) = (subject.to_string(), subject.to_legacy_string());
-        if text != legacy_text && self.is_new(&text) {
-            self.warn_of_changes(&text, &legacy_text, &principal);
+        if text != legacy_text && self.mark_checked(&text) {
+            self.warn_if_mapping_changed(&text, &legacy_text, &principal);
         }
         Ok(principal)
     }
 
-    fn is_new(&self, subject: &str) -> bool {
-        let mut compared = self.compared.lock();
-        if compared.len() >= limits::SUBJECTS_REMEMBERED_MAX {
-            compared.clear();
+    fn mark_checked(&self, subject: &str) -> bool {
+        let mut checked_subjects = self.checked_subjects.lock();
+        if checked_subjects.len() >= limits::SUBJECTS_REMEMBERED_MAX {
+            checked_subjects.clear();
         }
-        compared.insert(subject.to_owned())
+        checked_subjects.insert(subject.to_owned())
     }
 
-    fn warn_of_changes(&self, subject: &str, legacy_subject: &str, principal: &str) {
-        if !self.rules.map(subject).is_ok_and(|in_kafka| in_kafka == principal) {
+    fn warn_if_mapping_changed(&self, subject: &str, legacy_subject: &str, principal: &str) {
+        if !self.rules.map(subject).is_ok_and(|kafka_principal| kafka_principal == principal) {
             tracing::warn!(
                 "a rule in ssl.principal.mapping.rules matches {} only in the form of release 0.1; rewrite it for \
                  {}, the form that Apache Kafka uses",
@@ -56,18 +56,18 @@ impl Principals {
                 Printable(subject)
             );
         }
-        let kept =
+        let inherited_principal =
             LegacyPrincipal::of(principal, true).filter(|legacy| legacy.grants).map(|legacy| legacy.name);
-        if let Ok(before) = self.rules.map(legacy_subject)
-            && before != principal
-            && Some(&before) != kept.as_ref()
+        if let Ok(legacy_principal) = self.rules.map(legacy_subject)
+            && legacy_principal != principal
+            && Some(&legacy_principal) != inherited_principal.as_ref()
         {
             tracing::warn!(
                 "the certificate {} is {}, as in Apache Kafka; release 0.1 mapped it to {}, whose ACLs it no \
                  longer gets; if it should, add them for the new name",
                 Printable(subject),
                 Printable(principal),
-                Printable(&before)
+                Printable(&legacy_principal)
             );
         }
     }

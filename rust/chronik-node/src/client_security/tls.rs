@@ -9,9 +9,9 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::principals::{PrincipalError, Principals};
+use super::principals::{PrincipalError, PrincipalMapper};
 use crate::limits;
-use crate::tls::{ClientAuth, Password, Role, Settings, Store, TlsContext, explain_handshake_error};
+use crate::tls::{ClientAuth, Password, PortRole, Store, TlsContext, TlsSettings, explain_handshake_error};
 
 /// Why a client could not be talked to.
 #[derive(Debug, thiserror::Error)]
@@ -21,22 +21,22 @@ pub(crate) enum TlsError {
     Handshake(#[source] std::io::Error),
     /// Somebody looked whether the port is open, or gave up.
     #[error("the client disconnected during the TLS handshake")]
-    Left,
+    Disconnected,
     /// The client did not finish.
     #[error("the TLS handshake timed out after {} s", limits::HANDSHAKE_TIMEOUT.as_secs())]
-    Slow,
+    TimedOut,
     /// Its certificate is trusted, but has no principal.
     #[error(transparent)]
     Principal(#[from] PrincipalError),
 }
 
 /// TLS of one listener. Files that change are read again, so that certificates are renewed without a restart.
-pub(crate) struct Tls {
-    rules: Principals,
+pub(crate) struct ListenerTls {
+    principal_mapper: PrincipalMapper,
     pub(super) context: Arc<TlsContext>,
 }
 
-impl Tls {
+impl ListenerTls {
     /// Reads the settings of a listener, and its files.
     ///
     /// # Errors
@@ -45,13 +45,13 @@ impl Tls {
         config: &BTreeMap<String, String>,
         listener: &str,
         protocol: SecurityProtocol,
-    ) -> Result<Tls, String> {
-        let settings = settings_of(config, listener, protocol)?;
+    ) -> Result<ListenerTls, String> {
+        let settings = read_tls_settings(config, listener, protocol)?;
         let rules = option_of(config, listener, "ssl.principal.mapping.rules").unwrap_or("DEFAULT");
-        let rules = PrincipalRules::read(rules)
-            .map(Principals::new)
+        let principal_mapper = PrincipalRules::read(principal_mapper)
+            .map(PrincipalMapper::new)
             .map_err(|error| format!("ssl.principal.mapping.rules of listener {listener}: {error}"))?;
-        Ok(Tls { rules, context: Arc::new(TlsContext::read(settings)?) })
+        Ok(ListenerTls { principal_mapper, context: Arc::new(TlsContext::read(settings)?) })
     }
 
     pub(super) fn requires_certificates(&self) -> bool {
@@ -59,8 +59,8 @@ impl Tls {
     }
 
     /// Serves another certificate from now on, as a test wants.
-    pub(crate) fn serve(&self, chain: &str, key: &str) -> Result<(), String> {
-        self.context.present(&inline_key_store(chain, key))
+    pub(crate) fn replace_certificate(&self, chain: &str, key: &str) -> Result<(), String> {
+        self.context.replace_identity(&inline_key_store(chain, key))
     }
 
     /// Does the handshake. Also says who the client is by its certificate, as `User:name`, if it has shown one.
@@ -68,20 +68,22 @@ impl Tls {
         &self,
         stream: TcpStream,
     ) -> Result<(TlsStream<TcpStream>, Option<String>), TlsError> {
-        let acceptor = TlsAcceptor::from(self.context.server());
+        let acceptor = TlsAcceptor::from(self.context.server_config());
         let handshake = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, acceptor.accept(stream));
-        let stream = handshake.await.map_err(|_| TlsError::Slow)?.map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => TlsError::Left,
-            _ => TlsError::Handshake(error),
-        })?;
-        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let principal = shown.map(|certificate| self.rules.of(certificate));
+        let stream =
+            handshake.await.map_err(|_| TlsError::TimedOut)?.map_err(|error| match error.kind() {
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => TlsError::Disconnected,
+                _ => TlsError::Handshake(error),
+            })?;
+        let client_certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let principal =
+            client_certificate.map(|certificate| self.principal_mapper.map_certificate(certificate));
         Ok((stream, principal.transpose()?))
     }
 }
 
 /// Whether a TLS listener asks for client certificates. With SASL, only the listener's own setting counts (KIP-684).
-pub(crate) fn client_auth_of(
+pub(crate) fn read_client_auth(
     config: &BTreeMap<String, String>,
     listener: &str,
     protocol: SecurityProtocol,
@@ -103,11 +105,11 @@ fn inline_key_store(chain: &str, key: &str) -> Store {
 }
 
 /// What the configuration says of a listener.
-fn settings_of(
+fn read_tls_settings(
     config: &BTreeMap<String, String>,
     listener: &str,
     protocol: SecurityProtocol,
-) -> Result<Settings, String> {
+) -> Result<TlsSettings, String> {
     let option = |key: &str| option_of(config, listener, key).filter(|value| !value.is_empty());
     let file = |key: &'static str| option(key).map(|path| Store::file(key, path));
     let text = |key: &'static str| option(key).map(|text| Store::text(key, text));
@@ -138,7 +140,7 @@ fn settings_of(
             ));
         }
     };
-    let client_auth = client_auth_of(config, listener, protocol);
+    let client_auth = read_client_auth(config, listener, protocol);
     let trust_file =
         file("ssl.truststore.location").map(|store| store.or_pkcs12(password("ssl.truststore.password")));
     let trust_stores: Vec<Store> =
@@ -159,8 +161,8 @@ fn settings_of(
             "ssl.enabled.protocols of listener {listener} has no supported protocol; use TLSv1.2 or TLSv1.3"
         ));
     }
-    Ok(Settings {
-        role: Role::Listener(listener.to_owned()),
+    Ok(TlsSettings {
+        role: PortRole::Listener(listener.to_owned()),
         key_store,
         key_password: password("ssl.key.password"),
         trust_stores,

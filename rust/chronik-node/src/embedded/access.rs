@@ -17,9 +17,9 @@ use chronik_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 
 use super::error::ClusterError;
 use super::options::ClusterOptions;
-use super::requests::{kafka_error, request};
+use super::requests::{execute_request, kafka_error};
 use super::shards::Shards;
-use crate::client_security::{Certified, ClientSecurity, Flaw, TestAuthority};
+use crate::client_security::{CertificateFlaw, ClientSecurity, PemKeyPair, TestCa};
 use crate::network::kafka_listeners::kafka_listeners;
 use crate::system::random::secret_random;
 
@@ -28,7 +28,7 @@ const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const DENY: i8 = 2;
 const ALLOW: i8 = 3;
-const SCRAM: [Mechanism; 2] = [Mechanism::ScramSha256, Mechanism::ScramSha512];
+const SCRAM_MECHANISMS: [Mechanism; 2] = [Mechanism::ScramSha256, Mechanism::ScramSha512];
 
 /// An access control entry, with Kafka's names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,37 +50,37 @@ pub struct AclEntry {
 }
 
 /// What the listeners ask of clients, and the authority whose certificates the nodes show.
-pub(super) struct Access {
+pub(super) struct ClusterAccess {
     pub(super) security: Arc<ClientSecurity>,
-    authority: Option<TestAuthority>,
+    ca: Option<TestCa>,
     /// Whoever signs tokens, where clients log in.
     issuer: Option<TokenIssuer>,
     host: String,
 }
 
-impl Access {
+impl ClusterAccess {
     /// Fills in what a test need not say: mechanisms, an authorizer where there are entries, and certificates.
     pub(super) fn prepare(
         options: &ClusterOptions,
         config: &mut BTreeMap<String, String>,
-    ) -> Result<Access, ClusterError> {
-        let mut default = |name: &str, value: String| {
+    ) -> Result<ClusterAccess, ClusterError> {
+        let mut set_default = |name: &str, value: String| {
             config.entry(name.to_owned()).or_insert(value);
         };
-        default("sasl.enabled.mechanisms", Mechanism::ALL.map(Mechanism::name).join(","));
+        set_default("sasl.enabled.mechanisms", Mechanism::ALL.map(Mechanism::name).join(","));
         if options.acls.is_some() {
-            default("authorizer.class.name", STANDARD_AUTHORIZER.to_owned());
-            default("chronik.anonymous.super.user", "false".to_owned());
+            set_default("authorizer.class.name", STANDARD_AUTHORIZER.to_owned());
+            set_default("chronik.anonymous.super.user", "false".to_owned());
         }
-        check_mechanisms(options, config)?;
+        check_plain_is_enabled(options, config)?;
         let listeners = kafka_listeners(config).map_err(ClusterError::InvalidOption)?;
         let protocols =
             options.security.into_iter().chain(listeners.iter().map(|listener| listener.protocol));
         let protocols: Vec<SecurityProtocol> = protocols.collect();
         let has_tls = protocols.iter().any(|protocol| protocol.has_tls());
-        let has_keys = config.keys().any(|name| name.ends_with(KEY_SET_URL));
-        let issuer = if protocols.iter().any(|protocol| protocol.has_sasl()) && !has_keys {
-            let issuer = TokenIssuer::new().ok_or_else(|| uncertified(&NO_RANDOMNESS))?;
+        let has_key_set = config.keys().any(|name| name.ends_with(KEY_SET_URL));
+        let issuer = if protocols.iter().any(|protocol| protocol.has_sasl()) && !has_key_set {
+            let issuer = TokenIssuer::new().ok_or_else(|| generation_error(&NO_RANDOMNESS))?;
             config.insert(KEY_SET_URL.to_owned(), format!("data:,{}", issuer.key_set()));
             // A listener that expects no audience rejects tokens that name one.
             let expects_audience =
@@ -89,43 +89,45 @@ impl Access {
         } else {
             None
         };
-        let has_own = config
+        let has_key_store = config
             .keys()
             .filter(|name| !name.starts_with("chronik.raft."))
             .any(|name| name.ends_with("ssl.keystore.location") || name.ends_with("ssl.keystore.key"));
-        let authority = if has_tls && !has_own {
-            let authority = TestAuthority::new().map_err(|error| uncertified(&error))?;
-            let shown = authority.of_node(&options.host, Flaw::None).map_err(|error| uncertified(&error))?;
+        let ca = if has_tls && !has_key_store {
+            let ca = TestCa::new().map_err(|error| generation_error(&error))?;
+            let node_certificate = ca
+                .issue_node_certificate(&options.host, CertificateFlaw::None)
+                .map_err(|error| generation_error(&error))?;
             // Authorities and lists that the test has given count as well.
-            let mut set = |name: &str, value: String| {
+            let mut prepend = |name: &str, value: String| {
                 config.entry(name.to_owned()).or_default().insert_str(0, &value);
             };
-            set("ssl.keystore.certificate.chain", shown.certificate);
-            set("ssl.keystore.key", shown.key);
-            set("ssl.truststore.certificates", authority.certificate());
-            set("chronik.ssl.crl", authority.revocation_list().map_err(|error| uncertified(&error))?);
+            prepend("ssl.keystore.certificate.chain", node_certificate.certificate);
+            prepend("ssl.keystore.key", node_certificate.key);
+            prepend("ssl.truststore.certificates", ca.certificate_pem());
+            prepend("chronik.ssl.crl", ca.revocation_list().map_err(|error| generation_error(&error))?);
             // Where clients do not log in, they are whom the authority has certified.
             if options.security == Some(SecurityProtocol::Ssl) {
-                let mut default = |name: &str, value: &str| {
+                let mut set_default = |name: &str, value: &str| {
                     config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
                 };
-                default("ssl.client.auth", "required");
-                default("ssl.principal.mapping.rules", COMMON_NAME);
+                set_default("ssl.client.auth", "required");
+                set_default("ssl.principal.mapping.rules", COMMON_NAME_RULE);
             }
-            Some(authority)
+            Some(ca)
         } else {
             if options.security == Some(SecurityProtocol::Ssl) {
-                require_certificates_of_truststore(config);
+                require_client_auth_if_truststore_is_set(config);
             }
             None
         };
         let security = ClientSecurity::read(config, options.security, &listeners);
         let security = Arc::new(security.map_err(ClusterError::InvalidOption)?);
-        Ok(Access { security, authority, issuer, host: options.host.clone() })
+        Ok(ClusterAccess { security, ca, issuer, host: options.host.clone() })
     }
 
-    fn authority(&self) -> Result<&TestAuthority, ClusterError> {
-        self.authority.as_ref().ok_or_else(|| {
+    fn ca(&self) -> Result<&TestCa, ClusterError> {
+        self.ca.as_ref().ok_or_else(|| {
             let text =
                 "the cluster has no certificate authority of its own; pass security=\"SSL\" or \"SASL_SSL\"";
             ClusterError::InvalidOption(text.to_owned())
@@ -133,45 +135,53 @@ impl Access {
     }
 
     /// The certificate that clients have to trust.
-    pub(super) fn trusted(&self) -> Result<String, ClusterError> {
-        Ok(self.authority()?.certificate())
+    pub(super) fn ca_certificate(&self) -> Result<String, ClusterError> {
+        Ok(self.ca()?.certificate_pem())
     }
 
     /// The list of the certificates that count no longer.
-    pub(super) fn revoked(&self) -> Result<String, ClusterError> {
-        self.authority()?.revocation_list().map_err(|error| uncertified(&error))
+    pub(super) fn revocation_list(&self) -> Result<String, ClusterError> {
+        self.ca()?.revocation_list().map_err(|error| generation_error(&error))
     }
 
     /// A certificate for a client.
-    pub(super) fn certify(&self, user: &str, flaw: Flaw) -> Result<Certified, ClusterError> {
-        self.authority()?.of_client(user, flaw).map_err(|error| uncertified(&error))
+    pub(super) fn issue_client_certificate(
+        &self,
+        user: &str,
+        flaw: CertificateFlaw,
+    ) -> Result<PemKeyPair, ClusterError> {
+        self.ca()?.issue_client_certificate(user, flaw).map_err(|error| generation_error(&error))
     }
 
     /// A token by which a client is `user`.
-    pub(super) fn token(&self, user: &str, from_ms: i64, to_ms: i64) -> Result<String, ClusterError> {
+    pub(super) fn issue_token(&self, user: &str, from_ms: i64, to_ms: i64) -> Result<String, ClusterError> {
         let issuer = self.issuer.as_ref().ok_or_else(|| {
             let text =
                 "the cluster has no token issuer of its own; pass security=\"SASL_SSL\" or \"SASL_PLAINTEXT\"";
             ClusterError::InvalidOption(text.to_owned())
         })?;
-        issuer.token(user, from_ms, to_ms).ok_or_else(|| uncertified(&NO_RANDOMNESS))
+        issuer.issue_token(user, from_ms, to_ms).ok_or_else(|| generation_error(&NO_RANDOMNESS))
     }
 
     /// Has all nodes show a good certificate again.
-    pub(super) fn reset(&self) -> Result<(), ClusterError> {
-        if self.authority.is_some() { self.show(Flaw::None) } else { Ok(()) }
+    pub(super) fn reset_node_certificate(&self) -> Result<(), ClusterError> {
+        if self.ca.is_some() { self.replace_node_certificate(CertificateFlaw::None) } else { Ok(()) }
     }
 
     /// Has all nodes show another certificate to whoever comes from now on.
-    pub(super) fn show(&self, flaw: Flaw) -> Result<(), ClusterError> {
-        let shown = self.authority()?.of_node(&self.host, flaw).map_err(|error| uncertified(&error))?;
-        let tls = self.security.tls().map(|tls| tls.serve(&shown.certificate, &shown.key));
+    pub(super) fn replace_node_certificate(&self, flaw: CertificateFlaw) -> Result<(), ClusterError> {
+        let node_certificate =
+            self.ca()?.issue_node_certificate(&self.host, flaw).map_err(|error| generation_error(&error))?;
+        let tls = self
+            .security
+            .default_listener_tls()
+            .map(|tls| tls.replace_certificate(&node_certificate.certificate, &node_certificate.key));
         tls.transpose().map(drop).map_err(ClusterError::InvalidOption)
     }
 }
 
 /// Makes client certificates the default for the listeners to which the test has given a truststore.
-fn require_certificates_of_truststore(config: &mut BTreeMap<String, String>) {
+fn require_client_auth_if_truststore_is_set(config: &mut BTreeMap<String, String>) {
     for prefix in ["", "listener.name.ssl."] {
         let is_set =
             |key: &&str| config.get(&format!("{prefix}{key}")).is_some_and(|value| !value.is_empty());
@@ -185,7 +195,10 @@ fn require_certificates_of_truststore(config: &mut BTreeMap<String, String>) {
 const NO_RANDOMNESS: &str = "the system's random number generator failed";
 
 /// A cluster asks its own nodes, as clients do, for whatever tests wait for.
-fn check_mechanisms(options: &ClusterOptions, config: &BTreeMap<String, String>) -> Result<(), ClusterError> {
+fn check_plain_is_enabled(
+    options: &ClusterOptions,
+    config: &BTreeMap<String, String>,
+) -> Result<(), ClusterError> {
     const ENABLED: &str = "sasl.enabled.mechanisms";
     let Some(protocol) = options.security.filter(|protocol| protocol.has_sasl()) else { return Ok(()) };
     let enabled = option_of(config, &protocol.to_string(), ENABLED).unwrap_or_default();
@@ -198,10 +211,10 @@ fn check_mechanisms(options: &ClusterOptions, config: &BTreeMap<String, String>)
 }
 
 /// The rule by which a user is called what its certificate says, and no more.
-const COMMON_NAME: &str = "RULE:^CN=([^,]+).*$/$1/,DEFAULT";
+const COMMON_NAME_RULE: &str = "RULE:^CN=([^,]+).*$/$1/,DEFAULT";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-fn uncertified(error: &dyn std::fmt::Display) -> ClusterError {
+fn generation_error(error: &dyn std::fmt::Display) -> ClusterError {
     ClusterError::InvalidOption(format!("cannot generate a certificate: {error}"))
 }
 
@@ -219,15 +232,15 @@ pub(super) fn set_password(shards: &Shards, user: &str, password: Option<&str>) 
     let deletion =
         |mechanism| ScramCredentialDeletion { name: user.to_owned(), mechanism: number(mechanism) };
     // A request may name a user once.
-    SCRAM.into_iter().try_for_each(|mechanism| {
+    SCRAM_MECHANISMS.into_iter().try_for_each(|mechanism| {
         let mut change = AlterUserScramCredentialsRequest::default();
         match password {
             Some(password) => change.upsertions.push(upsertion(mechanism, password)),
             None => change.deletions.push(deletion(mechanism)),
         }
-        let response = request(shards, &change, 0, "a password change")?;
+        let response = execute_request(shards, &change, 0, "a password change")?;
         let results = response.results.into_iter().map(|result| (result.error_code, result.error_message));
-        all_done(&format!("changing the password of {user:?}"), results)
+        check_results(&format!("changing the password of {user:?}"), results)
     })
 }
 
@@ -248,9 +261,9 @@ pub(super) fn change_acls(shards: &Shards, entries: &[AclEntry], add: bool) -> R
         };
         let creations = entries.iter().map(creation).collect();
         let response =
-            request(shards, &CreateAclsRequest { creations }, ACLS_VERSION, "a CreateAcls request")?;
+            execute_request(shards, &CreateAclsRequest { creations }, ACLS_VERSION, "a CreateAcls request")?;
         let results = response.results.into_iter().map(|result| (result.error_code, result.error_message));
-        return all_done("adding ACLs", results);
+        return check_results("adding ACLs", results);
     }
     let filter = |entry: &AclEntry| DeleteAclsFilter {
         resource_type_filter: entry.resource_type,
@@ -262,20 +275,21 @@ pub(super) fn change_acls(shards: &Shards, entries: &[AclEntry], add: bool) -> R
         permission_type: permission(entry),
     };
     let filters = entries.iter().map(filter).collect();
-    let response = request(shards, &DeleteAclsRequest { filters }, ACLS_VERSION, "a DeleteAcls request")?;
-    let is_missing =
+    let response =
+        execute_request(shards, &DeleteAclsRequest { filters }, ACLS_VERSION, "a DeleteAcls request")?;
+    let unmatched =
         response.filter_results.iter().zip(entries).find(|(result, _)| result.matching_acls.is_empty());
-    if let Some((_, missing)) = is_missing.filter(|(result, _)| result.error_code == ErrorCode::NONE) {
+    if let Some((_, missing)) = unmatched.filter(|(result, _)| result.error_code == ErrorCode::NONE) {
         return Err(ClusterError::InvalidOption(format!(
             "cannot remove an ACL that does not exist: {missing:?}"
         )));
     }
     let results = response.filter_results.into_iter().map(|result| (result.error_code, result.error_message));
-    all_done("removing ACLs", results)
+    check_results("removing ACLs", results)
 }
 
 /// The first failure among results.
-fn all_done(
+fn check_results(
     action: &str,
     mut results: impl Iterator<Item = (ErrorCode, Option<String>)>,
 ) -> Result<(), ClusterError> {

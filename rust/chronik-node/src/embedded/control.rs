@@ -8,11 +8,11 @@ use chronik_wire::types::NodeId;
 
 use super::access::{self, AclEntry};
 use super::error::ClusterError;
+use super::node_record::{self, RunState};
 use super::options::{NewNode, Unsynced};
-use super::record::{self, Presence};
-use super::runner::End;
+use super::runner::StopMode;
 use super::{Cluster, membership, topics};
-use crate::client_security::Flaw;
+use crate::client_security::CertificateFlaw;
 use crate::limits;
 use crate::peers::links::Links;
 use crate::shard::shutdown;
@@ -22,40 +22,40 @@ impl Cluster {
     /// Shuts the node down as `chronik-server` does on SIGTERM: it transfers its leaderships, writes its index files,
     /// and then closes its connections.
     pub fn stop_node(&self, node: NodeId) -> Result<(), ClusterError> {
-        match *self.nodes.get(node)?.presence() {
-            Presence::Running { frozen: false, .. } => {}
-            Presence::Running { frozen: true, .. } => return Err(ClusterError::Frozen { node }),
-            Presence::Down(_) => return Err(ClusterError::NotRunning { node }),
+        match *self.nodes.get(node)?.run_state() {
+            RunState::Running { frozen: false, .. } => {}
+            RunState::Running { frozen: true, .. } => return Err(ClusterError::Frozen { node }),
+            RunState::Down(_) => return Err(ClusterError::NotRunning { node }),
         }
         self.shards.call_all("the transfer of leaderships", move |shard| {
             shutdown::transfer_leaderships(shard, node)
         })?;
         if self.options.data_dir.is_some() {
-            let deadline = Instant::now() + limits::INDEX_BEFORE_END_MAX;
+            let deadline = Instant::now() + limits::SHUTDOWN_INDEX_TIMEOUT;
             self.shards
                 .call_all("writing index files", move |shard| shutdown::index_logs(shard, node, deadline))?;
         }
-        self.runner.take_down(node, End::Stop)
+        self.runner.stop_node(node, StopMode::Stop)
     }
 
     /// Ends the node as the death of its process would: connections reset, unsynced bytes kept by the system.
     pub fn kill(&self, node: NodeId) -> Result<(), ClusterError> {
-        self.runner.take_down(node, End::Kill)
+        self.runner.stop_node(node, StopMode::Kill)
     }
 
     /// Ends the node as the death of its machine would. With files this is the same as [`Cluster::kill`]: nothing
     /// takes bytes back from the operating system.
     pub fn crash(&self, node: NodeId, unsynced: Unsynced) -> Result<(), ClusterError> {
-        self.runner.take_down(node, End::Crash(unsynced))
+        self.runner.stop_node(node, StopMode::Crash(unsynced))
     }
 
     /// Takes a node's disk away, and the node with it if it runs: it starts again with an empty one, under the same id.
     /// The cluster knows the difference: an initial member follows and serves reads from then on, without a vote. A
     /// node that came later, or was admitted again, hears nothing before it is admitted again, and clients wait at it.
     pub fn wipe(&self, node: NodeId) -> Result<(), ClusterError> {
-        match self.runner.take_down(node, End::Wipe) {
+        match self.runner.stop_node(node, StopMode::Wipe) {
             Err(ClusterError::NotRunning { .. }) => self.nodes.get(node)?.wipe_disk(),
-            taken => taken,
+            result => result,
         }
     }
 
@@ -78,7 +78,7 @@ impl Cluster {
     /// The power of all nodes fails at one instant and comes back: unsynced bytes are lost, nodes that ran start again.
     /// Returns when they are a cluster again. Nodes that were down stay down.
     pub fn power_cut(&self) -> Result<(), ClusterError> {
-        let running = self.runner.take_all_down()?;
+        let running = self.runner.stop_all()?;
         for record in self.nodes.all() {
             record.disk.crash(Unsynced::Drop, os_random_u64());
             record.log_info("without power");
@@ -96,9 +96,9 @@ impl Cluster {
             );
             return Err(ClusterError::InvalidOption(text));
         }
-        let node = self.nodes.new_id();
-        let (record, held) = record::prepare_node(node, new_node, &self.options, &self.common)?;
-        membership::join(&self.runner, Arc::new(record), held)?;
+        let node = self.nodes.allocate_id();
+        let (record, ports) = node_record::prepare_node(node, new_node, &self.options, &self.context)?;
+        membership::add_node(&self.runner, Arc::new(record), ports)?;
         Ok(node)
     }
 
@@ -106,7 +106,7 @@ impl Cluster {
     /// stops. The files of the node stay. Returns warnings, for example about replicas that no other node can take.
     pub fn remove_node(&self, node: NodeId) -> Result<Vec<String>, ClusterError> {
         self.nodes.get(node)?;
-        let warnings = membership::leave(&self.shards, node)?;
+        let warnings = membership::remove_node(&self.shards, node)?;
         match self.kill(node) {
             Ok(()) | Err(ClusterError::NotRunning { .. }) => {}
             Err(error) => return Err(error),
@@ -124,7 +124,7 @@ impl Cluster {
     /// Admits the disk that a node runs on in place of the one it lost: it gets its votes back, as a new member of
     /// every group, once it has caught up. Returns then, with a warning if partitions were lost with the old disk.
     pub fn readmit(&self, node: NodeId) -> Result<Option<String>, ClusterError> {
-        if !matches!(*self.nodes.get(node)?.presence(), Presence::Running { .. }) {
+        if !matches!(*self.nodes.get(node)?.run_state(), RunState::Running { .. }) {
             return Err(ClusterError::NotRunning { node });
         }
         membership::readmit(&self.shards, node)
@@ -133,8 +133,8 @@ impl Cluster {
     /// Nothing gets from `a` to `b` any more, nor, unless `one_way`, from `b` to `a`. What is under way on a delayed
     /// link still arrives.
     pub fn cut(&self, a: NodeId, b: NodeId, one_way: bool) -> Result<(), ClusterError> {
-        self.check_pair(a, b)?;
-        self.links.change(move |links| {
+        self.check_link_endpoints(a, b)?;
+        self.links.update(move |links| {
             links.cut(a, b);
             if !one_way {
                 links.cut(b, a);
@@ -146,7 +146,7 @@ impl Cluster {
     pub fn isolate(&self, node: NodeId) -> Result<(), ClusterError> {
         self.nodes.get(node)?;
         let others: Vec<NodeId> = self.nodes.ids().into_iter().filter(|other| *other != node).collect();
-        self.links.change(move |links| {
+        self.links.update(move |links| {
             for other in &others {
                 links.cut(node, *other);
                 links.cut(*other, node);
@@ -156,31 +156,31 @@ impl Cluster {
 
     /// Messages between `a` and `b` take `delay_ms` each way; 0 ends the delay.
     pub fn delay(&self, a: NodeId, b: NodeId, delay_ms: u64) -> Result<(), ClusterError> {
-        self.check_pair(a, b)?;
-        self.links.change(move |links| {
-            links.delay(a, b, delay_ms);
-            links.delay(b, a, delay_ms);
+        self.check_link_endpoints(a, b)?;
+        self.links.update(move |links| {
+            links.set_delay(a, b, delay_ms);
+            links.set_delay(b, a, delay_ms);
         })
     }
 
     /// A message between `a` and `b` is lost with probability `ratio`; 0 ends the loss. Which ones, the seed decides.
     pub fn drop_ratio(&self, a: NodeId, b: NodeId, ratio: f64) -> Result<(), ClusterError> {
-        self.check_pair(a, b)?;
+        self.check_link_endpoints(a, b)?;
         if !(0.0..=1.0).contains(&ratio) {
             return Err(ClusterError::InvalidOption(format!("ratio is {ratio}; pass a number from 0 to 1")));
         }
-        self.links.change(move |links| {
-            links.drop_ratio(a, b, ratio);
-            links.drop_ratio(b, a, ratio);
+        self.links.update(move |links| {
+            links.set_drop_ratio(a, b, ratio);
+            links.set_drop_ratio(b, a, ratio);
         })
     }
 
     /// All links are well again. Nodes that are down or frozen stay so.
     pub fn recover(&self) -> Result<(), ClusterError> {
-        self.links.change(Links::recover)
+        self.links.update(Links::clear_faults)
     }
 
-    fn check_pair(&self, a: NodeId, b: NodeId) -> Result<(), ClusterError> {
+    fn check_link_endpoints(&self, a: NodeId, b: NodeId) -> Result<(), ClusterError> {
         self.nodes.get(a)?;
         self.nodes.get(b)?;
         if a != b {
@@ -230,7 +230,7 @@ impl Cluster {
     }
 
     /// Has every node show a certificate that is good, or has a flaw, to clients that come from now on.
-    pub fn show_certificate(&self, flaw: Flaw) -> Result<(), ClusterError> {
-        self.access.show(flaw)
+    pub fn replace_node_certificate(&self, flaw: CertificateFlaw) -> Result<(), ClusterError> {
+        self.access.replace_node_certificate(flaw)
     }
 }

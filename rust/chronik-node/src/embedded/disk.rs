@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::error::ClusterError;
 use super::options::Unsynced;
-use crate::system::data_dir::{FolderLock, open_data_dir};
+use crate::system::data_dir::{DataDirLock, open_data_dir};
 
 /// A node's disk. It outlives the node's restarts.
 pub(crate) enum NodeDisk {
@@ -19,19 +19,19 @@ pub(crate) enum NodeDisk {
         /// The disk.
         disk: Arc<dyn Disk>,
         /// Held until the cluster stops.
-        lock: Mutex<Option<FolderLock>>,
+        lock: Mutex<Option<DataDirLock>>,
     },
 }
 
 impl NodeDisk {
     /// An empty disk in memory.
-    pub(crate) fn memory() -> NodeDisk {
+    pub(crate) fn in_memory() -> NodeDisk {
         NodeDisk::Memory(MemDisk::new())
     }
 
-    /// The disk in `folder`, created if missing.
-    pub(crate) fn files(folder: PathBuf) -> Result<NodeDisk, ClusterError> {
-        let (disk, lock) = open_data_dir(&folder)?;
+    /// The disk in `directory`, created if missing.
+    pub(crate) fn open_directory(directory: PathBuf) -> Result<NodeDisk, ClusterError> {
+        let (disk, lock) = open_data_dir(&directory)?;
         Ok(NodeDisk::Files { disk, lock: Mutex::new(Some(lock)) })
     }
 
@@ -108,8 +108,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_that_has_stopped_keeps_no_memory() {
-        let disk = NodeDisk::memory();
+    fn release_frees_an_in_memory_disk() {
+        let disk = NodeDisk::in_memory();
         let NodeDisk::Memory(memory) = &disk else { panic!("it is in memory") };
         memory.create_dir("p").unwrap();
         memory.create("p", "f").unwrap().append(&[vec![1; 5_000].into()]).unwrap();

@@ -44,13 +44,13 @@ pub enum ClusterError {
     },
     /// A snapshot of other nodes.
     #[error(
-        "the snapshot has nodes {of}, but the cluster has nodes {has}; take a new one after adding or removing nodes"
+        "the snapshot has nodes {snapshot_nodes}, but the cluster has nodes {cluster_nodes}; take a new one after adding or removing nodes"
     )]
-    ForeignSnapshot {
+    SnapshotNodesMismatch {
         /// Nodes of the snapshot.
-        of: String,
+        snapshot_nodes: String,
         /// Nodes of the cluster.
-        has: String,
+        cluster_nodes: String,
     },
     /// Something did not come about in time.
     #[error("timed out after {limit_ms} ms waiting for {what}; {hint}")]
@@ -180,6 +180,6 @@ pub enum ClusterError {
     },
 }
 
-pub(super) fn timed_out(what: &str, limit: Duration, hint: &'static str) -> ClusterError {
+pub(super) fn timeout_error(what: &str, limit: Duration, hint: &'static str) -> ClusterError {
     ClusterError::TimedOut { what: what.to_owned(), limit_ms: limit.as_millis() as u64, hint }
 }

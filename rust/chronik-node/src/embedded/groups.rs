@@ -9,7 +9,7 @@ use chronik_metadata::config_catalogue::{did_you_mean, nearest_among};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::Cluster;
-use super::error::{ClusterError, timed_out};
+use super::error::{ClusterError, timeout_error};
 use super::quorums::{Quorums, await_call, poll};
 use super::requests::kafka_error;
 use crate::limits;
@@ -22,7 +22,11 @@ impl Cluster {
     pub fn coordinator(&self, group: &str) -> Result<NodeId, ClusterError> {
         let (node, groups) =
             self.call_coordinator(self.partition_of_group(group)?, group, LocalCoordinator::groups)?;
-        if groups.iter().any(|known| known == group) { Ok(node) } else { Err(self.unknown_group(group)) }
+        if groups.iter().any(|known| known == group) {
+            Ok(node)
+        } else {
+            Err(self.group_not_found_error(group))
+        }
     }
 
     /// Starts a rebalance of a consumer group. The members learn of it at their next heartbeat.
@@ -59,7 +63,7 @@ impl Cluster {
                 ClusterError::EmptyGroup { group: group.to_owned() }
             }
             GroupControlError::UnknownClient { known } => {
-                unknown_member(group, client_id.unwrap_or_default(), &known)
+                member_not_found_error(group, client_id.unwrap_or_default(), &known)
             }
             GroupControlError::NotAConsumerGroup => ClusterError::InvalidOption(format!(
                 "group {group:?} is a share group or a streams group, and rebalance() supports only consumer groups; \
@@ -70,8 +74,8 @@ impl Cluster {
     }
 
     fn partition_of_group(&self, group: &str) -> Result<PartitionKey, ClusterError> {
-        let image = self.nodes.image().ok_or(ClusterError::NoLiveNode)?;
-        LocalCoordinator::partition_of_group(&image, group).ok_or_else(|| self.unknown_group(group))
+        let image = self.nodes.latest_image().ok_or(ClusterError::NoLiveNode)?;
+        LocalCoordinator::partition_of_group(&image, group).ok_or_else(|| self.group_not_found_error(group))
     }
 
     /// Makes a call to the coordinator of a partition, and repeats it if the coordinator changes. Returns the node that
@@ -93,11 +97,11 @@ impl Cluster {
         })?;
         found.ok_or_else(|| {
             let what = format!("a response from the coordinator of group {group:?}");
-            timed_out(&what, limits::ADMIN_TIMEOUT, "check the links between the nodes and the node logs")
+            timeout_error(&what, limits::ADMIN_TIMEOUT, "check the links between the nodes and the node logs")
         })
     }
 
-    fn unknown_group(&self, group: &str) -> ClusterError {
+    fn group_not_found_error(&self, group: &str) -> ClusterError {
         let known = self.known_groups().unwrap_or_default();
         let mut hint = did_you_mean(nearest_among(group, known.iter().map(String::as_str)));
         if hint.is_empty() {
@@ -119,7 +123,7 @@ impl Cluster {
     }
 }
 
-fn unknown_member(group: &str, client_id: &str, known: &[String]) -> ClusterError {
+fn member_not_found_error(group: &str, client_id: &str, known: &[String]) -> ClusterError {
     let mut hint = did_you_mean(nearest_among(client_id, known.iter().map(String::as_str)));
     if hint.is_empty() {
         let shown = &known[..known.len().min(limits::CLIENT_IDS_SHOWN_MAX)];

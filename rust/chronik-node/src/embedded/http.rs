@@ -5,26 +5,31 @@ use std::sync::Arc;
 use chronik_http::{LocalNode, Offer};
 
 use super::error::ClusterError;
+use super::node_record::{ClusterContext, bind};
 use super::nodes::Nodes;
-use super::record::{Common, bind};
 use super::shards::Shards;
 use crate::error::NodeError;
 use crate::listeners::http::{HttpListener, RunningNode};
 
 pub(super) fn listen(
     (host, port): (&str, u16),
-    common: &Common,
+    context: &ClusterContext,
     nodes: &Arc<Nodes>,
     shards: &Shards,
 ) -> Result<HttpListener, ClusterError> {
     let (nodes, clock, first_shard) =
-        (Arc::clone(nodes), common.clock.clone(), Arc::clone(&shards.ports()[0]));
-    let awake = move || {
+        (Arc::clone(nodes), context.clock.clone(), Arc::clone(&shards.ports()[0]));
+    let live_nodes = move || {
         let running = nodes.all().into_iter().filter_map(|record| {
             let (counters, port) = (record.setup.counters.clone(), Arc::clone(&first_shard));
             let tls = record.setup.security.tls_contexts().collect();
-            Some(Box::new(RunningNode { state: record.awake()?, counters, clock: clock.clone(), port, tls })
-                as Box<dyn LocalNode>)
+            Some(Box::new(RunningNode {
+                state: record.live_state()?,
+                counters,
+                clock: clock.clone(),
+                port,
+                tls,
+            }) as Box<dyn LocalNode>)
         });
         running.collect()
     };
@@ -32,8 +37,8 @@ pub(super) fn listen(
         bind(host, port)?,
         Offer::Everything,
         vec![host.to_owned()],
-        &common.security,
-        Arc::new(awake),
+        &context.security,
+        Arc::new(live_nodes),
     )
     .map_err(|source| NodeError::Bind { address: format!("{host}:{port}"), source }.into())
 }

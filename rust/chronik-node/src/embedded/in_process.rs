@@ -16,10 +16,10 @@ use tokio::sync::oneshot;
 
 use super::Cluster;
 use super::error::ClusterError;
-use super::nodes::{known_leader, states_of};
-use super::record::NodeRecord;
-use super::requests::joined;
-use crate::shard::port::Event;
+use super::node_record::NodeRecord;
+use super::nodes::{known_leader, live_states_on_shard};
+use super::requests::concat_chunks;
+use crate::shard::port::ShardEvent;
 
 /// Why a request has no response. A client on a socket would see a closed connection or a timeout instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -32,7 +32,7 @@ pub enum NoResponse {
     Closed(String),
 }
 
-type Outcome = Result<Bytes, NoResponse>;
+type RequestOutcome = Result<Bytes, NoResponse>;
 
 /// Wakes the threads that wait for responses. A cluster has one, so that a thread can wait for several requests.
 #[derive(Default)]
@@ -42,21 +42,21 @@ pub(super) struct ResponseSignal {
 }
 
 /// Where the outcome of one request is stored.
-struct Slot {
-    outcome: Mutex<Option<Outcome>>,
+struct OutcomeSlot {
+    outcome: Mutex<Option<RequestOutcome>>,
     signal: Arc<ResponseSignal>,
 }
 
 /// The shard's end of a request. Dropping it publishes the outcome, so a killed node leaves no caller waiting.
 struct Responder {
-    slot: Arc<Slot>,
-    outcome: Outcome,
+    slot: Arc<OutcomeSlot>,
+    outcome: RequestOutcome,
     caller: oneshot::Sender<()>,
 }
 
 impl Responder {
     /// Publishes the outcome of `work`, unless the caller cancels the request first.
-    async fn run(mut self, work: impl Future<Output = Outcome>) {
+    async fn run(mut self, work: impl Future<Output = RequestOutcome>) {
         tokio::select! {
             biased;
             () = self.caller.closed() => {}
@@ -76,7 +76,7 @@ impl Drop for Responder {
 
 /// A request in flight. Dropping it cancels the request.
 pub struct PendingResponse {
-    slot: Arc<Slot>,
+    slot: Arc<OutcomeSlot>,
     node: Option<Arc<NodeRecord>>,
     _cancel: oneshot::Receiver<()>,
 }
@@ -85,7 +85,7 @@ impl PendingResponse {
     /// Waits up to `limit` for the first of these requests of one cluster to end, and returns its outcome.
     ///
     /// The response has no length prefix. A frozen node is detected when `limit` expires, so wait in short slices.
-    pub fn wait_for_first(requests: &[&PendingResponse], limit: Duration) -> Option<Outcome> {
+    pub fn wait_for_first(requests: &[&PendingResponse], limit: Duration) -> Option<RequestOutcome> {
         let signal = &requests.first()?.slot.signal;
         let deadline = Instant::now() + limit;
         let mut guard = signal.lock.lock();
@@ -100,7 +100,7 @@ impl PendingResponse {
         }
         drop(guard);
         let mut nodes = requests.iter().filter_map(|request| request.node.as_ref());
-        nodes.any(|node| node.awake().is_none()).then_some(Err(NoResponse::NodeUnavailable))
+        nodes.any(|node| node.live_state().is_none()).then_some(Err(NoResponse::NodeUnavailable))
     }
 }
 
@@ -113,7 +113,7 @@ impl Cluster {
     pub fn preferred_node(&self) -> Result<NodeId, ClusterError> {
         let records = self.nodes.all();
         let (ids, states): (Vec<_>, Vec<_>) =
-            records.iter().filter_map(|record| Some((record.node(), record.awake()?))).unzip();
+            records.iter().filter_map(|record| Some((record.node(), record.live_state()?))).unzip();
         let controller = known_leader(&states, PartitionKey::META).filter(|node| ids.contains(node));
         controller.or(ids.first().copied()).ok_or(ClusterError::NoLiveNode)
     }
@@ -121,7 +121,7 @@ impl Cluster {
     /// The leader of each partition of a topic, according to the best-informed node. Does not wait, and does not pass
     /// the read gate. `None` if the topic or one of its leaders is unknown.
     pub fn known_leaders(&self, topic: &str) -> Option<Vec<NodeId>> {
-        let (image, states) = (self.nodes.image()?, self.nodes.awake());
+        let (image, states) = (self.nodes.latest_image()?, self.nodes.live_states());
         let topic = image.topic(topic)?;
         (0..topic.partitions.len() as i32)
             .map(|index| known_leader(&states, PartitionKey::new(topic.id, PartitionIndex(index))))
@@ -130,13 +130,13 @@ impl Cluster {
 
     /// The broker clock, in milliseconds since the Unix epoch. [`Cluster::advance`] moves it ahead of the real time.
     pub fn broker_time_ms(&self) -> i64 {
-        self.common.clock.wall_ms()
+        self.context.clock.wall_ms()
     }
 
     /// Starts to execute a request frame, without its length prefix, at a node.
     pub fn send_request(&self, node: NodeId, frame: Bytes) -> PendingResponse {
         let (responder, pending) = self.begin_request(self.nodes.get(node).ok());
-        self.shards.ports()[0].send(Event::Run(Box::new(move |shard| {
+        self.shards.ports()[0].send(ShardEvent::Run(Box::new(move |shard| {
             let Some(hosted) = shard.hosted(node).filter(|hosted| !hosted.scope.is_frozen()) else { return };
             let broker = Rc::clone(&hosted.broker);
             // As a task of the node, the request stops when the node is frozen and ends when it is killed.
@@ -144,7 +144,7 @@ impl Cluster {
                 let connection = Connection::of_the_process();
                 let response = broker.handle(&connection, frame).await;
                 response
-                    .map(|chunks| joined(chunks.unwrap_or_default()))
+                    .map(|chunks| concat_chunks(chunks.unwrap_or_default()))
                     .map_err(|reason| NoResponse::Closed(reason.to_string()))
             }));
         })));
@@ -154,11 +154,14 @@ impl Cluster {
     /// Starts a wait that ends with an empty response when a node knows the topic, or after `limit`.
     pub fn watch_for_topic(&self, topic: String, limit: Duration) -> PendingResponse {
         let (responder, pending) = self.begin_request(None);
-        self.shards.ports()[0].send(Event::Run(Box::new(move |shard| {
+        self.shards.ports()[0].send(ShardEvent::Run(Box::new(move |shard| {
             let shard = Rc::clone(shard);
             tokio::task::spawn_local(responder.run(async move {
-                let found = shard.find(limit, move |shard| {
-                    states_of(shard).iter().any(|state| state.image().topic(&topic).is_some()).then_some(())
+                let found = shard.wait_for(limit, move |shard| {
+                    live_states_on_shard(shard)
+                        .iter()
+                        .any(|state| state.image().topic(&topic).is_some())
+                        .then_some(())
                 });
                 found.await;
                 Ok(Bytes::new())
@@ -168,7 +171,8 @@ impl Cluster {
     }
 
     fn begin_request(&self, node: Option<Arc<NodeRecord>>) -> (Responder, PendingResponse) {
-        let slot = Arc::new(Slot { outcome: Mutex::new(None), signal: Arc::clone(&self.response_signal) });
+        let slot =
+            Arc::new(OutcomeSlot { outcome: Mutex::new(None), signal: Arc::clone(&self.response_signal) });
         let (caller, cancel) = oneshot::channel();
         let responder =
             Responder { slot: Arc::clone(&slot), outcome: Err(NoResponse::NodeUnavailable), caller };

@@ -6,10 +6,10 @@ use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
 use super::Cluster;
 use super::error::ClusterError;
+use super::node_record::RunState;
 use super::nodes::known_leader;
-use super::record::Presence;
-use super::topics::{await_leader, election_of};
-use crate::client_security::{Certified, Flaw};
+use super::topics::{await_leader, describe_election};
+use crate::client_security::{CertificateFlaw, PemKeyPair};
 use crate::telemetry::logs::LogLine;
 
 /// What a node is and where it listens.
@@ -31,7 +31,7 @@ pub struct NodeInfo {
     pub frozen: bool,
     /// Whether it runs on the disk that the cluster counts on: bootstrapped with, joined with or admitted since. On any
     /// other it follows without a vote.
-    pub votes: bool,
+    pub has_vote: bool,
 }
 
 /// A partition and who leads it.
@@ -52,36 +52,36 @@ impl Cluster {
     }
 
     /// Lets the timeline begin now: of the past it keeps who runs and who leads.
-    pub fn begin_timeline(&self) {
-        if let Some(timeline) = &self.common.timeline {
-            timeline.begin(self.common.clock.now_us());
+    pub fn restart_timeline(&self) {
+        if let Some(timeline) = &self.context.timeline {
+            timeline.begin(self.context.clock.now_us());
         }
     }
 
     /// What the timeline holds, as lines of JSON; also after the cluster has stopped. `None` if it keeps none.
     pub fn timeline_events(&self) -> Option<String> {
-        Some(self.common.timeline.as_ref()?.to_json_lines(self.common.clock.now_us()))
+        Some(self.context.timeline.as_ref()?.to_json_lines(self.context.clock.now_us()))
     }
 
     /// The certificate that clients have to trust, in PEM.
     ///
     /// # Errors
     /// The cluster speaks no TLS, or with certificates that it was given.
-    pub fn trusted_certificate(&self) -> Result<String, ClusterError> {
-        self.access.trusted()
+    pub fn ca_certificate(&self) -> Result<String, ClusterError> {
+        self.access.ca_certificate()
     }
 
     /// That authority's revocation list, in PEM.
     pub fn revocation_list(&self) -> Result<String, ClusterError> {
-        self.access.revoked()
+        self.access.revocation_list()
     }
 
     /// A certificate by which a client is `user`.
     ///
     /// # Errors
-    /// As for [`Cluster::trusted_certificate`].
-    pub fn client_certificate(&self, user: &str, flaw: Flaw) -> Result<Certified, ClusterError> {
-        self.access.certify(user, flaw)
+    /// As for [`Cluster::ca_certificate`].
+    pub fn client_certificate(&self, user: &str, flaw: CertificateFlaw) -> Result<PemKeyPair, ClusterError> {
+        self.access.issue_client_certificate(user, flaw)
     }
 
     /// A token by which a client is `user` from now on, for so many milliseconds by the brokers' clock; one that has run
@@ -90,8 +90,8 @@ impl Cluster {
     /// # Errors
     /// Clients do not log in here, or with tokens of somebody else.
     pub fn token(&self, user: &str, lifetime_ms: i64) -> Result<String, ClusterError> {
-        let now_ms = self.common.clock.wall_ms();
-        self.access.token(
+        let now_ms = self.context.clock.wall_ms();
+        self.access.issue_token(
             user,
             now_ms.min(now_ms.saturating_add(lifetime_ms)),
             now_ms.saturating_add(lifetime_ms),
@@ -104,7 +104,7 @@ impl Cluster {
             .nodes
             .all()
             .iter()
-            .map(|record| format!("{}:{}", record.host, record.addresses.ordinary.port()))
+            .map(|record| format!("{}:{}", record.host, record.addresses.default_listener.port()))
             .collect();
         servers.join(",")
     }
@@ -117,31 +117,31 @@ impl Cluster {
     /// One node.
     pub fn node(&self, node: NodeId) -> Result<NodeInfo, ClusterError> {
         let record = self.nodes.get(node)?;
-        let (running, frozen, votes) = match &*record.presence() {
-            Presence::Running { frozen, state } => (true, *frozen, state.membership.has_vote()),
-            Presence::Down(_) => (false, false, false),
+        let (running, frozen, has_vote) = match &*record.run_state() {
+            RunState::Running { frozen, state } => (true, *frozen, state.membership.has_vote()),
+            RunState::Down(_) => (false, false, false),
         };
         Ok(NodeInfo {
             id: node,
             rack: record.rack.clone(),
             host: record.host.clone(),
-            port: record.addresses.ordinary.port(),
+            port: record.addresses.default_listener.port(),
             pinned_port: record.addresses.pinned.port(),
             running,
             frozen,
-            votes,
+            has_vote,
         })
     }
 
     /// The leader of a partition; waits for one during an election.
     pub fn leader(&self, topic: &str, partition: i32) -> Result<NodeId, ClusterError> {
-        let (key, _) = self.nodes.partition(topic, partition)?;
-        await_leader(&self.shards, &self.nodes, key, &election_of(topic, partition))
+        let (key, _) = self.nodes.find_partition(topic, partition)?;
+        await_leader(&self.shards, &self.nodes, key, &describe_election(topic, partition))
     }
 
     /// The other replicas of a partition, in order of their ids.
     pub fn followers(&self, topic: &str, partition: i32) -> Result<Vec<NodeId>, ClusterError> {
-        let (_, mut replicas) = self.nodes.partition(topic, partition)?;
+        let (_, mut replicas) = self.nodes.find_partition(topic, partition)?;
         let leader = self.leader(topic, partition)?;
         replicas.retain(|node| *node != leader);
         replicas.sort();
@@ -155,8 +155,8 @@ impl Cluster {
 
     /// Every partition of every topic with its leader, as known at this instant. Waits for nothing.
     pub fn leaders(&self) -> Vec<PartitionLeader> {
-        let Some(image) = self.nodes.image() else { return Vec::new() };
-        let states = self.nodes.awake();
+        let Some(image) = self.nodes.latest_image() else { return Vec::new() };
+        let states = self.nodes.live_states();
         let partitions = image.topics().flat_map(|topic| {
             let indexes = 0..topic.partitions.len() as i32;
             indexes.map(move |index| (topic, PartitionIndex(index)))
@@ -172,7 +172,7 @@ impl Cluster {
 
     /// The names of all topics.
     pub fn topics(&self) -> Vec<String> {
-        let image = self.nodes.image();
+        let image = self.nodes.latest_image();
         image.map_or_else(Vec::new, |image| image.topics().map(|topic| topic.name.to_string()).collect())
     }
 

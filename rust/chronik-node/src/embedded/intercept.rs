@@ -15,7 +15,7 @@ const COMMON_PREFIX_MIN: usize = 8;
 
 /// An interception with Kafka's names for APIs and errors. [`InterceptionRule`] describes the filters and triggers.
 #[derive(Debug, Clone, Default)]
-pub struct Intercept {
+pub struct InterceptionSpec {
     /// The name (`Produce`, in any case) or number of an API.
     pub api: Option<String>,
     /// Only requests for this topic.
@@ -52,11 +52,11 @@ impl Cluster {
     ///
     /// # Errors
     /// An unknown name, contradictory options, or a filter that can never match.
-    pub fn intercept(&self, options: &Intercept) -> Result<Interception, ClusterError> {
+    pub fn intercept(&self, options: &InterceptionSpec) -> Result<Interception, ClusterError> {
         if let Some(node) = options.node {
             self.nodes.get(node)?;
         }
-        self.add_rule(options.rule()?)
+        self.add_rule(options.to_rule()?)
     }
 
     /// Closes a connection whenever this client, or any client, sends a request on it, until the result is removed.
@@ -83,15 +83,15 @@ impl Cluster {
 
     /// The ids of the clients that have connected since the start or the last reset; a bounded number of the newest.
     pub fn client_ids(&self) -> Vec<String> {
-        self.common.interceptions.client_ids()
+        self.context.interceptions.client_ids()
     }
 
     fn add_rule(&self, rule: InterceptionRule) -> Result<Interception, ClusterError> {
-        self.common.interceptions.add(rule).map_err(|error| ClusterError::InvalidOption(error.to_string()))
+        self.context.interceptions.add(rule).map_err(|error| ClusterError::InvalidOption(error.to_string()))
     }
 }
 
-impl Intercept {
+impl InterceptionSpec {
     /// The names that `api` accepts.
     pub fn api_names() -> Vec<&'static str> {
         ApiKey::ALL.iter().map(|api| api.name()).collect()
@@ -102,9 +102,9 @@ impl Intercept {
         ErrorCode::ALL.iter().filter(|code| code.is_error()).filter_map(|code| code.name()).collect()
     }
 
-    fn rule(&self) -> Result<InterceptionRule, ClusterError> {
+    fn to_rule(&self) -> Result<InterceptionRule, ClusterError> {
         Ok(InterceptionRule {
-            api: self.api.as_deref().map(api).transpose()?,
+            api: self.api.as_deref().map(parse_api).transpose()?,
             topic: self.topic.clone(),
             partition: self.partition,
             group: self.group.clone(),
@@ -115,13 +115,13 @@ impl Intercept {
             chance: self.chance,
             times: self.times,
             delay_ms: self.delay_ms,
-            action: self.action()?,
+            action: self.to_action()?,
         })
     }
 
-    fn action(&self) -> Result<InterceptionAction, ClusterError> {
+    fn to_action(&self) -> Result<InterceptionAction, ClusterError> {
         let invalid = |text: &str| Err(ClusterError::InvalidOption(text.to_owned()));
-        match (self.error.as_deref().map(error_code).transpose()?, self.after, self.drop_response) {
+        match (self.error.as_deref().map(parse_error_code).transpose()?, self.after, self.drop_response) {
             (None, false, false) => Ok(InterceptionAction::Serve),
             (None, false, true) => Ok(InterceptionAction::DropResponse),
             (Some(code), false, false) => Ok(InterceptionAction::Reject(code)),
@@ -137,26 +137,26 @@ impl Intercept {
     }
 }
 
-fn api(text: &str) -> Result<ApiKey, ClusterError> {
-    let is_meant = |api: &ApiKey| api.name().eq_ignore_ascii_case(text) || text.parse() == Ok(*api as i16);
-    ApiKey::ALL.iter().copied().find(is_meant).ok_or_else(|| {
+fn parse_api(text: &str) -> Result<ApiKey, ClusterError> {
+    let is_match = |api: &ApiKey| api.name().eq_ignore_ascii_case(text) || text.parse() == Ok(*api as i16);
+    ApiKey::ALL.iter().copied().find(is_match).ok_or_else(|| {
         let expected = "the name or number of a Kafka API, such as \"Produce\"";
-        unknown("api", text, expected, &Intercept::api_names())
+        unknown_name_error("api", text, expected, &InterceptionSpec::api_names())
     })
 }
 
-fn error_code(text: &str) -> Result<ErrorCode, ClusterError> {
-    let is_meant = |code: &ErrorCode| {
+fn parse_error_code(text: &str) -> Result<ErrorCode, ClusterError> {
+    let is_match = |code: &ErrorCode| {
         let name = code.name().unwrap_or_default();
         *code != ErrorCode::NONE && (name.eq_ignore_ascii_case(text) || text.parse() == Ok(code.0))
     };
-    ErrorCode::ALL.iter().copied().find(is_meant).ok_or_else(|| {
+    ErrorCode::ALL.iter().copied().find(is_match).ok_or_else(|| {
         let expected = "the name or number (not 0) of a Kafka error, such as \"NOT_LEADER_OR_FOLLOWER\"";
-        unknown("error", text, expected, &Intercept::error_names())
+        unknown_name_error("error", text, expected, &InterceptionSpec::error_names())
     })
 }
 
-fn unknown(argument: &str, text: &str, expected: &str, names: &[&str]) -> ClusterError {
+fn unknown_name_error(argument: &str, text: &str, expected: &str, names: &[&str]) -> ClusterError {
     let similar: Vec<String> = similar_names(text, names).iter().map(|name| format!("{name:?}")).collect();
     let hint =
         if similar.is_empty() { String::new() } else { format!("; did you mean {}?", similar.join(" or ")) };
@@ -166,10 +166,10 @@ fn unknown(argument: &str, text: &str, expected: &str, names: &[&str]) -> Cluste
 /// Names that `text` may stand for: a misspelling, a part (`Commit`), a class name (`NotCoordinatorError`), or the
 /// former name of an error (`NOT_LEADER_FOR_PARTITION`).
 fn similar_names<'a>(text: &str, names: &[&'a str]) -> Vec<&'a str> {
-    let word = normalized(text);
+    let word = normalize_name(text);
     let matching = |is_similar: &dyn Fn(&str) -> bool| {
         let mut found: Vec<&str> =
-            names.iter().copied().filter(|name| is_similar(&normalized(name))).collect();
+            names.iter().copied().filter(|name| is_similar(&normalize_name(name))).collect();
         found.sort_by_key(|name| name.len().abs_diff(text.len()));
         found.truncate(SUGGESTIONS_MAX);
         found
@@ -184,6 +184,6 @@ fn similar_names<'a>(text: &str, names: &[&'a str]) -> Vec<&'a str> {
 }
 
 /// Lower case without separators. Kafka's names use both "timeout" and "timed out".
-fn normalized(name: &str) -> String {
+fn normalize_name(name: &str) -> String {
     name.to_ascii_lowercase().replace(['_', '-', ' '], "").replace("timedout", "timeout")
 }

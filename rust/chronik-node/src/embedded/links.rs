@@ -13,28 +13,29 @@ use crate::peers::links::Links;
 pub(super) struct NodeLinks {
     shards: Arc<Shards>,
     /// Whether any has a fault.
-    faulty: AtomicBool,
+    has_faults: AtomicBool,
 }
 
 impl NodeLinks {
     pub(super) fn new(shards: Arc<Shards>) -> NodeLinks {
-        NodeLinks { shards, faulty: AtomicBool::new(false) }
+        NodeLinks { shards, has_faults: AtomicBool::new(false) }
     }
 
     /// Whether a link has a fault: then nobody can be expected to hear of everybody.
-    pub(super) fn are_faulty(&self) -> bool {
-        self.faulty.load(Ordering::Relaxed)
+    pub(super) fn has_faults(&self) -> bool {
+        self.has_faults.load(Ordering::Relaxed)
     }
 
     /// Changes the links as every shard sees them.
-    pub(super) fn change(
+    pub(super) fn update(
         &self,
-        change: impl Fn(&mut Links) + Clone + Send + 'static,
+        update: impl Fn(&mut Links) + Clone + Send + 'static,
     ) -> Result<(), ClusterError> {
-        self.shards.on_every(move |shard| change(&mut shard.links().borrow_mut()))?;
+        self.shards.run_on_all(move |shard| update(&mut shard.links().borrow_mut()))?;
         let check_faults =
-            |shard: std::rc::Rc<crate::shard::Shard>| launch::ready(shard.links().borrow().any_fault());
-        self.faulty.store(self.shards.call(0, "the state of the links", check_faults)?, Ordering::Relaxed);
+            |shard: std::rc::Rc<crate::shard::Shard>| launch::ready(shard.links().borrow().has_faults());
+        self.has_faults
+            .store(self.shards.call(0, "the state of the links", check_faults)?, Ordering::Relaxed);
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use chronik_replica::{Cleanup, Index, Term};
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use super::Cluster;
-use super::error::{ClusterError, timed_out};
+use super::error::{ClusterError, timeout_error};
 use super::quorums::{Quorums, poll};
 use super::runner::NodeRunner;
 use crate::shard::Shard;
@@ -18,7 +18,7 @@ use crate::{launch, limits};
 
 /// The progress of one partition.
 #[derive(Debug, Clone, Copy)]
-enum Phase {
+enum CleanupPhase {
     /// The leader has yet to report where the log ends.
     FindingEnd { is_forced: bool },
     /// The leader has cleanup left to do.
@@ -46,9 +46,9 @@ impl Cluster {
     /// # Errors
     /// The topic does not exist, is not compacted, or has a partition without a quorum.
     pub fn compact(&self, topic: &str) -> Result<(), ClusterError> {
-        self.nodes.partition(topic, 0)?;
+        self.nodes.find_partition(topic, 0)?;
         let quorums = Quorums::capture(&self.runner)?;
-        let (Some(found), Some(state)) = (quorums.image.topic(topic), self.nodes.awake().pop()) else {
+        let (Some(found), Some(state)) = (quorums.image.topic(topic), self.nodes.live_states().pop()) else {
             return Err(ClusterError::NoLiveNode);
         };
         if !quorums
@@ -67,11 +67,16 @@ impl Cluster {
                 what: format!("partition {} of topic {topic:?}", key.partition.0),
             });
         }
-        let pending = keys.into_iter().map(|key| (key, Phase::FindingEnd { is_forced: true })).collect();
+        let pending =
+            keys.into_iter().map(|key| (key, CleanupPhase::FindingEnd { is_forced: true })).collect();
         let deadline = Instant::now() + limits::SETTLE_TIMEOUT;
-        run(&self.runner, pending, self.common.clock.wall_ms(), deadline)?.ok_or_else(|| {
+        run_cleanup(&self.runner, pending, self.context.clock.wall_ms(), deadline)?.ok_or_else(|| {
             let what = format!("the compaction of topic {topic:?}");
-            timed_out(&what, limits::SETTLE_TIMEOUT, "check the links between the nodes and the node logs")
+            timeout_error(
+                &what,
+                limits::SETTLE_TIMEOUT,
+                "check the links between the nodes and the node logs",
+            )
         })
     }
 }
@@ -82,16 +87,16 @@ pub(super) fn run_due(
     wall_ms: i64,
     deadline: Instant,
 ) -> Result<Option<()>, ClusterError> {
-    let image = runner.nodes.image().ok_or(ClusterError::NoLiveNode)?;
+    let image = runner.nodes.latest_image().ok_or(ClusterError::NoLiveNode)?;
     let keys = image.topics().flat_map(|topic| topic.keyed_partitions());
-    let pending = keys.map(|(key, _)| (key, Phase::FindingEnd { is_forced: false })).collect();
-    run(runner, pending, wall_ms, deadline)
+    let pending = keys.map(|(key, _)| (key, CleanupPhase::FindingEnd { is_forced: false })).collect();
+    run_cleanup(runner, pending, wall_ms, deadline)
 }
 
 /// Each partition has to be clean only once, so that a producer that keeps writing does not prolong the wait.
-fn run(
+fn run_cleanup(
     runner: &NodeRunner,
-    mut pending: BTreeMap<PartitionKey, Phase>,
+    mut pending: BTreeMap<PartitionKey, CleanupPhase>,
     wall_ms: i64,
     deadline: Instant,
 ) -> Result<Option<()>, ClusterError> {
@@ -101,20 +106,20 @@ fn run(
         let step = move |shard: std::rc::Rc<Shard>| launch::ready(step_replicas(&shard, &phases, wall_ms));
         let statuses: Statuses =
             runner.shards.call_all("a log cleanup", step)?.into_iter().flatten().collect();
-        pending.retain(|key, phase| !is_finished(*key, phase, quorums, &statuses));
+        pending.retain(|key, phase| !advance_phase(*key, phase, quorums, &statuses));
         Ok(pending.is_empty().then_some(()))
     })
 }
 
-fn step_replicas(shard: &Shard, phases: &BTreeMap<PartitionKey, Phase>, wall_ms: i64) -> Statuses {
+fn step_replicas(shard: &Shard, phases: &BTreeMap<PartitionKey, CleanupPhase>, wall_ms: i64) -> Statuses {
     let mut statuses = Statuses::new();
     for hosted in shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen()) {
         let _scope = hosted.scope.log_scope();
         let mut host = hosted.host.borrow_mut();
         for (key, phase) in phases {
             let cleanup = match phase {
-                Phase::Leader(cleanup) => *cleanup,
-                Phase::FindingEnd { .. } | Phase::Followers { .. } => {
+                CleanupPhase::Leader(cleanup) => *cleanup,
+                CleanupPhase::FindingEnd { .. } | CleanupPhase::Followers { .. } => {
                     Cleanup { end: Offset::ZERO, is_forced: false }
                 }
             };
@@ -137,7 +142,12 @@ fn step_replicas(shard: &Shard, phases: &BTreeMap<PartitionKey, Phase>, wall_ms:
 }
 
 /// Moves a partition to its next phase if the replicas allow it. True after the last phase.
-fn is_finished(key: PartitionKey, phase: &mut Phase, quorums: &Quorums, statuses: &Statuses) -> bool {
+fn advance_phase(
+    key: PartitionKey,
+    phase: &mut CleanupPhase,
+    quorums: &Quorums,
+    statuses: &Statuses,
+) -> bool {
     let status = |node: NodeId| statuses.get(&(key, node));
     // A replica with a lower term than a follower has been deposed, even if it has not noticed yet.
     let current_leader = |node: NodeId| {
@@ -151,15 +161,15 @@ fn is_finished(key: PartitionKey, phase: &mut Phase, quorums: &Quorums, statuses
         return false;
     };
     let applied = match *phase {
-        Phase::FindingEnd { is_forced } => {
-            *phase = Phase::Leader(Cleanup { end: leader.high_watermark, is_forced });
+        CleanupPhase::FindingEnd { is_forced } => {
+            *phase = CleanupPhase::Leader(Cleanup { end: leader.high_watermark, is_forced });
             return false;
         }
-        Phase::Leader(_) if !leader.is_clean => return false,
-        Phase::Leader(_) => leader.applied,
-        Phase::Followers { applied } => applied,
+        CleanupPhase::Leader(_) if !leader.is_clean => return false,
+        CleanupPhase::Leader(_) => leader.applied,
+        CleanupPhase::Followers { applied } => applied,
     };
-    *phase = Phase::Followers { applied };
+    *phase = CleanupPhase::Followers { applied };
     let has_finished =
         |status: &ReplicaStatus| status.is_stopped || (status.is_clean && status.applied >= applied);
     replicas.into_iter().all(|node| status(node).is_some_and(has_finished))

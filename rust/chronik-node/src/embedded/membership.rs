@@ -11,8 +11,8 @@ use chronik_metadata::Action;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::error::{ClusterError, timed_out};
-use super::record::{HeldPorts, NodeRecord};
+use super::error::{ClusterError, timeout_error};
+use super::node_record::{HeldPorts, NodeRecord};
 use super::runner::NodeRunner;
 use super::shards::Shards;
 use crate::launch;
@@ -22,22 +22,22 @@ use crate::shard::hosted::HostedNode;
 
 /// Starts a node that joins the cluster. Returns when every node knows it, it has its vote among the controllers, and
 /// it accepts clients.
-pub(super) fn join(
+pub(super) fn add_node(
     runner: &NodeRunner,
     record: Arc<NodeRecord>,
-    held: HeldPorts,
+    ports: HeldPorts,
 ) -> Result<(), ClusterError> {
     let node = record.node();
     runner.nodes.add(Arc::clone(&record));
-    for listeners in runner.host_nodes(&[record], vec![held])? {
+    for listeners in runner.host_nodes(&[record], vec![ports])? {
         runner.start_brokers(vec![node])?;
-        if runner.expects_all_to_join() {
+        if runner.can_all_nodes_join() {
             runner.await_joined(limits::CONTROL_TIMEOUT)?;
         }
         runner.shards.await_broker(
             "the new node to become a voter",
             limits::CONTROL_TIMEOUT,
-            move |broker| broker.node().image().has_vote(node) && is_controller_settled(broker),
+            move |broker| broker.node().image().has_vote(node) && has_metadata_group_converged(broker),
         )?;
         runner.open_listeners(node, listeners)?;
     }
@@ -46,49 +46,51 @@ pub(super) fn join(
 
 /// Moves a node's replicas to the other nodes and removes it from the cluster, without stopping it. Returns warnings
 /// about the consequences.
-pub(super) fn leave(shards: &Shards, node: NodeId) -> Result<Vec<String>, ClusterError> {
-    let removed = at_another_node(shards, node, limits::DRAIN_TIMEOUT, async move |broker, now_ms| {
+pub(super) fn remove_node(shards: &Shards, node: NodeId) -> Result<Vec<String>, ClusterError> {
+    let removed = run_on_other_node(shards, node, limits::DRAIN_TIMEOUT, async move |broker, now_ms| {
         let warnings = broker.start_removal(node, now_ms + limits::ADMIN_TIMEOUT.as_millis() as u64).await?;
         broker.finish_removal(node, now_ms + limits::DRAIN_TIMEOUT.as_millis() as u64).await?;
         Ok(warnings)
     })?;
     match removed {
         // An attempt whose answer was lost has removed it.
-        Err(error) if is_unknown(&error) && has_left(shards, node)? => Ok(Vec::new()),
-        removed => removed.map_err(|error| not_removed(node, error)),
+        Err(error) if is_not_registered_error(&error) && is_removed(shards, node)? => Ok(Vec::new()),
+        removed => removed.map_err(|error| removal_error(node, error)),
     }
 }
 
 /// Cancels the removal of a node.
 pub(super) fn cancel_removal(shards: &Shards, node: NodeId) -> Result<(), ClusterError> {
-    let cancelled = at_another_node(shards, node, limits::ADMIN_TIMEOUT, async move |broker, now_ms| {
+    let cancelled = run_on_other_node(shards, node, limits::ADMIN_TIMEOUT, async move |broker, now_ms| {
         broker.cancel_removal(node, now_ms + limits::ADMIN_TIMEOUT.as_millis() as u64).await
     })?;
-    cancelled.map_err(|error| not_removed(node, error))
+    cancelled.map_err(|error| removal_error(node, error))
 }
 
 /// Runs `work`, which takes at most `limit`, with the broker of a running node other than `node` and the current time.
-fn at_another_node<T: Send + 'static>(
+fn run_on_other_node<T: Send + 'static>(
     shards: &Shards,
     node: NodeId,
     limit: Duration,
     work: impl AsyncFnOnce(Rc<Broker>, u64) -> T + Send + 'static,
 ) -> Result<T, ClusterError> {
-    let done = shards.call_with_timeout(limit, "the removal of a node", move |shard: Rc<Shard>| {
+    let result = shards.call_with_timeout(limit, "the removal of a node", move |shard: Rc<Shard>| {
         Box::pin(async move {
-            let other = |hosted: &Rc<HostedNode>| hosted.node != node && !hosted.scope.is_frozen();
+            let is_other_live_node =
+                |hosted: &Rc<HostedNode>| hosted.node != node && !hosted.scope.is_frozen();
             // A node that is leaving or was not readmitted may no longer receive the metadata.
-            let is_outsider = |hosted: &Rc<HostedNode>| !hosted.state.image().has_vote(hosted.node);
-            let broker =
-                Rc::clone(&shard.hosted_nodes().into_iter().filter(other).min_by_key(is_outsider)?.broker);
+            let has_no_vote = |hosted: &Rc<HostedNode>| !hosted.state.image().has_vote(hosted.node);
+            let broker = Rc::clone(
+                &shard.hosted_nodes().into_iter().filter(is_other_live_node).min_by_key(has_no_vote)?.broker,
+            );
             Some(work(broker, shard.clock().now_ms()).await)
         })
     })?;
-    done.ok_or(ClusterError::NoLiveNode)
+    result.ok_or(ClusterError::NoLiveNode)
 }
 
 /// Whether a running node knows that this one has left the cluster.
-fn has_left(shards: &Shards, node: NodeId) -> Result<bool, ClusterError> {
+fn is_removed(shards: &Shards, node: NodeId) -> Result<bool, ClusterError> {
     shards.call(0, "the list of removed nodes", move |shard| {
         let hosted_nodes = shard.hosted_nodes();
         launch::ready(hosted_nodes.iter().any(|hosted| hosted.state.image().has_left(node)))
@@ -105,34 +107,35 @@ pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<Option<String>, C
             lost_disk_warning(&image, node, |member| member.directory != directory)
         }))
     })?;
-    control(shards, node, Action::ReadmitBroker { id: node })?;
+    call_controller(shards, node, Action::ReadmitBroker { id: node })?;
     shards.await_broker("the node to catch up", limits::DRAIN_TIMEOUT, move |broker| {
-        broker.node().image().has_vote(node) && is_controller_settled(broker)
+        broker.node().image().has_vote(node) && has_metadata_group_converged(broker)
     })?;
-    let moved = shards.call_all("the node to catch up", move |shard| {
+    let converged = shards.call_all("the node to catch up", move |shard| {
         Box::pin(async move {
-            let settled = move |shard: &Shard| are_members_settled(shard, node).then_some(());
-            shard.find(limits::CONTROL_TIMEOUT, settled).await.is_some()
+            let has_converged = move |shard: &Shard| have_partitions_converged(shard, node).then_some(());
+            shard.wait_for(limits::CONTROL_TIMEOUT, has_converged).await.is_some()
         })
     })?;
-    if moved.into_iter().all(|moved| moved) {
+    if converged.into_iter().all(|converged| converged) {
         return Ok(warning);
     }
     let hint = "check that each of its partitions has a running majority";
-    Err(timed_out("the node to catch up", limits::CONTROL_TIMEOUT, hint))
+    Err(timeout_error("the node to catch up", limits::CONTROL_TIMEOUT, hint))
 }
 
-/// Has the controller do something, by way of a running node, if possible another one than `about`.
-fn control(shards: &Shards, about: NodeId, action: Action) -> Result<(), ClusterError> {
-    let failed = |message: String, code: ErrorCode| not_changed(about, message, code);
+/// Has the controller do something, by way of a running node, if possible another one than `subject_node`.
+fn call_controller(shards: &Shards, subject_node: NodeId, action: Action) -> Result<(), ClusterError> {
+    let failed = |message: String, code: ErrorCode| membership_error(subject_node, message, code);
     let reply = shards.call(0, "the controller", move |shard| {
         Box::pin(async move {
-            let awake: Vec<_> =
+            let live_nodes: Vec<_> =
                 shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen()).collect();
-            let hosted = awake.iter().find(|hosted| hosted.node != about).or(awake.first())?;
+            let hosted =
+                live_nodes.iter().find(|hosted| hosted.node != subject_node).or(live_nodes.first())?;
             let broker = Rc::clone(&hosted.broker);
             let deadline_ms = shard.clock().now_ms() + limits::ADMIN_TIMEOUT.as_millis() as u64;
-            drop(awake);
+            drop(live_nodes);
             Some(broker.controller_call(action, deadline_ms).await)
         })
     })?;
@@ -146,48 +149,50 @@ fn control(shards: &Shards, about: NodeId, action: Action) -> Result<(), Cluster
     }
 }
 
-fn not_changed(node: NodeId, message: String, code: ErrorCode) -> ClusterError {
+fn membership_error(node: NodeId, message: String, code: ErrorCode) -> ClusterError {
     ClusterError::Kafka { action: format!("changing the membership of node {node}"), code: code.0, message }
 }
 
-fn is_unknown(error: &RemovalError) -> bool {
+fn is_not_registered_error(error: &RemovalError) -> bool {
     let unknown = ErrorCode::BROKER_ID_NOT_REGISTERED;
     matches!(error, RemovalError::Controller(ControllerError::Rejected(rejection)) if rejection.code == unknown)
 }
 
-fn not_removed(node: NodeId, error: RemovalError) -> ClusterError {
+fn removal_error(node: NodeId, error: RemovalError) -> ClusterError {
     match error {
         RemovalError::Controller(ControllerError::Rejected(rejection)) => {
-            not_changed(node, rejection.message, rejection.code)
+            membership_error(node, rejection.message, rejection.code)
         }
-        RemovalError::Controller(error) => not_changed(node, error.to_string(), ErrorCode::REQUEST_TIMED_OUT),
+        RemovalError::Controller(error) => {
+            membership_error(node, error.to_string(), ErrorCode::REQUEST_TIMED_OUT)
+        }
         RemovalError::Own(_) => ClusterError::NoLiveNode,
-        RemovalError::Unfinished(progress) => timed_out(
+        RemovalError::Unfinished(progress) => timeout_error(
             &format!("the removal of node {node} ({progress})"),
             limits::DRAIN_TIMEOUT,
             "call remove_node again to continue, or cancel_removal",
         ),
         RemovalError::Cancelled(_) => {
-            not_changed(node, error.to_string(), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS)
+            membership_error(node, error.to_string(), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS)
         }
     }
 }
 
 /// Whether this node leads the metadata group, and the group consists of who is wanted.
-fn is_controller_settled(broker: &Broker) -> bool {
+fn has_metadata_group_converged(broker: &Broker) -> bool {
     let host = broker.hosts().own().borrow();
     host.replica(PartitionKey::META).is_some_and(|replica| replica.has_reached_target())
 }
 
 /// Whether every partition of this shard that a node has a replica of consists of who is wanted. Partitions
 /// that cannot replace a lost replica never will, and are left out.
-fn are_members_settled(shard: &Shard, node: NodeId) -> bool {
+fn have_partitions_converged(shard: &Shard, node: NodeId) -> bool {
     let hosted_nodes = shard.hosted_nodes();
     let Some(image) = hosted_nodes.iter().map(|hosted| hosted.state.image()).max_by_key(|image| image.offset)
     else {
         return true;
     };
-    let here = |key: &PartitionKey| {
+    let is_on_this_shard = |key: &PartitionKey| {
         chronik_broker::Hosts::shard_of(
             *key,
             hosted_nodes.first().map_or(1, |hosted| hosted.state.config.shards),
@@ -195,9 +200,9 @@ fn are_members_settled(shard: &Shard, node: NodeId) -> bool {
     };
     let recoverable =
         image.partitions_of(node).filter(|(.., assignment)| survives_lost_disk(assignment, node));
-    let mut keys = recoverable.map(|(key, ..)| key).filter(here);
+    let mut keys = recoverable.map(|(key, ..)| key).filter(is_on_this_shard);
     keys.all(|key| {
-        let settled = |replica: &chronik_replica::Replica| replica.has_reached_target();
-        hosted_nodes.iter().any(|hosted| hosted.host.borrow().replica(key).is_some_and(settled))
+        let has_converged = |replica: &chronik_replica::Replica| replica.has_reached_target();
+        hosted_nodes.iter().any(|hosted| hosted.host.borrow().replica(key).is_some_and(has_converged))
     })
 }

@@ -15,11 +15,11 @@ mod intercept;
 mod links;
 mod log_cleanup;
 mod membership;
+mod node_record;
 mod nodes;
 mod options;
 mod quorums;
 mod quotas;
-mod record;
 mod requests;
 mod runner;
 mod saved_state;
@@ -36,26 +36,26 @@ use std::time::{Duration, Instant};
 use chronik_metadata::config_catalogue;
 use parking_lot::Mutex;
 
-use self::access::Access;
 pub use self::access::AclEntry;
+use self::access::ClusterAccess;
 pub use self::error::ClusterError;
 use self::in_process::ResponseSignal;
 pub use self::in_process::{NoResponse, PendingResponse};
 pub use self::inspect::{NodeInfo, PartitionLeader};
-pub use self::intercept::Intercept;
+pub use self::intercept::InterceptionSpec;
 use self::links::NodeLinks;
+use self::node_record::{ClusterContext, HeldPorts, NodeRecord, RunState};
 use self::nodes::Nodes;
 pub use self::options::{ClusterOptions, NewNode, Transport, Unsynced};
-use self::record::{Common, HeldPorts, NodeRecord, Presence};
 use self::runner::NodeRunner;
 pub use self::saved_state::Snapshot;
 use self::shards::Shards;
 use crate::error::NodeError;
 use crate::limits;
 use crate::listeners::http::HttpListener;
-use crate::network::admission::{Admission, Clients};
+use crate::network::admission::{ClientLocation, ConnectionLimiter};
 use crate::security_review::review_test_cluster;
-use crate::shard::{Carrier, ShardConfig, ShardThread};
+use crate::shard::{PeerTransport, ShardConfig, ShardThread};
 use crate::system::clock::Clock;
 use crate::system::random::os_random_u64;
 use crate::telemetry::logs::{self, LogScope, NodeLog};
@@ -64,10 +64,10 @@ static NEXT_CLUSTER: AtomicU64 = AtomicU64::new(1);
 
 /// A running cluster. Dropping it stops it.
 pub struct Cluster {
-    common: Common,
+    context: ClusterContext,
     warnings: Vec<String>,
     options: ClusterOptions,
-    access: Access,
+    access: ClusterAccess,
     shards: Arc<Shards>,
     nodes: Arc<Nodes>,
     links: Arc<NodeLinks>,
@@ -77,13 +77,13 @@ pub struct Cluster {
     threads: Mutex<Vec<ShardThread>>,
     http: Mutex<Option<HttpListener>>,
     /// What its disks held when it had started; for [`Cluster::reset`].
-    first_state: OnceLock<Arc<Snapshot>>,
+    initial_snapshot: OnceLock<Arc<Snapshot>>,
 }
 
 impl std::fmt::Debug for Cluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Cluster")
-            .field("name", &self.common.name)
+            .field("name", &self.context.name)
             .field("bootstrap_servers", &self.bootstrap_servers())
             .finish()
     }
@@ -94,13 +94,13 @@ impl Cluster {
     pub fn start(mut options: ClusterOptions) -> Result<Cluster, ClusterError> {
         options.validate()?;
         if let Some(snapshot) = options.snapshot.clone() {
-            snapshot.fill_in(&mut options);
+            snapshot.apply_to_options(&mut options);
         }
         let (config, mut warnings) =
             config_catalogue::check_broker_config(&options.config).map_err(NodeError::InvalidConfig)?;
         warnings.extend(review_test_cluster(&config, options.security).map_err(NodeError::InvalidConfig)?);
         let mut config = options::with_in_process_defaults(config);
-        let access = Access::prepare(&options, &mut config)?;
+        let access = ClusterAccess::prepare(&options, &mut config)?;
         logs::install_capture();
         let name = options
             .name
@@ -110,7 +110,7 @@ impl Cluster {
         let _scope = LogScope::enter(&log);
         let seed = options.seed.unwrap_or_else(os_random_u64);
         let clock = Clock::new();
-        let common = Common {
+        let context = ClusterContext {
             name,
             seed,
             ages_from_ms: options.snapshot.as_ref().map(|saved| saved.wall_ms.max(clock.wall_ms())),
@@ -121,14 +121,14 @@ impl Cluster {
             producer_id_base: Arc::default(),
             timeline: options.timeline.then(Arc::default),
         };
-        let (records, bound) = record::prepare(&options, &common)?;
+        let (records, ports) = node_record::prepare_nodes(&options, &context)?;
         let shards = Arc::new(Shards::new(options.shards));
         let shard_config = ShardConfig {
-            clock: common.clock.clone(),
-            profile: options.profile.with_config(&common.config),
-            carrier: match options.transport {
-                Transport::InProcess => Carrier::InProcess,
-                Transport::Tcp => Carrier::Tcp,
+            clock: context.clock.clone(),
+            profile: options.profile.with_config(&context.config),
+            transport: match options.transport {
+                Transport::InProcess => PeerTransport::InProcess,
+                Transport::Tcp => PeerTransport::Tcp,
             },
             seed,
             ports: Arc::clone(shards.ports()),
@@ -145,11 +145,11 @@ impl Cluster {
             nodes: Arc::clone(&nodes),
             links: Arc::clone(&links),
             cluster_key,
-            admission: Admission::new(Clients::InThisProcess, options.data_dir.is_some()),
+            admission: ConnectionLimiter::new(ClientLocation::ThisProcess, options.data_dir.is_some()),
         };
-        let http = options.http.map(|port| http::listen((&options.host, port), &common, &nodes, &shards));
+        let http = options.http.map(|port| http::listen((&options.host, port), &context, &nodes, &shards));
         let cluster = Cluster {
-            common,
+            context,
             warnings,
             options,
             access,
@@ -161,16 +161,16 @@ impl Cluster {
             log: Arc::clone(&log),
             threads: Mutex::new(Vec::new()),
             http: Mutex::new(http.transpose()?),
-            first_state: OnceLock::new(),
+            initial_snapshot: OnceLock::new(),
         };
         for index in 0..cluster.shards.ports().len() {
-            let thread = ShardThread::start(index, &cluster.common.name, shard_config.clone())
+            let thread = ShardThread::start(index, &cluster.context.name, shard_config.clone())
                 .map_err(|source| NodeError::System { what: "a thread", source })?;
             cluster.threads.lock().push(thread);
         }
         match &snapshot {
-            Some(snapshot) => cluster.start_from(snapshot, bound)?,
-            None => cluster.runner.start_all(bound)?,
+            Some(snapshot) => cluster.start_from_snapshot(snapshot, ports)?,
+            None => cluster.runner.start_all(ports)?,
         }
         for (user, password) in &cluster.options.users {
             cluster.set_password(user, Some(password.reveal()))?;
@@ -179,7 +179,7 @@ impl Cluster {
             cluster.add_acls(entries)?;
         }
         if let Ok(snapshot) = cluster.snapshot() {
-            cluster.first_state.get_or_init(|| snapshot);
+            cluster.initial_snapshot.get_or_init(|| snapshot);
         }
         for warning in &cluster.warnings {
             tracing::info!("{warning}");
@@ -188,21 +188,21 @@ impl Cluster {
     }
 
     /// The first start of a cluster that goes on where another one was.
-    fn start_from(&self, snapshot: &Snapshot, bound: Vec<HeldPorts>) -> Result<(), ClusterError> {
+    fn start_from_snapshot(&self, snapshot: &Snapshot, ports: Vec<HeldPorts>) -> Result<(), ClusterError> {
         let adds_users_or_acls =
             !self.options.users.is_empty() || self.options.acls.iter().flatten().next().is_some();
         if adds_users_or_acls
-            && 2 * snapshot.nodes.values().filter(|node| node.ran).count() <= snapshot.nodes.len()
+            && 2 * snapshot.nodes.values().filter(|node| node.was_running).count() <= snapshot.nodes.len()
         {
             let text = "cannot add users or ACLs, because most nodes in the snapshot are stopped; to use those \
                         of the saved cluster, omit users= and pass acls=[]";
             return Err(ClusterError::InvalidOption(text.to_owned()));
         }
-        let Common { clock, producer_id_base, .. } = &self.common;
+        let ClusterContext { clock, producer_id_base, .. } = &self.context;
         clock.advance(snapshot.wall_ms.saturating_sub(clock.wall_ms()));
-        producer_id_base.begin_at(snapshot.unused_producer_id);
-        for (record, held) in self.nodes.all().iter().zip(bound) {
-            *record.presence() = Presence::Down(Some(held));
+        producer_id_base.begin_at(snapshot.next_producer_id);
+        for (record, node_ports) in self.nodes.all().iter().zip(ports) {
+            *record.run_state() = RunState::Down(Some(node_ports));
         }
         self.restore(snapshot)
     }
@@ -222,24 +222,24 @@ impl Cluster {
             thread.begin_stop();
         }
         let deadline = Instant::now() + limit;
-        let mut ended = true;
+        let mut all_stopped = true;
         for mut thread in threads {
-            ended &= thread.stop(deadline.saturating_duration_since(Instant::now()));
+            all_stopped &= thread.stop(deadline.saturating_duration_since(Instant::now()));
         }
         for node in self.nodes.all() {
-            node.forget();
+            node.release_resources();
         }
-        ended
+        all_stopped
     }
 
     /// The cluster's name in log lines.
     pub fn name(&self) -> &str {
-        &self.common.name
+        &self.context.name
     }
 
     /// The seed that elections and lossy links were given.
     pub fn seed(&self) -> u64 {
-        self.common.seed
+        self.context.seed
     }
 
     /// Configuration names that are accepted and change nothing, one line each.
@@ -252,7 +252,7 @@ impl Cluster {
     /// # Errors
     /// The cluster keeps its data in files.
     pub fn snapshot(&self) -> Result<Arc<Snapshot>, ClusterError> {
-        Snapshot::take(&self.options, &self.common, &self.nodes, &self.shards).map(Arc::new)
+        Snapshot::take(&self.options, &self.context, &self.nodes, &self.shards).map(Arc::new)
     }
 
     /// Puts a state back that this cluster had. Connections break; topics, records, groups and transactions are those
@@ -262,15 +262,15 @@ impl Cluster {
     /// The snapshot is of other nodes than the cluster has now.
     pub fn restore(&self, snapshot: &Snapshot) -> Result<(), ClusterError> {
         snapshot.check_nodes(&self.nodes.ids())?;
-        self.runner.take_all_down()?;
-        self.common.producer_id_base.move_on();
-        let mut ran = Vec::new();
+        self.runner.stop_all()?;
+        self.context.producer_id_base.move_on();
+        let mut running = Vec::new();
         for record in self.nodes.all() {
-            if snapshot.load(&record)? {
-                ran.push(record);
+            if snapshot.restore_node(&record)? {
+                running.push(record);
             }
         }
-        self.runner.start_together(&ran)
+        self.runner.start_together(&running)
     }
 
     /// Puts the cluster back to how it was when it had started: without topics, groups, transactions or interceptions.
@@ -278,10 +278,10 @@ impl Cluster {
     /// # Errors
     /// The cluster keeps its data in files, or nodes joined or left since.
     pub fn reset(&self) -> Result<(), ClusterError> {
-        let first = self.first_state.get().map(Arc::clone);
+        let first = self.initial_snapshot.get().map(Arc::clone);
         self.restore(&*first.ok_or(ClusterError::NotInMemory)?)?;
-        self.common.interceptions.clear();
-        self.access.reset()
+        self.context.interceptions.clear();
+        self.access.reset_node_certificate()
     }
 }
 
@@ -296,6 +296,6 @@ impl Drop for Cluster {
 
 /// Nodes of two clusters of one process must not mistake each other after a port changed hands.
 fn cluster_key(seed: u64, nodes: &[NodeRecord]) -> u128 {
-    let ports = nodes.iter().map(|record| u128::from(record.addresses.ordinary.port()));
+    let ports = nodes.iter().map(|record| u128::from(record.addresses.default_listener.port()));
     ports.fold(u128::from(seed), |key, port| key.rotate_left(17) ^ port)
 }

@@ -9,7 +9,7 @@ use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 use parking_lot::RwLock;
 
 use super::error::ClusterError;
-use super::record::NodeRecord;
+use super::node_record::NodeRecord;
 use crate::shard::Shard;
 
 /// The nodes of a cluster, those that are down included.
@@ -49,7 +49,7 @@ impl Nodes {
     }
 
     /// An id that no node has had.
-    pub(super) fn new_id(&self) -> NodeId {
+    pub(super) fn allocate_id(&self) -> NodeId {
         NodeId(self.next_id.fetch_add(1, Ordering::Relaxed))
     }
 
@@ -61,29 +61,29 @@ impl Nodes {
     pub(super) fn remove(&self, node: NodeId) {
         let mut records = self.records.write();
         for record in records.iter().filter(|record| record.node() == node) {
-            record.forget();
-            record.note(NodeStatus::Removed, "removed");
+            record.release_resources();
+            record.record_status(NodeStatus::Removed, "removed");
         }
         records.retain(|record| record.node() != node);
     }
 
     /// The states of the nodes that run and are awake.
-    pub(super) fn awake(&self) -> Vec<Arc<NodeState>> {
-        self.all().iter().filter_map(|record| record.awake()).collect()
+    pub(super) fn live_states(&self) -> Vec<Arc<NodeState>> {
+        self.all().iter().filter_map(|record| record.live_state()).collect()
     }
 
     /// The newest metadata that a running node has applied.
-    pub(super) fn image(&self) -> Option<Arc<MetaImage>> {
-        self.awake().iter().map(|state| state.image()).max_by_key(|image| image.offset)
+    pub(super) fn latest_image(&self) -> Option<Arc<MetaImage>> {
+        self.live_states().iter().map(|state| state.image()).max_by_key(|image| image.offset)
     }
 
     /// The key and the replicas of a partition.
-    pub(super) fn partition(
+    pub(super) fn find_partition(
         &self,
         topic: &str,
         partition: i32,
     ) -> Result<(PartitionKey, Vec<NodeId>), ClusterError> {
-        let image = self.image().ok_or(ClusterError::NoLiveNode)?;
+        let image = self.latest_image().ok_or(ClusterError::NoLiveNode)?;
         let found: &Arc<Topic> =
             image.topic(topic).ok_or_else(|| ClusterError::UnknownTopic { topic: topic.to_owned() })?;
         let entry = usize::try_from(partition).ok().and_then(|entry| found.partitions.get(entry));
@@ -97,9 +97,9 @@ impl Nodes {
 }
 
 /// The states of the nodes that run and are awake, seen from a shard.
-pub(super) fn states_of(shard: &Shard) -> Vec<Arc<NodeState>> {
-    let awake = shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen());
-    awake.map(|hosted| Arc::clone(&hosted.state)).collect()
+pub(super) fn live_states_on_shard(shard: &Shard) -> Vec<Arc<NodeState>> {
+    let live_nodes = shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen());
+    live_nodes.map(|hosted| Arc::clone(&hosted.state)).collect()
 }
 
 /// The leader of the newest epoch that any of the nodes knows of.

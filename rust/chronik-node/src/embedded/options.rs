@@ -189,23 +189,23 @@ impl ClusterOptions {
                 ));
             }
         }
-        self.check_listeners()?;
+        self.validate_listener_ports()?;
         self.profile.validate().map_err(|error| ClusterError::InvalidOption(error.to_string()))
     }
 
     /// The port of a listener counts up from the first node's: two listeners need room between them for all nodes.
-    fn check_listeners(&self) -> Result<(), ClusterError> {
+    fn validate_listener_ports(&self) -> Result<(), ClusterError> {
         let invalid = |text: String| Err(ClusterError::InvalidOption(text));
         let listeners = kafka_listeners(&self.config).map_err(ClusterError::InvalidOption)?;
         let fixed: Vec<_> = listeners.iter().filter(|listener| listener.bind.port != 0).collect();
-        for (index, one) in fixed.iter().enumerate() {
+        for (index, listener) in fixed.iter().enumerate() {
             for other in fixed.iter().skip(index + 1) {
-                let distance = usize::from(one.bind.port.abs_diff(other.bind.port));
-                if distance < self.nodes && one.bind.host == other.bind.host {
+                let distance = usize::from(listener.bind.port.abs_diff(other.bind.port));
+                if distance < self.nodes && listener.bind.host == other.bind.host {
                     return invalid(format!(
                         "listeners {} and {} are {distance} ports apart, but each needs {} consecutive ports; \
                          choose ports that are further apart",
-                        one.name, other.name, self.nodes
+                        listener.name, other.name, self.nodes
                     ));
                 }
             }

@@ -20,32 +20,32 @@ pub(super) struct Quorums {
     pub(super) image: Arc<MetaImage>,
     /// The nodes that run, are not frozen, and whose votes count.
     voters: BTreeMap<NodeId, Arc<NodeState>>,
-    severed: BTreeSet<(NodeId, NodeId)>,
+    severed_links: BTreeSet<(NodeId, NodeId)>,
 }
 
 impl Quorums {
     /// # Errors
     /// [`ClusterError::NoLiveNode`] if every node is down or frozen.
     pub(super) fn capture(runner: &NodeRunner) -> Result<Quorums, ClusterError> {
-        let image = runner.nodes.image().ok_or(ClusterError::NoLiveNode)?;
-        let voters = runner.nodes.awake().into_iter().filter(|state| state.membership.has_vote());
+        let image = runner.nodes.latest_image().ok_or(ClusterError::NoLiveNode)?;
+        let voters = runner.nodes.live_states().into_iter().filter(|state| state.membership.has_vote());
         let voters = voters.map(|state| (state.config.node, state)).collect();
-        let mut severed = BTreeSet::new();
-        if runner.links.are_faulty() {
-            severed = runner.shards.call(0, "reading the state of the links", |shard| {
-                let severed: BTreeSet<_> = shard.links().borrow().severed().collect();
-                launch::ready(severed)
+        let mut severed_links = BTreeSet::new();
+        if runner.links.has_faults() {
+            severed_links = runner.shards.call(0, "reading the state of the links", |shard| {
+                let severed_links: BTreeSet<_> = shard.links().borrow().severed().collect();
+                launch::ready(severed_links)
             })?;
         }
-        Ok(Quorums { image, voters, severed })
+        Ok(Quorums { image, voters, severed_links })
     }
 
     /// The replicas of a partition that can exchange messages with `node`, including the replica on `node` itself.
     pub(super) fn reachable_from(&self, node: NodeId, key: PartitionKey) -> Vec<NodeId> {
         let is_reachable = |other: &NodeId| {
             [node, *other].iter().all(|end| self.voters.contains_key(end))
-                && !self.severed.contains(&(node, *other))
-                && !self.severed.contains(&(*other, node))
+                && !self.severed_links.contains(&(node, *other))
+                && !self.severed_links.contains(&(*other, node))
         };
         self.replicas(key).iter().copied().filter(is_reachable).collect()
     }

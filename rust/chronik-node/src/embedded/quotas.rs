@@ -9,7 +9,7 @@ use chronik_wire::messages::alter_client_quotas::{AlterClientQuotasRequest, Enti
 
 use super::Cluster;
 use super::error::ClusterError;
-use super::requests::{kafka_error, request};
+use super::requests::{execute_request, kafka_error};
 
 const ALTER_VERSION: i16 = 1;
 
@@ -25,13 +25,14 @@ impl Cluster {
         user: Option<&str>,
         rates: &BTreeMap<String, Option<f64>>,
     ) -> Result<(), ClusterError> {
-        let part = |kind: &str, name: Option<&str>| EntityData {
+        let component = |kind: &str, name: Option<&str>| EntityData {
             entity_type: kind.to_owned(),
             entity_name: name.map(str::to_owned),
         };
-        let mut entity: Vec<EntityData> = user.map(|user| part("user", Some(user))).into_iter().collect();
+        let mut entity: Vec<EntityData> =
+            user.map(|user| component("user", Some(user))).into_iter().collect();
         if client_id.is_some() || user.is_none() {
-            entity.push(part("client-id", client_id));
+            entity.push(component("client-id", client_id));
         }
         let ops = rates.iter().map(|(name, rate)| OpData {
             key: name.clone(),
@@ -40,7 +41,7 @@ impl Cluster {
         });
         let entries = vec![EntryData { entity, ops: ops.collect() }];
         let change = AlterClientQuotasRequest { entries, validate_only: false };
-        let response = request(&self.shards, &change, ALTER_VERSION, "set a quota")?;
+        let response = execute_request(&self.shards, &change, ALTER_VERSION, "set a quota")?;
         match response.entries.into_iter().find(|entry| entry.error_code != ErrorCode::NONE) {
             Some(entry) => {
                 Err(kafka_error("setting a quota".to_owned(), entry.error_code, entry.error_message))

@@ -10,7 +10,7 @@ use chronik_wire::header::{decode_response, request_frame};
 use chronik_wire::types::PartitionKey;
 
 use super::error::ClusterError;
-use super::nodes::{known_leader, states_of};
+use super::nodes::{known_leader, live_states_on_shard};
 use super::shards::Shards;
 use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
@@ -18,7 +18,7 @@ use crate::shard::hosted::HostedNode;
 const LENGTH_BYTES: usize = 4;
 
 /// Has a running broker execute a Kafka request as if a client had sent it.
-pub(super) fn request<R: Request>(
+pub(super) fn execute_request<R: Request>(
     shards: &Shards,
     request: &R,
     version: i16,
@@ -31,7 +31,7 @@ pub(super) fn request<R: Request>(
     };
     let chunks =
         request_frame(version, 0, Some("cluster"), request).map_err(|error| failed(error.to_string()))?;
-    let frame = joined(chunks).split_off(LENGTH_BYTES);
+    let frame = concat_chunks(chunks).split_off(LENGTH_BYTES);
     let response_frame = shards.call(0, what, move |shard| {
         Box::pin(async move {
             let Some(hosted) = select_node(&shard) else { return Err(None) };
@@ -42,7 +42,7 @@ pub(super) fn request<R: Request>(
         })
     })?;
     let response_frame = match response_frame {
-        Ok(chunks) => joined(chunks.unwrap_or_default()),
+        Ok(chunks) => concat_chunks(chunks.unwrap_or_default()),
         Err(None) => return Err(ClusterError::NoLiveNode),
         Err(Some(reason)) => return Err(failed(reason)),
     };
@@ -53,18 +53,18 @@ pub(super) fn request<R: Request>(
 
 /// The controller if it is awake, else anybody who is.
 fn select_node(shard: &Shard) -> Option<Rc<HostedNode>> {
-    let controller = known_leader(&states_of(shard), PartitionKey::META);
-    let awake: Vec<Rc<HostedNode>> =
+    let controller = known_leader(&live_states_on_shard(shard), PartitionKey::META);
+    let live_nodes: Vec<Rc<HostedNode>> =
         shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen()).collect();
-    awake.iter().find(|hosted| Some(hosted.node) == controller).or_else(|| awake.first()).cloned()
+    live_nodes.iter().find(|hosted| Some(hosted.node) == controller).or_else(|| live_nodes.first()).cloned()
 }
 
-pub(super) fn joined(chunks: Vec<Bytes>) -> Bytes {
-    let mut whole = BytesMut::with_capacity(chunks.iter().map(Bytes::len).sum());
+pub(super) fn concat_chunks(chunks: Vec<Bytes>) -> Bytes {
+    let mut buffer = BytesMut::with_capacity(chunks.iter().map(Bytes::len).sum());
     for chunk in chunks {
-        whole.extend_from_slice(&chunk);
+        buffer.extend_from_slice(&chunk);
     }
-    whole.freeze()
+    buffer.freeze()
 }
 
 pub(super) fn kafka_error(action: String, code: ErrorCode, message: Option<String>) -> ClusterError {

@@ -8,24 +8,24 @@ use std::time::{Duration, Instant};
 use chronik_broker::NodeStatus;
 use chronik_wire::types::NodeId;
 
-use super::error::{ClusterError, timed_out};
+use super::error::{ClusterError, timeout_error};
 use super::links::NodeLinks;
+use super::node_record::{HeldPorts, NodeRecord, RunState};
 use super::nodes::Nodes;
 use super::options::Unsynced;
-use super::record::{HeldPorts, NodeRecord, Presence};
 use super::shards::Shards;
 use crate::error::NodeError;
-use crate::launch::{self, BoundListeners, PeerStart};
+use crate::launch::{self, BoundListeners, PeerSetup};
 use crate::limits;
-use crate::network::admission::Admission;
-use crate::peers::tcp::{PeerPlan, PeerSecurity};
+use crate::network::admission::ConnectionLimiter;
+use crate::peers::tcp::{PeerSecurity, PeersConfig};
 use crate::shard::Shard;
 use crate::shard::hosted::NodePlan;
 use crate::system::random::os_random_u64;
 
 /// How a node goes down.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum End {
+pub(super) enum StopMode {
     /// The process exits after an orderly shutdown.
     Stop,
     /// The process dies: what the operating system has taken survives.
@@ -43,13 +43,13 @@ pub(super) struct NodeRunner {
     pub(super) links: Arc<NodeLinks>,
     /// Nodes of two clusters of one process must not mistake each other after a port changed hands.
     pub(super) cluster_key: u128,
-    pub(super) admission: Arc<Admission>,
+    pub(super) admission: Arc<ConnectionLimiter>,
 }
 
 impl NodeRunner {
     /// First start of all nodes: replicas, peers, brokers, the controller, and only then the listeners.
-    pub(super) fn start_all(&self, bound: Vec<HeldPorts>) -> Result<(), ClusterError> {
-        let listeners = self.host_nodes(&self.nodes.all(), bound)?;
+    pub(super) fn start_all(&self, ports: Vec<HeldPorts>) -> Result<(), ClusterError> {
+        let listeners = self.host_nodes(&self.nodes.all(), ports)?;
         self.start_brokers(self.nodes.ids())?;
         self.await_joined(limits::START_TIMEOUT)?;
         let mut nodes = self.nodes.ids().into_iter().zip(listeners);
@@ -59,14 +59,14 @@ impl NodeRunner {
     /// Starts nodes that are down, all at one instant, on their disks and addresses. Returns when they accept clients
     /// and, if a majority runs and no link is faulty, know each other.
     pub(super) fn start_together(&self, records: &[Arc<NodeRecord>]) -> Result<(), ClusterError> {
-        let held = records.iter().map(|record| held_ports(record)).collect::<Result<Vec<_>, _>>()?;
+        let held = records.iter().map(|record| take_held_ports(record)).collect::<Result<Vec<_>, _>>()?;
         let listeners = self.host_nodes(records, held)?;
         let ids: Vec<NodeId> = records.iter().map(|record| record.node()).collect();
         self.start_brokers(ids.clone())?;
-        if self.expects_all_to_join() {
+        if self.can_all_nodes_join() {
             self.await_joined(limits::START_TIMEOUT)?;
         } else {
-            self.await_logs()?;
+            self.await_logs_loaded()?;
         }
         ids.into_iter().zip(listeners).try_for_each(|(node, listeners)| self.open_listeners(node, listeners))
     }
@@ -75,33 +75,34 @@ impl NodeRunner {
     /// link is faulty, the others know it.
     pub(super) fn restart(&self, node: NodeId) -> Result<(), ClusterError> {
         let record = self.nodes.get(node)?;
-        let held = held_ports(&record)?;
+        let held = take_held_ports(&record)?;
         for listeners in self.host_nodes(&[Arc::clone(&record)], vec![held])? {
             self.start_brokers(vec![node])?;
             self.open_listeners(node, listeners)?;
         }
-        if self.expects_all_to_join() {
+        if self.can_all_nodes_join() {
             self.await_joined(limits::CONTROL_TIMEOUT)
         } else {
-            self.await_logs()
+            self.await_logs_loaded()
         }
     }
 
     /// Whether every running node can be expected to hear of every other.
-    pub(super) fn expects_all_to_join(&self) -> bool {
+    pub(super) fn can_all_nodes_join(&self) -> bool {
         let records = self.nodes.all();
-        let votes =
-            |record: &&Arc<NodeRecord>| record.awake().is_some_and(|state| state.membership.has_vote());
-        let voters = records.iter().filter(votes).count();
-        let frozen =
-            records.iter().any(|record| matches!(*record.presence(), Presence::Running { frozen: true, .. }));
-        2 * voters > records.len() && !frozen && !self.links.are_faulty()
+        let is_live_voter =
+            |record: &&Arc<NodeRecord>| record.live_state().is_some_and(|state| state.membership.has_vote());
+        let voters = records.iter().filter(is_live_voter).count();
+        let frozen = records
+            .iter()
+            .any(|record| matches!(*record.run_state(), RunState::Running { frozen: true, .. }));
+        2 * voters > records.len() && !frozen && !self.links.has_faults()
     }
 
     /// Ends all nodes at one instant. Returns those that ran.
-    pub(super) fn take_all_down(&self) -> Result<Vec<Arc<NodeRecord>>, ClusterError> {
-        let runs = |record: &Arc<NodeRecord>| matches!(*record.presence(), Presence::Running { .. });
-        let running: Vec<Arc<NodeRecord>> = self.nodes.all().into_iter().filter(runs).collect();
+    pub(super) fn stop_all(&self) -> Result<Vec<Arc<NodeRecord>>, ClusterError> {
+        let is_running = |record: &Arc<NodeRecord>| matches!(*record.run_state(), RunState::Running { .. });
+        let running: Vec<Arc<NodeRecord>> = self.nodes.all().into_iter().filter(is_running).collect();
         self.shards.call_all("all nodes to stop", |shard| {
             Box::pin(async move {
                 for hosted in shard.take_all() {
@@ -110,16 +111,16 @@ impl NodeRunner {
             })
         })?;
         for record in &running {
-            *record.presence() = Presence::Down(record.addresses.hold().ok());
-            record.note(NodeStatus::Down, "ended with all others");
+            *record.run_state() = RunState::Down(record.addresses.rebind().ok());
+            record.record_status(NodeStatus::Down, "ended with all others");
         }
         Ok(running)
     }
 
-    pub(super) fn take_down(&self, node: NodeId, end: End) -> Result<(), ClusterError> {
+    pub(super) fn stop_node(&self, node: NodeId, mode: StopMode) -> Result<(), ClusterError> {
         let record = self.nodes.get(node)?;
-        let mut presence = record.presence();
-        if !matches!(*presence, Presence::Running { .. }) {
+        let mut run_state = record.run_state();
+        if !matches!(*run_state, RunState::Running { .. }) {
             return Err(ClusterError::NotRunning { node });
         }
         self.shards.call_all("a node to stop", move |shard| {
@@ -127,23 +128,23 @@ impl NodeRunner {
                 shard.remove(node).await;
             })
         })?;
-        match end {
-            End::Stop | End::Kill => record.disk.kill(),
-            End::Crash(unsynced) => record.disk.crash(unsynced, os_random_u64()),
-            End::Wipe => record.disk.kill(),
+        match mode {
+            StopMode::Stop | StopMode::Kill => record.disk.kill(),
+            StopMode::Crash(unsynced) => record.disk.crash(unsynced, os_random_u64()),
+            StopMode::Wipe => record.disk.kill(),
         }
-        let text = match end {
-            End::Stop => "stopped",
-            End::Kill => "killed",
-            End::Crash(_) => "crashed",
-            End::Wipe => "lost with its disk",
+        let text = match mode {
+            StopMode::Stop => "stopped",
+            StopMode::Kill => "killed",
+            StopMode::Crash(_) => "crashed",
+            StopMode::Wipe => "lost with its disk",
         };
         record.log_info(text);
-        record.note(NodeStatus::Down, text);
-        let wiped = if matches!(end, End::Wipe) { record.wipe_disk() } else { Ok(()) };
+        record.record_status(NodeStatus::Down, text);
+        let wiped = if matches!(mode, StopMode::Wipe) { record.wipe_disk() } else { Ok(()) };
         // If somebody snatched a port in between, the restart will say so.
-        *presence = Presence::Down(record.addresses.hold().ok());
-        drop(presence);
+        *run_state = RunState::Down(record.addresses.rebind().ok());
+        drop(run_state);
         self.notify_peers_of_stop(node)?;
         wiped
     }
@@ -155,7 +156,7 @@ impl NodeRunner {
                 if !shard.links().borrow().is_cut(node, hosted.node) {
                     let _scope = hosted.scope.log_scope();
                     if let Some(peers) = &*hosted.peers.borrow() {
-                        peers.hang_up(node);
+                        peers.close_inbound(node);
                     }
                     hosted.broker.on_peer_stopped(node);
                 }
@@ -166,11 +167,11 @@ impl NodeRunner {
 
     pub(super) fn set_frozen(&self, node: NodeId, frozen: bool) -> Result<(), ClusterError> {
         let record = self.nodes.get(node)?;
-        let mut presence = record.presence();
-        let Presence::Running { frozen: was_frozen, .. } = &mut *presence else {
+        let mut run_state = record.run_state();
+        let RunState::Running { frozen: was_frozen, .. } = &mut *run_state else {
             return Err(ClusterError::NotRunning { node });
         };
-        self.shards.on_every(move |shard| {
+        self.shards.run_on_all(move |shard| {
             if let Some(hosted) = shard.hosted(node) {
                 if frozen {
                     hosted.freeze();
@@ -184,7 +185,7 @@ impl NodeRunner {
         let (status, text) =
             if frozen { (NodeStatus::Frozen, "frozen") } else { (NodeStatus::Running, "thawed") };
         record.log_info(text);
-        record.note(status, text);
+        record.record_status(status, text);
         Ok(())
     }
 
@@ -207,10 +208,10 @@ impl NodeRunner {
             setup.contacts = self.nodes.ids();
             let plan = setup.plan(self.shards.ports());
             let peer_plan = self.peer_plan(record, plan.host.incarnation)?;
-            peers.push(held.peer.map(|port| PeerStart { plan: peer_plan, port }));
+            peers.push(held.peer.map(|port| PeerSetup { plan: peer_plan, port }));
             plans.push(plan);
             listeners.push(held.listeners);
-            record.note(NodeStatus::Running, "started");
+            record.record_status(NodeStatus::Running, "started");
         }
         for index in (0..self.shards.ports().len()).rev() {
             let plans = plans.clone();
@@ -220,16 +221,16 @@ impl NodeRunner {
             hosted.map_err(|(node, problem)| NodeError::Start { node, problem })?;
         }
         for (record, plan) in records.iter().zip(plans) {
-            *record.presence() = Presence::Running { state: plan.node, frozen: false };
+            *record.run_state() = RunState::Running { state: plan.node, frozen: false };
         }
         Ok(listeners)
     }
 
-    fn peer_plan(&self, record: &NodeRecord, incarnation: u64) -> Result<PeerPlan, ClusterError> {
+    fn peer_plan(&self, record: &NodeRecord, incarnation: u64) -> Result<PeersConfig, ClusterError> {
         let records = self.nodes.all();
         let others = records.iter().filter(|other| other.node() != record.node());
         let addresses = others.filter_map(|other| Some((other.node(), other.addresses.peer?.to_string())));
-        Ok(PeerPlan {
+        Ok(PeersConfig {
             security: PeerSecurity::read(&record.setup.config).map_err(ClusterError::InvalidOption)?,
             cluster_key: self.cluster_key,
             node: record.node(),
@@ -237,7 +238,7 @@ impl NodeRunner {
             own_address: record.addresses.peer.map_or_else(String::new, |address| address.to_string()),
             addresses: addresses.collect(),
             contacts: BTreeMap::new(),
-            joins: Vec::new(),
+            join_addresses: Vec::new(),
             inactivity_timeout: record.setup.profile.peer_inactivity_timeout(),
             // A node that leaves is stopped by whoever removes it.
             removed: tokio::sync::watch::Sender::new(false),
@@ -245,7 +246,7 @@ impl NodeRunner {
     }
 
     pub(super) fn start_brokers(&self, nodes: Vec<NodeId>) -> Result<(), ClusterError> {
-        self.shards.on_every(move |shard| nodes.iter().for_each(|node| launch::start_broker(shard, *node)))
+        self.shards.run_on_all(move |shard| nodes.iter().for_each(|node| launch::start_broker(shard, *node)))
     }
 
     pub(super) fn open_listeners(&self, node: NodeId, listeners: BoundListeners) -> Result<(), ClusterError> {
@@ -259,44 +260,44 @@ impl NodeRunner {
 
     /// The time in which logs are read does not count towards the limit.
     pub(super) fn await_joined(&self, limit: Duration) -> Result<(), ClusterError> {
-        let mut left = limit;
+        let mut remaining = limit;
         loop {
-            let joined_unless_reading = |shard: &Shard| {
-                let joined = launch::all_joined(shard);
-                (joined || launch::any_reads_logs(shard)).then_some(joined)
+            let joined_or_loading = |shard: &Shard| {
+                let joined = launch::have_all_nodes_joined(shard);
+                (joined || launch::is_any_node_loading_logs(shard)).then_some(joined)
             };
-            let began = Instant::now();
-            let found = self.shards.find(left, joined_unless_reading)?;
-            left = left.saturating_sub(began.elapsed());
+            let started_at = Instant::now();
+            let found = self.shards.wait_for(remaining, joined_or_loading)?;
+            remaining = remaining.saturating_sub(started_at.elapsed());
             match found {
                 Some(true) => return Ok(()),
-                Some(false) => self.await_logs()?,
+                Some(false) => self.await_logs_loaded()?,
                 None => {
                     let remedy = "check the node logs and the load on this machine";
-                    return Err(timed_out("the nodes to connect to each other", limit, remedy));
+                    return Err(timeout_error("the nodes to connect to each other", limit, remedy));
                 }
             }
         }
     }
 
     /// Waits as long as it takes: how long logs are read depends on their size and on the disk.
-    fn await_logs(&self) -> Result<(), ClusterError> {
-        let are_read = |shard: &Shard| (!launch::any_reads_logs(shard)).then_some(());
-        while self.shards.find(limits::START_NOTICE, are_read)?.is_none() {}
+    fn await_logs_loaded(&self) -> Result<(), ClusterError> {
+        let logs_loaded = |shard: &Shard| (!launch::is_any_node_loading_logs(shard)).then_some(());
+        while self.shards.wait_for(limits::START_LOG_INTERVAL, logs_loaded)?.is_none() {}
         Ok(())
     }
 }
 
 /// The ports of a node that is down.
-fn held_ports(record: &NodeRecord) -> Result<HeldPorts, ClusterError> {
-    let held = match &mut *record.presence() {
-        Presence::Running { .. } => return Err(ClusterError::AlreadyRunning { node: record.node() }),
-        Presence::Down(held) => held.take(),
+fn take_held_ports(record: &NodeRecord) -> Result<HeldPorts, ClusterError> {
+    let held = match &mut *record.run_state() {
+        RunState::Running { .. } => return Err(ClusterError::AlreadyRunning { node: record.node() }),
+        RunState::Down(held) => held.take(),
     };
     match held {
         Some(held) => Ok(held),
-        None => record.addresses.hold().map_err(|source| {
-            NodeError::Bind { address: record.addresses.ordinary.to_string(), source }.into()
+        None => record.addresses.rebind().map_err(|source| {
+            NodeError::Bind { address: record.addresses.default_listener.to_string(), source }.into()
         }),
     }
 }
@@ -304,12 +305,12 @@ fn held_ports(record: &NodeRecord) -> Result<HeldPorts, ClusterError> {
 fn host_all(
     shard: &Rc<Shard>,
     plans: Vec<NodePlan>,
-    peers: Vec<Option<PeerStart>>,
+    peers: Vec<Option<PeerSetup>>,
 ) -> Result<(), (NodeId, String)> {
     let mut peers = peers.into_iter();
     for plan in plans {
         let node = plan.host.node;
-        launch::host(shard, plan, peers.next().flatten()).map_err(|problem| (node, problem))?;
+        launch::host_node(shard, plan, peers.next().flatten()).map_err(|problem| (node, problem))?;
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ pub struct Snapshot {
     /// The broker clock.
     pub(super) wall_ms: i64,
     /// The first producer id that was never given out.
-    pub(super) unused_producer_id: i64,
+    pub(super) next_producer_id: i64,
     /// What the cluster was started with, as far as it [`is_portable`].
     pub(super) config: BTreeMap<String, String>,
     pub(super) nodes: BTreeMap<NodeId, NodeImage>,
@@ -26,12 +26,12 @@ pub struct Snapshot {
 pub(super) struct NodeImage {
     pub(super) rack: String,
     pub(super) disk: DiskImage,
-    pub(super) ran: bool,
+    pub(super) was_running: bool,
 }
 
 /// Parts of the names of settings that are about a machine or about how clients connect, and the one that would
 /// let retention drop what has aged in the file as soon as it is opened.
-const NOT_PORTABLE: [&str; 14] = [
+const NON_PORTABLE_KEY_PARTS: [&str; 14] = [
     "log.retention.check.",
     "listener",
     "log.dir",
@@ -51,5 +51,5 @@ const NOT_PORTABLE: [&str; 14] = [
 /// Whether a setting goes with a snapshot. A file is handed around: it gets no secret of the configuration, and whoever
 /// opens it gets no address or path from it.
 pub(super) fn is_portable(name: &str) -> bool {
-    !config_catalogue::is_secret(name) && !NOT_PORTABLE.iter().any(|part| name.contains(part))
+    !config_catalogue::is_secret(name) && !NON_PORTABLE_KEY_PARTS.iter().any(|part| name.contains(part))
 }

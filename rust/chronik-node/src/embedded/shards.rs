@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use chronik_broker::{Broker, LocalFuture};
 
-use super::error::{ClusterError, timed_out};
+use super::error::{ClusterError, timeout_error};
 use crate::launch;
 use crate::limits;
 use crate::shard::Shard;
@@ -36,7 +36,7 @@ impl Shards {
         what: &str,
         work: impl FnOnce(Rc<Shard>) -> LocalFuture<R> + Send + 'static,
     ) -> Result<R, ClusterError> {
-        wait(what, limits::CONTROL_TIMEOUT, &self.ports[index].call(work))
+        receive_result(what, limits::CONTROL_TIMEOUT, &self.ports[index].call(work))
     }
 
     /// The same on shard 0, with work that may itself take as long as `limit`.
@@ -46,7 +46,7 @@ impl Shards {
         what: &str,
         work: impl FnOnce(Rc<Shard>) -> LocalFuture<R> + Send + 'static,
     ) -> Result<R, ClusterError> {
-        wait(what, limit + limits::CONTROL_TIMEOUT, &self.ports[0].call(work))
+        receive_result(what, limit + limits::CONTROL_TIMEOUT, &self.ports[0].call(work))
     }
 
     /// Runs `work` on all shards at once and waits for all.
@@ -56,11 +56,11 @@ impl Shards {
         work: impl Fn(Rc<Shard>) -> LocalFuture<R> + Clone + Send + 'static,
     ) -> Result<Vec<R>, ClusterError> {
         let receivers: Vec<Receiver<R>> = self.ports.iter().map(|port| port.call(work.clone())).collect();
-        receivers.iter().map(|receiver| wait(what, limits::CONTROL_TIMEOUT, receiver)).collect()
+        receivers.iter().map(|receiver| receive_result(what, limits::CONTROL_TIMEOUT, receiver)).collect()
     }
 
     /// The same with work that has no answer.
-    pub(super) fn on_every(
+    pub(super) fn run_on_all(
         &self,
         work: impl Fn(&Rc<Shard>) + Clone + Send + 'static,
     ) -> Result<(), ClusterError> {
@@ -72,34 +72,34 @@ impl Shards {
     }
 
     /// Waits until `check` finds something on shard 0, where the nodes' views of each other are kept.
-    pub(super) fn find<R: Send + 'static>(
+    pub(super) fn wait_for<R: Send + 'static>(
         &self,
         limit: Duration,
         check: impl Fn(&Shard) -> Option<R> + Send + 'static,
     ) -> Result<Option<R>, ClusterError> {
         self.call_with_timeout(limit, "the state of the nodes", move |shard| {
-            Box::pin(async move { shard.find(limit, check).await })
+            Box::pin(async move { shard.wait_for(limit, check).await })
         })
     }
 
-    /// Waits until `reached` holds at a running node.
+    /// Waits until `condition` holds at a running node.
     pub(super) fn await_broker(
         &self,
         what: &str,
         limit: Duration,
-        reached: impl Fn(&Broker) -> bool + Send + 'static,
+        condition: impl Fn(&Broker) -> bool + Send + 'static,
     ) -> Result<(), ClusterError> {
-        let found = self.find(limit, move |shard| {
+        let found = self.wait_for(limit, move |shard| {
             let nodes = shard.hosted_nodes();
-            nodes.iter().any(|hosted| !hosted.scope.is_frozen() && reached(&hosted.broker)).then_some(())
+            nodes.iter().any(|hosted| !hosted.scope.is_frozen() && condition(&hosted.broker)).then_some(())
         })?;
-        found.ok_or_else(|| timed_out(what, limit, "check that a majority of the nodes is running"))
+        found.ok_or_else(|| timeout_error(what, limit, "check that a majority of the nodes is running"))
     }
 }
 
-fn wait<R>(what: &str, limit: Duration, receiver: &Receiver<R>) -> Result<R, ClusterError> {
+fn receive_result<R>(what: &str, limit: Duration, receiver: &Receiver<R>) -> Result<R, ClusterError> {
     receiver.recv_timeout(limit).map_err(|error| match error {
         RecvTimeoutError::Disconnected => ClusterError::Stopped,
-        RecvTimeoutError::Timeout => timed_out(what, limit, "check the load on this machine"),
+        RecvTimeoutError::Timeout => timeout_error(what, limit, "check the load on this machine"),
     })
 }

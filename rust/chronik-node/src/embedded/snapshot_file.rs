@@ -37,12 +37,13 @@ impl Snapshot {
     /// # Errors
     /// The file cannot be written, or would be too large to open.
     pub fn save(&self, path: &Path) -> Result<(), ClusterError> {
-        let mut unfinished = path.as_os_str().to_owned();
-        unfinished.push(format!(".{:x}.tmp", os_random_u64()));
-        let saved = write(self, unfinished.as_ref()).and_then(|()| fs::rename(&unfinished, path));
+        let mut temporary_path = path.as_os_str().to_owned();
+        temporary_path.push(format!(".{:x}.tmp", os_random_u64()));
+        let saved =
+            write_file(self, temporary_path.as_ref()).and_then(|()| fs::rename(&temporary_path, path));
         saved.map_err(|source| {
             // It may never have been made.
-            let _ = fs::remove_file(&unfinished);
+            let _ = fs::remove_file(&temporary_path);
             ClusterError::SnapshotFile { action: "write", path: path.display().to_string(), source }
         })
     }
@@ -53,25 +54,25 @@ impl Snapshot {
     /// It cannot be read, is no such file, is of a later release, or is damaged.
     pub fn read(path: &Path) -> Result<Snapshot, ClusterError> {
         let invalid = |problem: &str| ClusterError::InvalidOption(format!("{} {problem}", path.display()));
-        let mut head = Vec::new();
+        let mut header = Vec::new();
         let opened = File::open(path)
-            .and_then(|file| (&file).take(MAGIC.len() as u64 + 1).read_to_end(&mut head).map(|_| file));
+            .and_then(|file| (&file).take(MAGIC.len() as u64 + 1).read_to_end(&mut header).map(|_| file));
         let file = opened.map_err(|source| ClusterError::SnapshotFile {
             action: "read",
             path: path.display().to_string(),
             source,
         })?;
-        match head.strip_prefix(MAGIC) {
-            Some([VERSION | VERSION_WHOLE_FILES]) => unpack(file).and_then(decode).map_err(|error| {
+        match header.strip_prefix(MAGIC) {
+            Some([VERSION | VERSION_WHOLE_FILES]) => decompress(file).and_then(decode).map_err(|error| {
                 invalid(&match error.downcast_ref::<TooLarge>() {
                     Some(too_large) => format!("cannot be opened: {too_large}"),
                     None => format!("is corrupt ({error}); copy it again in binary mode"),
                 })
             }),
-            Some([later]) => Err(invalid(&format!(
-                "has version {later}, and this release reads up to {VERSION}; upgrade chronik"
+            Some([version]) => Err(invalid(&format!(
+                "has version {version}, and this release reads up to {VERSION}; upgrade chronik"
             ))),
-            _ if head.starts_with(b"version https://") => {
+            _ if header.starts_with(b"version https://") => {
                 Err(invalid("is a Git LFS pointer; run git lfs pull"))
             }
             _ => Err(invalid("is not a chronik snapshot; pass a file written by snapshot.save()")),
@@ -79,21 +80,21 @@ impl Snapshot {
     }
 }
 
-fn write(snapshot: &Snapshot, path: &Path) -> io::Result<()> {
+fn write_file(snapshot: &Snapshot, path: &Path) -> io::Result<()> {
     let content = encode(snapshot).map_err(io::Error::other)?;
     let mut file = crate::system::permissions::create_private_file(path)?;
     file.write_all(&[MAGIC, &[VERSION]].concat())?;
-    let mut packer = zstd::Encoder::new(file, zstd::DEFAULT_COMPRESSION_LEVEL)?;
-    packer.set_pledged_src_size(Some(content.len() as u64))?;
-    packer.include_checksum(true)?;
-    packer.long_distance_matching(true)?;
-    packer.window_log(WINDOW_LOG)?;
-    content.finish().iter().try_for_each(|chunk| packer.write_all(chunk))?;
-    packer.finish()?.sync_all()
+    let mut compressor = zstd::Encoder::new(file, zstd::DEFAULT_COMPRESSION_LEVEL)?;
+    compressor.set_pledged_src_size(Some(content.len() as u64))?;
+    compressor.include_checksum(true)?;
+    compressor.long_distance_matching(true)?;
+    compressor.window_log(WINDOW_LOG)?;
+    content.finish().iter().try_for_each(|chunk| compressor.write_all(chunk))?;
+    compressor.finish()?.sync_all()
 }
 
 /// Decompresses the content, after checking the size that the frame declares.
-fn unpack(file: File) -> Result<Bytes, FormatError> {
+fn decompress(file: File) -> Result<Bytes, FormatError> {
     let mut header = Vec::new();
     (&file).take(FRAME_HEADER_BYTES_MAX).read_to_end(&mut header)?;
     let declared = zstd::zstd_safe::get_frame_content_size(&header).ok().flatten();
@@ -130,7 +131,7 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, FormatError> {
     out.put_unsigned_varint(snapshot.initial_members.1 as u32);
     out.put_i32(snapshot.next_node_id);
     out.put_i64(snapshot.wall_ms);
-    out.put_i64(snapshot.unused_producer_id);
+    out.put_i64(snapshot.next_producer_id);
     out.put_unsigned_varint(snapshot.config.len() as u32);
     snapshot.config.iter().flat_map(|(name, value)| [name, value]).for_each(|text| put_text(&mut out, text));
     out.put_unsigned_varint(snapshot.nodes.len() as u32);
@@ -138,7 +139,7 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, FormatError> {
     for (node_index, (node, image)) in snapshot.nodes.iter().enumerate() {
         out.put_i32(node.0);
         put_text(&mut out, &image.rack);
-        out.put_i8(image.ran.into());
+        out.put_i8(image.was_running.into());
         let disk = MemDisk::new();
         disk.restore(&image.disk);
         for dir in disk.list_dirs()? {
@@ -170,15 +171,15 @@ fn decode(content: Bytes) -> Result<Snapshot, FormatError> {
     let mut reader = Reader::new(content);
     let reader = &mut reader;
     let initial_members = (reader.read_i32()?, reader.read_bounded(limits::NODES_MAX)?);
-    let (next_node_id, wall_ms, unused_producer_id) =
+    let (next_node_id, wall_ms, next_producer_id) =
         (reader.read_i32()?, reader.read_i64()?, reader.read_i64()?);
     let mut config = BTreeMap::new();
     for _ in 0..reader.read_unsigned_varint()? {
-        config.extend(Some((text(reader)?, text(reader)?)).filter(|(name, _)| is_portable(name)));
+        config.extend(Some((read_text(reader)?, read_text(reader)?)).filter(|(name, _)| is_portable(name)));
     }
     let mut nodes = Vec::new();
     for _ in 0..reader.read_bounded(limits::NODES_MAX)? {
-        nodes.push((NodeId(reader.read_i32()?), text(reader)?, reader.read_i8()? != 0, MemDisk::new()));
+        nodes.push((NodeId(reader.read_i32()?), read_text(reader)?, reader.read_i8()? != 0, MemDisk::new()));
     }
     let (first, count) = initial_members;
     let ids = first.max(0)..next_node_id;
@@ -189,21 +190,16 @@ fn decode(content: Bytes) -> Result<Snapshot, FormatError> {
     while reader.remaining() > 0 {
         let (.., disk) =
             nodes.get(reader.read_bounded(limits::NODES_MAX)?).ok_or("a file belongs to an unknown node")?;
-        let (dir, name, length) = (text(reader)?, text(reader)?, usize::try_from(reader.read_i64()?)?);
+        let (dir, name, length) =
+            (read_text(reader)?, read_text(reader)?, usize::try_from(reader.read_i64()?)?);
         disk.create_dir(&dir)?;
         let file = disk.open(&dir, &name).or_else(|_| disk.create(&dir, &name))?;
         file.append(&[reader.take(length)?])?;
     }
-    let nodes =
-        nodes.into_iter().map(|(node, rack, ran, disk)| (node, NodeImage { rack, ran, disk: disk.image() }));
-    Ok(Snapshot {
-        initial_members,
-        next_node_id,
-        wall_ms,
-        unused_producer_id,
-        config,
-        nodes: nodes.collect(),
-    })
+    let nodes = nodes
+        .into_iter()
+        .map(|(node, rack, was_running, disk)| (node, NodeImage { rack, was_running, disk: disk.image() }));
+    Ok(Snapshot { initial_members, next_node_id, wall_ms, next_producer_id, config, nodes: nodes.collect() })
 }
 
 fn put_text(out: &mut Writer, text: &str) {
@@ -211,7 +207,7 @@ fn put_text(out: &mut Writer, text: &str) {
     out.put_slice(text.as_bytes());
 }
 
-fn text(reader: &mut Reader) -> Result<String, FormatError> {
+fn read_text(reader: &mut Reader) -> Result<String, FormatError> {
     let length = reader.read_bounded(reader.remaining())?;
     Ok(reader.take_string(length)?)
 }

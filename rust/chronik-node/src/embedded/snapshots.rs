@@ -11,15 +11,15 @@ use std::sync::Arc;
 use chronik_wire::types::NodeId;
 
 use super::error::ClusterError;
+use super::node_record::{ClusterContext, NodeRecord, RunState};
 use super::nodes::Nodes;
 use super::options::ClusterOptions;
-use super::record::{Common, NodeRecord, Presence};
 use super::saved_state::{NodeImage, Snapshot, is_portable};
 use super::shards::Shards;
 
 /// In an opened cluster, retention runs only when a test advances the clock, and only with limits that were set
 /// explicitly. `BrokerConfig::ages_from_ms` keeps the age of the file out of those limits.
-const OPENED_DEFAULTS: [(&str, &str); 3] = [
+const OPENED_SNAPSHOT_DEFAULTS: [(&str, &str); 3] = [
     ("log.retention.check.interval.ms", "31536000000"),
     ("log.retention.hours", "2147483647"),
     ("offsets.retention.minutes", "2147483647"),
@@ -32,25 +32,28 @@ impl Snapshot {
     /// The cluster keeps its data in files.
     pub(super) fn take(
         options: &ClusterOptions,
-        common: &Common,
+        context: &ClusterContext,
         nodes: &Nodes,
         shards: &Shards,
     ) -> Result<Snapshot, ClusterError> {
-        stand_still(true, nodes, shards)?;
+        set_all_paused(true, nodes, shards)?;
         let records = nodes.all();
         let images = records.iter().map(|record| {
-            let ran = matches!(*record.presence(), Presence::Running { .. });
-            Ok((record.node(), NodeImage { rack: record.rack.clone(), disk: record.disk.image()?, ran }))
+            let was_running = matches!(*record.run_state(), RunState::Running { .. });
+            Ok((
+                record.node(),
+                NodeImage { rack: record.rack.clone(), disk: record.disk.image()?, was_running },
+            ))
         });
         let images: Result<BTreeMap<_, _>, ClusterError> = images.collect();
-        stand_still(false, nodes, shards)?;
+        set_all_paused(false, nodes, shards)?;
         let mut config = options.config.clone();
         config.retain(|name, _| is_portable(name));
         Ok(Snapshot {
             initial_members: (options.first_node_id, options.nodes),
             next_node_id: nodes.next_id(),
-            wall_ms: common.clock.wall_ms(),
-            unused_producer_id: common.producer_id_base.unused(),
+            wall_ms: context.clock.wall_ms(),
+            next_producer_id: context.producer_id_base.unused(),
             config,
             nodes: images?,
         })
@@ -62,44 +65,48 @@ impl Snapshot {
     }
 
     /// Makes options those of a cluster that goes on from here. Their own configuration wins.
-    pub(super) fn fill_in(&self, options: &mut ClusterOptions) {
+    pub(super) fn apply_to_options(&self, options: &mut ClusterOptions) {
         (options.first_node_id, options.nodes) = self.initial_members;
         options.racks = Some(self.nodes.values().map(|image| image.rack.clone()).collect());
         let saved = self.config.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        for (name, value) in saved.chain(OPENED_DEFAULTS) {
+        for (name, value) in saved.chain(OPENED_SNAPSHOT_DEFAULTS) {
             options.config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
         }
     }
 
     /// # Errors
     /// It is of other nodes than these.
-    pub(super) fn check_nodes(&self, has: &[NodeId]) -> Result<(), ClusterError> {
-        let of: Vec<NodeId> = self.nodes.keys().copied().collect();
-        if of == has {
+    pub(super) fn check_nodes(&self, cluster_nodes: &[NodeId]) -> Result<(), ClusterError> {
+        let snapshot_nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
+        if snapshot_nodes == cluster_nodes {
             return Ok(());
         }
-        Err(ClusterError::ForeignSnapshot { of: listed(&of), has: listed(has) })
+        Err(ClusterError::SnapshotNodesMismatch {
+            snapshot_nodes: format_node_ids(&snapshot_nodes),
+            cluster_nodes: format_node_ids(cluster_nodes),
+        })
     }
 
     /// Puts a node that is down back to it. Whether it ran then.
-    pub(super) fn load(&self, record: &NodeRecord) -> Result<bool, ClusterError> {
+    pub(super) fn restore_node(&self, record: &NodeRecord) -> Result<bool, ClusterError> {
         let Some(image) = self.nodes.get(&record.node()) else { return Ok(false) };
         record.disk.restore(&image.disk)?;
         record.log_info("put back to an earlier state");
-        Ok(image.ran)
+        Ok(image.was_running)
     }
 }
 
 /// Lets every node stand still between two messages, or go on. Nodes that are frozen on request stay so.
-fn stand_still(still: bool, nodes: &Nodes, shards: &Shards) -> Result<(), ClusterError> {
-    let frozen =
-        |record: &&Arc<NodeRecord>| matches!(*record.presence(), Presence::Running { frozen: true, .. });
+fn set_all_paused(paused: bool, nodes: &Nodes, shards: &Shards) -> Result<(), ClusterError> {
+    let is_frozen =
+        |record: &&Arc<NodeRecord>| matches!(*record.run_state(), RunState::Running { frozen: true, .. });
     let records = nodes.all();
-    let kept: Vec<NodeId> = records.iter().filter(frozen).map(|record| record.node()).collect();
-    shards.on_every(move |shard| {
+    let frozen_by_test: Vec<NodeId> = records.iter().filter(is_frozen).map(|record| record.node()).collect();
+    shards.run_on_all(move |shard| {
         let now_ms = shard.clock().now_ms();
-        for hosted in shard.hosted_nodes().into_iter().filter(|hosted| !kept.contains(&hosted.node)) {
-            if still {
+        for hosted in shard.hosted_nodes().into_iter().filter(|hosted| !frozen_by_test.contains(&hosted.node))
+        {
+            if paused {
                 hosted.freeze();
             } else {
                 hosted.thaw(now_ms);
@@ -109,6 +116,6 @@ fn stand_still(still: bool, nodes: &Nodes, shards: &Shards) -> Result<(), Cluste
     })
 }
 
-fn listed(ids: &[NodeId]) -> String {
+fn format_node_ids(ids: &[NodeId]) -> String {
     ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -7,7 +7,7 @@ use std::time::Instant;
 use chronik_broker::{AbortingTransaction, GroupControl, LocalCoordinator};
 use chronik_wire::types::PartitionKey;
 
-use super::error::{ClusterError, timed_out};
+use super::error::{ClusterError, timeout_error};
 use super::quorums::{Quorums, await_call, poll};
 use super::runner::NodeRunner;
 use super::{Cluster, log_cleanup};
@@ -21,24 +21,24 @@ impl Cluster {
     /// # Errors
     /// The work did not finish within [`limits::SETTLE_TIMEOUT`] although no link has a fault. The clock has advanced.
     pub fn advance(&self, by_ms: i64) -> Result<(), ClusterError> {
-        let has_faults = self.links.are_faulty();
+        let has_faults = self.links.has_faults();
         let limit = if has_faults { limits::SETTLE_WITH_FAULTS_TIMEOUT } else { limits::SETTLE_TIMEOUT };
         // A coordinator grants full timeouts when it starts, so one that started after the jump would expire nothing.
         match await_coordinators(&self.runner, Instant::now() + limit) {
             Ok(_) | Err(ClusterError::NoLiveNode) => {}
             Err(error) => return Err(error),
         }
-        self.common.clock.advance(by_ms);
-        let wall_ms = self.common.clock.wall_ms();
+        self.context.clock.advance(by_ms);
+        let wall_ms = self.context.clock.wall_ms();
         // Includes the leaders that are skipped below: what they propose takes effect if they keep their leadership.
-        self.shards.on_every(move |shard| {
+        self.shards.run_on_all(move |shard| {
             for hosted in shard.hosted_nodes() {
                 hosted.run_retention(wall_ms);
             }
         })?;
-        match settle(&self.runner, wall_ms, Instant::now() + limit) {
+        match run_due_work(&self.runner, wall_ms, Instant::now() + limit) {
             Ok(Some(unfinished)) if !has_faults => {
-                Err(timed_out(unfinished, limit, "the clock has advanced; check the node logs"))
+                Err(timeout_error(unfinished, limit, "the clock has advanced; check the node logs"))
             }
             Ok(_) | Err(ClusterError::NoLiveNode) => Ok(()),
             Err(error) => Err(error),
@@ -57,14 +57,14 @@ fn await_coordinators(runner: &NodeRunner, deadline: Instant) -> Result<Option<(
 
 /// Returns the step that had not finished by `deadline`, if any. Transactions come first, because an open transaction
 /// holds back both the expiry of its offsets and compaction.
-fn settle(
+fn run_due_work(
     runner: &NodeRunner,
     wall_ms: i64,
     deadline: Instant,
 ) -> Result<Option<&'static str>, ClusterError> {
-    let image = runner.nodes.image().ok_or(ClusterError::NoLiveNode)?;
+    let image = runner.nodes.latest_image().ok_or(ClusterError::NoLiveNode)?;
     for key in LocalCoordinator::transaction_partitions(&image) {
-        if abort_timed_out(runner, key, deadline)?.is_none() {
+        if await_timeout_aborts(runner, key, deadline)?.is_none() {
             return Ok(Some("the abort of timed-out transactions"));
         }
     }
@@ -77,7 +77,7 @@ fn settle(
 }
 
 /// Waits only for the aborts that the first response lists, so that a producer that keeps aborting does not prolong it.
-fn abort_timed_out(
+fn await_timeout_aborts(
     runner: &NodeRunner,
     key: PartitionKey,
     deadline: Instant,

@@ -10,10 +10,10 @@ use chronik_wire::messages::create_topics::{
 use chronik_wire::messages::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::error::{ClusterError, timed_out};
-use super::nodes::{Nodes, known_leader, states_of};
-use super::record::Presence;
-use super::requests::{kafka_error, request};
+use super::error::{ClusterError, timeout_error};
+use super::node_record::RunState;
+use super::nodes::{Nodes, known_leader, live_states_on_shard};
+use super::requests::{execute_request, kafka_error};
 use super::shards::Shards;
 use crate::launch;
 use crate::limits;
@@ -44,7 +44,7 @@ pub(super) fn create(
         ..CreateTopicsRequest::default()
     };
     let response: CreateTopicsResponse =
-        request(shards, &creation, CREATE_VERSION, "a CreateTopics request")?;
+        execute_request(shards, &creation, CREATE_VERSION, "a CreateTopics request")?;
     let result = response.topics.into_iter().next();
     let (code, message) = result
         .map_or((ErrorCode::UNKNOWN_SERVER_ERROR, None), |result| (result.error_code, result.error_message));
@@ -63,7 +63,7 @@ pub(super) fn delete(shards: &Shards, name: &str) -> Result<(), ClusterError> {
         ..DeleteTopicsRequest::default()
     };
     let response: DeleteTopicsResponse =
-        request(shards, &deletion, DELETE_VERSION, "a DeleteTopics request")?;
+        execute_request(shards, &deletion, DELETE_VERSION, "a DeleteTopics request")?;
     let result = response.responses.into_iter().next();
     let (code, message) = result
         .map_or((ErrorCode::UNKNOWN_SERVER_ERROR, None), |result| (result.error_code, result.error_message));
@@ -81,12 +81,12 @@ pub(super) fn transfer_leader(
     (topic, partition): (&str, i32),
     to: NodeId,
 ) -> Result<(), ClusterError> {
-    match &*nodes.get(to)?.presence() {
-        Presence::Running { frozen: false, .. } => {}
-        Presence::Running { frozen: true, .. } => return Err(ClusterError::Frozen { node: to }),
-        Presence::Down(_) => return Err(ClusterError::NotRunning { node: to }),
+    match &*nodes.get(to)?.run_state() {
+        RunState::Running { frozen: false, .. } => {}
+        RunState::Running { frozen: true, .. } => return Err(ClusterError::Frozen { node: to }),
+        RunState::Down(_) => return Err(ClusterError::NotRunning { node: to }),
     }
-    let (key, replicas) = nodes.partition(topic, partition)?;
+    let (key, replicas) = nodes.find_partition(topic, partition)?;
     if !replicas.contains(&to) {
         let replicas: Vec<String> = replicas.iter().map(ToString::to_string).collect();
         let (topic, replicas) = (topic.to_owned(), replicas.join(", "));
@@ -94,22 +94,27 @@ pub(super) fn transfer_leader(
     }
     let deadline = Instant::now() + limits::ADMIN_TIMEOUT;
     while Instant::now() < deadline {
-        let from = await_leader(shards, nodes, key, &election_of(topic, partition))?;
+        let from = await_leader(shards, nodes, key, &describe_election(topic, partition))?;
         if from != to {
             request_transfer(shards, key, from, to)?;
         }
         // A transfer may be given up, for one when the target lags; then it is asked for again.
-        let moved = shards.find(limits::TRANSFER_RETRY_INTERVAL, move |shard| {
-            let states = states_of(shard);
-            let all = states.iter().all(|state| known_leader(std::slice::from_ref(state), key) == Some(to));
-            all.then_some(())
+        let moved = shards.wait_for(limits::TRANSFER_RETRY_INTERVAL, move |shard| {
+            let states = live_states_on_shard(shard);
+            let all_agree =
+                states.iter().all(|state| known_leader(std::slice::from_ref(state), key) == Some(to));
+            all_agree.then_some(())
         })?;
         if moved.is_some() {
             return Ok(());
         }
     }
     let what = format!("the transfer of partition {partition} of {topic:?} to node {to}");
-    Err(timed_out(&what, limits::ADMIN_TIMEOUT, "check that the node is running, connected and caught up"))
+    Err(timeout_error(
+        &what,
+        limits::ADMIN_TIMEOUT,
+        "check that the node is running, connected and caught up",
+    ))
 }
 
 fn request_transfer(
@@ -129,7 +134,7 @@ fn request_transfer(
 }
 
 /// What is waited for while a partition has no leader.
-pub(super) fn election_of(topic: &str, partition: i32) -> String {
+pub(super) fn describe_election(topic: &str, partition: i32) -> String {
     format!("the election of a leader for partition {partition} of {topic:?}")
 }
 
@@ -140,12 +145,13 @@ pub(super) fn await_leader(
     key: PartitionKey,
     election: &str,
 ) -> Result<NodeId, ClusterError> {
-    if let Some(leader) = known_leader(&nodes.awake(), key) {
+    if let Some(leader) = known_leader(&nodes.live_states(), key) {
         return Ok(leader);
     }
-    let found = shards.find(limits::LEADER_TIMEOUT, move |shard| known_leader(&states_of(shard), key))?;
+    let found = shards
+        .wait_for(limits::LEADER_TIMEOUT, move |shard| known_leader(&live_states_on_shard(shard), key))?;
     found.ok_or_else(|| {
         let hint = "check that a majority of its replicas is running and connected";
-        timed_out(election, limits::LEADER_TIMEOUT, hint)
+        timeout_error(election, limits::LEADER_TIMEOUT, hint)
     })
 }

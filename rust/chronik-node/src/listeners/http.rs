@@ -19,8 +19,8 @@ use crate::client_security::{ClientSecurity, ListenerSecurity, TlsError};
 use crate::limits;
 use crate::network::address::HostPort;
 use crate::network::kafka_listeners::ListenerKind;
-use crate::network::ports::{BoundPort, OpenPort};
-use crate::shard::port::{Event, ShardPort};
+use crate::network::ports::{BoundPort, ListeningPort};
+use crate::shard::port::{ShardEvent, ShardPort};
 use crate::system::clock::Clock;
 use crate::telemetry::stats::NodeCounters;
 use crate::tls::TlsContext;
@@ -59,7 +59,7 @@ impl LocalNode for RunningNode {
 
     fn run(&self, work: BrokerWork) {
         let node = self.state.config.node;
-        self.port.send(Event::Run(Box::new(move |shard| {
+        self.port.send(ShardEvent::Run(Box::new(move |shard| {
             if let Some(hosted) = shard.hosted(node) {
                 hosted.scope.spawn(work(Rc::clone(&hosted.broker)));
             }
@@ -70,7 +70,7 @@ impl LocalNode for RunningNode {
 /// One listener and its thread. Ends, and is waited for, on drop.
 pub(crate) struct HttpListener {
     url: String,
-    end: Option<oneshot::Sender<()>>,
+    shutdown: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -84,19 +84,19 @@ impl HttpListener {
         security: &ClientSecurity,
         nodes: LocalNodes,
     ) -> io::Result<HttpListener> {
-        let security = security.of(&ListenerKind::Ordinary);
+        let security = security.for_listener(&ListenerKind::Ordinary);
         let address =
             HostPort { host: hosts.first().cloned().unwrap_or_default(), port: port.address().port() };
         let url = format!("{}://{address}", if security.tls.is_some() { "https" } else { "http" });
         if !port.address().ip().is_loopback() {
-            warn_of_exposure(&url, offer, &security);
+            warn_if_insecure(&url, offer, &security);
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listeners = {
-            let _inside = runtime.enter();
+            let _runtime_guard = runtime.enter();
             port.listen()?
         };
-        let (end, ended) = oneshot::channel();
+        let (shutdown, shutdown_receiver) = oneshot::channel();
         let work = move || {
             let site = Rc::new(Site::new(offer, hosts, security.sasl.clone(), nodes));
             let tasks = LocalSet::new();
@@ -104,10 +104,10 @@ impl HttpListener {
                 tasks.spawn_local(accept(listener, Rc::clone(&site), Arc::clone(&security)));
             }
             // Nothing is ever sent: the owner's end is the signal.
-            let _ = tasks.block_on(&runtime, ended);
+            let _ = tasks.block_on(&runtime, shutdown_receiver);
         };
         let thread = std::thread::Builder::new().name("chronik-http".to_owned()).spawn(work)?;
-        Ok(HttpListener { url, end: Some(end), thread: Some(thread) })
+        Ok(HttpListener { url, shutdown: Some(shutdown), thread: Some(thread) })
     }
 
     pub(crate) fn url(&self) -> &str {
@@ -117,7 +117,7 @@ impl HttpListener {
 
 impl Drop for HttpListener {
     fn drop(&mut self) {
-        self.end = None;
+        self.shutdown = None;
         if let Some(thread) = self.thread.take() {
             // A request that panics ends its own task only.
             let _ = thread.join();
@@ -125,7 +125,7 @@ impl Drop for HttpListener {
     }
 }
 
-fn warn_of_exposure(url: &str, offer: Offer, security: &ListenerSecurity) {
+fn warn_if_insecure(url: &str, offer: Offer, security: &ListenerSecurity) {
     if security.sasl.is_some() && security.tls.is_none() {
         tracing::warn!(
             "passwords are sent to {url} unencrypted; enable TLS on the Kafka listener, or bind HTTP to \
@@ -138,24 +138,24 @@ fn warn_of_exposure(url: &str, offer: Offer, security: &ListenerSecurity) {
     }
 }
 
-async fn accept(listener: OpenPort, site: Rc<Site>, security: Arc<ListenerSecurity>) {
+async fn accept(listener: ListeningPort, site: Rc<Site>, security: Arc<ListenerSecurity>) {
     let mut open: VecDeque<(Instant, task::JoinHandle<()>)> = VecDeque::new();
     loop {
         let Ok((stream, client)) = listener.accept().await else {
             tokio::time::sleep(limits::ACCEPT_PAUSE).await;
             continue;
         };
-        open.retain(|(_, served)| !served.is_finished());
+        open.retain(|(_, handle)| !handle.is_finished());
         // Clients that say nothing must not keep a health check waiting until the node is taken for dead.
         if open.len() >= limits::HTTP_CONNECTIONS_MAX
-            && let Some((since, mut oldest)) = open.pop_front()
-            && timeout_at(since + limits::HTTP_CONNECTION_TIME_MIN, &mut oldest).await.is_err()
+            && let Some((accepted_at, mut oldest)) = open.pop_front()
+            && timeout_at(accepted_at + limits::HTTP_CONNECTION_TIME_MIN, &mut oldest).await.is_err()
         {
             oldest.abort();
         }
         let (site, security) = (Rc::clone(&site), Arc::clone(&security));
-        let served = task::spawn_local(async move { serve(stream, client, &site, &security).await });
-        open.push_back((Instant::now(), served));
+        let handle = task::spawn_local(async move { serve(stream, client, &site, &security).await });
+        open.push_back((Instant::now(), handle));
     }
 }
 
@@ -164,8 +164,10 @@ async fn serve(mut stream: TcpStream, client: SocketAddr, site: &Site, security:
     let _ = stream.set_nodelay(true);
     let Some(tls) = &security.tls else { return site.serve(&mut stream, client.ip(), None).await };
     match tls.accept(stream).await {
-        Ok((mut stream, certified)) => site.serve(&mut stream, client.ip(), certified).await,
-        Err(error @ (TlsError::Left | TlsError::Slow)) => {
+        Ok((mut stream, certificate_principal)) => {
+            site.serve(&mut stream, client.ip(), certificate_principal).await
+        }
+        Err(error @ (TlsError::Disconnected | TlsError::TimedOut)) => {
             tracing::debug!(%client, %error, "HTTP connection closed")
         }
         Err(error) => tracing::info!(%client, %error, "HTTP connection closed"),

@@ -16,17 +16,17 @@ use tokio::net::TcpStream;
 
 use crate::client_security::{ListenerSecurity, TlsError};
 use crate::limits;
-use crate::network::admission::{Admission, ConnectionPermit};
-use crate::network::connection::{self, Ended, Execution, PerConnectionLimits, Service};
+use crate::network::admission::{ConnectionLimiter, ConnectionPermit};
+use crate::network::connection::{self, DisconnectReason, PerConnectionLimits, RequestFuture, Service};
 use crate::network::kafka_listeners::ListenerKind;
 use crate::network::open_connections::Registration;
-use crate::network::ports::OpenPort;
+use crate::network::ports::ListeningPort;
 use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
-use crate::shard::port::Event;
+use crate::shard::port::ShardEvent;
 use crate::telemetry::stats::IoCounters;
 
-static NEXT_CONNECTION: AtomicU64 = AtomicU64::new(1);
+static NEXT_CONNECTION_ID: AtomicU64 = AtomicU64::new(1);
 
 /// A client that has been let in.
 struct AcceptedClient {
@@ -40,17 +40,18 @@ struct AcceptedClient {
 pub(crate) async fn accept(
     shard: Rc<Shard>,
     node: NodeId,
-    listener: OpenPort,
+    listener: ListeningPort,
     kind: ListenerKind,
-    admission: Arc<Admission>,
+    admission: Arc<ConnectionLimiter>,
 ) {
     let mut warning = RateLimitedWarning::default();
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
-                let permit = admission.admit(node, address.ip(), || settings(&shard, node)).await;
+                let permit = admission.admit(node, address.ip(), || connection_settings(&shard, node)).await;
                 let permit = permit.map_err(|error| error.to_string());
-                let admitted = permit.and_then(|permit| admit(&shard, node, stream, address, &kind, permit));
+                let admitted = permit
+                    .and_then(|permit| dispatch_connection(&shard, node, stream, address, &kind, permit));
                 if let Err(reason) = admitted {
                     if let Some(hosted) = shard.hosted(node) {
                         hosted.counters.io.connections_refused.add(1);
@@ -60,7 +61,7 @@ pub(crate) async fn accept(
                     });
                 }
             }
-            Err(error) if is_about_one_connection(&error) => {}
+            Err(error) if is_per_connection_error(&error) => {}
             Err(error) => {
                 warning.log(
                     |suppressed| tracing::warn!(%error, suppressed, "cannot accept connections; pausing"),
@@ -71,7 +72,7 @@ pub(crate) async fn accept(
     }
 }
 
-fn admit(
+fn dispatch_connection(
     shard: &Rc<Shard>,
     node: NodeId,
     stream: TcpStream,
@@ -79,30 +80,37 @@ fn admit(
     kind: &ListenerKind,
     permit: ConnectionPermit,
 ) -> Result<(), String> {
-    let connection_limits = PerConnectionLimits::from(&settings(shard, node));
+    let connection_limits = PerConnectionLimits::from(&connection_settings(shard, node));
     stream.set_nodelay(true).map_err(|error| error.to_string())?;
     // As in Kafka. Where idle connections are never closed, nothing else ends that of a client that vanished.
     SockRef::from(&stream).set_keepalive(true).map_err(|error| error.to_string())?;
-    let id = NEXT_CONNECTION.fetch_add(1, Ordering::Relaxed);
+    let id = NEXT_CONNECTION_ID.fetch_add(1, Ordering::Relaxed);
     let mut connection = Connection::new(id, address, *kind == ListenerKind::Pinned);
     if let ListenerKind::Named(name) = kind {
         connection.listener = Some(Arc::clone(name));
     }
     let Some(hosted) = shard.hosted(node) else { return Ok(()) };
-    let security = hosted.security.of(kind);
+    let security = hosted.security.for_listener(kind);
     connection.pinned |= security.is_pinned;
-    let port = shard.deal();
+    let port = shard.next_connection_port();
     if Arc::ptr_eq(&port, shard.port()) {
-        host(&hosted, stream, connection, security, permit, connection_limits);
+        spawn_connection(&hosted, stream, connection, security, permit, connection_limits);
         return Ok(());
     }
     let stream = stream.into_std().map_err(|error| error.to_string())?;
     let client = AcceptedClient { stream, connection, security, permit };
-    port.send(Event::Run(Box::new(move |shard| {
+    port.send(ShardEvent::Run(Box::new(move |shard| {
         let Some(hosted) = shard.hosted(node) else { return };
         match TcpStream::from_std(client.stream) {
             Ok(stream) => {
-                host(&hosted, stream, client.connection, client.security, client.permit, connection_limits);
+                spawn_connection(
+                    &hosted,
+                    stream,
+                    client.connection,
+                    client.security,
+                    client.permit,
+                    connection_limits,
+                );
             }
             Err(error) => tracing::warn!(%error, "cannot hand a connection over to its shard"),
         }
@@ -111,12 +119,12 @@ fn admit(
 }
 
 /// What a node lets clients do with their connections, at this moment.
-fn settings(shard: &Shard, node: NodeId) -> ConnectionSettings {
+fn connection_settings(shard: &Shard, node: NodeId) -> ConnectionSettings {
     shard.hosted(node).map(|hosted| hosted.state.settings().connections).unwrap_or_default()
 }
 
 /// Serves a client on this shard.
-fn host(
+fn spawn_connection(
     hosted: &Rc<HostedNode>,
     stream: TcpStream,
     connection: Connection,
@@ -127,34 +135,36 @@ fn host(
     let counters = Arc::clone(&hosted.counters.io);
     let budget = Rc::clone(&hosted.budget);
     counters.connections_accepted.add(1);
-    let open = OpenConnection::new(Arc::clone(&counters));
+    let open = OpenConnectionGuard::new(Arc::clone(&counters));
     let (broker, client) = (Rc::clone(&hosted.broker), connection.peer);
     let id = connection.id;
     let serve = move |registration: Registration| async move {
-        let _held = (open, permit);
-        let service = |certified: Option<&str>| BrokerService {
+        let _guards = (open, permit);
+        let service = |certificate_principal: Option<&str>| BrokerService {
             broker,
-            connection: Rc::new(security.connection(connection, certified)),
+            connection: Rc::new(security.configure_connection(connection, certificate_principal)),
             registration: &registration,
         };
         let mut stream = stream;
-        let ended = match &security.tls {
+        let end_reason = match &security.tls {
             None => connection::serve(&mut stream, service(None), counters, budget, connection_limits).await,
             Some(tls) => match tls.accept(stream).await {
-                Ok((mut stream, certified)) => {
-                    let service = service(certified.as_deref());
-                    let ended =
+                Ok((mut stream, certificate_principal)) => {
+                    let service = service(certificate_principal.as_deref());
+                    let end_reason =
                         connection::serve(&mut stream, service, counters, budget, connection_limits).await;
                     // A client that is not told takes the end for an attack.
-                    let _ = tokio::time::timeout(limits::FAREWELL_TIMEOUT, stream.shutdown()).await;
-                    ended
+                    let _ = tokio::time::timeout(limits::TLS_SHUTDOWN_TIMEOUT, stream.shutdown()).await;
+                    end_reason
                 }
-                Err(error @ TlsError::Left) => return tracing::debug!(%client, %error, "connection closed"),
+                Err(error @ TlsError::Disconnected) => {
+                    return tracing::debug!(%client, %error, "connection closed");
+                }
                 Err(error) => return tracing::info!(%client, %error, "connection closed"),
             },
         };
-        match ended {
-            Ended::ByClient | Ended::Idle => {}
+        match end_reason {
+            DisconnectReason::ByClient | DisconnectReason::Idle => {}
             reason => tracing::info!(%client, %reason, "connection closed"),
         }
     };
@@ -162,16 +172,16 @@ fn host(
 }
 
 /// Counts a connection for as long as it is open.
-struct OpenConnection(Arc<IoCounters>);
+struct OpenConnectionGuard(Arc<IoCounters>);
 
-impl OpenConnection {
-    fn new(counters: Arc<IoCounters>) -> OpenConnection {
+impl OpenConnectionGuard {
+    fn new(counters: Arc<IoCounters>) -> OpenConnectionGuard {
         counters.connections_open.add(1);
-        OpenConnection(counters)
+        OpenConnectionGuard(counters)
     }
 }
 
-impl Drop for OpenConnection {
+impl Drop for OpenConnectionGuard {
     fn drop(&mut self) {
         self.0.connections_open.subtract(1);
     }
@@ -185,23 +195,23 @@ struct BrokerService<'a> {
 }
 
 impl Service for BrokerService<'_> {
-    fn class(&self, frame: &Bytes) -> RequestClass {
+    fn request_class(&self, frame: &Bytes) -> RequestClass {
         Broker::request_class(frame)
     }
 
-    fn is_logged_in(&self) -> bool {
-        self.connection.is_logged_in()
+    fn is_authenticated(&self) -> bool {
+        self.connection.is_authenticated()
     }
 
-    fn execute(&self, frame: Bytes) -> Execution {
-        self.registration.identify(&frame);
+    fn execute(&self, frame: Bytes) -> RequestFuture {
+        self.registration.record_client_id(&frame);
         let (broker, connection) = (Rc::clone(&self.broker), Rc::clone(&self.connection));
         Box::pin(async move { broker.handle(&connection, frame).await })
     }
 }
 
 /// An error that concerns the client at the head of the queue only; the next one may be fine.
-fn is_about_one_connection(error: &io::Error) -> bool {
+fn is_per_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind;
     matches!(
         error.kind(),
@@ -220,13 +230,13 @@ struct RateLimitedWarning {
 }
 
 impl RateLimitedWarning {
-    fn log(&mut self, line: impl FnOnce(u64)) {
+    fn log(&mut self, write_line: impl FnOnce(u64)) {
         let now = tokio::time::Instant::now();
-        if self.last.is_some_and(|last| now.duration_since(last) < limits::COMPLAINT_INTERVAL) {
+        if self.last.is_some_and(|last| now.duration_since(last) < limits::ACCEPT_WARNING_INTERVAL) {
             self.suppressed += 1;
             return;
         }
-        line(std::mem::take(&mut self.suppressed));
+        write_line(std::mem::take(&mut self.suppressed));
         self.last = Some(now);
     }
 }

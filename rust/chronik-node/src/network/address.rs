@@ -30,7 +30,7 @@ pub enum AddressError {
     BadPort(String),
     /// An IPv6 address that leaves open where the port begins.
     #[error("\"{0}\" has too many colons; put an IPv6 address in brackets, as in [::1]:9092")]
-    Brackets(String),
+    BadBrackets(String),
     /// A protocol that has to be asked for elsewhere.
     #[error(
         "\"{0}\" specifies a protocol other than PLAINTEXT; use host:port here, and configure other \
@@ -65,11 +65,11 @@ impl HostPort {
     pub fn collides_with(&self, other: &HostPort) -> bool {
         self.port != 0
             && self.port == other.port
-            && (self.is_unspecified() || other.is_unspecified() || self.comparable() == other.comparable())
+            && (self.is_unspecified() || other.is_unspecified() || self.normalized() == other.normalized())
     }
 
     /// The form in which two spellings of one address are equal.
-    pub fn comparable(&self) -> (String, u16) {
+    pub fn normalized(&self) -> (String, u16) {
         (listen_host(&self.host).to_lowercase(), self.port)
     }
 }
@@ -86,16 +86,16 @@ impl fmt::Display for HostPort {
 
 /// A host with or without a port: `node1`, `node1:9092`, `::1`, `[::1]`, `[::1]:9092`.
 pub fn split(text: &str) -> Result<(String, Option<u16>), AddressError> {
-    let text = without_protocol(text.trim())?;
+    let text = strip_protocol(text.trim())?;
     if text.parse::<Ipv6Addr>().is_ok() {
         return Ok((text.to_owned(), None));
     }
     let (host, port) = match text.strip_prefix('[') {
         Some(rest) => {
             let (host, after) =
-                rest.split_once(']').ok_or_else(|| AddressError::Brackets(text.to_owned()))?;
+                rest.split_once(']').ok_or_else(|| AddressError::BadBrackets(text.to_owned()))?;
             if host.parse::<Ipv6Addr>().is_err() {
-                return Err(AddressError::Brackets(text.to_owned()));
+                return Err(AddressError::BadBrackets(text.to_owned()));
             }
             match after.strip_prefix(':') {
                 Some(port) => (host, Some(port)),
@@ -103,7 +103,7 @@ pub fn split(text: &str) -> Result<(String, Option<u16>), AddressError> {
                 None => return Err(AddressError::BadPort(text.to_owned())),
             }
         }
-        None if text.matches(':').count() > 1 => return Err(AddressError::Brackets(text.to_owned())),
+        None if text.matches(':').count() > 1 => return Err(AddressError::BadBrackets(text.to_owned())),
         None => match text.split_once(':') {
             Some((host, port)) => (host, Some(port)),
             None => (text, None),
@@ -112,7 +112,7 @@ pub fn split(text: &str) -> Result<(String, Option<u16>), AddressError> {
     if host.is_empty() {
         return Err(AddressError::NoHost(text.to_owned()));
     }
-    if host.contains(|letter: char| !letter.is_alphanumeric() && !".-_:".contains(letter)) {
+    if host.contains(|character: char| !character.is_alphanumeric() && !".-_:".contains(character)) {
         return Err(AddressError::BadHost(text.to_owned()));
     }
     let port = match port {
@@ -124,7 +124,7 @@ pub fn split(text: &str) -> Result<(String, Option<u16>), AddressError> {
 }
 
 /// Kafka's own configuration writes a listener as `PLAINTEXT://host:port`.
-fn without_protocol(text: &str) -> Result<&str, AddressError> {
+fn strip_protocol(text: &str) -> Result<&str, AddressError> {
     match text.split_once("://") {
         Some((protocol, address)) if protocol.eq_ignore_ascii_case("PLAINTEXT") => Ok(address),
         Some(_) => Err(AddressError::Protocol(text.to_owned())),
@@ -134,7 +134,7 @@ fn without_protocol(text: &str) -> Result<&str, AddressError> {
 
 /// Splits a list element at its colons, leaving a bracketed IPv6 host whole: `[::1]:9092:5001` gives three parts.
 pub fn split_parts(text: &str) -> Vec<&str> {
-    let text = without_protocol(text.trim()).unwrap_or(text);
+    let text = strip_protocol(text.trim()).unwrap_or(text);
     match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, after)) => {
             let mut parts = vec![host];
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn the_three_spellings_parse_and_print_back() {
+    fn host_name_ipv4_and_ipv6_addresses_round_trip() {
         for (text, host, port) in [
             ("localhost:9092", "localhost", 9092),
             ("10.0.0.1:0", "10.0.0.1", 0),
@@ -185,15 +185,15 @@ mod tests {
     }
 
     #[test]
-    fn each_malformed_address_has_its_own_reason() {
+    fn malformed_addresses_return_specific_errors() {
         let reason = |text: &str| HostPort::parse(text).unwrap_err();
         assert_eq!(reason("node1"), AddressError::NoPort("node1".into()));
         assert_eq!(reason("node1:"), AddressError::NoPort("node1:".into()));
         assert_eq!(reason(":9092"), AddressError::NoHost(":9092".into()));
         assert_eq!(reason("node1:65536"), AddressError::BadPort("node1:65536".into()));
         assert_eq!(reason("node1:kafka"), AddressError::BadPort("node1:kafka".into()));
-        assert_eq!(reason("::1:9092:x"), AddressError::Brackets("::1:9092:x".into()));
-        assert_eq!(reason("[node1]:9092"), AddressError::Brackets("[node1]:9092".into()));
+        assert_eq!(reason("::1:9092:x"), AddressError::BadBrackets("::1:9092:x".into()));
+        assert_eq!(reason("[node1]:9092"), AddressError::BadBrackets("[node1]:9092".into()));
         assert_eq!(reason("[::1]9092"), AddressError::BadPort("[::1]9092".into()));
         assert_eq!(reason("PLAINTEXT://node1"), AddressError::NoPort("PLAINTEXT://node1".into()));
         assert_eq!(reason("SSL://node1:9092"), AddressError::Protocol("SSL://node1:9092".into()));
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn collisions_see_through_spellings_and_wildcards() {
+    fn collision_check_handles_localhost_and_wildcard_addresses() {
         assert!(address("localhost", 9092).collides_with(&address("127.0.0.1", 9092)));
         assert!(address("0.0.0.0", 9092).collides_with(&address("10.0.0.1", 9092)));
         assert!(!address("10.0.0.2", 9092).collides_with(&address("10.0.0.1", 9092)));

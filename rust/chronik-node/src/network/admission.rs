@@ -18,24 +18,24 @@ static PROCESS_CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
 
 /// Where the clients of a node run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Clients {
+pub(crate) enum ClientLocation {
     /// In processes of their own.
-    Elsewhere,
+    OtherProcesses,
     /// Mostly in this very process.
-    InThisProcess,
+    ThisProcess,
 }
 
 /// The client connections of the nodes that one process starts together.
 #[derive(Debug)]
-pub(crate) struct Admission {
+pub(crate) struct ConnectionLimiter {
     process_max: usize,
-    clients: Mutex<HashMap<NodeId, ClientsOfNode>>,
+    clients: Mutex<HashMap<NodeId, NodeConnectionCounts>>,
     /// Rung when a client leaves.
     freed: Notify,
 }
 
 #[derive(Debug, Default)]
-struct ClientsOfNode {
+struct NodeConnectionCounts {
     open: usize,
     per_address: HashMap<IpAddr, usize>,
 }
@@ -60,31 +60,31 @@ pub(crate) enum ConnectionLimitError {
 /// A connection's place. Given back on drop.
 #[derive(Debug)]
 pub(crate) struct ConnectionPermit {
-    admission: Arc<Admission>,
+    admission: Arc<ConnectionLimiter>,
     node: NodeId,
     address: IpAddr,
 }
 
-impl Admission {
-    /// Room for as many connections as the descriptors of this process allow, beside the logs' if they are `in_files`.
+impl ConnectionLimiter {
+    /// Room for as many connections as the descriptors of this process allow, beside the logs' if they are `has_log_files`.
     /// In a test process the clients live there too and need as many descriptors again.
-    pub(crate) fn new(clients: Clients, in_files: bool) -> Arc<Admission> {
+    pub(crate) fn new(clients: ClientLocation, has_log_files: bool) -> Arc<ConnectionLimiter> {
         let descriptors = descriptors::raise_limit(match clients {
-            Clients::Elsewhere => u64::MAX,
-            Clients::InThisProcess => descriptors::SELECTABLE,
+            ClientLocation::OtherProcesses => u64::MAX,
+            ClientLocation::ThisProcess => descriptors::SELECT_DESCRIPTORS_MAX,
         });
         let descriptors = usize::try_from(descriptors).unwrap_or(usize::MAX);
-        let of_logs = if in_files { descriptors / limits::DESCRIPTORS_PER_LOG_FILE } else { 0 };
-        if in_files {
-            chronik_log::disk::limit_open_files(of_logs);
+        let log_descriptors = if has_log_files { descriptors / limits::LOG_DESCRIPTORS_DIVISOR } else { 0 };
+        if has_log_files {
+            chronik_log::disk::limit_open_files(log_descriptors);
         }
-        let spare = (descriptors - of_logs).saturating_sub(limits::DESCRIPTORS_RESERVED);
-        let spare = if clients == Clients::InThisProcess { spare / 2 } else { spare };
-        Admission::with_process_max(limits::CONNECTIONS_MAX.min(spare))
+        let spare = (descriptors - log_descriptors).saturating_sub(limits::DESCRIPTORS_RESERVED);
+        let spare = if clients == ClientLocation::ThisProcess { spare / 2 } else { spare };
+        ConnectionLimiter::with_process_max(limits::CONNECTIONS_MAX.min(spare))
     }
 
-    fn with_process_max(process_max: usize) -> Arc<Admission> {
-        Arc::new(Admission { process_max, clients: Mutex::default(), freed: Notify::new() })
+    fn with_process_max(process_max: usize) -> Arc<ConnectionLimiter> {
+        Arc::new(ConnectionLimiter { process_max, clients: Mutex::default(), freed: Notify::new() })
     }
 
     /// A place for a client. Waits as long as the node has as many connections as it may: whoever comes then is served
@@ -100,7 +100,7 @@ impl Admission {
             if let Some(permit) = self.try_admit(node, address, &settings()) {
                 return permit;
             }
-            let _ = tokio::time::timeout(limits::ADMISSION_RECHECK, freed).await;
+            let _ = tokio::time::timeout(limits::ADMISSION_RECHECK_INTERVAL, freed).await;
         }
     }
 
@@ -116,9 +116,9 @@ impl Admission {
         if clients.open >= settings.most {
             return None;
         }
-        let from_there = clients.per_address.get(&address).copied().unwrap_or(0);
+        let address_count = clients.per_address.get(&address).copied().unwrap_or(0);
         let max = settings.most_from(address);
-        if from_there >= max {
+        if address_count >= max {
             return Some(Err(ConnectionLimitError::Address { max }));
         }
         if PROCESS_CONNECTIONS.fetch_add(1, Ordering::Relaxed) >= self.process_max {
@@ -126,7 +126,7 @@ impl Admission {
             return Some(Err(ConnectionLimitError::Process { max: self.process_max }));
         }
         clients.open += 1;
-        clients.per_address.insert(address, from_there + 1);
+        clients.per_address.insert(address, address_count + 1);
         Some(Ok(ConnectionPermit { admission: Arc::clone(self), node, address }))
     }
 }
@@ -153,60 +153,60 @@ mod tests {
     use std::collections::BTreeMap;
     use std::net::Ipv4Addr;
 
-    const HERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2));
-    const THERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
-    const ONE: NodeId = NodeId(1);
-    const TWO: NodeId = NodeId(2);
+    const CLIENT_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2));
+    const OVERRIDDEN_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
+    const NODE_1: NodeId = NodeId(1);
+    const NODE_2: NodeId = NodeId(2);
 
     fn settings(most: usize, most_per_address: usize) -> ConnectionSettings {
-        let most_of = BTreeMap::from([(THERE.to_string(), 1)]);
+        let most_of = BTreeMap::from([(OVERRIDDEN_IP.to_string(), 1)]);
         ConnectionSettings { most, most_per_address, most_of, idle_max_ms: None, request_bytes_max: 0 }
     }
 
     #[test]
-    fn an_address_has_its_limit_at_each_node_and_gives_back() {
-        let admission = Admission::with_process_max(usize::MAX);
+    fn per_ip_limit_applies_per_node_and_is_released_on_drop() {
+        let admission = ConnectionLimiter::with_process_max(usize::MAX);
         let settings = settings(usize::MAX, 3);
         let permits: Vec<ConnectionPermit> =
-            (0..3).map(|_| admission.try_admit(ONE, HERE, &settings).unwrap().unwrap()).collect();
+            (0..3).map(|_| admission.try_admit(NODE_1, CLIENT_IP, &settings).unwrap().unwrap()).collect();
         assert_eq!(
-            admission.try_admit(ONE, HERE, &settings).unwrap().unwrap_err(),
+            admission.try_admit(NODE_1, CLIENT_IP, &settings).unwrap().unwrap_err(),
             ConnectionLimitError::Address { max: 3 }
         );
-        assert!(admission.try_admit(TWO, HERE, &settings).unwrap().is_ok());
-        let other = admission.try_admit(ONE, THERE, &settings).unwrap().unwrap();
+        assert!(admission.try_admit(NODE_2, CLIENT_IP, &settings).unwrap().is_ok());
+        let other = admission.try_admit(NODE_1, OVERRIDDEN_IP, &settings).unwrap().unwrap();
         assert_eq!(
-            admission.try_admit(ONE, THERE, &settings).unwrap().unwrap_err(),
+            admission.try_admit(NODE_1, OVERRIDDEN_IP, &settings).unwrap().unwrap_err(),
             ConnectionLimitError::Address { max: 1 }
         );
         drop((permits, other));
-        assert!(admission.try_admit(ONE, HERE, &settings).unwrap().is_ok());
-        assert!(admission.clients.lock()[&ONE].per_address.is_empty());
+        assert!(admission.try_admit(NODE_1, CLIENT_IP, &settings).unwrap().is_ok());
+        assert!(admission.clients.lock()[&NODE_1].per_address.is_empty());
     }
 
     #[test]
-    fn a_process_without_room_refuses_everybody() {
-        let admission = Admission::with_process_max(0);
-        let error = admission.try_admit(ONE, HERE, &settings(9, 9)).unwrap().unwrap_err();
+    fn connection_is_rejected_at_the_process_limit() {
+        let admission = ConnectionLimiter::with_process_max(0);
+        let error = admission.try_admit(NODE_1, CLIENT_IP, &settings(9, 9)).unwrap().unwrap_err();
         assert_eq!(error, ConnectionLimitError::Process { max: 0 });
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_full_node_lets_the_next_one_in_when_one_leaves_or_the_setting_grows() {
-        let admission = Admission::with_process_max(usize::MAX);
-        let permit = admission.try_admit(ONE, HERE, &settings(1, 9)).unwrap().unwrap();
-        let full = admission.admit(ONE, HERE, || settings(1, 9));
-        let waited = tokio::time::timeout(10 * limits::ADMISSION_RECHECK, full).await;
+    async fn full_node_admits_client_after_disconnect_or_limit_increase() {
+        let admission = ConnectionLimiter::with_process_max(usize::MAX);
+        let permit = admission.try_admit(NODE_1, CLIENT_IP, &settings(1, 9)).unwrap().unwrap();
+        let full = admission.admit(NODE_1, CLIENT_IP, || settings(1, 9));
+        let waited = tokio::time::timeout(10 * limits::ADMISSION_RECHECK_INTERVAL, full).await;
         assert!(waited.is_err());
-        drop(admission.admit(ONE, HERE, || settings(2, 9)).await.unwrap());
+        drop(admission.admit(NODE_1, CLIENT_IP, || settings(2, 9)).await.unwrap());
         let freed = async { drop(permit) };
         let wait = || {
             tokio::time::timeout(
-                10 * limits::ADMISSION_RECHECK,
-                admission.admit(ONE, HERE, || settings(1, 9)),
+                10 * limits::ADMISSION_RECHECK_INTERVAL,
+                admission.admit(NODE_1, CLIENT_IP, || settings(1, 9)),
             )
         };
-        let (one, other, ()) = tokio::join!(wait(), wait(), freed);
-        assert!(one.is_ok() != other.is_ok(), "one place for two");
+        let (first, second, ()) = tokio::join!(wait(), wait(), freed);
+        assert!(first.is_ok() != second.is_ok(), "one place for two");
     }
 }

@@ -47,8 +47,8 @@ pub struct KafkaListener {
 pub fn kafka_listeners(config: &BTreeMap<String, String>) -> Result<Vec<KafkaListener>, String> {
     let mut advertised = advertised_listeners(config)?;
     let mut listeners = Vec::new();
-    let mut pinned = names(config, "chronik.pinned.listeners");
-    for Entry { name, host, port } in entries(config, "listeners")? {
+    let mut pinned = listener_names(config, "chronik.pinned.listeners");
+    for ListenerEntry { name, host, port } in parse_entries(config, "listeners")? {
         let protocol = protocol_of(config, &name)?;
         let index = advertised.iter().position(|(other, _)| *other == name);
         let advertised = index.map(|index| advertised.remove(index).1);
@@ -84,15 +84,17 @@ pub fn kafka_listeners(config: &BTreeMap<String, String>) -> Result<Vec<KafkaLis
 /// How a listener talks, by `listener.security.protocol.map` or by its name.
 fn protocol_of(config: &BTreeMap<String, String>, name: &str) -> Result<SecurityProtocol, String> {
     const MAP: &str = "listener.security.protocol.map";
-    let of_controllers = controllers(config);
-    let own = format!("listener.name.{}.", name.to_lowercase());
-    let secures = |key: &String| {
+    let controller_names = controller_listener_names(config);
+    let listener_prefix = format!("listener.name.{}.", name.to_lowercase());
+    let is_security_setting = |key: &String| {
         key == "ssl.keystore.location"
-            || key.strip_prefix(&own).is_some_and(|key| key.contains("ssl.") || key.contains("sasl."))
+            || key
+                .strip_prefix(&listener_prefix)
+                .is_some_and(|key| key.contains("ssl.") || key.contains("sasl."))
     };
-    let mut is_all_clear = !config.keys().any(secures);
+    let mut is_all_plaintext = !config.keys().any(is_security_setting);
     for (listener, protocol) in
-        parts(config.get(MAP).map_or("", String::as_str)).filter_map(|part| part.split_once(':'))
+        split_list(config.get(MAP).map_or("", String::as_str)).filter_map(|part| part.split_once(':'))
     {
         let (listener, protocol) = (listener.trim().to_uppercase(), protocol.trim());
         let known = SecurityProtocol::from_name(protocol);
@@ -104,12 +106,13 @@ fn protocol_of(config: &BTreeMap<String, String>, name: &str) -> Result<Security
                 )
             });
         }
-        is_all_clear &= known == Some(SecurityProtocol::Plaintext) || of_controllers.contains(&listener);
+        is_all_plaintext &=
+            known == Some(SecurityProtocol::Plaintext) || controller_names.contains(&listener);
     }
     match SecurityProtocol::from_name(name) {
         Some(protocol) => Ok(protocol),
         // A name of its own has talked in the clear since before there was another way.
-        None if is_all_clear => Ok(SecurityProtocol::Plaintext),
+        None if is_all_plaintext => Ok(SecurityProtocol::Plaintext),
         // It may be a misspelt name of one that is to ask for a login.
         None => Err(format!(
             "{MAP}: no security protocol is defined for listener {name}; add {name}:PLAINTEXT or \
@@ -119,19 +122,19 @@ fn protocol_of(config: &BTreeMap<String, String>, name: &str) -> Result<Security
 }
 
 /// The names of listeners that only Kafka's controllers have.
-pub(crate) fn controllers(config: &BTreeMap<String, String>) -> BTreeSet<String> {
-    names(config, "controller.listener.names")
+pub(crate) fn controller_listener_names(config: &BTreeMap<String, String>) -> BTreeSet<String> {
+    listener_names(config, "controller.listener.names")
 }
 
-fn names(config: &BTreeMap<String, String>, key: &str) -> BTreeSet<String> {
-    parts(config.get(key).map_or("", String::as_str)).map(str::to_uppercase).collect()
+fn listener_names(config: &BTreeMap<String, String>, key: &str) -> BTreeSet<String> {
+    split_list(config.get(key).map_or("", String::as_str)).map(str::to_uppercase).collect()
 }
 
 /// What `advertised.listeners` says of a node whose `listeners` are not set.
 ///
 /// # Errors
 /// It is no list of listeners.
-pub fn advertised_alone(config: &BTreeMap<String, String>) -> Result<Option<HostPort>, String> {
+pub fn advertised_without_listeners(config: &BTreeMap<String, String>) -> Result<Option<HostPort>, String> {
     if config.contains_key("listeners") {
         return Ok(None);
     }
@@ -145,7 +148,7 @@ pub(crate) fn is_unroutable(host: &str) -> bool {
 
 /// What clients are told, by listener; port 0 where none is named.
 fn advertised_listeners(config: &BTreeMap<String, String>) -> Result<Vec<(String, HostPort)>, String> {
-    let to_advertised = |Entry { name, host, port }: Entry| {
+    let to_advertised = |ListenerEntry { name, host, port }: ListenerEntry| {
         if is_unroutable(&host) {
             return Err(format!(
                 "advertised.listeners: {name}://{host} is not a routable address; use a host that clients \
@@ -154,45 +157,45 @@ fn advertised_listeners(config: &BTreeMap<String, String>) -> Result<Vec<(String
         }
         Ok((name, HostPort { host, port: port.unwrap_or(0) }))
     };
-    entries(config, "advertised.listeners")?.into_iter().map(to_advertised).collect()
+    parse_entries(config, "advertised.listeners")?.into_iter().map(to_advertised).collect()
 }
 
-fn parts(list: &str) -> impl Iterator<Item = &str> {
+fn split_list(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|part| !part.is_empty())
 }
 
 /// `NAME://host:port`.
-struct Entry {
+struct ListenerEntry {
     name: String,
     host: String,
     port: Option<u16>,
 }
 
 /// The parts of a list, without the listeners of Kafka's controllers: nodes of chronik talk through others.
-fn entries(config: &BTreeMap<String, String>, key: &str) -> Result<Vec<Entry>, String> {
-    let of_controllers = controllers(config);
+fn parse_entries(config: &BTreeMap<String, String>, key: &str) -> Result<Vec<ListenerEntry>, String> {
+    let controller_names = controller_listener_names(config);
     let mut names = BTreeSet::new();
     let mut entries = Vec::new();
-    for part in parts(config.get(key).map_or("", String::as_str)) {
-        let wrong = |what: &str| format!("{key}: {part:?} {what}; expected NAME://host:port");
-        let (name, address) = part.split_once("://").ok_or_else(|| wrong("has no name"))?;
+    for part in split_list(config.get(key).map_or("", String::as_str)) {
+        let invalid = |what: &str| format!("{key}: {part:?} {what}; expected NAME://host:port");
+        let (name, address) = part.split_once("://").ok_or_else(|| invalid("has no name"))?;
         let (host, port) = match address.rsplit_once(':') {
             Some((host, port)) if !port.contains(']') => {
-                (host, Some(port.parse().map_err(|_| wrong("has an invalid port"))?))
+                (host, Some(port.parse().map_err(|_| invalid("has an invalid port"))?))
             }
             _ => (address, None),
         };
         let host = host.trim_start_matches('[').trim_end_matches(']');
         if name.is_empty() || host.contains(['/', ' ']) {
-            return Err(wrong("is not a valid address"));
+            return Err(invalid("is not a valid address"));
         }
         // As in Kafka, so that a map or a prefix in other letters is about the same listener.
         let name = name.to_uppercase();
         if !names.insert(name.clone()) {
             return Err(format!("{key}: {name} is listed twice; give each listener a unique name"));
         }
-        if !of_controllers.contains(&name) {
-            entries.push(Entry { name, host: host.to_owned(), port });
+        if !controller_names.contains(&name) {
+            entries.push(ListenerEntry { name, host: host.to_owned(), port });
         }
     }
     Ok(entries)
@@ -211,30 +214,33 @@ mod tests {
     }
 
     #[test]
-    fn each_listener_has_what_its_clients_are_told() {
+    fn listeners_are_paired_with_their_advertised_addresses() {
         let both = config(&[
             ("listeners", "PLAINTEXT://:9092, HOST://[::1]:29092"),
             ("advertised.listeners", "HOST://localhost:29092,PLAINTEXT://kafka"),
         ]);
         let found = kafka_listeners(&both).unwrap();
-        let shown: Vec<_> = found.iter().map(|one| (one.name.as_str(), &one.bind, &one.advertised)).collect();
+        let actual: Vec<_> = found
+            .iter()
+            .map(|listener| (listener.name.as_str(), &listener.bind, &listener.advertised))
+            .collect();
         let expected = [
             ("PLAINTEXT", &address("0.0.0.0", 9092), &Some(address("kafka", 0))),
             ("HOST", &address("::1", 29_092), &Some(address("localhost", 29_092))),
         ];
-        assert_eq!(shown, expected);
-        assert_eq!(advertised_alone(&both), Ok(None));
+        assert_eq!(actual, expected);
+        assert_eq!(advertised_without_listeners(&both), Ok(None));
     }
 
     #[test]
-    fn advertised_alone_is_about_the_listener_that_is_there() {
+    fn advertised_address_without_listeners_applies_to_default_listener() {
         let alone = config(&[("advertised.listeners", "PLAINTEXT://kafka:9092")]);
         assert_eq!(kafka_listeners(&alone), Ok(Vec::new()));
-        assert_eq!(advertised_alone(&alone), Ok(Some(address("kafka", 9092))));
+        assert_eq!(advertised_without_listeners(&alone), Ok(Some(address("kafka", 9092))));
     }
 
     #[test]
-    fn the_listener_of_controllers_is_left_out() {
+    fn controller_listeners_are_ignored() {
         let usual = config(&[
             ("listeners", "CONTROLLER://:9093,PLAINTEXT://:9092"),
             ("controller.listener.names", "CONTROLLER"),
@@ -242,11 +248,11 @@ mod tests {
             ("advertised.listeners", "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093"),
         ]);
         let found = kafka_listeners(&usual).unwrap();
-        assert_eq!(found.iter().map(|one| one.name.as_str()).collect::<Vec<_>>(), ["PLAINTEXT"]);
+        assert_eq!(found.iter().map(|listener| listener.name.as_str()).collect::<Vec<_>>(), ["PLAINTEXT"]);
     }
 
     #[test]
-    fn a_listener_that_is_to_ask_for_a_login_never_opens_without() {
+    fn secured_listener_never_falls_back_to_plaintext() {
         let protocol = |listeners: &str, map: &str| {
             let config = config(&[("listeners", listeners), ("listener.security.protocol.map", map)]);
             kafka_listeners(&config).map(|found| found[0].protocol)
@@ -263,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_say_what_to_write() {
+    fn invalid_listener_settings_return_descriptive_errors() {
         for (listeners, advertised, expected) in [
             ("kafka:9092", "", "expected NAME://host:port"),
             ("A://x:many", "", "has an invalid port"),

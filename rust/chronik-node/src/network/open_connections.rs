@@ -14,13 +14,13 @@ use tokio::task::AbortHandle;
 
 /// The open connections by id. Admission bounds their number.
 pub(crate) struct OpenConnections {
-    open: RefCell<BTreeMap<u64, Rc<Entry>>>,
+    open: RefCell<BTreeMap<u64, Rc<ConnectionEntry>>>,
     closed: Notify,
     interceptions: Arc<Interceptions>,
 }
 
 #[derive(Default)]
-struct Entry {
+struct ConnectionEntry {
     /// From the first request with a readable header.
     client_id: OnceCell<Option<String>>,
     task: OnceCell<AbortHandle>,
@@ -30,7 +30,7 @@ struct Entry {
 pub(crate) struct Registration {
     connections: Rc<OpenConnections>,
     id: u64,
-    entry: Rc<Entry>,
+    entry: Rc<ConnectionEntry>,
 }
 
 impl OpenConnections {
@@ -41,7 +41,7 @@ impl OpenConnections {
 
     /// Lists a connection. `spawn` starts the task that serves it.
     pub(crate) fn add(self: &Rc<Self>, id: u64, spawn: impl FnOnce(Registration) -> AbortHandle) {
-        let entry = Rc::<Entry>::default();
+        let entry = Rc::<ConnectionEntry>::default();
         self.open.borrow_mut().insert(id, Rc::clone(&entry));
         let task = spawn(Registration { connections: Rc::clone(self), id, entry: Rc::clone(&entry) });
         entry.task.get_or_init(|| task);
@@ -76,7 +76,7 @@ impl OpenConnections {
 
 impl Registration {
     /// Learns the client id of the connection from a request, unless it is already known.
-    pub(crate) fn identify(&self, frame: &Bytes) {
+    pub(crate) fn record_client_id(&self, frame: &Bytes) {
         if self.entry.client_id.get().is_some() {
             return;
         }

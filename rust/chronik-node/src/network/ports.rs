@@ -19,19 +19,19 @@ pub(crate) struct BoundPort {
 }
 
 /// An address that accepts connections.
-pub(crate) struct OpenPort {
+pub(crate) struct ListeningPort {
     listener: TcpListener,
     _claim: PortClaim,
 }
 
-impl OpenPort {
+impl ListeningPort {
     /// The next connection.
     pub(crate) async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         self.listener.accept().await
     }
 }
 
-impl Drop for OpenPort {
+impl Drop for ListeningPort {
     /// A child made by `fork` a moment ago may not have closed its copy yet, which must not keep the port taken.
     fn drop(&mut self) {
         // Where a system refuses this, the port is free as soon as the child runs.
@@ -63,10 +63,12 @@ impl BoundPort {
     fn bind_all(addresses: &[SocketAddr]) -> io::Result<BoundPort> {
         let mut attempt = 1;
         loop {
-            match bind_together(addresses) {
+            match try_bind_all(addresses) {
                 // The port that was free at one address is somebody's at another.
                 Err(error)
-                    if is_taken(&error) && is_chosen(addresses) && attempt < limits::PORT_CHOICES_MAX =>
+                    if is_address_in_use(&error)
+                        && is_ephemeral(addresses)
+                        && attempt < limits::PORT_BIND_ATTEMPTS_MAX =>
                 {
                     attempt += 1;
                 }
@@ -85,7 +87,7 @@ impl BoundPort {
         let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
         for address in (host, port).to_socket_addrs()? {
             match BoundPort::bind_address(address) {
-                Err(error) if !is_taken(&error) => failure = error,
+                Err(error) if !is_address_in_use(&error) => failure = error,
                 bound => return bound,
             }
         }
@@ -93,17 +95,17 @@ impl BoundPort {
     }
 
     /// Begins to accept connections, at each address with a listener of its own.
-    pub(crate) fn listen(self) -> io::Result<Vec<OpenPort>> {
+    pub(crate) fn listen(self) -> io::Result<Vec<ListeningPort>> {
         let listen = |(socket, claim): (Socket, PortClaim)| {
             socket.listen(limits::ACCEPT_BACKLOG)?;
             socket.set_nonblocking(true)?;
-            Ok(OpenPort { listener: TcpListener::from_std(socket.into())?, _claim: claim })
+            Ok(ListeningPort { listener: TcpListener::from_std(socket.into())?, _claim: claim })
         };
         self.sockets.into_iter().map(listen).collect()
     }
 }
 
-fn bind_together(addresses: &[SocketAddr]) -> io::Result<BoundPort> {
+fn try_bind_all(addresses: &[SocketAddr]) -> io::Result<BoundPort> {
     let mut bound: Option<BoundPort> = None;
     let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
     for address in addresses {
@@ -116,7 +118,7 @@ fn bind_together(addresses: &[SocketAddr]) -> io::Result<BoundPort> {
                 bound.sockets.push((socket, claim));
             }
             // Half of a name would be another program's.
-            Err(error) if is_taken(&error) => return Err(error),
+            Err(error) if is_address_in_use(&error) => return Err(error),
             // A machine without IPv6 has names with IPv6 addresses all the same.
             Err(error) => failure = error,
         }
@@ -126,7 +128,7 @@ fn bind_together(addresses: &[SocketAddr]) -> io::Result<BoundPort> {
 
 fn bind(address: SocketAddr) -> io::Result<(Socket, PortClaim)> {
     // The socket is made within the claim, too: a child of a fork in between would keep it.
-    PortClaim::of(|| {
+    PortClaim::bind(|| {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
         // Connections of an earlier incarnation may linger in TIME_WAIT; they must not keep a restart from its port.
         #[cfg(unix)]
@@ -137,12 +139,12 @@ fn bind(address: SocketAddr) -> io::Result<(Socket, PortClaim)> {
     })
 }
 
-fn is_taken(error: &io::Error) -> bool {
+fn is_address_in_use(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::AddrInUse
 }
 
 /// Whether the system chooses the port.
-fn is_chosen(addresses: &[SocketAddr]) -> bool {
+fn is_ephemeral(addresses: &[SocketAddr]) -> bool {
     addresses.iter().all(|address| address.port() == 0)
 }
 
@@ -152,7 +154,7 @@ mod tests {
     use std::net::TcpStream;
 
     #[test]
-    fn a_reserved_port_refuses_and_then_listens_again() {
+    fn bound_port_refuses_connections_until_it_listens() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let first = BoundPort::bind("127.0.0.1", 0).unwrap();
@@ -173,7 +175,7 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn a_port_is_free_although_a_child_has_a_copy_of_it() {
+    fn dropped_port_is_free_despite_a_duplicated_descriptor() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let port = BoundPort::bind("127.0.0.1", 0).unwrap().listen().unwrap().pop().unwrap();
@@ -186,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_listened_to_at_every_address_that_the_machine_has() {
+    fn host_name_is_bound_on_all_of_its_local_addresses() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             // The first is reserved for documentation: no machine has it.
@@ -204,8 +206,8 @@ mod tests {
             let taken = [3, 2].map(|last| SocketAddr::from(([127, 0, 0, last], port)));
             let error_kind = BoundPort::bind_all(&taken).err().map(|error| error.kind());
             assert_eq!(error_kind, Some(io::ErrorKind::AddrInUse));
-            let nowhere = BoundPort::bind_all(&name[..1]).err().map(|error| error.kind());
-            assert_eq!(nowhere, Some(io::ErrorKind::AddrNotAvailable));
+            let unavailable = BoundPort::bind_all(&name[..1]).err().map(|error| error.kind());
+            assert_eq!(unavailable, Some(io::ErrorKind::AddrNotAvailable));
         });
     }
 }

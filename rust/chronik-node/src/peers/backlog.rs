@@ -54,17 +54,17 @@ mod tests {
     use super::*;
     use chronik_broker::NodeMessage;
 
-    fn call(number: u64) -> PeerMessage {
+    fn message(number: u64) -> PeerMessage {
         PeerMessage::Node(NodeMessage::AwaitTopicsReply { call: number })
     }
 
     #[test]
-    fn rounds_take_one_per_sender_in_order() {
+    fn each_round_takes_one_message_per_sender() {
         let mut backlog = Backlog::default();
         for number in 0..3 {
-            assert!(backlog.push(NodeId(1), call(number)));
+            assert!(backlog.push(NodeId(1), message(number)));
         }
-        assert!(backlog.push(NodeId(2), call(9)));
+        assert!(backlog.push(NodeId(2), message(9)));
         let sizes: Vec<usize> = std::iter::from_fn(|| {
             let round = backlog.take_round();
             (!round.is_empty()).then_some(round.len())
@@ -75,12 +75,12 @@ mod tests {
     }
 
     #[test]
-    fn a_full_backlog_loses_the_oldest() {
+    fn full_backlog_drops_the_oldest_message() {
         let mut backlog = Backlog::default();
         for number in 0..limits::BACKLOG_MESSAGES_MAX as u64 {
-            assert!(backlog.push(NodeId(1), call(number)));
+            assert!(backlog.push(NodeId(1), message(number)));
         }
-        assert!(!backlog.push(NodeId(1), call(u64::MAX)));
+        assert!(!backlog.push(NodeId(1), message(u64::MAX)));
         assert_eq!(backlog.length, limits::BACKLOG_MESSAGES_MAX);
         let first = backlog.take_round().pop().unwrap().1;
         assert!(matches!(first, PeerMessage::Node(NodeMessage::AwaitTopicsReply { call: 1 })));

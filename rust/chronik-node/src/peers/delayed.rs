@@ -8,7 +8,7 @@ use chronik_wire::types::NodeId;
 use crate::limits;
 
 /// A message under way.
-pub(crate) struct Travelling {
+pub(crate) struct DelayedMessage {
     /// Who sent it.
     pub(crate) from: NodeId,
     /// Who gets it.
@@ -19,8 +19,8 @@ pub(crate) struct Travelling {
 
 /// All messages under way, by arrival. Messages of one link keep their order.
 #[derive(Default)]
-pub(crate) struct Delayed {
-    by_arrival: BTreeMap<(u64, u64), Travelling>,
+pub(crate) struct DelayQueue {
+    by_arrival: BTreeMap<(u64, u64), DelayedMessage>,
     links: BTreeMap<(NodeId, NodeId), InFlightOnLink>,
     next_sequence: u64,
 }
@@ -32,23 +32,23 @@ struct InFlightOnLink {
     last_arrival: u64,
 }
 
-impl Delayed {
+impl DelayQueue {
     /// Sends a message on its way. False, and the message is lost, when too many are under way.
-    pub(crate) fn push(&mut self, now_ms: u64, delay_ms: u64, travelling: Travelling) -> bool {
+    pub(crate) fn push(&mut self, now_ms: u64, delay_ms: u64, delayed_message: DelayedMessage) -> bool {
         if self.by_arrival.len() >= limits::DELAYED_MESSAGES_MAX {
             return false;
         }
-        let link = (travelling.from, travelling.to);
+        let link = (delayed_message.from, delayed_message.to);
         let in_flight = self.links.entry(link).or_default();
         let arrival = now_ms.saturating_add(delay_ms).max(in_flight.last_arrival);
         *in_flight = InFlightOnLink { count: in_flight.count + 1, last_arrival: arrival };
-        self.by_arrival.insert((arrival, self.next_sequence), travelling);
+        self.by_arrival.insert((arrival, self.next_sequence), delayed_message);
         self.next_sequence += 1;
         true
     }
 
     /// Whether a link still has messages under way; later ones must queue behind them, delayed or not.
-    pub(crate) fn occupies(&self, from: NodeId, to: NodeId) -> bool {
+    pub(crate) fn has_in_flight(&self, from: NodeId, to: NodeId) -> bool {
         !self.links.is_empty() && self.links.contains_key(&(from, to))
     }
 
@@ -58,20 +58,20 @@ impl Delayed {
     }
 
     /// The next message that has arrived by now.
-    pub(crate) fn pop(&mut self, now_ms: u64) -> Option<Travelling> {
+    pub(crate) fn pop(&mut self, now_ms: u64) -> Option<DelayedMessage> {
         let first = self.by_arrival.first_entry()?;
         if first.key().0 > now_ms {
             return None;
         }
-        let travelling = first.remove();
-        let link = (travelling.from, travelling.to);
+        let delayed_message = first.remove();
+        let link = (delayed_message.from, delayed_message.to);
         if let Some(in_flight) = self.links.get_mut(&link) {
             in_flight.count -= 1;
             if in_flight.count == 0 {
                 self.links.remove(&link);
             }
         }
-        Some(travelling)
+        Some(delayed_message)
     }
 }
 
@@ -80,33 +80,33 @@ mod tests {
     use super::*;
     use chronik_broker::NodeMessage;
 
-    fn heartbeat(from: i32, to: i32, number: u64) -> Travelling {
+    fn numbered_message(from: i32, to: i32, number: u64) -> DelayedMessage {
         let message = PeerMessage::Node(NodeMessage::AwaitTopicsReply { call: number });
-        Travelling { from: NodeId(from), to: NodeId(to), message }
+        DelayedMessage { from: NodeId(from), to: NodeId(to), message }
     }
 
-    fn number(travelling: &Travelling) -> u64 {
-        match &travelling.message {
+    fn number(delayed_message: &DelayedMessage) -> u64 {
+        match &delayed_message.message {
             PeerMessage::Node(NodeMessage::AwaitTopicsReply { call }) => *call,
             _ => unreachable!("only replies are sent here"),
         }
     }
 
     #[test]
-    fn a_link_keeps_its_order_when_its_delay_shrinks() {
-        let mut delayed = Delayed::default();
-        delayed.push(0, 100, heartbeat(1, 2, 1));
-        delayed.push(10, 5, heartbeat(1, 2, 2));
-        delayed.push(10, 5, heartbeat(2, 1, 3));
-        assert!(delayed.occupies(NodeId(1), NodeId(2)));
+    fn link_preserves_order_when_its_delay_decreases() {
+        let mut delayed = DelayQueue::default();
+        delayed.push(0, 100, numbered_message(1, 2, 1));
+        delayed.push(10, 5, numbered_message(1, 2, 2));
+        delayed.push(10, 5, numbered_message(2, 1, 3));
+        assert!(delayed.has_in_flight(NodeId(1), NodeId(2)));
         assert_eq!(delayed.next_arrival(), Some(15));
         assert_eq!(delayed.pop(15).as_ref().map(number), Some(3));
-        assert!(!delayed.occupies(NodeId(2), NodeId(1)));
+        assert!(!delayed.has_in_flight(NodeId(2), NodeId(1)));
         assert!(delayed.pop(99).is_none());
         assert_eq!(delayed.pop(100).as_ref().map(number), Some(1));
-        assert!(delayed.occupies(NodeId(1), NodeId(2)));
+        assert!(delayed.has_in_flight(NodeId(1), NodeId(2)));
         assert_eq!(delayed.pop(100).as_ref().map(number), Some(2));
-        assert!(!delayed.occupies(NodeId(1), NodeId(2)));
+        assert!(!delayed.has_in_flight(NodeId(1), NodeId(2)));
         assert_eq!(delayed.next_arrival(), None);
     }
 }

@@ -7,7 +7,7 @@ use chronik_wire::types::NodeId;
 
 /// What is wrong with one direction of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-struct Fault {
+struct LinkFault {
     cut: bool,
     delay_ms: u64,
     drop_ratio: f64,
@@ -27,7 +27,7 @@ pub(crate) enum LinkDecision {
 /// The faults of all links of a cluster.
 #[derive(Debug)]
 pub(crate) struct Links {
-    faults: BTreeMap<(NodeId, NodeId), Fault>,
+    faults: BTreeMap<(NodeId, NodeId), LinkFault>,
     random: SplitMix,
 }
 
@@ -54,7 +54,7 @@ impl Links {
 
     /// Nothing gets from `from` to `to` any more.
     pub(crate) fn cut(&mut self, from: NodeId, to: NodeId) {
-        self.change(from, to, |fault| fault.cut = true);
+        self.update_fault(from, to, |fault| fault.cut = true);
     }
 
     /// Whether the link from `from` to `to` is cut.
@@ -68,29 +68,29 @@ impl Links {
     }
 
     /// Whether any link is faulty.
-    pub(crate) fn any_fault(&self) -> bool {
+    pub(crate) fn has_faults(&self) -> bool {
         !self.faults.is_empty()
     }
 
     /// Messages from `from` to `to` travel `delay_ms`; 0 ends the delay.
-    pub(crate) fn delay(&mut self, from: NodeId, to: NodeId, delay_ms: u64) {
-        self.change(from, to, |fault| fault.delay_ms = delay_ms);
+    pub(crate) fn set_delay(&mut self, from: NodeId, to: NodeId, delay_ms: u64) {
+        self.update_fault(from, to, |fault| fault.delay_ms = delay_ms);
     }
 
     /// A message from `from` to `to` is lost with this probability; 0 ends the loss.
-    pub(crate) fn drop_ratio(&mut self, from: NodeId, to: NodeId, ratio: f64) {
-        self.change(from, to, |fault| fault.drop_ratio = ratio);
+    pub(crate) fn set_drop_ratio(&mut self, from: NodeId, to: NodeId, ratio: f64) {
+        self.update_fault(from, to, |fault| fault.drop_ratio = ratio);
     }
 
     /// All links are well again.
-    pub(crate) fn recover(&mut self) {
+    pub(crate) fn clear_faults(&mut self) {
         self.faults.clear();
     }
 
-    fn change(&mut self, from: NodeId, to: NodeId, change: impl FnOnce(&mut Fault)) {
+    fn update_fault(&mut self, from: NodeId, to: NodeId, change: impl FnOnce(&mut LinkFault)) {
         let fault = self.faults.entry((from, to)).or_default();
         change(fault);
-        if *fault == Fault::default() {
+        if *fault == LinkFault::default() {
             self.faults.remove(&(from, to));
         }
     }
@@ -104,21 +104,21 @@ mod tests {
     const B: NodeId = NodeId(2);
 
     #[test]
-    fn a_cut_has_a_direction_and_recovers() {
+    fn cut_affects_one_direction_until_faults_are_cleared() {
         let mut links = Links::new(1);
         links.cut(A, B);
         assert_eq!(links.decide(A, B), LinkDecision::Drop);
         assert!(links.is_cut(A, B) && !links.is_cut(B, A));
         assert_eq!(links.decide(B, A), LinkDecision::Pass);
-        links.recover();
+        links.clear_faults();
         assert_eq!(links.decide(A, B), LinkDecision::Pass);
     }
 
     #[test]
-    fn losses_are_the_same_for_the_same_seed() {
+    fn same_seed_drops_the_same_messages() {
         let lost = |seed| {
             let mut links = Links::new(seed);
-            links.drop_ratio(A, B, 0.5);
+            links.set_drop_ratio(A, B, 0.5);
             (0..64).map(|_| links.decide(A, B) == LinkDecision::Drop).collect::<Vec<_>>()
         };
         assert_eq!(lost(3), lost(3));
@@ -127,11 +127,11 @@ mod tests {
     }
 
     #[test]
-    fn ending_the_last_fault_of_a_link_forgets_it() {
+    fn clearing_the_last_fault_removes_the_link_entry() {
         let mut links = Links::new(1);
-        links.delay(A, B, 5);
+        links.set_delay(A, B, 5);
         assert_eq!(links.decide(A, B), LinkDecision::Delay(5));
-        links.delay(A, B, 0);
+        links.set_delay(A, B, 0);
         assert!(links.faults.is_empty());
     }
 }

@@ -7,10 +7,10 @@ pub(crate) mod tcp;
 
 /// When a message leaves for a node in another process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Departure {
+pub(crate) enum SendMode {
     /// As soon as the connection takes it.
-    AtOnce,
+    Immediate,
     /// No acknowledgement waits for it: under load it shares a write with what follows, after
-    /// [`PEER_APPEND_PAUSE`](crate::limits::PEER_APPEND_PAUSE) at the latest.
-    WithNext,
+    /// [`PEER_APPEND_LINGER`](crate::limits::PEER_APPEND_LINGER) at the latest.
+    Linger,
 }

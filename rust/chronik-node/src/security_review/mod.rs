@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use chronik_broker::security::SecurityProtocol;
 
-use self::review::Review;
+use self::review::SecurityReview;
 pub(crate) use self::review::anonymous_is_super_user;
 pub use self::summary::{PortSecurity, SecuritySummary, check_security};
 
@@ -26,9 +26,9 @@ pub fn review_security(
     config: &BTreeMap<String, String>,
     has_raft_listener: bool,
 ) -> Result<Vec<String>, Vec<String>> {
-    let mut review = Review::new(config, None).map_err(|error| vec![error])?;
+    let mut review = SecurityReview::new(config, None).map_err(|error| vec![error])?;
     review.check_prefixes();
-    review.check_anonymous();
+    review.check_anonymous_super_user();
     review.check_server(has_raft_listener);
     review.finish()
 }
@@ -40,8 +40,8 @@ pub(crate) fn review_test_cluster(
     protocol: Option<SecurityProtocol>,
 ) -> Result<Vec<String>, Vec<String>> {
     // The caller reports invalid listeners.
-    let Ok(mut review) = Review::new(config, protocol) else { return Ok(Vec::new()) };
+    let Ok(mut review) = SecurityReview::new(config, protocol) else { return Ok(Vec::new()) };
     review.check_prefixes();
-    review.check_anonymous();
+    review.check_anonymous_super_user();
     review.finish()
 }

@@ -2,13 +2,13 @@
 
 use chronik_metadata::config_catalogue::{Effect, SettingName, broker_key, is_guard};
 
-use super::review::Review;
-use crate::network::kafka_listeners::controllers;
+use super::review::SecurityReview;
+use crate::network::kafka_listeners::controller_listener_names;
 
 const JAAS: &str = "sasl.jaas.config";
 const REAUTHENTICATION: &str = "connections.max.reauth.ms";
 
-impl Review<'_> {
+impl SecurityReview<'_> {
     pub(super) fn check_prefixes(&mut self) {
         let config = self.config;
         for (name, value) in config {
@@ -17,24 +17,35 @@ impl Review<'_> {
             if broker_key(parsed.key).is_none_or(|key| key.effect == Effect::None) {
                 continue;
             }
-            let is_of_controllers = |listener: &str| controllers(config).contains(&listener.to_uppercase());
-            if parsed.listener.is_some_and(is_of_controllers) {
+            let is_controller_listener =
+                |listener: &str| controller_listener_names(config).contains(&listener.to_uppercase());
+            if parsed.listener.is_some_and(is_controller_listener) {
                 let reason =
                     "chronik has no controller listener; secure the Raft port with chronik.raft.secret";
-                self.unused(name, false, reason);
-            } else if let Some(reason) = self.why_unread(parsed) {
-                self.unused(name, is_guard(name, value), &reason);
+                self.report_unused(name, false, reason);
+            } else if let Some(reason) = self.unused_prefix_reason(parsed) {
+                self.report_unused(name, is_guard(name, value), &reason);
             } else if parsed.key == JAAS && parsed.mechanism.is_none() {
                 // Users that are not read cannot authenticate, so nothing is left open.
-                self.unused(name, false, &format!("define PLAIN users in listener.name.NAME.plain.{JAAS}"));
+                self.report_unused(
+                    name,
+                    false,
+                    &format!("define PLAIN users in listener.name.NAME.plain.{JAAS}"),
+                );
             }
         }
     }
 
-    fn why_unread(&self, SettingName { listener, mechanism, key }: SettingName<'_>) -> Option<String> {
+    fn unused_prefix_reason(
+        &self,
+        SettingName { listener, mechanism, key }: SettingName<'_>,
+    ) -> Option<String> {
         let prefix = listener?;
-        let Some(listener) = self.listeners.iter().find(|one| one.name.eq_ignore_ascii_case(prefix)) else {
-            let known: Vec<String> = self.listeners.iter().map(|one| one.name.to_lowercase()).collect();
+        let Some(listener) =
+            self.listeners.iter().find(|candidate| candidate.name.eq_ignore_ascii_case(prefix))
+        else {
+            let known: Vec<String> =
+                self.listeners.iter().map(|candidate| candidate.name.to_lowercase()).collect();
             return Some(format!(
                 "there is no listener named {prefix}; use one of {}, or remove the setting",
                 known.join(", ")
@@ -46,10 +57,10 @@ impl Review<'_> {
                 "the listener's name must be in lowercase; write listener.name.{lowercase}"
             ));
         }
-        let general = key.strip_prefix("chronik.").unwrap_or(key);
-        let (feature, is_used) = if general.starts_with("ssl.") {
+        let unprefixed_key = key.strip_prefix("chronik.").unwrap_or(key);
+        let (feature, is_used) = if unprefixed_key.starts_with("ssl.") {
             ("TLS", listener.protocol.has_tls())
-        } else if general.starts_with("sasl.")
+        } else if unprefixed_key.starts_with("sasl.")
             || [REAUTHENTICATION, "connection.failed.authentication.delay.ms"].contains(&key)
         {
             ("SASL", listener.protocol.has_sasl())
@@ -64,9 +75,9 @@ impl Review<'_> {
             ));
         }
         let mechanism = mechanism?;
-        let is_of_mechanism = [JAAS, REAUTHENTICATION].contains(&key)
-            || (mechanism == "oauthbearer" && general.starts_with("sasl.oauthbearer."));
-        (!is_of_mechanism)
+        let is_mechanism_setting = [JAAS, REAUTHENTICATION].contains(&key)
+            || (mechanism == "oauthbearer" && unprefixed_key.starts_with("sasl.oauthbearer."));
+        (!is_mechanism_setting)
             .then(|| format!("{key} is not a setting of {mechanism}; write listener.name.{prefix}.{key}"))
     }
 }

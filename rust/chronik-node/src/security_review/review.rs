@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use chronik_broker::security::{ANONYMOUS, SecurityProtocol};
 
-use crate::client_security::client_auth_of;
+use crate::client_security::read_client_auth;
 use crate::network::kafka_listeners::kafka_listeners;
 use crate::tls::ClientAuth;
 
@@ -20,43 +20,43 @@ pub(crate) fn anonymous_is_super_user(config: &BTreeMap<String, String>, uses_tl
 }
 
 /// A Kafka listener, reduced to what its security depends on.
-pub(super) struct Listener {
+pub(super) struct ReviewedListener {
     pub(super) name: String,
     pub(super) protocol: SecurityProtocol,
     pub(super) client_auth: ClientAuth,
 }
 
-impl Listener {
+impl ReviewedListener {
     pub(super) fn requires_authentication(&self) -> bool {
         self.protocol.has_sasl() || self.client_auth == ClientAuth::Required
     }
 }
 
-pub(super) struct Review<'a> {
+pub(super) struct SecurityReview<'a> {
     pub(super) config: &'a BTreeMap<String, String>,
     /// Never empty. A listener without a name is named after its protocol.
-    pub(super) listeners: Vec<Listener>,
+    pub(super) listeners: Vec<ReviewedListener>,
     pub(super) errors: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
 
-impl<'a> Review<'a> {
+impl<'a> SecurityReview<'a> {
     /// `unnamed` is the protocol of a listener that exists in addition to those in `listeners`.
     pub(super) fn new(
         config: &'a BTreeMap<String, String>,
         unnamed: Option<SecurityProtocol>,
-    ) -> Result<Review<'a>, String> {
+    ) -> Result<SecurityReview<'a>, String> {
         let named = kafka_listeners(config)?;
         let unnamed = unnamed.or(named.is_empty().then_some(SecurityProtocol::Plaintext));
         let unnamed = unnamed.map(|protocol| (protocol.to_string(), protocol));
         let all =
             unnamed.into_iter().chain(named.into_iter().map(|listener| (listener.name, listener.protocol)));
-        let listener = |(name, protocol): (String, _)| Listener {
-            client_auth: client_auth_of(config, &name, protocol),
+        let listener = |(name, protocol): (String, _)| ReviewedListener {
+            client_auth: read_client_auth(config, &name, protocol),
             name,
             protocol,
         };
-        Ok(Review {
+        Ok(SecurityReview {
             config,
             listeners: all.map(listener).collect(),
             errors: Vec::new(),
@@ -74,12 +74,12 @@ impl<'a> Review<'a> {
     }
 
     /// Whether a way of authenticating peers is required, or `None` if it is not configured.
-    pub(super) fn peer_secret(&self) -> Option<bool> {
+    pub(super) fn peer_secret_required(&self) -> Option<bool> {
         self.value("chronik.raft.secret").map(|_| self.flag("chronik.raft.secret.required").unwrap_or(true))
     }
 
-    /// As [`Review::peer_secret`], for mutual TLS.
-    pub(super) fn peer_tls(&self) -> Option<bool> {
+    /// As [`SecurityReview::peer_secret_required`], for mutual TLS.
+    pub(super) fn peer_tls_required(&self) -> Option<bool> {
         let is_required = self.flag("chronik.raft.ssl.required").unwrap_or(true);
         self.value("chronik.raft.ssl.keystore.location").map(|_| is_required)
     }
@@ -91,7 +91,7 @@ impl<'a> Review<'a> {
     }
 
     /// Rejects the switch where it cannot take effect, because the clients that rely on it would be locked out.
-    pub(super) fn check_anonymous(&mut self) {
+    pub(super) fn check_anonymous_super_user(&mut self) {
         if self.flag(ANONYMOUS_SUPER_USER) == Some(true) && !self.anonymous_is_implicit_super_user() {
             self.errors.push(format!(
                 "{ANONYMOUS_SUPER_USER}=true cannot be combined with TLS, SASL or {SUPER_USERS}; remove it, and \
@@ -101,8 +101,8 @@ impl<'a> Review<'a> {
     }
 
     /// Records that nothing reads a setting.
-    pub(super) fn unused(&mut self, name: &str, is_guard: bool, reason: &str) {
-        if is_guard {
+    pub(super) fn report_unused(&mut self, name: &str, is_error: bool, reason: &str) {
+        if is_error {
             self.errors.push(format!("{name} would have no effect: {reason}"));
         } else {
             self.warnings.push(format!("{name} has no effect: {reason}"));

@@ -3,15 +3,15 @@
 use chronik_broker::security::{SecurityProtocol, option_of, own_option_of};
 use chronik_metadata::config_catalogue::{SettingName, is_guard};
 
-use super::review::{ANONYMOUS_SUPER_USER, AUTHORIZER, Listener, Review, SUPER_USERS};
+use super::review::{ANONYMOUS_SUPER_USER, AUTHORIZER, ReviewedListener, SUPER_USERS, SecurityReview};
 use crate::tls::ClientAuth;
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 /// The settings with which an administrator asks for TLS or SASL. Others, such as a trust store, only refine them.
-const SWITCHES: [&str; 4] =
+const ENABLING_SETTINGS: [&str; 4] =
     [CLIENT_AUTH, "ssl.keystore.key", "ssl.keystore.location", "sasl.enabled.mechanisms"];
 /// The settings that matter only where a listener asks for client certificates.
-const OF_CLIENT_CERTIFICATES: [&str; 5] = [
+const CLIENT_CERTIFICATE_SETTINGS: [&str; 5] = [
     "chronik.ssl.crl",
     "chronik.ssl.crl.location",
     "ssl.principal.mapping.rules",
@@ -19,7 +19,7 @@ const OF_CLIENT_CERTIFICATES: [&str; 5] = [
     "ssl.truststore.location",
 ];
 
-impl Review<'_> {
+impl SecurityReview<'_> {
     pub(super) fn check_server(&mut self, has_raft_listener: bool) {
         self.check_unused_features();
         self.check_unused_on_listener();
@@ -42,17 +42,17 @@ impl Review<'_> {
             self.listeners.iter().any(|listener| listener.client_auth != ClientAuth::None);
         let config = self.config;
         for (name, _) in config.iter().filter(|(name, value)| !value.is_empty() && is_guard(name, value)) {
-            let general = name.strip_prefix("chronik.").unwrap_or(name);
-            let reason = if general.starts_with("ssl.") && !has_tls {
+            let unprefixed_key = name.strip_prefix("chronik.").unwrap_or(name);
+            let reason = if unprefixed_key.starts_with("ssl.") && !has_tls {
                 "no listener uses TLS; add an SSL or SASL_SSL listener to listeners, or remove the setting"
-            } else if general.starts_with("sasl.") && !has_sasl {
+            } else if unprefixed_key.starts_with("sasl.") && !has_sasl {
                 "no listener uses SASL; add a SASL_SSL or SASL_PLAINTEXT listener to listeners, or remove the setting"
-            } else if general.starts_with("ssl.crl") && !checks_certificates {
+            } else if unprefixed_key.starts_with("ssl.crl") && !checks_certificates {
                 "no listener asks for client certificates; set ssl.client.auth=required"
             } else {
                 continue;
             };
-            self.unused(name, SWITCHES.contains(&name.as_str()), reason);
+            self.report_unused(name, ENABLING_SETTINGS.contains(&name.as_str()), reason);
         }
     }
 
@@ -60,18 +60,18 @@ impl Review<'_> {
     fn check_unused_on_listener(&mut self) {
         let config = self.config;
         for (name, _) in config.iter().filter(|(_, value)| !value.is_empty()) {
-            if let Some(reason) = self.why_unused_on_listener(SettingName::parse(name)) {
-                self.unused(name, false, &reason);
+            if let Some(reason) = self.unused_on_listener_reason(SettingName::parse(name)) {
+                self.report_unused(name, false, &reason);
             }
         }
     }
 
     /// `check_prefixes` reports a prefix that names no listener, or a listener with the wrong protocol.
-    fn why_unused_on_listener(&self, setting: SettingName<'_>) -> Option<String> {
+    fn unused_on_listener_reason(&self, setting: SettingName<'_>) -> Option<String> {
         let prefix = setting.listener?;
-        let Listener { name, protocol, client_auth } =
+        let ReviewedListener { name, protocol, client_auth } =
             self.listeners.iter().find(|listener| listener.name.to_lowercase() == prefix)?;
-        if OF_CLIENT_CERTIFICATES.contains(&setting.key)
+        if CLIENT_CERTIFICATE_SETTINGS.contains(&setting.key)
             && protocol.has_tls()
             && *client_auth == ClientAuth::None
         {
@@ -85,7 +85,9 @@ impl Review<'_> {
         }
         let mechanism = setting.mechanism?.to_uppercase();
         let enabled = option_of(self.config, name, "sasl.enabled.mechanisms").unwrap_or_default();
-        let is_enabled = enabled.split(',').any(|one| one.trim().eq_ignore_ascii_case(&mechanism));
+        let is_enabled = enabled
+            .split(',')
+            .any(|enabled_mechanism| enabled_mechanism.trim().eq_ignore_ascii_case(&mechanism));
         (!is_enabled).then(|| {
             format!(
                 "listener {name} does not enable {mechanism}; add it to sasl.enabled.mechanisms, or remove the setting"
@@ -98,25 +100,28 @@ impl Review<'_> {
         if self.value(CLIENT_AUTH).is_none_or(|value| value == "none") {
             return;
         }
-        let inheriting = |protocol: SecurityProtocol| {
-            let has_own =
-                |listener: &Listener| own_option_of(self.config, &listener.name, CLIENT_AUTH).is_some();
-            self.listeners.iter().find(|listener| listener.protocol == protocol && !has_own(listener))
+        let find_inheriting_listener = |protocol: SecurityProtocol| {
+            let has_own_setting = |listener: &ReviewedListener| {
+                own_option_of(self.config, &listener.name, CLIENT_AUTH).is_some()
+            };
+            self.listeners.iter().find(|listener| listener.protocol == protocol && !has_own_setting(listener))
         };
-        let Some(Listener { name, .. }) = inheriting(SecurityProtocol::SaslSsl) else { return };
-        let is_used_elsewhere = inheriting(SecurityProtocol::Ssl).is_some();
+        let Some(ReviewedListener { name, .. }) = find_inheriting_listener(SecurityProtocol::SaslSsl) else {
+            return;
+        };
+        let is_used_elsewhere = find_inheriting_listener(SecurityProtocol::Ssl).is_some();
         let reason = format!(
             "a SASL_SSL listener reads only its own setting; set listener.name.{}.{CLIENT_AUTH} to required or none",
             name.to_lowercase()
         );
-        self.unused(&format!("{CLIENT_AUTH} on listener {name}"), !is_used_elsewhere, &reason);
+        self.report_unused(&format!("{CLIENT_AUTH} on listener {name}"), !is_used_elsewhere, &reason);
     }
 
     fn check_authorizer(&mut self) {
         if self.value(AUTHORIZER).is_none() {
             // An empty value usually comes from an unset variable. It is also Kafka's default, so it stays valid
             // where all clients are anonymous.
-            let authenticates = |listener: &Listener| {
+            let authenticates = |listener: &ReviewedListener| {
                 listener.protocol.has_sasl() || listener.client_auth != ClientAuth::None
             };
             if self.config.contains_key(AUTHORIZER) && self.listeners.iter().any(authenticates) {
@@ -129,7 +134,7 @@ impl Review<'_> {
                 if self.value(name).is_some() {
                     let reason =
                         format!("without an authorizer every client may do everything; set {AUTHORIZER}");
-                    self.unused(name, false, &reason);
+                    self.report_unused(name, false, &reason);
                 }
             }
         } else if self.anonymous_is_implicit_super_user() && self.flag(ANONYMOUS_SUPER_USER).is_none() {
@@ -141,13 +146,13 @@ impl Review<'_> {
     }
 
     fn check_peers(&mut self) {
-        let configured = [self.peer_secret(), self.peer_tls()];
+        let configured = [self.peer_secret_required(), self.peer_tls_required()];
         if configured.contains(&Some(true)) {
             return;
         }
         let remedy = if configured.contains(&Some(false)) {
             "remove the required=false setting once every node has the secret or TLS"
-        } else if self.listeners.iter().any(Listener::requires_authentication) {
+        } else if self.listeners.iter().any(ReviewedListener::requires_authentication) {
             "set chronik.raft.secret or chronik.raft.ssl.keystore.location on all nodes"
         } else {
             return;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chronik_broker::security::{ANONYMOUS, TokenRules};
 use chronik_metadata::config_catalogue::check_broker_config;
 
-use super::review::{AUTHORIZER, Listener, Review, SUPER_USERS};
+use super::review::{AUTHORIZER, ReviewedListener, SUPER_USERS, SecurityReview};
 use crate::client_security::{ClientSecurity, ListenerSecurity};
 use crate::network::kafka_listeners::{ListenerKind, kafka_listeners};
 use crate::peers::tcp::PeerSecurity;
@@ -43,9 +43,9 @@ pub fn check_security(config: &BTreeMap<String, String>) -> Result<SecuritySumma
     let (config, _) = check_broker_config(config).map_err(|errors| errors.join("; "))?;
     let clients = ClientSecurity::read(&config, None, &kafka_listeners(&config)?)?;
     let peers = PeerSecurity::read(&config)?;
-    let review = Review::new(&config, None)?;
-    let describe = |listener: &Listener| {
-        let security = clients.of(&ListenerKind::Named(listener.name.as_str().into()));
+    let review = SecurityReview::new(&config, None)?;
+    let describe = |listener: &ReviewedListener| {
+        let security = clients.for_listener(&ListenerKind::Named(listener.name.as_str().into()));
         (listener.name.clone(), review.describe_listener(listener, &security))
     };
     let contexts = clients.tls_contexts().chain(peers.tls_context());
@@ -56,8 +56,8 @@ pub fn check_security(config: &BTreeMap<String, String>) -> Result<SecuritySumma
     Ok(SecuritySummary { listeners, raft: review.describe_raft(), warnings })
 }
 
-impl Review<'_> {
-    fn describe_listener(&self, listener: &Listener, security: &ListenerSecurity) -> PortSecurity {
+impl SecurityReview<'_> {
+    fn describe_listener(&self, listener: &ReviewedListener, security: &ListenerSecurity) -> PortSecurity {
         let sasl = security.sasl.as_ref().map(|sasl| {
             let names: Vec<&str> = sasl.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
             let is_unsecured = sasl.token_rules.as_ref().is_some_and(TokenRules::takes_unsecured);
@@ -70,13 +70,16 @@ impl Review<'_> {
         let certificate = (listener.client_auth != ClientAuth::None)
             .then_some(listener.client_auth == ClientAuth::Required);
         PortSecurity {
-            encryption: joined([describe("TLS", listener.protocol.has_tls().then_some(true))]),
-            authentication: joined([sasl, describe("client certificate", certificate)]),
+            encryption: join_or_none([describe_protection(
+                "TLS",
+                listener.protocol.has_tls().then_some(true),
+            )]),
+            authentication: join_or_none([sasl, describe_protection("client certificate", certificate)]),
             authorization: self.describe_authorization(listener),
         }
     }
 
-    fn describe_authorization(&self, listener: &Listener) -> String {
+    fn describe_authorization(&self, listener: &ReviewedListener) -> String {
         if self.value(AUTHORIZER).is_none() {
             return NONE.to_owned();
         }
@@ -94,23 +97,26 @@ impl Review<'_> {
     }
 
     fn describe_raft(&self) -> PortSecurity {
-        let (tls, secret) = (self.peer_tls(), self.peer_secret());
+        let (tls, secret) = (self.peer_tls_required(), self.peer_secret_required());
         PortSecurity {
-            encryption: joined([describe("TLS", tls)]),
-            authentication: joined([describe("node certificate", tls), describe("shared secret", secret)]),
+            encryption: join_or_none([describe_protection("TLS", tls)]),
+            authentication: join_or_none([
+                describe_protection("node certificate", tls),
+                describe_protection("shared secret", secret),
+            ]),
             authorization: "none (peers have full access)".to_owned(),
         }
     }
 }
 
 /// `is_required` is `None` for a protection that is not configured.
-fn describe(protection: &str, is_required: Option<bool>) -> Option<String> {
+fn describe_protection(protection: &str, is_required: Option<bool>) -> Option<String> {
     is_required.map(
         |is_required| if is_required { protection.to_owned() } else { format!("{protection} (optional)") },
     )
 }
 
-fn joined<const N: usize>(parts: [Option<String>; N]) -> String {
+fn join_or_none<const N: usize>(parts: [Option<String>; N]) -> String {
     parts
         .into_iter()
         .flatten()

@@ -12,7 +12,7 @@ use crate::network::address::HostPort;
 use crate::network::ports::BoundPort;
 
 /// Starts them, before the node's logs are opened.
-pub(super) fn listen(
+pub(super) fn start_listeners(
     options: &NodeOptions,
     security: &ClientSecurity,
     node: RunningNode,

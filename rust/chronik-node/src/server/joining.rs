@@ -16,11 +16,11 @@ use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
-use crate::peers::tcp::{ANY_NODE, Handshake, PeerSecurity, key_of};
+use crate::peers::tcp::{ANY_NODE, Handshake, PeerSecurity, hash_identifier};
 use crate::system::random::os_random_u64;
 
 /// Whom a node begins with.
-pub(super) struct Company {
+pub(super) struct StartupMembership {
     /// The nodes that the cluster was, or is to be, bootstrapped with, in order.
     pub(super) initial_members: Vec<NodeId>,
     /// Nodes of a running cluster and where they are called.
@@ -29,14 +29,14 @@ pub(super) struct Company {
 
 /// Finds out whom this node begins with. A disk that is new gets its id here, and one that joins a cluster is told of
 /// the disks the cluster was bootstrapped with: it can never bootstrap another one.
-pub(super) fn find_company(
+pub(super) fn resolve_membership(
     options: &NodeOptions,
     disk: &Arc<dyn Disk>,
     own_address: Option<&HostPort>,
     security: &PeerSecurity,
-) -> Result<Company, NodeError> {
+) -> Result<StartupMembership, NodeError> {
     let node = options.node;
-    let unusable = |error: LogError| match (error, &options.data_dir) {
+    let to_node_error = |error: LogError| match (error, &options.data_dir) {
         (LogError::DiskOfAnotherNode { owner, .. }, Some(folder)) => NodeError::DataDirectory {
             path: folder.display().to_string(),
             problem: format!(
@@ -46,16 +46,16 @@ pub(super) fn find_company(
         },
         (error, _) => NodeError::Start { node, problem: error.to_string() },
     };
-    let fresh = DirectoryId((u128::from(os_random_u64()) << 64) | u128::from(os_random_u64()));
-    chronik_broker::check_identity(disk).map_err(unusable)?;
-    let mut identity = NodeIdentity::open(Arc::clone(disk), fresh, node).map_err(unusable)?;
+    let new_directory_id = DirectoryId((u128::from(os_random_u64()) << 64) | u128::from(os_random_u64()));
+    chronik_broker::check_identity(disk).map_err(to_node_error)?;
+    let mut identity = NodeIdentity::open(Arc::clone(disk), new_directory_id, node).map_err(to_node_error)?;
     if !identity.members().is_empty() {
         let initial_members = identity.members().keys().copied().collect();
-        return Ok(Company { initial_members, contacts: addresses_of(&options.peers) });
+        return Ok(StartupMembership { initial_members, contacts: addresses_of(&options.peers) });
     }
     if options.join.is_empty() {
         let initial_members: BTreeSet<NodeId> = options.peers.keys().copied().chain([node]).collect();
-        return Ok(Company {
+        return Ok(StartupMembership {
             initial_members: initial_members.into_iter().collect(),
             contacts: BTreeMap::new(),
         });
@@ -63,8 +63,8 @@ pub(super) fn find_company(
     let own_address = own_address.map_or_else(String::new, HostPort::to_string);
     let (initial_members, contacts) = discover_cluster(options, own_address, security)?;
     // The node learns the cluster level from the first heartbeat of a member.
-    identity.set_members(initial_members.clone(), identity.levels()).map_err(unusable)?;
-    Ok(Company { initial_members: initial_members.into_keys().collect(), contacts })
+    identity.set_members(initial_members.clone(), identity.levels()).map_err(to_node_error)?;
+    Ok(StartupMembership { initial_members: initial_members.into_keys().collect(), contacts })
 }
 
 /// Asks every address in turn until somebody says who belongs to the cluster.
@@ -73,31 +73,31 @@ fn discover_cluster(
     own_address: String,
     security: &PeerSecurity,
 ) -> Result<(InitialMembers, BTreeMap<NodeId, String>), NodeError> {
-    let runtime = runtime()?;
+    let runtime = build_runtime()?;
     let own = admin_handshake(options.node, &options.cluster_name, own_address);
-    let begun = Instant::now();
-    let mut last = String::new();
+    let started_at = Instant::now();
+    let mut last_error = String::new();
     loop {
-        let before = std::mem::take(&mut last);
+        let previous_error = std::mem::take(&mut last_error);
         for address in options.join.iter().map(HostPort::to_string) {
             match runtime.block_on(admin::send_request(&address, own.clone(), security, &AdminRequest::Join))
             {
-                Ok((there, AdminResponse::Members { initial_members, mut nodes })) => {
-                    tracing::info!(node = options.node.0, %address, there = there.0, "joining a cluster");
-                    nodes.insert(there, address);
+                Ok((responder, AdminResponse::Members { initial_members, mut nodes })) => {
+                    tracing::info!(node = options.node.0, %address, there = responder.0, "joining a cluster");
+                    nodes.insert(responder, address);
                     nodes.remove(&options.node);
                     return Ok((initial_members, nodes));
                 }
-                Ok((_, AdminResponse::No(reason))) => last = format!("{address}: {reason}"),
-                Ok(_) => last = format!("{address} sent an unexpected response"),
-                Err(error) => last = format!("{address}: {error}"),
+                Ok((_, AdminResponse::Rejected(reason))) => last_error = format!("{address}: {reason}"),
+                Ok(_) => last_error = format!("{address} sent an unexpected response"),
+                Err(error) => last_error = format!("{address}: {error}"),
             }
         }
-        if last != before {
-            tracing::info!(node = options.node.0, "cannot join the cluster yet: {last}");
+        if last_error != previous_error {
+            tracing::info!(node = options.node.0, "cannot join the cluster yet: {last_error}");
         }
-        if begun.elapsed() >= limits::JOIN_TIMEOUT {
-            let problem = format!("timed out joining the cluster; {last}");
+        if started_at.elapsed() >= limits::JOIN_TIMEOUT {
+            let problem = format!("timed out joining the cluster; {last_error}");
             return Err(NodeError::Start { node: options.node, problem });
         }
         runtime.block_on(async { tokio::time::sleep(limits::JOIN_RETRY_BACKOFF).await });
@@ -107,7 +107,7 @@ fn discover_cluster(
 /// What somebody says of itself who is not a peer yet. Its incarnation is that of no node.
 pub(super) fn admin_handshake(from: NodeId, cluster_name: &str, address: String) -> Handshake {
     Handshake {
-        cluster_key: key_of(cluster_name),
+        cluster_key: hash_identifier(cluster_name),
         cluster_id: 0,
         from,
         to: ANY_NODE,
@@ -119,7 +119,7 @@ pub(super) fn admin_handshake(from: NodeId, cluster_name: &str, address: String)
     }
 }
 
-pub(super) fn runtime() -> Result<tokio::runtime::Runtime, NodeError> {
+pub(super) fn build_runtime() -> Result<tokio::runtime::Runtime, NodeError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|source| NodeError::System { what: "a timer", source })
 }

@@ -7,7 +7,7 @@ use chronik_log::StoredLevels;
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::NodeId;
 
-use super::joining::{admin_handshake, runtime};
+use super::joining::{admin_handshake, build_runtime};
 use crate::error::NodeError;
 use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
@@ -46,7 +46,7 @@ impl LevelClient {
             addresses: addresses.iter().map(HostPort::to_string).collect(),
             handshake: admin_handshake(ANY_NODE, cluster_name, String::new()),
             security: PeerSecurity::read(config).map_err(NodeError::InvalidOption)?,
-            runtime: runtime()?,
+            runtime: build_runtime()?,
         })
     }
 
@@ -55,17 +55,20 @@ impl LevelClient {
     /// # Errors
     /// No node responds.
     pub fn nodes(&self) -> Result<Vec<NodeRelease>, NodeError> {
-        let greet = |(node, address): (NodeId, String)| {
-            let greeted =
-                self.runtime.block_on(admin::greet(&address, self.handshake.clone(), &self.security));
-            let levels = match greeted {
+        let query_node = |(node, address): (NodeId, String)| {
+            let result = self.runtime.block_on(admin::fetch_handshake(
+                &address,
+                self.handshake.clone(),
+                &self.security,
+            ));
+            let levels = match result {
                 Ok(theirs) if theirs.from == node => Ok((theirs.support, theirs.levels)),
                 Ok(theirs) => Err(format!("node {} is at this address", theirs.from)),
                 Err(error) => Err(error.to_string()),
             };
             NodeRelease { node, address, levels }
         };
-        Ok(self.members()?.into_iter().map(greet).collect())
+        Ok(self.members()?.into_iter().map(query_node).collect())
     }
 
     /// Raises the cluster to the highest level that this binary supports.
@@ -111,7 +114,7 @@ impl LevelClient {
             &self.security,
             &request,
         )) {
-            Ok((_, AdminResponse::No(reason))) => Err(format!("{address}: {reason}")),
+            Ok((_, AdminResponse::Rejected(reason))) => Err(format!("{address}: {reason}")),
             Ok(response) => Ok(response),
             Err(error) => Err(format!("{address}: {error}")),
         }

@@ -1,11 +1,11 @@
 //! One node per process, its peers elsewhere: what `chronik-server` runs.
 
+mod disk_space;
 mod http;
 mod joining;
 mod levels;
 mod options;
 mod removal;
-mod space;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -22,25 +22,25 @@ use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use self::disk_space::DiskSpaceMonitor;
 pub use self::levels::{LevelClient, NodeRelease};
 pub use self::options::NodeOptions;
 pub use self::removal::RemovalClient;
-use self::space::Space;
 use crate::client_security::ClientSecurity;
 use crate::error::NodeError;
-use crate::launch::{self, BoundListeners, NodeSetup, PeerStart};
+use crate::launch::{self, BoundListeners, NodeSetup, PeerSetup};
 use crate::limits;
 use crate::listeners::http::{HttpListener, RunningNode};
 use crate::network::address::HostPort;
-use crate::network::admission::{Admission, Clients};
+use crate::network::admission::{ClientLocation, ConnectionLimiter};
 use crate::network::kafka_listeners::{KafkaListener, kafka_listeners};
 use crate::network::ports::BoundPort;
-use crate::peers::tcp::{PeerPlan, PeerSecurity, key_of};
+use crate::peers::tcp::{PeerSecurity, PeersConfig, hash_identifier};
 use crate::security_review::review_security;
 use crate::shard::port::ShardPort;
-use crate::shard::{Carrier, Shard, ShardConfig, ShardThread, shutdown};
+use crate::shard::{PeerTransport, Shard, ShardConfig, ShardThread, shutdown};
 use crate::system::clock::Clock;
-use crate::system::data_dir::{Durability, FolderLock, open_data_dir};
+use crate::system::data_dir::{DataDirLock, Durability, open_data_dir};
 use crate::system::memory::MemoryBudget;
 use crate::system::random::os_random_u64;
 use crate::telemetry::logs::NodeLog;
@@ -58,7 +58,7 @@ pub struct NodeServer {
     state: Arc<chronik_broker::NodeState>,
     ports: Arc<[Arc<ShardPort>]>,
     threads: Mutex<Vec<ShardThread>>,
-    lock: Mutex<Option<FolderLock>>,
+    lock: Mutex<Option<DataDirLock>>,
     http: Mutex<Vec<HttpListener>>,
 }
 
@@ -69,7 +69,7 @@ impl std::fmt::Debug for NodeServer {
 }
 
 /// What is bound before anything is started.
-struct Bound {
+struct BoundPorts {
     listeners: BoundListeners,
     raft: Option<BoundPort>,
 }
@@ -80,7 +80,7 @@ impl NodeServer {
     pub fn start(options: NodeOptions) -> Result<NodeServer, NodeError> {
         options.validate()?;
         // Raises the limit of descriptors before logs are opened.
-        let admission = Admission::new(Clients::Elsewhere, options.data_dir.is_some());
+        let admission = ConnectionLimiter::new(ClientLocation::OtherProcesses, options.data_dir.is_some());
         let (config, warnings) =
             config_catalogue::check_broker_config(&options.config).map_err(NodeError::InvalidConfig)?;
         let named = kafka_listeners(&config).map_err(NodeError::InvalidOption)?;
@@ -88,34 +88,35 @@ impl NodeServer {
         let security = ClientSecurity::read(&config, None, &named).map_err(NodeError::InvalidOption)?;
         let peer_security = PeerSecurity::read(&config).map_err(NodeError::InvalidOption)?;
         let (bound, mut listeners) = bind_all(&options, named)?;
-        let advertised = advertised(&options, &bound);
-        if let Some(name) = &bound.listeners.ordinary_name {
+        let advertised = advertised_endpoint(&options, &bound);
+        if let Some(name) = &bound.listeners.default_listener_name {
             listeners.insert(name.to_string(), advertised.clone());
         }
-        let (disk, lock): (Arc<dyn Disk>, Option<FolderLock>) = match &options.data_dir {
+        let (disk, lock): (Arc<dyn Disk>, Option<DataDirLock>) = match &options.data_dir {
             None => (Arc::new(MemDisk::new()), None),
             Some(folder) => {
                 let (disk, lock) = open_data_dir(folder)?;
                 (disk, Some(lock))
             }
         };
-        let space = options.data_dir.as_deref().map(|folder| Space::open(folder, Arc::clone(&disk)));
+        let disk_space =
+            options.data_dir.as_deref().map(|folder| DiskSpaceMonitor::open(folder, Arc::clone(&disk)));
         let pinned_endpoint = bound
             .listeners
             .pinned
             .as_ref()
             .map(|port| Endpoint { host: advertised.host.clone(), port: port.address().port() });
         let raft = bound.raft.as_ref().map(|port| raft_address(&options, port.address().port()));
-        let company = joining::find_company(&options, &disk, raft.as_ref(), &peer_security)?;
+        let membership = joining::resolve_membership(&options, &disk, raft.as_ref(), &peer_security)?;
         let setup = NodeSetup {
             node: options.node,
-            voters: company.initial_members,
+            voters: membership.initial_members,
             advertised: advertised.clone(),
             listeners,
             pinned: pinned_endpoint.clone(),
             security: Arc::new(security),
             peer: raft.as_ref().map(|raft| Endpoint { host: raft.host.clone(), port: raft.port }),
-            contacts: company.contacts.keys().copied().collect(),
+            contacts: membership.contacts.keys().copied().collect(),
             requests_admission: !options.join.is_empty(),
             rack: options.rack.clone(),
             config: BTreeMap::new(),
@@ -129,7 +130,7 @@ impl NodeServer {
                 (Durability::Fsync, Some(_)) => SyncMode::Deferred,
             },
             seed: os_random_u64(),
-            memory: MemoryBudget::of_this_process(1),
+            memory: MemoryBudget::per_node(1),
             disk,
             counters: NodeCounters::default(),
             log: NodeLog::new(&options.cluster_name, Some(options.node)),
@@ -139,21 +140,21 @@ impl NodeServer {
             producer_id_base: Arc::default(),
         }
         .with_config(config)
-        .with_folder(options.data_dir.as_deref());
+        .with_data_dir(options.data_dir.as_deref());
         let shards = options.shards.unwrap_or_else(default_shards);
         let ports: Arc<[Arc<ShardPort>]> = (0..shards).map(|_| ShardPort::new()).collect();
         let plan = setup.plan(&ports);
         let removed = watch::Sender::new(false);
         let tls = setup.security.tls_contexts().chain(peer_security.tls_context()).collect();
-        let peer_plan = PeerPlan {
+        let peers_config = PeersConfig {
             security: peer_security,
-            cluster_key: key_of(&options.cluster_name),
+            cluster_key: hash_identifier(&options.cluster_name),
             node: options.node,
             incarnation: plan.host.incarnation,
             own_address: raft.as_ref().map_or_else(String::new, HostPort::to_string),
             addresses: addresses_of(&options.peers),
-            contacts: company.contacts,
-            joins: options.join.iter().map(HostPort::to_string).collect(),
+            contacts: membership.contacts,
+            join_addresses: options.join.iter().map(HostPort::to_string).collect(),
             inactivity_timeout: options.profile.peer_inactivity_timeout(),
             removed: removed.clone(),
         };
@@ -177,12 +178,12 @@ impl NodeServer {
             ports: Arc::clone(&ports),
             threads: Mutex::new(Vec::new()),
             lock: Mutex::new(lock),
-            http: Mutex::new(http::listen(&options, &setup.security, running)?),
+            http: Mutex::new(http::start_listeners(&options, &setup.security, running)?),
         };
         let shard_config = ShardConfig {
             clock,
             profile: options.profile.with_config(&setup.config),
-            carrier: Carrier::Tcp,
+            transport: PeerTransport::Tcp,
             seed: setup.seed,
             ports,
         };
@@ -191,18 +192,18 @@ impl NodeServer {
                 .map_err(|source| NodeError::System { what: "a thread", source })?;
             server.threads.lock().push(thread);
         }
-        server.launch(&plan, peer_plan, bound, admission)?;
-        if let Some(space) = space {
-            server.watch(space)?;
+        server.launch(&plan, peers_config, bound, admission)?;
+        if let Some(disk_space) = disk_space {
+            server.spawn_disk_space_monitor(disk_space)?;
         }
         Ok(server)
     }
 
-    fn watch(&self, space: Space) -> Result<(), NodeError> {
+    fn spawn_disk_space_monitor(&self, disk_space: DiskSpaceMonitor) -> Result<(), NodeError> {
         let node = self.node;
-        self.await_start(&self.ports[0].call(move |shard| {
+        self.wait_for_startup_step(&self.ports[0].call(move |shard| {
             if let Some(hosted) = shard.hosted(node) {
-                hosted.scope.spawn(space.watch());
+                hosted.scope.spawn(disk_space.run());
             }
             launch::ready(())
         }))
@@ -211,17 +212,18 @@ impl NodeServer {
     fn launch(
         &self,
         plan: &crate::shard::hosted::NodePlan,
-        peer_plan: PeerPlan,
-        bound: Bound,
-        admission: Arc<Admission>,
+        peers_config: PeersConfig,
+        bound: BoundPorts,
+        admission: Arc<ConnectionLimiter>,
     ) -> Result<(), NodeError> {
-        let mut peers = bound.raft.map(|port| PeerStart { plan: peer_plan, port });
+        let mut peers = bound.raft.map(|port| PeerSetup { plan: peers_config, port });
         // Shard 0 comes last: with it the metadata group and the peers begin to move.
         for (index, port) in self.ports.iter().enumerate().rev() {
             let plan = plan.clone();
             let peers = if index == 0 { peers.take() } else { None };
-            let started = port.call(move |shard| launch::ready(launch::host(&shard, plan, peers)));
-            self.await_start(&started)?.map_err(|problem| NodeError::Start { node: self.node, problem })?;
+            let started = port.call(move |shard| launch::ready(launch::host_node(&shard, plan, peers)));
+            self.wait_for_startup_step(&started)?
+                .map_err(|problem| NodeError::Start { node: self.node, problem })?;
         }
         let node = self.node;
         let start = move |shard: Rc<Shard>| {
@@ -229,17 +231,18 @@ impl NodeServer {
             launch::ready(())
         };
         let started: Vec<_> = self.ports.iter().map(|port| port.call(start)).collect();
-        started.iter().try_for_each(|started| self.await_start(started))?;
+        started.iter().try_for_each(|started| self.wait_for_startup_step(started))?;
         let opened = self.ports[0].call(move |shard| {
             launch::ready(launch::open_listeners(&shard, node, bound.listeners, &admission))
         });
-        self.await_start(&opened)?.map_err(|source| NodeError::System { what: "a listening socket", source })
+        self.wait_for_startup_step(&opened)?
+            .map_err(|source| NodeError::System { what: "a listening socket", source })
     }
 
     /// Waits as long as it takes: how long the log of the metadata is read depends on its size and on the disk.
-    fn await_start<R>(&self, result: &Receiver<R>) -> Result<R, NodeError> {
+    fn wait_for_startup_step<R>(&self, result: &Receiver<R>) -> Result<R, NodeError> {
         loop {
-            match result.recv_timeout(limits::START_NOTICE) {
+            match result.recv_timeout(limits::START_LOG_INTERVAL) {
                 Ok(result) => return Ok(result),
                 Err(RecvTimeoutError::Disconnected) => return Err(NodeError::Stopped),
                 Err(RecvTimeoutError::Timeout) => {
@@ -251,8 +254,10 @@ impl NodeServer {
 
     /// Says in the log how far the node is with opening its logs. False if it is not at that.
     pub fn log_loading_progress(&self) -> bool {
-        let work = &self.state.long_work;
-        let Some((open, all)) = work.opening().filter(|_| work.reads_logs()) else { return false };
+        let background_tasks = &self.state.background_tasks;
+        let Some((open, all)) = background_tasks.opening().filter(|_| background_tasks.reads_logs()) else {
+            return false;
+        };
         tracing::info!("node {} is still loading its logs: {open} of {all} replicas are open", self.node);
         true
     }
@@ -267,7 +272,10 @@ impl NodeServer {
     pub fn wait_ready(&self, limit: Duration) -> Result<bool, NodeError> {
         let receiver = self.ports[0].call(move |shard| {
             Box::pin(async move {
-                shard.find(limit, |shard| launch::all_joined(shard).then_some(())).await.is_some()
+                shard
+                    .wait_for(limit, |shard| launch::have_all_nodes_joined(shard).then_some(()))
+                    .await
+                    .is_some()
             })
         });
         receiver.recv_timeout(limit + limits::CONTROL_TIMEOUT).map_err(|_| NodeError::Stopped)
@@ -276,14 +284,14 @@ impl NodeServer {
     /// Stops in order: leadership is handed over where somebody can take it, what was written gets its index files,
     /// then connections end, then everything. A second call does nothing.
     pub fn stop(&self) -> Result<(), NodeError> {
-        self.hand_over();
+        self.transfer_leaderships();
         self.index_logs();
-        self.end(limits::STOP_TIMEOUT)
+        self.stop_threads(limits::STOP_TIMEOUT)
     }
 
-    fn hand_over(&self) {
+    fn transfer_leaderships(&self) {
         let node = self.node;
-        self.run_on_all_shards(limits::HAND_OVER_TIMEOUT * 2, move |shard| {
+        self.run_on_all_shards(limits::SHUTDOWN_TRANSFER_TIMEOUT * 2, move |shard| {
             shutdown::transfer_leaderships(shard, node)
         });
     }
@@ -293,8 +301,8 @@ impl NodeServer {
         if self.lock.lock().is_none() {
             return;
         }
-        let (node, deadline) = (self.node, Instant::now() + limits::INDEX_BEFORE_END_MAX);
-        self.run_on_all_shards(limits::INDEX_BEFORE_END_MAX * 2, move |shard| {
+        let (node, deadline) = (self.node, Instant::now() + limits::SHUTDOWN_INDEX_TIMEOUT);
+        self.run_on_all_shards(limits::SHUTDOWN_INDEX_TIMEOUT * 2, move |shard| {
             shutdown::index_logs(shard, node, deadline)
         });
     }
@@ -314,16 +322,16 @@ impl NodeServer {
         }
     }
 
-    fn end(&self, limit: Duration) -> Result<(), NodeError> {
+    fn stop_threads(&self, limit: Duration) -> Result<(), NodeError> {
         self.http.lock().clear();
         let mut threads = std::mem::take(&mut *self.threads.lock());
         threads.iter_mut().for_each(ShardThread::begin_stop);
-        let mut ended = true;
+        let mut all_stopped = true;
         for thread in &mut threads {
-            ended &= thread.stop(limit);
+            all_stopped &= thread.stop(limit);
         }
         *self.lock.lock() = None;
-        if ended { Ok(()) } else { Err(NodeError::StillRunning { limit_ms: limit.as_millis() as u64 }) }
+        if all_stopped { Ok(()) } else { Err(NodeError::StillRunning { limit_ms: limit.as_millis() as u64 }) }
     }
 
     /// This node.
@@ -352,7 +360,7 @@ impl NodeServer {
     }
 
     /// Waits until the cluster says that it has removed this node. The node should stop then.
-    pub async fn removed(&self) {
+    pub async fn wait_removed(&self) {
         let mut removed = self.removed.subscribe();
         // The sender is this node's own.
         let _ = removed.wait_for(|removed| *removed).await;
@@ -360,12 +368,12 @@ impl NodeServer {
 
     /// Waits until the node has to be stopped and started again: its peers turned out to be a cluster already, and it
     /// had begun to found one with them.
-    pub async fn must_start_again(&self) {
+    pub async fn wait_restart_required(&self) {
         self.state.membership.must_start_again().await;
     }
 
     /// The nodes that belong to this one's cluster and that it cannot reach, since it has no Raft listener.
-    pub fn out_of_reach(&self) -> Vec<NodeId> {
+    pub fn unreachable_members(&self) -> Vec<NodeId> {
         match self.raft {
             Some(_) => Vec::new(),
             None => self.state.membership.other_nodes(&self.state.image()).into_iter().collect(),
@@ -385,7 +393,7 @@ impl NodeServer {
 
 impl Drop for NodeServer {
     fn drop(&mut self) {
-        if let Err(error) = self.end(limits::DROP_TIMEOUT) {
+        if let Err(error) = self.stop_threads(limits::DROP_TIMEOUT) {
             tracing::warn!(%error, "timed out stopping a dropped node");
         }
     }
@@ -396,13 +404,14 @@ impl Drop for NodeServer {
 fn bind_all(
     options: &NodeOptions,
     named: Vec<KafkaListener>,
-) -> Result<(Bound, BTreeMap<String, Endpoint>), NodeError> {
-    let ordinary_name = named.first().filter(|_| named.len() > 1).map(|first| first.name.as_str().into());
+) -> Result<(BoundPorts, BTreeMap<String, Endpoint>), NodeError> {
+    let default_listener_name =
+        named.first().filter(|_| named.len() > 1).map(|first| first.name.as_str().into());
     let bind = |address: &HostPort| {
         BoundPort::bind(&address.host, address.port)
             .map_err(|source| NodeError::Bind { address: address.to_string(), source })
     };
-    let ordinary = bind(&options.kafka)?;
+    let default_listener = bind(&options.kafka)?;
     let pinned = options.pinned_port.map(|port| bind(&HostPort { host: options.kafka.host.clone(), port }));
     let raft = options.raft.as_ref().map(bind);
     let (mut others, mut endpoints) = (Vec::new(), BTreeMap::new());
@@ -426,12 +435,17 @@ fn bind_all(
             .insert(listener.name.clone(), Endpoint { host: advertised_address.host, port: advertised_port });
         others.push((listener.name.into(), port));
     }
-    let listeners = BoundListeners { ordinary, ordinary_name, pinned: pinned.transpose()?, named: others };
-    Ok((Bound { listeners, raft: raft.transpose()? }, endpoints))
+    let listeners = BoundListeners {
+        default_listener,
+        default_listener_name,
+        pinned: pinned.transpose()?,
+        named: others,
+    };
+    Ok((BoundPorts { listeners, raft: raft.transpose()? }, endpoints))
 }
 
-fn advertised(options: &NodeOptions, bound: &Bound) -> Endpoint {
-    let port = bound.listeners.ordinary.address().port();
+fn advertised_endpoint(options: &NodeOptions, bound: &BoundPorts) -> Endpoint {
+    let port = bound.listeners.default_listener.address().port();
     match &options.advertised {
         Some(address) => {
             Endpoint { host: address.host.clone(), port: if address.port == 0 { port } else { address.port } }

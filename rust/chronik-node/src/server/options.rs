@@ -100,8 +100,8 @@ impl NodeOptions {
             return invalid("a node with peers requires its own Raft address; set one".to_owned());
         }
         if self.join.len() > limits::JOIN_ADDRESSES_MAX {
-            let (given, most) = (self.join.len(), limits::JOIN_ADDRESSES_MAX);
-            return invalid(format!("too many join addresses: {given}; the limit is {most}"));
+            let (given, max) = (self.join.len(), limits::JOIN_ADDRESSES_MAX);
+            return invalid(format!("too many join addresses: {given}; the limit is {max}"));
         }
         if let Some(shards) = self.shards.filter(|shards| !(1..=limits::SHARDS_MAX).contains(shards)) {
             return invalid(format!(

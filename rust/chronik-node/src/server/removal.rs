@@ -5,14 +5,14 @@ use std::time::Instant;
 
 use chronik_wire::types::NodeId;
 
-use super::joining::{admin_handshake, runtime};
+use super::joining::{admin_handshake, build_runtime};
 use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
 use crate::peers::tcp::{ANY_NODE, PeerSecurity};
 
-const UNEXPECTED: &str = "the cluster sent an unexpected response";
+const UNEXPECTED_RESPONSE: &str = "the cluster sent an unexpected response";
 
 /// Manages the removal of one node, through any other node of its cluster.
 pub struct RemovalClient<'a> {
@@ -37,8 +37,8 @@ impl<'a> RemovalClient<'a> {
     ) -> Result<RemovalClient<'a>, NodeError> {
         let security = PeerSecurity::read(config).map_err(NodeError::InvalidOption)?;
         let mut client =
-            RemovalClient { node, addresses: Vec::new(), cluster_name, security, runtime: runtime()? };
-        client.learn(addresses.iter().map(HostPort::to_string));
+            RemovalClient { node, addresses: Vec::new(), cluster_name, security, runtime: build_runtime()? };
+        client.add_addresses(addresses.iter().map(HostPort::to_string));
         Ok(client)
     }
 
@@ -53,7 +53,7 @@ impl<'a> RemovalClient<'a> {
         let AdminResponse::Accepted(warnings) =
             self.request(AdminRequest::StartRemoval(node)).map_err(failed)?
         else {
-            return Err(failed(UNEXPECTED.to_owned()));
+            return Err(failed(UNEXPECTED_RESPONSE.to_owned()));
         };
         tracing::info!(
             "removing node {node}; Ctrl-C stops only this command while the replicas keep moving: run it again to \
@@ -72,7 +72,7 @@ impl<'a> RemovalClient<'a> {
                         (logged, logged_at) = (progress, Instant::now());
                     }
                 }
-                _ => return Err(failed(UNEXPECTED.to_owned())),
+                _ => return Err(failed(UNEXPECTED_RESPONSE.to_owned())),
             }
         }
     }
@@ -85,12 +85,12 @@ impl<'a> RemovalClient<'a> {
         let node = self.node;
         match self.request(AdminRequest::CancelRemoval(node)) {
             Ok(AdminResponse::Accepted(_)) => Ok(()),
-            Ok(_) => Err(NodeError::Cancellation { node, problem: UNEXPECTED.to_owned() }),
+            Ok(_) => Err(NodeError::Cancellation { node, problem: UNEXPECTED_RESPONSE.to_owned() }),
             Err(problem) => Err(NodeError::Cancellation { node, problem }),
         }
     }
 
-    fn learn(&mut self, addresses: impl Iterator<Item = String>) {
+    fn add_addresses(&mut self, addresses: impl Iterator<Item = String>) {
         for address in addresses {
             if !self.addresses.contains(&address) && self.addresses.len() < limits::JOIN_ADDRESSES_MAX {
                 self.addresses.push(address);
@@ -105,7 +105,7 @@ impl<'a> RemovalClient<'a> {
         let mut position = 0;
         while let Some(address) = self.addresses.get(position).cloned() {
             match self.request_at(&address, request) {
-                Ok(AdminResponse::No(reason)) => return Err(reason),
+                Ok(AdminResponse::Rejected(reason)) => return Err(reason),
                 Ok(response) => {
                     self.addresses.swap(0, position);
                     return Ok(response);
@@ -118,19 +118,19 @@ impl<'a> RemovalClient<'a> {
     }
 
     fn request_at(&mut self, address: &str, request: AdminRequest) -> Result<AdminResponse, String> {
-        let (there, nodes) = match self.send(address, AdminRequest::Join)? {
-            (there, AdminResponse::Members { nodes, .. }) => (there, nodes),
-            (_, AdminResponse::No(reason)) => return Err(reason),
-            _ => return Err(UNEXPECTED.to_owned()),
+        let (responder, nodes) = match self.send(address, AdminRequest::Join)? {
+            (responder, AdminResponse::Members { nodes, .. }) => (responder, nodes),
+            (_, AdminResponse::Rejected(reason)) => return Err(reason),
+            _ => return Err(UNEXPECTED_RESPONSE.to_owned()),
         };
         let node = self.node;
-        self.learn(nodes.into_iter().filter(|(id, _)| *id != node).map(|(_, address)| address));
-        if there == node {
+        self.add_addresses(nodes.into_iter().filter(|(id, _)| *id != node).map(|(_, address)| address));
+        if responder == node {
             return Err(format!("only node {node} itself is reachable"));
         }
         // Release 0.1 closes the connection when it receives a request that it does not know.
         let with_hint =
-            |error| format!("{error}; if node {there} runs release 0.1, use that release's command");
+            |error| format!("{error}; if node {responder} runs release 0.1, use that release's command");
         self.send(address, request).map(|(_, response)| response).map_err(with_hint)
     }
 

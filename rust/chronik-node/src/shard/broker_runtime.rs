@@ -50,7 +50,7 @@ impl Runtime for BrokerRuntime {
     }
 
     fn sleep_until(&self, at_ms: u64) -> LocalFuture<()> {
-        Box::pin(tokio::time::sleep_until(self.clock.instant(at_ms)))
+        Box::pin(tokio::time::sleep_until(self.clock.instant_at(at_ms)))
     }
 
     fn random_u64(&self) -> u64 {

@@ -10,7 +10,7 @@ use chronik_replica::{LogSync, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
-use super::port::{Event, ShardPort};
+use super::port::{ShardEvent, ShardPort};
 use crate::limits;
 use crate::telemetry::stats::IoCounters;
 
@@ -21,20 +21,20 @@ const LOGS_PER_THREAD: usize = 2;
 pub(crate) struct DiskThread {
     jobs: Option<SyncSender<SyncJob>>,
     thread: Option<JoinHandle<()>>,
-    reports: Reports,
+    report_sender: ReportSender,
 }
 
 /// Where reports go.
 #[derive(Clone)]
-struct Reports {
+struct ReportSender {
     node: NodeId,
     incarnation: u64,
     port: Arc<ShardPort>,
 }
 
-impl Reports {
+impl ReportSender {
     fn send(&self, report: SyncReport) {
-        self.port.send(Event::Synced { node: self.node, incarnation: self.incarnation, report });
+        self.port.send(ShardEvent::Synced { node: self.node, incarnation: self.incarnation, report });
     }
 }
 
@@ -47,19 +47,19 @@ impl DiskThread {
         counters: Arc<IoCounters>,
     ) -> std::io::Result<DiskThread> {
         let (jobs, queue) = sync_channel::<SyncJob>(limits::SYNC_JOBS_MAX);
-        let reports = Reports { node, incarnation, port };
-        let reports_of_jobs = reports.clone();
+        let report_sender = ReportSender { node, incarnation, port };
+        let thread_report_sender = report_sender.clone();
         let work = move || {
             for job in queue {
-                let began = Instant::now();
-                let report = run(job, limits::SYNC_THREADS_MAX);
-                counters.sync_timings.add(began.elapsed().as_micros() as u64);
+                let started_at = Instant::now();
+                let report = run_sync_job(job, limits::SYNC_THREADS_MAX);
+                counters.sync_timings.add(started_at.elapsed().as_micros() as u64);
                 counters.disk_syncs.add(1);
-                reports_of_jobs.send(report);
+                thread_report_sender.send(report);
             }
         };
         let thread = thread::Builder::new().name(format!("chronik-disk-{node}")).spawn(work)?;
-        Ok(DiskThread { jobs: Some(jobs), thread: Some(thread), reports })
+        Ok(DiskThread { jobs: Some(jobs), thread: Some(thread), report_sender })
     }
 
     /// Hands over a job. The host has one under way at a time, so the queue never fills. A job that is not taken is
@@ -71,12 +71,12 @@ impl DiskThread {
             Err(TrySendError::Full(job)) => (job, "the queue of the disk thread is full"),
             Err(TrySendError::Disconnected(job)) => (job, "the disk thread has stopped"),
         };
-        self.reports.send(job.abandon(reason));
+        self.report_sender.send(job.abandon(reason));
     }
 }
 
 /// Syncs the logs of a job on up to `threads_max` threads, this one among them.
-fn run(job: SyncJob, threads_max: usize) -> SyncReport {
+fn run_sync_job(job: SyncJob, threads_max: usize) -> SyncReport {
     let id = job.id();
     let logs = job.into_logs();
     let threads = (logs.len() / LOGS_PER_THREAD).min(threads_max);
@@ -86,10 +86,10 @@ fn run(job: SyncJob, threads_max: usize) -> SyncReport {
     let synced = thread::scope(|scope| {
         let spawn = |_| thread::Builder::new().name("chronik-sync".to_owned()).spawn_scoped(scope, work).ok();
         // Where the system gives no thread, the others do its part.
-        let others: Vec<_> = (1..threads).map_while(spawn).collect();
+        let helpers: Vec<_> = (1..threads).map_while(spawn).collect();
         let mut synced = work();
         // What a log's sync panics with is in its result.
-        synced.extend(others.into_iter().filter_map(|other| other.join().ok()).flatten());
+        synced.extend(helpers.into_iter().filter_map(|helper| helper.join().ok()).flatten());
         synced
     });
     SyncReport::new(id, synced)

@@ -83,7 +83,7 @@ pub(crate) struct HostedNode {
     shard: usize,
     incarnation: u64,
     backlog: RefCell<Backlog>,
-    catching_up: Cell<bool>,
+    is_draining_backlog: Cell<bool>,
     disk_thread: Option<DiskThread>,
     compaction_due_ms: Cell<u64>,
     /// Each is started with its first task.
@@ -93,7 +93,7 @@ pub(crate) struct HostedNode {
 
 impl HostedNode {
     /// Entries that the node's replicas have applied, on all its shards.
-    pub(super) fn applied(&self) -> u64 {
+    pub(super) fn entries_applied(&self) -> u64 {
         self.counters.replica.entries_applied.get()
     }
 
@@ -101,8 +101,8 @@ impl HostedNode {
     pub(crate) fn open(plan: &NodePlan, shard: usize, clock: &Clock) -> Result<Rc<HostedNode>, HostingError> {
         let _scope = crate::telemetry::logs::LogScope::enter(&plan.log);
         let port = Arc::clone(&plan.shards[shard]);
-        let bell = Arc::clone(&port);
-        let wake: Arc<dyn Fn() + Send + Sync> = Arc::new(move || bell.wake());
+        let wake_port = Arc::clone(&port);
+        let wake: Arc<dyn Fn() + Send + Sync> = Arc::new(move || wake_port.wake());
         let counters = plan.counters.clone();
         let host = Host::new(plan.host.clone(), Arc::clone(&plan.disk), Arc::clone(&counters.replica), wake);
         let host = Rc::new(RefCell::new(host));
@@ -138,7 +138,7 @@ impl HostedNode {
             shard,
             incarnation: plan.host.incarnation,
             backlog: RefCell::new(Backlog::default()),
-            catching_up: Cell::new(false),
+            is_draining_backlog: Cell::new(false),
             disk_thread,
             compaction_due_ms: Cell::new(0),
             log_threads: RefCell::default(),
@@ -153,16 +153,16 @@ impl HostedNode {
 
     /// Takes a message from another node, or keeps it while the node is frozen or still catching up.
     pub(crate) fn receive(&self, from: NodeId, message: PeerMessage) {
-        if self.scope.is_frozen() || self.catching_up.get() {
+        if self.scope.is_frozen() || self.is_draining_backlog.get() {
             if !self.backlog.borrow_mut().push(from, message) {
                 self.counters.io.peer_messages_dropped.add(1);
             }
             return;
         }
-        self.take(from, message);
+        self.process_message(from, message);
     }
 
-    fn take(&self, from: NodeId, message: PeerMessage) {
+    fn process_message(&self, from: NodeId, message: PeerMessage) {
         let _scope = self.scope.log_scope();
         self.counters.io.peer_messages_received.add(1);
         match message {
@@ -172,16 +172,16 @@ impl HostedNode {
     }
 
     /// After a thaw: takes one message of every sender. True while some are left.
-    pub(crate) fn catch_up(&self) -> bool {
-        if !self.catching_up.get() {
+    pub(crate) fn drain_backlog_round(&self) -> bool {
+        if !self.is_draining_backlog.get() {
             return false;
         }
         let round = self.backlog.borrow_mut().take_round();
         for (from, message) in round {
-            self.take(from, message);
+            self.process_message(from, message);
         }
-        self.catching_up.set(!self.backlog.borrow().is_empty());
-        self.catching_up.get()
+        self.is_draining_backlog.set(!self.backlog.borrow().is_empty());
+        self.is_draining_backlog.get()
     }
 
     /// Stops the node where it stands.
@@ -192,7 +192,7 @@ impl HostedNode {
     /// Lets it go on. Nobody is judged by the silence that was its own.
     pub(crate) fn thaw(&self, now_ms: u64) {
         self.state.view(|view| view.reset_contact_times(now_ms));
-        self.catching_up.set(!self.backlog.borrow().is_empty());
+        self.is_draining_backlog.set(!self.backlog.borrow().is_empty());
         self.scope.set_frozen(false);
     }
 
@@ -213,7 +213,7 @@ impl HostedNode {
             thread.submit(job);
         }
         for read in output.cold_reads.drain(..) {
-            self.scope.spawn(read_cold(Rc::clone(&self.host), read));
+            self.scope.spawn(run_cold_read(Rc::clone(&self.host), read));
         }
         self.start_log_tasks();
         Some(output)
@@ -235,8 +235,9 @@ impl HostedNode {
         let thread = match threads.entry(kind) {
             Entry::Occupied(started) => started.into_mut(),
             Entry::Vacant(slot) => {
-                let (port, long_work) = (Arc::clone(&self.port), Arc::clone(&self.state.long_work));
-                slot.insert(LogThread::start(self.node, self.incarnation, port, long_work)?)
+                let (port, background_tasks) =
+                    (Arc::clone(&self.port), Arc::clone(&self.state.background_tasks));
+                slot.insert(LogThread::start(self.node, self.incarnation, port, background_tasks)?)
             }
         };
         if let Some(task) = self.host.borrow_mut().take_log_task(kind) {
@@ -284,14 +285,14 @@ impl HostedNode {
         self.host.borrow_mut().on_tick(now_ms);
     }
 
-    /// A heartbeat of the node; `late` if the shard itself was held up, which makes silence no evidence.
-    pub(crate) fn heartbeat(&self, now_ms: u64, late: bool) {
+    /// A heartbeat of the node; `is_late` if the shard itself was held up, which makes silence no evidence.
+    pub(crate) fn heartbeat(&self, now_ms: u64, is_late: bool) {
         let _scope = self.scope.log_scope();
         self.host.borrow_mut().check_disk_space(now_ms);
         if self.shard != 0 {
             return;
         }
-        if late {
+        if is_late {
             self.state.view(|view| view.reset_contact_times(now_ms));
         }
         self.broker.on_heartbeat(now_ms);
@@ -299,7 +300,7 @@ impl HostedNode {
 }
 
 /// Reads on a thread of its own what a leader needs for a member that lags.
-async fn read_cold(host: Rc<RefCell<Host>>, read: ColdRead) {
+async fn run_cold_read(host: Rc<RefCell<Host>>, read: ColdRead) {
     let key = read.key();
     // What cannot be read is asked for again; in the end the leader waits for the disk itself, and learns what is
     // wrong.

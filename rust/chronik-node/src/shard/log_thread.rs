@@ -10,7 +10,7 @@ use chronik_broker::LongWork;
 use chronik_replica::LogTask;
 use chronik_wire::types::NodeId;
 
-use super::port::{Event, ShardPort};
+use super::port::{ShardEvent, ShardPort};
 use crate::limits;
 
 /// A node's thread for work on logs. Ends, and is waited for, on drop; a task under way is given up after its present
@@ -18,7 +18,7 @@ use crate::limits;
 pub(crate) struct LogThread {
     tasks: Option<Sender<LogTask>>,
     /// Dropped to end a task under way.
-    going_on: Option<SyncSender<()>>,
+    keep_running: Option<SyncSender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -27,9 +27,9 @@ struct Worker {
     node: NodeId,
     incarnation: u64,
     port: Arc<ShardPort>,
-    long_work: Arc<LongWork>,
+    background_tasks: Arc<LongWork>,
     /// Nothing ever comes here: it tells when the owner has gone.
-    going_on: Receiver<()>,
+    keep_running: Receiver<()>,
 }
 
 impl LogThread {
@@ -38,11 +38,12 @@ impl LogThread {
         node: NodeId,
         incarnation: u64,
         port: Arc<ShardPort>,
-        long_work: Arc<LongWork>,
+        background_tasks: Arc<LongWork>,
     ) -> std::io::Result<LogThread> {
         let (tasks, queue) = channel::<LogTask>();
-        let (going_on, ended) = sync_channel::<()>(1);
-        let worker = Worker { node, incarnation, port, long_work, going_on: ended };
+        let (keep_running, keep_running_receiver) = sync_channel::<()>(1);
+        let worker =
+            Worker { node, incarnation, port, background_tasks, keep_running: keep_running_receiver };
         let work = move || {
             for task in queue {
                 if !worker.run(task) {
@@ -51,7 +52,7 @@ impl LogThread {
             }
         };
         let thread = std::thread::Builder::new().name(format!("chronik-logs-{node}")).spawn(work)?;
-        Ok(LogThread { tasks: Some(tasks), going_on: Some(going_on), thread: Some(thread) })
+        Ok(LogThread { tasks: Some(tasks), keep_running: Some(keep_running), thread: Some(thread) })
     }
 
     /// Hands over a task. The host has one of a kind under way at a time; what waits before it is of replicas that have
@@ -68,26 +69,29 @@ impl Worker {
     /// Runs a task to its end. False if the owner has gone meanwhile.
     fn run(&self, mut task: LogTask) -> bool {
         loop {
-            let (began, moved_bytes) = (Instant::now(), task.processed_bytes());
+            let (started_at, moved_bytes) = (Instant::now(), task.processed_bytes());
             let progress = task.compaction_progress();
             if progress.is_some() {
-                self.long_work.note_compaction(task.key(), progress);
+                self.background_tasks.note_compaction(task.key(), progress);
             }
             let report = task.step(limits::LOG_TASK_STEP_BYTES);
-            let pause =
-                pause_after(task.is_verification(), task.processed_bytes() - moved_bytes, began.elapsed());
-            let is_over = report.is_some();
+            let pause = throttle_pause(
+                task.is_verification(),
+                task.processed_bytes() - moved_bytes,
+                started_at.elapsed(),
+            );
+            let is_finished = report.is_some();
             if let Some(report) = report {
                 if progress.is_some() {
-                    self.long_work.note_compaction(task.key(), None);
+                    self.background_tasks.note_compaction(task.key(), None);
                 }
                 let Worker { node, incarnation, .. } = *self;
-                self.port.send(Event::LogTaskDone { node, incarnation, report });
+                self.port.send(ShardEvent::LogTaskDone { node, incarnation, report });
             }
-            if self.going_on.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
+            if self.keep_running.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
                 return false;
             }
-            if is_over {
+            if is_finished {
                 return true;
             }
         }
@@ -96,20 +100,21 @@ impl Worker {
 
 /// How long the thread rests after a step. A check also leaves most of the time to others where the disk or the
 /// processor is too slow for its rate.
-fn pause_after(is_check: bool, moved_bytes: u64, took: Duration) -> Duration {
-    let at = |bytes_per_second: u64| Duration::from_secs_f64(moved_bytes as f64 / bytes_per_second as f64);
-    let due = if is_check {
-        at(limits::CHECK_BYTES_PER_SECOND_MAX).max(took * limits::CHECK_TIME_PARTS)
+fn throttle_pause(is_integrity_check: bool, moved_bytes: u64, elapsed: Duration) -> Duration {
+    let duration_at_rate =
+        |bytes_per_second: u64| Duration::from_secs_f64(moved_bytes as f64 / bytes_per_second as f64);
+    let target_duration = if is_integrity_check {
+        duration_at_rate(limits::VERIFY_BYTES_PER_SECOND_MAX).max(elapsed * limits::VERIFY_TIME_DIVISOR)
     } else {
-        at(limits::LOG_TASK_BYTES_PER_SECOND_MAX)
+        duration_at_rate(limits::LOG_TASK_BYTES_PER_SECOND_MAX)
     };
-    due.saturating_sub(took).min(limits::LOG_TASK_PAUSE_MAX)
+    target_duration.saturating_sub(elapsed).min(limits::LOG_TASK_PAUSE_MAX)
 }
 
 impl Drop for LogThread {
     fn drop(&mut self) {
         self.tasks = None;
-        self.going_on = None;
+        self.keep_running = None;
         if let Some(thread) = self.thread.take() {
             // No panic comes out of a task.
             let _ = thread.join();
@@ -122,11 +127,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_check_keeps_to_its_rate_on_a_fast_disk_and_to_its_share_of_a_slow_one() {
-        let (bytes, ms) = (limits::CHECK_BYTES_PER_SECOND_MAX / 8, Duration::from_millis);
-        assert_eq!(pause_after(true, bytes, ms(5)), ms(120));
-        assert_eq!(pause_after(true, bytes, ms(100)), ms(900));
-        assert_eq!(pause_after(true, bytes, ms(60_000)), limits::LOG_TASK_PAUSE_MAX);
-        assert_eq!(pause_after(false, bytes, ms(100)), Duration::ZERO);
+    fn integrity_check_is_throttled_by_byte_rate_and_by_time_share() {
+        let (bytes, ms) = (limits::VERIFY_BYTES_PER_SECOND_MAX / 8, Duration::from_millis);
+        assert_eq!(throttle_pause(true, bytes, ms(5)), ms(120));
+        assert_eq!(throttle_pause(true, bytes, ms(100)), ms(900));
+        assert_eq!(throttle_pause(true, bytes, ms(60_000)), limits::LOG_TASK_PAUSE_MAX);
+        assert_eq!(throttle_pause(false, bytes, ms(100)), Duration::ZERO);
     }
 }

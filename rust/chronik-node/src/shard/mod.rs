@@ -24,17 +24,17 @@ use chronik_wire::types::NodeId;
 use tokio::sync::oneshot;
 
 use self::hosted::HostedNode;
-use self::port::{Event, ShardPort};
+use self::port::{ShardEvent, ShardPort};
 pub(crate) use self::thread::ShardThread;
-use crate::peers::Departure;
-use crate::peers::delayed::{Delayed, Travelling};
+use crate::peers::SendMode;
+use crate::peers::delayed::{DelayQueue, DelayedMessage};
 use crate::peers::links::{LinkDecision, Links};
 use crate::shard::profile::Profile;
 use crate::system::clock::Clock;
 
 /// How messages leave a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Carrier {
+pub(crate) enum PeerTransport {
     /// Straight into the other node's queues: all nodes are in this process.
     InProcess,
     /// Over the node's peer connections.
@@ -49,7 +49,7 @@ pub(crate) struct ShardConfig {
     /// Timers.
     pub(crate) profile: Profile,
     /// How messages leave a node.
-    pub(crate) carrier: Carrier,
+    pub(crate) transport: PeerTransport,
     /// Seed of the links' faults.
     pub(crate) seed: u64,
     /// All shards of the process, by index.
@@ -57,8 +57,8 @@ pub(crate) struct ShardConfig {
 }
 
 /// Something a test or a start waits for, looked at after every turn.
-struct Awaited {
-    holds: Box<dyn Fn(&Shard) -> bool>,
+struct Waiter {
+    is_satisfied: Box<dyn Fn(&Shard) -> bool>,
     done: oneshot::Sender<()>,
 }
 
@@ -69,9 +69,9 @@ pub(crate) struct Shard {
     port: Arc<ShardPort>,
     hosted_nodes: RefCell<Vec<Rc<HostedNode>>>,
     links: RefCell<Links>,
-    delayed: RefCell<Delayed>,
-    awaited: RefCell<Vec<Awaited>>,
-    next_deal: Cell<usize>,
+    delayed: RefCell<DelayQueue>,
+    waiters: RefCell<Vec<Waiter>>,
+    next_connection_shard: Cell<usize>,
     /// The node with which the next turn begins.
     next_node: Cell<usize>,
 }
@@ -85,9 +85,9 @@ impl Shard {
             config,
             hosted_nodes: RefCell::new(Vec::new()),
             links: RefCell::new(links),
-            delayed: RefCell::new(Delayed::default()),
-            awaited: RefCell::new(Vec::new()),
-            next_deal: Cell::new(0),
+            delayed: RefCell::new(DelayQueue::default()),
+            waiters: RefCell::new(Vec::new()),
+            next_connection_shard: Cell::new(0),
             next_node: Cell::new(0),
         })
     }
@@ -141,19 +141,19 @@ impl Shard {
     /// Takes all nodes away at one instant. The caller ends their tasks.
     pub(crate) fn take_all(&self) -> Vec<Rc<HostedNode>> {
         // After a restore, a message of the discarded run would describe a state that its sender never had.
-        *self.delayed.borrow_mut() = Delayed::default();
+        *self.delayed.borrow_mut() = DelayQueue::default();
         self.hosted_nodes.take()
     }
 
     /// The shard on which the next connection goes, round robin.
-    pub(crate) fn deal(&self) -> Arc<ShardPort> {
-        let next = self.next_deal.replace(self.next_deal.get().wrapping_add(1));
+    pub(crate) fn next_connection_port(&self) -> Arc<ShardPort> {
+        let next = self.next_connection_shard.replace(self.next_connection_shard.get().wrapping_add(1));
         Arc::clone(&self.config.ports[next % self.config.ports.len()])
     }
 
     /// What `probe` finds, now or after the first turn after which it finds something; `None` when that takes longer
     /// than `limit`.
-    pub(crate) async fn find<R: 'static>(
+    pub(crate) async fn wait_for<R: 'static>(
         &self,
         limit: Duration,
         probe: impl Fn(&Shard) -> Option<R> + 'static,
@@ -163,12 +163,12 @@ impl Shard {
         }
         let slot = Rc::new(RefCell::new(None));
         let found = Rc::clone(&slot);
-        let holds = move |shard: &Shard| {
+        let is_satisfied = move |shard: &Shard| {
             *found.borrow_mut() = probe(shard);
             found.borrow().is_some()
         };
         let (done, receiver) = oneshot::channel();
-        self.awaited.borrow_mut().push(Awaited { holds: Box::new(holds), done });
+        self.waiters.borrow_mut().push(Waiter { is_satisfied: Box::new(is_satisfied), done });
         self.port.wake();
         // Either way the slot says what came of it.
         let _ = tokio::time::timeout(limit, receiver).await;
@@ -185,44 +185,45 @@ impl Shard {
                 return;
             }
             LinkDecision::Delay(delay_ms) => delay_ms,
-            LinkDecision::Pass if self.delayed.borrow().occupies(from.node, to) => 0,
+            LinkDecision::Pass if self.delayed.borrow().has_in_flight(from.node, to) => 0,
             LinkDecision::Pass => {
-                let departure = self.departure(from, to, &message);
-                return self.carry(from.node, to, message, departure);
+                let send_mode = self.send_mode_for(from, to, &message);
+                return self.transmit(from.node, to, message, send_mode);
             }
         };
-        let travelling = Travelling { from: from.node, to, message };
-        if !self.delayed.borrow_mut().push(now_ms, delay_ms, travelling) {
+        let delayed_message = DelayedMessage { from: from.node, to, message };
+        if !self.delayed.borrow_mut().push(now_ms, delay_ms, delayed_message) {
             from.counters.io.peer_messages_dropped.add(1);
         }
     }
 
     /// Only on a connection is there something to gain by waiting.
-    fn departure(&self, from: &HostedNode, to: NodeId, message: &PeerMessage) -> Departure {
-        let (Carrier::Tcp, PeerMessage::Replica(key, message)) = (self.config.carrier, message) else {
-            return Departure::AtOnce;
+    fn send_mode_for(&self, from: &HostedNode, to: NodeId, message: &PeerMessage) -> SendMode {
+        let (PeerTransport::Tcp, PeerMessage::Replica(key, message)) = (self.config.transport, message)
+        else {
+            return SendMode::Immediate;
         };
-        let is_spare =
+        let can_commit_without_peer =
             || from.host.borrow().replica(*key).is_some_and(|replica| replica.can_commit_without(to));
-        if message.is_empty_append() || (message.is_append() && is_spare()) {
-            Departure::WithNext
+        if message.is_empty_append() || (message.is_append() && can_commit_without_peer()) {
+            SendMode::Linger
         } else {
-            Departure::AtOnce
+            SendMode::Immediate
         }
     }
 
     /// Hands a message over, its link being well or its journey done.
-    fn carry(&self, from: NodeId, to: NodeId, message: PeerMessage, departure: Departure) {
-        match self.config.carrier {
-            Carrier::InProcess => self.deliver(from, to, message),
-            Carrier::Tcp if self.index != 0 => {
-                self.pass_on(0, from, Event::Carry(from, to, message, departure))
+    fn transmit(&self, from: NodeId, to: NodeId, message: PeerMessage, send_mode: SendMode) {
+        match self.config.transport {
+            PeerTransport::InProcess => self.deliver(from, to, message),
+            PeerTransport::Tcp if self.index != 0 => {
+                self.forward_to_shard(0, from, ShardEvent::Transmit(from, to, message, send_mode))
             }
-            Carrier::Tcp => {
+            PeerTransport::Tcp => {
                 let hosted_nodes = self.hosted_nodes.borrow();
                 let Some(hosted) = hosted_nodes.iter().find(|hosted| hosted.node == from) else { return };
                 match &*hosted.peers.borrow() {
-                    Some(peers) => peers.send(to, message, departure),
+                    Some(peers) => peers.send(to, message, send_mode),
                     None => hosted.counters.io.peer_messages_dropped.add(1),
                 }
             }
@@ -230,7 +231,7 @@ impl Shard {
     }
 
     /// Hands an event over to another shard. `node`, one of this process, counts it if it is lost.
-    fn pass_on(&self, shard: usize, node: NodeId, event: Event) {
+    fn forward_to_shard(&self, shard: usize, node: NodeId, event: ShardEvent) {
         if !self.config.ports[shard].send(event)
             && let Some(hosted) = self.hosted_nodes.borrow().iter().find(|hosted| hosted.node == node)
         {
@@ -245,14 +246,14 @@ impl Shard {
             PeerMessage::Node(_) => 0,
         };
         if shard != self.index {
-            return self.pass_on(shard, to, Event::Deliver(from, to, message));
+            return self.forward_to_shard(shard, to, ShardEvent::Deliver(from, to, message));
         }
         let hosted_nodes = self.hosted_nodes.borrow();
         // A message for a node that is down is lost, as on a network.
         if let Some(hosted) = hosted_nodes.iter().find(|hosted| hosted.node == to) {
             hosted.receive(from, message);
         }
-        if !self.awaited.borrow().is_empty() {
+        if !self.waiters.borrow().is_empty() {
             self.port.wake();
         }
     }

@@ -13,13 +13,13 @@ use tokio::sync::Notify;
 
 use super::Shard;
 use crate::limits;
-use crate::peers::Departure;
+use crate::peers::SendMode;
 
 /// Anything that shall happen on a shard.
 pub(crate) type ShardTask = Box<dyn FnOnce(&Rc<Shard>) + Send>;
 
 /// Work that arrives from another thread.
-pub(crate) enum Event {
+pub(crate) enum ShardEvent {
     /// A node's disk thread has finished a job.
     Synced {
         /// The node.
@@ -43,23 +43,23 @@ pub(crate) enum Event {
     /// A message for a replica of this shard, received elsewhere.
     Deliver(NodeId, NodeId, PeerMessage),
     /// A message to another process, whose connection another shard holds.
-    Carry(NodeId, NodeId, PeerMessage, Departure),
+    Transmit(NodeId, NodeId, PeerMessage, SendMode),
     /// Anything else, from outside.
     Run(ShardTask),
 }
 
-impl Event {
+impl ShardEvent {
     /// Messages between nodes may get lost: who sends them expects it of a network.
-    fn may_be_lost(&self) -> bool {
-        matches!(self, Event::Deliver(..) | Event::Carry(..))
+    fn is_droppable(&self) -> bool {
+        matches!(self, ShardEvent::Deliver(..) | ShardEvent::Transmit(..))
     }
 }
 
 /// The way to one shard for other threads.
 pub(crate) struct ShardPort {
-    bell: Notify,
+    wakeup: Notify,
     /// `None` once the shard has ended.
-    events: Mutex<Option<Vec<Event>>>,
+    events: Mutex<Option<Vec<ShardEvent>>>,
     has_events: AtomicBool,
 }
 
@@ -67,7 +67,7 @@ impl ShardPort {
     /// A shard that may not have started yet; events wait for it.
     pub(crate) fn new() -> Arc<ShardPort> {
         Arc::new(ShardPort {
-            bell: Notify::new(),
+            wakeup: Notify::new(),
             events: Mutex::new(Some(Vec::new())),
             has_events: AtomicBool::new(false),
         })
@@ -75,19 +75,19 @@ impl ShardPort {
 
     /// Something of the shard wants a turn.
     pub(crate) fn wake(&self) {
-        self.bell.notify_one();
+        self.wakeup.notify_one();
     }
 
     /// Completes when somebody has called `wake` since the last time.
     pub(crate) async fn woken(&self) {
-        self.bell.notified().await;
+        self.wakeup.notified().await;
     }
 
     /// Hands over an event. One for a shard that has ended is dropped, and so is a message between nodes that finds
     /// [`limits::SHARD_EVENTS_MAX`] events waiting; then the answer is false.
-    pub(crate) fn send(&self, event: Event) -> bool {
+    pub(crate) fn send(&self, event: ShardEvent) -> bool {
         match &mut *self.events.lock() {
-            Some(events) if events.len() >= limits::SHARD_EVENTS_MAX && event.may_be_lost() => return false,
+            Some(events) if events.len() >= limits::SHARD_EVENTS_MAX && event.is_droppable() => return false,
             Some(events) => events.push(event),
             None => return false,
         }
@@ -97,7 +97,7 @@ impl ShardPort {
     }
 
     /// Everything handed over since the last call.
-    pub(crate) fn take(&self) -> Vec<Event> {
+    pub(crate) fn take_events(&self) -> Vec<ShardEvent> {
         if !self.has_events.swap(false, Ordering::AcqRel) {
             return Vec::new();
         }
@@ -115,7 +115,7 @@ impl ShardPort {
         work: impl FnOnce(Rc<Shard>) -> LocalFuture<R> + Send + 'static,
     ) -> Receiver<R> {
         let (sender, receiver) = sync_channel(1);
-        self.send(Event::Run(Box::new(move |shard| {
+        self.send(ShardEvent::Run(Box::new(move |shard| {
             let future = work(Rc::clone(shard));
             tokio::task::spawn_local(async move {
                 // The caller may have given up; then nobody wants the answer.
@@ -136,7 +136,7 @@ pub(crate) struct HostSender {
 
 impl ShardSender for HostSender {
     fn send(&self, task: HostTask) {
-        self.port.send(Event::HostTask(self.node, task));
+        self.port.send(ShardEvent::HostTask(self.node, task));
     }
 }
 
@@ -147,18 +147,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_get_lost_at_a_shard_that_takes_none_and_tasks_do_not() {
+    fn full_event_queue_drops_peer_messages_but_not_tasks() {
         let port = ShardPort::new();
         let message = || {
             let heartbeat = NodeMessage::Heartbeat { incarnation: 1, leadership_version: 1, levels: None };
-            Event::Deliver(NodeId(1), NodeId(2), PeerMessage::Node(heartbeat))
+            ShardEvent::Deliver(NodeId(1), NodeId(2), PeerMessage::Node(heartbeat))
         };
         for _ in 0..limits::SHARD_EVENTS_MAX {
             assert!(port.send(message()));
         }
         assert!(!port.send(message()));
-        assert!(port.send(Event::Run(Box::new(|_| {}))));
-        assert_eq!(port.take().len(), limits::SHARD_EVENTS_MAX + 1);
+        assert!(port.send(ShardEvent::Run(Box::new(|_| {}))));
+        assert_eq!(port.take_events().len(), limits::SHARD_EVENTS_MAX + 1);
         assert!(port.send(message()), "there is room again");
         port.close();
         assert!(!port.send(message()));

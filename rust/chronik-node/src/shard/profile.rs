@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_profiles_keep_their_promise() {
+    fn built_in_profiles_are_valid_and_meet_their_failover_time() {
         for (profile, failover_ms) in [(Profile::TEST, 500), (Profile::SERVER, 2_000)] {
             assert_eq!(profile.validate(), Ok(()));
             let election_ms = profile.tick_ms * profile.election_ticks as u64;
@@ -141,11 +141,11 @@ mod tests {
     }
 
     #[test]
-    fn ticks_taken_for_milliseconds_are_refused() {
-        let hasty = Profile { tick_ms: 5, ..Profile::TEST };
-        assert_eq!(hasty.validate(), Err(ProfileError::Election { election_ms: 75 }));
-        let deaf = Profile { heartbeat_ticks: 8, ..Profile::TEST };
-        assert!(matches!(deaf.validate(), Err(ProfileError::Heartbeat { .. })));
+    fn too_short_election_and_peer_timeouts_are_rejected() {
+        let short_election = Profile { tick_ms: 5, ..Profile::TEST };
+        assert_eq!(short_election.validate(), Err(ProfileError::Election { election_ms: 75 }));
+        let slow_heartbeat = Profile { heartbeat_ticks: 8, ..Profile::TEST };
+        assert!(matches!(slow_heartbeat.validate(), Err(ProfileError::Heartbeat { .. })));
         let slow_peer_heartbeat = Profile { peer_heartbeat_ms: 100, ..Profile::TEST };
         assert!(matches!(slow_peer_heartbeat.validate(), Err(ProfileError::PeerHeartbeat { .. })));
     }

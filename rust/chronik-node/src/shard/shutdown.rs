@@ -11,7 +11,7 @@ use super::Shard;
 use crate::limits;
 
 /// Transfers the node's leaderships to other nodes. A partition that is not transferred within
-/// [`limits::HAND_OVER_TIMEOUT`] holds an election after the node has stopped.
+/// [`limits::SHUTDOWN_TRANSFER_TIMEOUT`] holds an election after the node has stopped.
 pub(crate) fn transfer_leaderships(shard: Rc<Shard>, node: NodeId) -> LocalFuture<()> {
     Box::pin(async move {
         let Some(hosted) = shard.hosted(node) else { return };
@@ -20,7 +20,11 @@ pub(crate) fn transfer_leaderships(shard: Rc<Shard>, node: NodeId) -> LocalFutur
         }
         hosted.host.borrow_mut().step_down_all();
         drop(hosted);
-        shard.find(limits::HAND_OVER_TIMEOUT, move |shard| leads_nothing(shard, node)).await;
+        shard
+            .wait_for(limits::SHUTDOWN_TRANSFER_TIMEOUT, move |shard| {
+                check_leaderships_transferred(shard, node)
+            })
+            .await;
     })
 }
 
@@ -33,7 +37,7 @@ pub(crate) fn index_logs(shard: Rc<Shard>, node: NodeId, deadline: Instant) -> L
     })
 }
 
-fn leads_nothing(shard: &Shard, node: NodeId) -> Option<()> {
+fn check_leaderships_transferred(shard: &Shard, node: NodeId) -> Option<()> {
     let Some(hosted) = shard.hosted(node) else { return Some(()) };
     let host = hosted.host.borrow();
     let leads = host

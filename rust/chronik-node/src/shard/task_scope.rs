@@ -22,10 +22,10 @@ pub(crate) struct TaskScope {
     log: Arc<NodeLog>,
     frozen: Cell<bool>,
     /// Raised by every freeze, so that a task leaves its waker once per freeze.
-    freezes: Cell<u64>,
+    freeze_count: Cell<u64>,
     frozen_wakers: RefCell<Vec<Waker>>,
     tasks: RefCell<BTreeMap<u64, AbortHandle>>,
-    next_task: Cell<u64>,
+    next_task_id: Cell<u64>,
     task_ended: Notify,
 }
 
@@ -35,10 +35,10 @@ impl TaskScope {
         Rc::new(TaskScope {
             log,
             frozen: Cell::new(false),
-            freezes: Cell::new(0),
+            freeze_count: Cell::new(0),
             frozen_wakers: RefCell::new(Vec::new()),
             tasks: RefCell::new(BTreeMap::new()),
-            next_task: Cell::new(0),
+            next_task_id: Cell::new(0),
             task_ended: Notify::new(),
         })
     }
@@ -53,11 +53,10 @@ impl TaskScope {
         self: &Rc<Self>,
         future: impl Future<Output = ()> + 'static,
     ) -> AbortHandle {
-        let number = self.next_task.replace(self.next_task.get() + 1);
-        let task =
-            ScopedTask { scope: Rc::clone(self), number, registered_freeze: 0, future: Box::pin(future) };
+        let id = self.next_task_id.replace(self.next_task_id.get() + 1);
+        let task = ScopedTask { scope: Rc::clone(self), id, registered_freeze: 0, future: Box::pin(future) };
         let handle = tokio::task::spawn_local(task);
-        self.tasks.borrow_mut().insert(number, handle.abort_handle());
+        self.tasks.borrow_mut().insert(id, handle.abort_handle());
         handle.abort_handle()
     }
 
@@ -69,7 +68,7 @@ impl TaskScope {
     /// Stops or resumes all tasks.
     pub(crate) fn set_frozen(&self, frozen: bool) {
         if frozen && !self.frozen.get() {
-            self.freezes.set(self.freezes.get() + 1);
+            self.freeze_count.set(self.freeze_count.get() + 1);
         }
         self.frozen.set(frozen);
         if !frozen {
@@ -102,7 +101,7 @@ impl TaskScope {
 /// A task of a node.
 struct ScopedTask {
     scope: Rc<TaskScope>,
-    number: u64,
+    id: u64,
     registered_freeze: u64,
     future: Pin<Box<dyn Future<Output = ()>>>,
 }
@@ -113,7 +112,7 @@ impl Future for ScopedTask {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
         if this.scope.is_frozen() {
-            let freeze = this.scope.freezes.get();
+            let freeze = this.scope.freeze_count.get();
             if this.registered_freeze != freeze {
                 this.registered_freeze = freeze;
                 this.scope.frozen_wakers.borrow_mut().push(context.waker().clone());
@@ -127,7 +126,7 @@ impl Future for ScopedTask {
 
 impl Drop for ScopedTask {
     fn drop(&mut self) {
-        self.scope.tasks.borrow_mut().remove(&self.number);
+        self.scope.tasks.borrow_mut().remove(&self.id);
         self.scope.task_ended.notify_waiters();
     }
 }
@@ -148,20 +147,20 @@ mod tests {
     }
 
     #[test]
-    fn a_frozen_task_does_not_run_and_goes_on_after_the_thaw() {
+    fn frozen_task_does_not_run_and_resumes_after_thaw() {
         run(async {
             let scope = scope();
-            let (steps, bell) = (Rc::new(Cell::new(0)), Rc::new(Notify::new()));
-            let (task_steps, task_bell) = (Rc::clone(&steps), Rc::clone(&bell));
+            let (steps, signal) = (Rc::new(Cell::new(0)), Rc::new(Notify::new()));
+            let (task_steps, task_signal) = (Rc::clone(&steps), Rc::clone(&signal));
             scope.spawn(async move {
                 loop {
-                    task_bell.notified().await;
+                    task_signal.notified().await;
                     task_steps.set(task_steps.get() + 1);
                 }
             });
             scope.set_frozen(true);
             for _ in 0..10 {
-                bell.notify_one();
+                signal.notify_one();
                 tokio::task::yield_now().await;
             }
             assert_eq!(steps.get(), 0);
@@ -176,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn ending_a_life_drops_what_its_tasks_own() {
+    fn ending_a_scope_drops_everything_its_tasks_own() {
         run(async {
             let scope = scope();
             let owned = Rc::new(());

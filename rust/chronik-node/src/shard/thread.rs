@@ -15,7 +15,7 @@ use crate::limits;
 /// A running shard, as the thread that started it sees it.
 pub(crate) struct ShardThread {
     stop: Option<oneshot::Sender<()>>,
-    ended: Receiver<()>,
+    exited: Receiver<()>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -23,12 +23,14 @@ impl ShardThread {
     /// Starts shard `index` of the process part called `name`.
     pub(crate) fn start(index: usize, name: &str, config: ShardConfig) -> io::Result<ShardThread> {
         let (stop, stopped) = oneshot::channel();
-        let (built, outcome) = sync_channel(1);
-        let (end, ended) = sync_channel(1);
-        let work = move || run(index, config, stopped, &built, &end);
+        let (startup_sender, startup_result) = sync_channel(1);
+        let (exit_sender, exited) = sync_channel(1);
+        let work = move || run(index, config, stopped, &startup_sender, &exit_sender);
         let thread = std::thread::Builder::new().name(format!("chronik-{name}-{index}")).spawn(work)?;
-        outcome.recv().unwrap_or_else(|_| Err(io::Error::other("the shard thread exited during startup")))?;
-        Ok(ShardThread { stop: Some(stop), ended, thread: Some(thread) })
+        startup_result
+            .recv()
+            .unwrap_or_else(|_| Err(io::Error::other("the shard thread exited during startup")))?;
+        Ok(ShardThread { stop: Some(stop), exited, thread: Some(thread) })
     }
 
     /// Ends every node of the shard and the shard itself. False if that took longer than `limit`; the thread is then
@@ -37,7 +39,7 @@ impl ShardThread {
         self.begin_stop();
         let Some(thread) = self.thread.take() else { return true };
         // An error means that the sender is gone, and so the thread about to be.
-        if let Err(std::sync::mpsc::RecvTimeoutError::Timeout) = self.ended.recv_timeout(limit) {
+        if let Err(std::sync::mpsc::RecvTimeoutError::Timeout) = self.exited.recv_timeout(limit) {
             return false;
         }
         // A panic of the shard has been reported by the panic hook.
@@ -58,8 +60,8 @@ fn run(
     index: usize,
     config: ShardConfig,
     stopped: oneshot::Receiver<()>,
-    built: &SyncSender<io::Result<()>>,
-    end: &SyncSender<()>,
+    startup_sender: &SyncSender<io::Result<()>>,
+    exit_sender: &SyncSender<()>,
 ) {
     let port = Arc::clone(&config.ports[index]);
     let runtime = Builder::new_current_thread()
@@ -69,16 +71,16 @@ fn run(
     match runtime {
         Err(error) => {
             // The starter waits for exactly this.
-            let _ = built.send(Err(error));
+            let _ = startup_sender.send(Err(error));
         }
         Ok(runtime) => {
-            let _ = built.send(Ok(()));
+            let _ = startup_sender.send(Ok(()));
             serve(&runtime, index, config, stopped);
         }
     }
     port.close();
     // Nobody listens when the owner gave up waiting.
-    let _ = end.send(());
+    let _ = exit_sender.send(());
 }
 
 /// The turn is a task like any other and not the runtime's main future: so it queues behind the connections that were
@@ -86,12 +88,12 @@ fn run(
 fn serve(runtime: &LocalRuntime, index: usize, config: ShardConfig, stopped: oneshot::Receiver<()>) {
     runtime.block_on(async {
         let shard = Shard::new(index, config);
-        let mut turn = tokio::task::spawn_local(std::rc::Rc::clone(&shard).run());
+        let mut event_loop = tokio::task::spawn_local(std::rc::Rc::clone(&shard).run());
         tokio::select! {
             // A dropped sender means the same as a sent one: the owner is gone.
             _ = stopped => {}
             // A shard without its turn serves nobody: it ends, so that callers are told instead of left waiting.
-            ended = &mut turn => tracing::error!(
+            ended = &mut event_loop => tracing::error!(
                 shard = index,
                 ?ended,
                 "the event loop of a shard has exited; its nodes have stopped"
@@ -100,6 +102,6 @@ fn serve(runtime: &LocalRuntime, index: usize, config: ShardConfig, stopped: one
         for hosted in shard.hosted_nodes() {
             shard.remove(hosted.node).await;
         }
-        turn.abort();
+        event_loop.abort();
     });
 }

@@ -14,9 +14,9 @@ use tokio::time::{Instant, Sleep};
 
 use super::Shard;
 use super::hosted::HostedNode;
-use super::port::Event;
+use super::port::ShardEvent;
 use crate::limits;
-use crate::peers::Departure;
+use crate::peers::SendMode;
 
 /// Far enough not to matter, near enough not to overflow.
 const NEVER: Duration = Duration::from_secs(86_400);
@@ -46,14 +46,14 @@ impl Shard {
                 () = timer.as_mut() => {}
             }
             let now_ms = self.config.clock.now_ms();
-            self.take_events();
+            self.handle_events();
             self.run_timers(&mut timers, now_ms);
             if !self.turn(now_ms) {
                 // Connections must not starve behind a busy shard.
                 self.port.wake();
                 tokio::task::yield_now().await;
             }
-            self.check_awaited();
+            self.check_waiters();
             self.set_timer(&mut timers, timer.as_mut());
             if timer.deadline() <= Instant::now() {
                 // The turn took as long as the time to the next timer. Without this the timer would be there at once,
@@ -63,32 +63,34 @@ impl Shard {
         }
     }
 
-    fn take_events(self: &Rc<Self>) {
-        for event in self.port.take() {
+    fn handle_events(self: &Rc<Self>) {
+        for event in self.port.take_events() {
             match event {
-                Event::Synced { node, incarnation, report } => {
+                ShardEvent::Synced { node, incarnation, report } => {
                     if let Some(hosted) =
                         self.hosted(node).filter(|hosted| hosted.incarnation() == incarnation)
                     {
                         hosted.on_synced(report);
                     }
                 }
-                Event::LogTaskDone { node, incarnation, report } => {
+                ShardEvent::LogTaskDone { node, incarnation, report } => {
                     if let Some(hosted) =
                         self.hosted(node).filter(|hosted| hosted.incarnation() == incarnation)
                     {
                         hosted.on_log_task_done(report);
                     }
                 }
-                Event::HostTask(node, task) => {
+                ShardEvent::HostTask(node, task) => {
                     if let Some(hosted) = self.hosted(node) {
                         let _scope = hosted.scope.log_scope();
                         task(&mut hosted.host.borrow_mut());
                     }
                 }
-                Event::Deliver(from, to, message) => self.deliver(from, to, message),
-                Event::Carry(from, to, message, departure) => self.carry(from, to, message, departure),
-                Event::Run(work) => work(self),
+                ShardEvent::Deliver(from, to, message) => self.deliver(from, to, message),
+                ShardEvent::Transmit(from, to, message, send_mode) => {
+                    self.transmit(from, to, message, send_mode)
+                }
+                ShardEvent::Run(work) => work(self),
             }
         }
     }
@@ -97,24 +99,24 @@ impl Shard {
     /// once, not as often as it was missed.
     fn run_timers(&self, timers: &mut NextTimers, now_ms: u64) {
         let hosted_nodes = self.hosted_nodes.borrow();
-        let awake = || hosted_nodes.iter().filter(|hosted| !hosted.scope.is_frozen());
+        let running = || hosted_nodes.iter().filter(|hosted| !hosted.scope.is_frozen());
         if timers.tick_ms.is_some_and(|at_ms| at_ms <= now_ms) {
-            awake().for_each(|hosted| hosted.tick(now_ms));
+            running().for_each(|hosted| hosted.tick(now_ms));
             timers.tick_ms =
                 Some(next_due(timers.tick_ms.unwrap_or(now_ms), self.config.profile.tick_ms, now_ms));
         }
         if timers.peer_heartbeat_ms <= now_ms {
-            let late = now_ms - timers.peer_heartbeat_ms > self.config.profile.peer_heartbeat_ms;
-            awake().for_each(|hosted| hosted.heartbeat(now_ms, late));
+            let is_late = now_ms - timers.peer_heartbeat_ms > self.config.profile.peer_heartbeat_ms;
+            running().for_each(|hosted| hosted.heartbeat(now_ms, is_late));
             timers.peer_heartbeat_ms =
                 next_due(timers.peer_heartbeat_ms, self.config.profile.peer_heartbeat_ms, now_ms);
         }
         let wall_ms = self.config.clock.wall_ms();
-        awake().filter(|hosted| hosted.compaction_due_ms() <= now_ms).for_each(|hosted| {
+        running().filter(|hosted| hosted.compaction_due_ms() <= now_ms).for_each(|hosted| {
             hosted.run_compaction(now_ms, wall_ms);
         });
         if timers.retention_ms <= now_ms {
-            awake().for_each(|hosted| hosted.run_retention(wall_ms));
+            running().for_each(|hosted| hosted.run_retention(wall_ms));
             timers.retention_ms =
                 next_due(timers.retention_ms, self.config.profile.retention_check_ms, now_ms);
         }
@@ -122,8 +124,13 @@ impl Shard {
         loop {
             // Not in the loop's head: what arrives may send again, onto the same table.
             let arrived = self.delayed.borrow_mut().pop(now_ms);
-            let Some(travelling) = arrived else { break };
-            self.carry(travelling.from, travelling.to, travelling.message, Departure::AtOnce);
+            let Some(delayed_message) = arrived else { break };
+            self.transmit(
+                delayed_message.from,
+                delayed_message.to,
+                delayed_message.message,
+                SendMode::Immediate,
+            );
         }
     }
 
@@ -134,24 +141,25 @@ impl Shard {
         let hosted_nodes = self.hosted_nodes.borrow();
         let first = self.next_node.take().min(hosted_nodes.len());
         let order = || (first..hosted_nodes.len()).chain(0..first);
-        let awake =
-            || order().map(|at| (at, &hosted_nodes[at])).filter(|(_, hosted)| !hosted.scope.is_frozen());
+        let running = || {
+            order().map(|index| (index, &hosted_nodes[index])).filter(|(_, hosted)| !hosted.scope.is_frozen())
+        };
         // A thawed node takes a little of its backlog per turn, so that its clients get in between.
         let mut backlogged = false;
-        awake().for_each(|(_, hosted)| backlogged |= hosted.catch_up());
+        running().for_each(|(_, hosted)| backlogged |= hosted.drain_backlog_round());
         let mut has_responses = false;
         for _ in 0..limits::TURN_PASSES_MAX {
-            let mut moved = false;
-            for (at, hosted) in awake() {
+            let mut made_progress = false;
+            for (index, hosted) in running() {
                 if has_responses && hosted.host.borrow().is_dirty() {
-                    self.next_node.set(at);
+                    self.next_node.set(index);
                     return false;
                 }
-                let applied = hosted.applied();
-                moved |= self.pass(hosted, now_ms);
-                has_responses |= hosted.applied() != applied;
+                let applied = hosted.entries_applied();
+                made_progress |= self.run_node_pass(hosted, now_ms);
+                has_responses |= hosted.entries_applied() != applied;
             }
-            if !moved {
+            if !made_progress {
                 return !backlogged;
             }
         }
@@ -159,36 +167,36 @@ impl Shard {
     }
 
     /// One node's part of a pass. True if it did anything.
-    fn pass(&self, hosted: &HostedNode, now_ms: u64) -> bool {
-        let mut moved = false;
+    fn run_node_pass(&self, hosted: &HostedNode, now_ms: u64) -> bool {
+        let mut made_progress = false;
         if let Some(output) = hosted.turn(now_ms) {
-            moved = true;
+            made_progress = true;
             hosted.counters.io.turns.add(1);
             for (to, key, message) in output.messages {
                 self.send(hosted, to, PeerMessage::Replica(key, message), now_ms);
             }
         }
         for (to, message) in hosted.take_node_messages() {
-            moved = true;
+            made_progress = true;
             self.send(hosted, to, PeerMessage::Node(message), now_ms);
         }
-        moved
+        made_progress
     }
 
-    fn check_awaited(&self) {
-        if self.awaited.borrow().is_empty() {
+    fn check_waiters(&self) {
+        if self.waiters.borrow().is_empty() {
             return;
         }
-        let awaited = self.awaited.take();
-        for waiting in awaited {
-            if waiting.done.is_closed() {
+        let waiters = self.waiters.take();
+        for waiter in waiters {
+            if waiter.done.is_closed() {
                 continue;
             }
-            if (waiting.holds)(self) {
+            if (waiter.is_satisfied)(self) {
                 // The waiter may have gone between the check and now.
-                let _ = waiting.done.send(());
+                let _ = waiter.done.send(());
             } else {
-                self.awaited.borrow_mut().push(waiting);
+                self.waiters.borrow_mut().push(waiter);
             }
         }
     }
@@ -203,26 +211,26 @@ impl Shard {
             timers.tick_ms = Some(self.config.clock.now_ms() + self.config.profile.tick_ms);
         }
         let mut next_ms = timers.tick_ms;
-        let mut sooner = |at_ms: Option<u64>| {
+        let mut include_deadline = |at_ms: Option<u64>| {
             next_ms = match (next_ms, at_ms) {
                 (Some(a), Some(b)) => Some(a.min(b)),
                 (a, b) => a.or(b),
             }
         };
         // Whoever listens for peers may get some.
-        let several =
+        let may_have_peers =
             |hosted: &Rc<HostedNode>| hosted.state.config.voters.len() > 1 || hosted.peers.borrow().is_some();
-        if hosted_nodes.len() > 1 || hosted_nodes.iter().any(several) {
-            sooner(Some(timers.peer_heartbeat_ms));
+        if hosted_nodes.len() > 1 || hosted_nodes.iter().any(may_have_peers) {
+            include_deadline(Some(timers.peer_heartbeat_ms));
         }
         if !hosted_nodes.is_empty() {
-            sooner(Some(timers.retention_ms));
+            include_deadline(Some(timers.retention_ms));
         }
-        let awake = hosted_nodes.iter().filter(|hosted| !hosted.scope.is_frozen());
-        sooner(awake.map(|hosted| hosted.compaction_due_ms()).min());
-        sooner(self.delayed.borrow().next_arrival());
+        let running = hosted_nodes.iter().filter(|hosted| !hosted.scope.is_frozen());
+        include_deadline(running.map(|hosted| hosted.compaction_due_ms()).min());
+        include_deadline(self.delayed.borrow().next_arrival());
         let deadline = match next_ms {
-            Some(at_ms) => self.config.clock.instant(at_ms),
+            Some(at_ms) => self.config.clock.instant_at(at_ms),
             None => Instant::now() + NEVER,
         };
         if timer.deadline() != deadline || timer.is_elapsed() {
@@ -233,6 +241,6 @@ impl Shard {
 
 /// When a timer is due after this time: in step if possible, one interval from now after a pause.
 fn next_due(due_ms: u64, interval_ms: u64, now_ms: u64) -> u64 {
-    let in_step = due_ms + interval_ms;
-    if in_step > now_ms { in_step } else { now_ms + interval_ms }
+    let on_schedule = due_ms + interval_ms;
+    if on_schedule > now_ms { on_schedule } else { now_ms + interval_ms }
 }

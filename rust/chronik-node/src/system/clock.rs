@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Longer than a process runs, and no overflow of an instant.
-const NEVER: Duration = Duration::from_secs(30 * 365 * 86_400);
+const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 86_400);
 
 /// The clocks of one cluster or server. Cheap to clone; clones share the offset.
 #[derive(Debug, Clone)]
@@ -35,8 +35,8 @@ impl Clock {
     }
 
     /// The instant at which `now_ms` reads `at_ms`.
-    pub(crate) fn instant(&self, at_ms: u64) -> Instant {
-        self.start + Duration::from_millis(at_ms).min(NEVER)
+    pub(crate) fn instant_at(&self, at_ms: u64) -> Instant {
+        self.start + Duration::from_millis(at_ms).min(FAR_FUTURE)
     }
 
     /// Broker time in milliseconds since the Unix epoch.
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn advancing_moves_broker_time_only() {
+    fn advance_moves_broker_time_but_not_monotonic_time() {
         let clock = Clock::new();
         let (mono, wall) = (clock.now_ms(), clock.wall_ms());
         clock.clone().advance(3_600_000);

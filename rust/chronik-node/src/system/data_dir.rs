@@ -10,7 +10,7 @@ use chronik_log::{Disk, DiskError, FileDisk, LogError, ReadOnlyDisk, read_levels
 use rustix::fs::FlockOperation;
 use rustix::io::Errno;
 
-use super::fork::FolderClaim;
+use super::fork::DirectoryClaim;
 use super::permissions::{create_private_directory, create_private_file};
 use crate::error::NodeError;
 
@@ -35,12 +35,12 @@ impl fmt::Display for Durability {
 
 /// Keeps other nodes from a data directory, and children made by `fork` from keeping it.
 #[derive(Debug)]
-pub(crate) struct FolderLock {
+pub(crate) struct DataDirLock {
     file: File,
-    _claim: FolderClaim,
+    _claim: DirectoryClaim,
 }
 
-impl Drop for FolderLock {
+impl Drop for DataDirLock {
     /// Closing the file would leave the lock to a child made by `fork` a moment ago, until it has closed its copy.
     fn drop(&mut self) {
         let _ = rustix::fs::flock(&self.file, FlockOperation::Unlock);
@@ -48,23 +48,24 @@ impl Drop for FolderLock {
 }
 
 /// Opens a data directory: creates it, locks it, and returns its disk and the lock.
-pub(crate) fn open_data_dir(folder: &Path) -> Result<(Arc<dyn Disk>, FolderLock), NodeError> {
-    let failed = |problem: String| NodeError::DataDirectory { path: folder.display().to_string(), problem };
+pub(crate) fn open_data_dir(directory: &Path) -> Result<(Arc<dyn Disk>, DataDirLock), NodeError> {
+    let failed =
+        |problem: String| NodeError::DataDirectory { path: directory.display().to_string(), problem };
     let failed_at = |action: &'static str, path: &Path, source: io::Error| {
         failed(DiskError::from_io(action, path, source).to_string())
     };
     // Before anything is written. Other errors of the identity are reported when the node opens it.
-    if let Err(error @ LogError::UnsupportedLevel { .. }) = read_levels(&ReadOnlyDisk::new(folder)) {
+    if let Err(error @ LogError::UnsupportedLevel { .. }) = read_levels(&ReadOnlyDisk::new(directory)) {
         return Err(failed(error.to_string()));
     }
-    create_private_directory(folder).map_err(|source| match source.kind() {
+    create_private_directory(directory).map_err(|source| match source.kind() {
         io::ErrorKind::AlreadyExists => {
             failed("not a directory; move the existing file, or choose another directory".to_owned())
         }
-        _ => failed_at("create", folder, source),
+        _ => failed_at("create", directory, source),
     })?;
-    let claim = FolderClaim::new(folder).map_err(|source| failed_at("open", folder, source))?;
-    let path = folder.join("lock");
+    let claim = DirectoryClaim::new(directory).map_err(|source| failed_at("open", directory, source))?;
+    let path = directory.join("lock");
     let lock = create_private_file(&path).map_err(|source| failed_at("write", &path, source))?;
     match rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => {}
@@ -75,15 +76,15 @@ pub(crate) fn open_data_dir(folder: &Path) -> Result<(Arc<dyn Disk>, FolderLock)
         }
         Err(error) => return Err(failed_at("lock", &path, error.into())),
     }
-    let disk = FileDisk::open(folder).map_err(|error| failed(error.to_string()))?;
+    let disk = FileDisk::open(directory).map_err(|error| failed(error.to_string()))?;
     if !disk.syncs_directories() {
         tracing::warn!(
-            path = %folder.display(),
+            path = %directory.display(),
             "the file system of the data directory cannot sync directories, so a machine crash can lose \
              new files; use a local file system such as ext4 or XFS"
         );
     }
-    Ok((Arc::new(disk), FolderLock { file: lock, _claim: claim }))
+    Ok((Arc::new(disk), DataDirLock { file: lock, _claim: claim }))
 }
 
 #[cfg(test)]
@@ -93,20 +94,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_data_directory_is_free_although_a_child_has_a_copy_of_its_lock() {
-        let folder = tempfile::tempdir().unwrap();
-        let (_, lock) = open_data_dir(folder.path()).unwrap();
+    fn dropping_the_lock_unlocks_despite_a_duplicated_descriptor() {
+        let directory = tempfile::tempdir().unwrap();
+        let (_, lock) = open_data_dir(directory.path()).unwrap();
         let copy = lock.file.try_clone().unwrap();
-        assert!(open_data_dir(folder.path()).is_err());
+        assert!(open_data_dir(directory.path()).is_err());
         drop(lock);
-        open_data_dir(folder.path()).unwrap();
+        open_data_dir(directory.path()).unwrap();
         drop(copy);
     }
 
     #[test]
-    fn what_is_in_the_place_of_a_data_directory_is_not_to_be_removed() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("notes");
+    fn file_in_the_path_of_a_data_directory_is_reported() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("notes");
         fs::write(&path, "mine").unwrap();
         let open_error = |path: &Path| open_data_dir(path).err().unwrap().to_string();
         assert!(open_error(&path).contains("not a directory; move the existing file"));
@@ -115,23 +116,23 @@ mod tests {
     }
 
     #[test]
-    fn the_directory_of_a_later_release_is_refused_before_anything_is_written() {
+    fn directory_of_a_newer_release_is_rejected_before_any_write() {
         use chronik_wire::level::Level;
         use chronik_wire::types::{DirectoryId, NodeId};
 
-        let folder = tempfile::tempdir().unwrap();
-        let disk = Arc::new(FileDisk::open(folder.path()).unwrap());
+        let directory = tempfile::tempdir().unwrap();
+        let disk = Arc::new(FileDisk::open(directory.path()).unwrap());
         let mut identity = chronik_log::NodeIdentity::open(disk, DirectoryId(1), NodeId(1)).unwrap();
         identity.raise_levels(chronik_log::StoredLevels::at(Level(99))).unwrap();
-        let error = open_data_dir(folder.path()).err().unwrap().to_string();
+        let error = open_data_dir(directory.path()).err().unwrap().to_string();
         assert!(error.contains("the data requires cluster level 99"), "{error}");
-        assert!(!folder.path().join("lock").exists());
+        assert!(!directory.path().join("lock").exists());
     }
 
     #[test]
-    fn a_data_directory_has_one_owner() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("new/node-1");
+    fn locked_data_directory_cannot_be_opened_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("new/node-1");
         let first = open_data_dir(&path).unwrap();
         let second = open_data_dir(&path).err().unwrap();
         assert!(second.to_string().contains("in use by another node"), "{second}");

@@ -2,7 +2,7 @@
 
 /// What `select` can handle. A process with other people's code in it is not taken above: Python's `select.select`
 /// fails for a larger descriptor, and would get one only when 1,024 are open.
-pub(crate) const SELECTABLE: u64 = 1_024;
+pub(crate) const SELECT_DESCRIPTORS_MAX: u64 = 1_024;
 
 /// What macOS lets a process ask for although it names no limit (`OPEN_MAX`).
 #[cfg(unix)]
@@ -15,15 +15,15 @@ pub(crate) fn raise_limit(requested: u64) -> u64 {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
     let limit = getrlimit(Resource::Nofile);
-    let now = limit.current.unwrap_or(u64::MAX);
+    let current = limit.current.unwrap_or(u64::MAX);
     let allowed = requested.min(limit.maximum.unwrap_or(u64::MAX));
     for target in [allowed, MACOS_OPEN_MAX] {
         let raised = Rlimit { current: Some(target), maximum: limit.maximum };
-        if target > now && target <= allowed && setrlimit(Resource::Nofile, raised).is_ok() {
+        if target > current && target <= allowed && setrlimit(Resource::Nofile, raised).is_ok() {
             return target;
         }
     }
-    now
+    current
 }
 
 /// There is no such limit.

@@ -15,32 +15,33 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::telemetry::logs::{self, FeedGuard};
 
-static CLAIMS: Mutex<Claims> = Mutex::new(Claims { addresses: BTreeMap::new(), folders: BTreeMap::new() });
+static CLAIMS: Mutex<Claims> =
+    Mutex::new(Claims { addresses: BTreeMap::new(), directories: BTreeMap::new() });
 
 /// Addresses and folders, each with the number of its claims: a node that restarts binds its port anew.
 #[derive(Debug, Default)]
 pub struct Claims {
     addresses: BTreeMap<SocketAddr, usize>,
-    folders: BTreeMap<PathBuf, usize>,
+    directories: BTreeMap<PathBuf, usize>,
 }
 
 impl Claims {
     /// Whether a TCP socket with this local address is a node's: one that listens, or a connection it has accepted.
     pub fn has_socket(&self, local: SocketAddr) -> bool {
-        let is_there = |claimed: &SocketAddr| {
+        let covers_address = |claimed: &SocketAddr| {
             claimed.port() == local.port() && (claimed.ip().is_unspecified() || claimed.ip() == local.ip())
         };
-        self.addresses.keys().any(is_there)
+        self.addresses.keys().any(covers_address)
     }
 
     /// Whether a file is a node's.
     pub fn has_file(&self, path: &Path) -> bool {
-        self.folders.keys().any(|folder| path.starts_with(folder))
+        self.directories.keys().any(|directory| path.starts_with(directory))
     }
 
     /// Whether there is nothing to let go of.
     pub fn is_empty(&self) -> bool {
-        self.addresses.is_empty() && self.folders.is_empty()
+        self.addresses.is_empty() && self.directories.is_empty()
     }
 }
 
@@ -50,8 +51,8 @@ pub(crate) struct PortClaim(SocketAddr);
 
 impl PortClaim {
     /// Claims the address that `bind` binds what it returns to; no fork comes in between.
-    pub(crate) fn of<T>(bind: impl FnOnce() -> io::Result<(T, SocketAddr)>) -> io::Result<(T, PortClaim)> {
-        let mut claims = claims();
+    pub(crate) fn bind<T>(bind: impl FnOnce() -> io::Result<(T, SocketAddr)>) -> io::Result<(T, PortClaim)> {
+        let mut claims = lock_claims();
         let (bound, address) = bind()?;
         *claims.addresses.entry(address).or_default() += 1;
         Ok((bound, PortClaim(address)))
@@ -65,31 +66,31 @@ impl PortClaim {
 
 impl Drop for PortClaim {
     fn drop(&mut self) {
-        give_up(&mut claims().addresses, &self.0);
+        release_claim(&mut lock_claims().addresses, &self.0);
     }
 }
 
 /// A folder whose files are ours until this is dropped.
 #[derive(Debug)]
-pub(crate) struct FolderClaim(PathBuf);
+pub(crate) struct DirectoryClaim(PathBuf);
 
-impl FolderClaim {
+impl DirectoryClaim {
     /// Claims an existing folder, before anything in it is opened.
-    pub(crate) fn new(folder: &Path) -> io::Result<FolderClaim> {
+    pub(crate) fn new(directory: &Path) -> io::Result<DirectoryClaim> {
         // As the system names it: that is how a descriptor is asked for its file.
-        let folder = folder.canonicalize()?;
-        *claims().folders.entry(folder.clone()).or_default() += 1;
-        Ok(FolderClaim(folder))
+        let directory = directory.canonicalize()?;
+        *lock_claims().directories.entry(directory.clone()).or_default() += 1;
+        Ok(DirectoryClaim(directory))
     }
 }
 
-impl Drop for FolderClaim {
+impl Drop for DirectoryClaim {
     fn drop(&mut self) {
-        give_up(&mut claims().folders, &self.0);
+        release_claim(&mut lock_claims().directories, &self.0);
     }
 }
 
-fn give_up<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
+fn release_claim<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
     if let Some(count) = counts.get_mut(key) {
         *count -= 1;
         if *count == 0 {
@@ -98,27 +99,27 @@ fn give_up<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
     }
 }
 
-fn claims() -> MutexGuard<'static, Claims> {
+fn lock_claims() -> MutexGuard<'static, Claims> {
     CLAIMS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// While it lives no port is bound, no folder opened and no log line handed out. The thread that forks holds it over
 /// the fork: a lock that another thread held would stay locked in the child for ever.
-pub struct Quiet {
+pub struct ForkGuard {
     _claims: MutexGuard<'static, Claims>,
     _feed: FeedGuard,
 }
 
 /// To be called right before a fork.
-pub fn quiet() -> Quiet {
-    Quiet { _claims: claims(), _feed: logs::feed() }
+pub fn lock_for_fork() -> ForkGuard {
+    ForkGuard { _claims: lock_claims(), _feed: logs::lock_feed() }
 }
 
 /// For the child: what its parent had claimed. From then on nothing is claimed, and log lines go nowhere.
 pub fn take_claims() -> Claims {
     // Not dropped: the queue has locks of its own, which another thread may have held.
-    std::mem::forget(logs::feed().take());
-    std::mem::take(&mut *claims())
+    std::mem::forget(logs::lock_feed().take());
+    std::mem::take(&mut *lock_claims())
 }
 
 #[cfg(test)]
@@ -126,25 +127,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_claim_ends_with_its_last_holder() {
+    fn port_claim_ends_when_its_last_holder_is_dropped() {
         let address = SocketAddr::from(([127, 0, 0, 1], 7));
-        let claim = || PortClaim::of(|| Ok(((), address))).unwrap().1;
+        let claim = || PortClaim::bind(|| Ok(((), address))).unwrap().1;
         let (first, second) = (claim(), claim());
         drop(first);
-        assert!(claims().has_socket(address));
-        assert!(!claims().has_socket(SocketAddr::from(([127, 0, 0, 2], 7))));
+        assert!(lock_claims().has_socket(address));
+        assert!(!lock_claims().has_socket(SocketAddr::from(([127, 0, 0, 2], 7))));
         drop(second);
-        assert!(!claims().has_socket(address));
+        assert!(!lock_claims().has_socket(address));
     }
 
     #[test]
-    fn files_belong_to_the_folder_they_are_in() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().canonicalize().unwrap();
-        let claim = FolderClaim::new(folder.path()).unwrap();
-        assert!(claims().has_file(&path.join("lock")));
-        assert!(!claims().has_file(&path.with_extension("other")));
+    fn directory_claim_covers_only_the_files_inside_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().canonicalize().unwrap();
+        let claim = DirectoryClaim::new(directory.path()).unwrap();
+        assert!(lock_claims().has_file(&path.join("lock")));
+        assert!(!lock_claims().has_file(&path.with_extension("other")));
         drop(claim);
-        assert!(!claims().has_file(&path.join("lock")));
+        assert!(!lock_claims().has_file(&path.join("lock")));
     }
 }

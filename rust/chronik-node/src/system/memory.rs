@@ -9,45 +9,46 @@ use crate::limits;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemoryBudget {
     /// Requests received and not yet answered. Beyond it no client socket is read.
-    pub(crate) requests: usize,
+    pub(crate) request_bytes: usize,
     /// Recent entries of logs. Beyond it they are read from the disk.
-    pub(crate) tails: usize,
+    pub(crate) tail_bytes: usize,
 }
 
 impl MemoryBudget {
     /// The shares of a node that may use `limit_bytes`.
-    fn of(limit_bytes: u64) -> MemoryBudget {
+    fn from_limit(limit_bytes: u64) -> MemoryBudget {
         let limit_bytes = usize::try_from(limit_bytes).unwrap_or(usize::MAX);
         MemoryBudget {
-            requests: (limit_bytes / limits::REQUESTS_MEMORY_PART).min(limits::NODE_REQUEST_BYTES_MAX),
-            tails: limit_bytes / limits::TAILS_MEMORY_PART,
+            request_bytes: (limit_bytes / limits::REQUESTS_MEMORY_DIVISOR)
+                .min(limits::NODE_REQUEST_BYTES_MAX),
+            tail_bytes: limit_bytes / limits::TAILS_MEMORY_DIVISOR,
         }
     }
 
     /// The shares of each node of this process, where there are so many.
-    pub(crate) fn of_this_process(nodes: usize) -> MemoryBudget {
-        let process_bytes = limit_bytes(Path::new("/")).unwrap_or(limits::MEMORY_BYTES_ASSUMED);
-        MemoryBudget::of(process_bytes / nodes.max(1) as u64)
+    pub(crate) fn per_node(nodes: usize) -> MemoryBudget {
+        let process_bytes = read_memory_limit(Path::new("/")).unwrap_or(limits::MEMORY_BYTES_ASSUMED);
+        MemoryBudget::from_limit(process_bytes / nodes.max(1) as u64)
     }
 }
 
 /// What the machine has, or less if a control group of this process allows less. `None` where the system does not say.
-fn limit_bytes(root: &Path) -> Option<u64> {
+fn read_memory_limit(root: &Path) -> Option<u64> {
     let physical_bytes = fs::read_to_string(root.join("proc/meminfo")).ok().and_then(|text| {
         let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
         Some(total.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
     });
     let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
-    let allowed = groups.lines().flat_map(|line| limit_files(root, line)).filter_map(|file| {
+    let cgroup_limits = groups.lines().flat_map(|line| cgroup_limit_files(root, line)).filter_map(|file| {
         // "max" where there is no limit; version 1 has a number beyond every machine.
         fs::read_to_string(file).ok()?.trim().parse::<u64>().ok()
     });
-    allowed.chain(physical_bytes).min()
+    cgroup_limits.chain(physical_bytes).min()
 }
 
 /// The files that limit the members of a control group, as one line of `/proc/self/cgroup` names it: its own and those
 /// of every group around it. In a container the path may be the one outside, of which only the root is there.
-fn limit_files(root: &Path, line: &str) -> Vec<PathBuf> {
+fn cgroup_limit_files(root: &Path, line: &str) -> Vec<PathBuf> {
     let mut fields = line.splitn(3, ':').skip(1);
     let (Some(controllers), Some(group)) = (fields.next(), fields.next()) else { return Vec::new() };
     let (mount, file) = match controllers {
@@ -75,11 +76,11 @@ mod tests {
             fs::create_dir_all(path.parent().expect("a file in a folder")).expect("a folder");
             fs::write(path, text).expect("a file");
         }
-        limit_bytes(root.path())
+        read_memory_limit(root.path())
     }
 
     #[test]
-    fn the_smallest_of_all_limits_counts() {
+    fn memory_limit_is_the_minimum_of_machine_and_cgroup_limits() {
         assert_eq!(limit_with(&[]), None);
         assert_eq!(limit_with(&[MEMINFO]), Some(16_000_000 << 10));
         let unlimited = [MEMINFO, ("proc/self/cgroup", "0::/"), ("sys/fs/cgroup/memory.max", "max\n")];
@@ -102,9 +103,9 @@ mod tests {
     }
 
     #[test]
-    fn a_small_container_gets_small_shares() {
-        let budget = MemoryBudget::of(256 << 20);
-        assert_eq!(budget, MemoryBudget { requests: 64 << 20, tails: 32 << 20 });
-        assert_eq!(MemoryBudget::of(64 << 30).requests, limits::NODE_REQUEST_BYTES_MAX);
+    fn budget_scales_with_the_memory_limit_up_to_a_cap() {
+        let budget = MemoryBudget::from_limit(256 << 20);
+        assert_eq!(budget, MemoryBudget { request_bytes: 64 << 20, tail_bytes: 32 << 20 });
+        assert_eq!(MemoryBudget::from_limit(64 << 30).request_bytes, limits::NODE_REQUEST_BYTES_MAX);
     }
 }

@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operating_system_numbers_differ() {
+    fn consecutive_random_values_differ() {
         assert_ne!(os_random_u64(), os_random_u64());
         assert_ne!(secret_random().into_bytes(), secret_random().into_bytes());
     }

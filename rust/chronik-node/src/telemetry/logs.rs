@@ -73,27 +73,27 @@ impl NodeLog {
 }
 
 thread_local! {
-    static CURRENT: RefCell<Option<Arc<NodeLog>>> = const { RefCell::new(None) };
+    static CURRENT_LOG: RefCell<Option<Arc<NodeLog>>> = const { RefCell::new(None) };
 }
 
 /// While it lives, lines of this thread belong to a node.
 pub(crate) struct LogScope {
-    before: Option<Arc<NodeLog>>,
+    previous: Option<Arc<NodeLog>>,
 }
 
 impl LogScope {
     /// From here on lines of this thread are `log`'s.
     pub(crate) fn enter(log: &Arc<NodeLog>) -> LogScope {
-        let before = CURRENT.with(|current| current.borrow_mut().replace(Arc::clone(log)));
-        LogScope { before }
+        let previous = CURRENT_LOG.with(|current| current.borrow_mut().replace(Arc::clone(log)));
+        LogScope { previous }
     }
 }
 
 impl Drop for LogScope {
     fn drop(&mut self) {
-        let before = self.before.take();
+        let previous = self.previous.take();
         // During thread exit the slot may be gone already; then there is nothing to restore.
-        let _ = CURRENT.try_with(|current| *current.borrow_mut() = before);
+        let _ = CURRENT_LOG.try_with(|current| *current.borrow_mut() = previous);
     }
 }
 
@@ -107,19 +107,19 @@ static FEED_DROPPED: AtomicU64 = AtomicU64::new(0);
 /// dropped and counted. A later call replaces the earlier queue.
 pub fn subscribe_logs() -> Receiver<LogLine> {
     let (sender, receiver) = sync_channel(limits::LOG_FEED_LINES_MAX);
-    *feed() = Some(sender);
+    *lock_feed() = Some(sender);
     receiver
 }
 
 /// Ends the feed: the receiver of `subscribe_logs` sees its end once it has taken what is queued.
 pub fn unsubscribe_logs() {
-    *feed() = None;
+    *lock_feed() = None;
 }
 
 pub(crate) type FeedGuard = MutexGuard<'static, Feed>;
 
 /// Keeps every other thread from the feed, for one over a fork.
-pub(crate) fn feed() -> FeedGuard {
+pub(crate) fn lock_feed() -> FeedGuard {
     FEED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -153,7 +153,7 @@ impl<S: Subscriber> Layer<S> for NodeLogLayer {
     fn on_event(&self, event: &Event<'_>, _context: Context<'_, S>) {
         let mut text = LineText::default();
         event.record(&mut text);
-        let log = CURRENT.try_with(|current| current.borrow().clone()).ok().flatten();
+        let log = CURRENT_LOG.try_with(|current| current.borrow().clone()).ok().flatten();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let line = LogLine {
             at_ms: i64::try_from(now.as_millis()).unwrap_or(i64::MAX),
@@ -163,7 +163,7 @@ impl<S: Subscriber> Layer<S> for NodeLogLayer {
             target: event.metadata().target(),
             message: text.finish(),
         };
-        if let Some(feed) = feed().as_ref()
+        if let Some(feed) = lock_feed().as_ref()
             && let Err(TrySendError::Full(_)) = feed.try_send(line.clone())
         {
             FEED_DROPPED.fetch_add(1, Ordering::Relaxed);
@@ -229,19 +229,20 @@ impl Visit for LineText {
 mod tests {
     use super::*;
 
-    fn captured(work: impl FnOnce()) {
+    fn with_capture(work: impl FnOnce()) {
         let subscriber = tracing_subscriber::registry().with(NodeLogLayer::new(LevelFilter::INFO));
         tracing::subscriber::with_default(subscriber, work);
     }
 
     #[test]
-    fn lines_go_to_the_node_whose_work_it_is() {
-        let (one, two) = (NodeLog::new("c", Some(NodeId(1))), NodeLog::new("c", Some(NodeId(2))));
-        captured(|| {
-            let outer = LogScope::enter(&one);
+    fn lines_go_to_the_log_of_the_innermost_scope() {
+        let (first_log, second_log) =
+            (NodeLog::new("c", Some(NodeId(1))), NodeLog::new("c", Some(NodeId(2))));
+        with_capture(|| {
+            let outer = LogScope::enter(&first_log);
             tracing::info!(topic = "orders", "first");
             {
-                let _inner = LogScope::enter(&two);
+                let _inner = LogScope::enter(&second_log);
                 tracing::warn!("second");
             }
             tracing::info!("third");
@@ -249,16 +250,16 @@ mod tests {
             drop(outer);
             tracing::info!("nobody's");
         });
-        let texts: Vec<String> = one.lines().into_iter().map(|line| line.message).collect();
+        let texts: Vec<String> = first_log.lines().into_iter().map(|line| line.message).collect();
         assert_eq!(texts, ["first topic=orders", "third"]);
-        assert_eq!(two.lines().len(), 1);
-        assert_eq!(two.lines()[0].level, Level::WARN);
+        assert_eq!(second_log.lines().len(), 1);
+        assert_eq!(second_log.lines()[0].level, Level::WARN);
     }
 
     #[test]
-    fn a_ring_keeps_the_newest_lines_and_long_lines_are_cut() {
+    fn log_keeps_the_newest_lines_and_truncates_long_lines() {
         let log = NodeLog::new("c", None);
-        captured(|| {
+        with_capture(|| {
             let _scope = LogScope::enter(&log);
             for number in 0..limits::LOG_LINES_PER_NODE + 1 {
                 tracing::info!("line {number}");

@@ -15,15 +15,18 @@ pub(crate) async fn log_progress_periodically(broker: Rc<Broker>) {
         (WorkKind::Compacting, "compacting logs", false),
     ];
     loop {
-        tokio::time::sleep(limits::PROGRESS_NOTICE).await;
-        let all = broker.progress().await;
-        for (kind, what, was_active) in &mut kinds {
-            let (replicas, done, total) = kind.sums(&all);
+        tokio::time::sleep(limits::PROGRESS_LOG_INTERVAL).await;
+        let progress = broker.progress().await;
+        for (kind, description, was_active) in &mut kinds {
+            let (replicas, done, total) = kind.sums(&progress);
             if replicas > 0 {
                 let percent = (100 * done).checked_div(total).unwrap_or(0);
-                tracing::info!("{what}: {replicas} remaining, {percent}% of {total} {} done", kind.unit());
+                tracing::info!(
+                    "{description}: {replicas} remaining, {percent}% of {total} {} done",
+                    kind.unit()
+                );
             } else if *was_active {
-                tracing::info!("{what}: finished");
+                tracing::info!("{description}: finished");
             }
             *was_active = replicas > 0;
         }

@@ -101,8 +101,8 @@ impl Expiry {
         let Expiry { subject, not_after } = self;
         let state = match not_after.to_unix_duration().checked_sub(now) {
             None => format!("expired on {not_after}"),
-            Some(left) if left <= limits::CERTIFICATE_EXPIRY_NOTICE => {
-                format!("expires on {not_after}, within {} day(s)", left.as_secs().div_ceil(DAY_SECONDS))
+            Some(remaining) if remaining <= limits::CERTIFICATE_EXPIRY_NOTICE => {
+                format!("expires on {not_after}, within {} day(s)", remaining.as_secs().div_ceil(DAY_SECONDS))
             }
             Some(_) => return None,
         };

@@ -19,13 +19,13 @@ use super::trust::{RevocationLists, Trust};
 /// A rejection with its remedy. rustls would show it in debug format, so [`explain_handshake_error`] unwraps it.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct Rejection(String);
+struct CertificateRejection(String);
 
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     trust: Arc<Trust>,
     /// `None` if the trust store holds no CA certificate.
-    chains: Option<Arc<dyn ClientCertVerifier>>,
+    chain_verifier: Option<Arc<dyn ClientCertVerifier>>,
     subjects: Vec<DistinguishedName>,
     is_mandatory: bool,
     algorithms: WebPkiSupportedAlgorithms,
@@ -37,7 +37,7 @@ impl ClientVerifier {
         revoked: &RevocationLists,
         is_mandatory: bool,
     ) -> Result<ClientVerifier, VerifierBuilderError> {
-        let chains = (!trust.issuers.is_empty()).then(|| {
+        let chain_verifier = (!trust.issuers.is_empty()).then(|| {
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&trust.issuers), provider())
                 .with_crls(revoked.clone())
                 .allow_unknown_revocation_status()
@@ -45,7 +45,7 @@ impl ClientVerifier {
         });
         Ok(ClientVerifier {
             trust: Arc::clone(trust),
-            chains: chains.transpose()?,
+            chain_verifier: chain_verifier.transpose()?,
             subjects: trust.subjects(),
             is_mandatory,
             algorithms: provider().signature_verification_algorithms,
@@ -68,11 +68,11 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let by_chain = match &self.chains {
-            Some(chains) => chains.verify_client_cert(end_entity, intermediates, now),
+        let chain_result = match &self.chain_verifier {
+            Some(chain_verifier) => chain_verifier.verify_client_cert(end_entity, intermediates, now),
             None => Err(CertificateError::UnknownIssuer.into()),
         };
-        let Err(error) = by_chain else { return by_chain };
+        let Err(error) = chain_result else { return chain_result };
         let Some(certificate) = Certificate::parse(end_entity) else { return Err(error) };
         certificate.check_version().map_err(reject)?;
         if error == CertificateError::Revoked.into() || !certificate.is_self_issued() {
@@ -125,13 +125,15 @@ fn verify_self_signed(certificate: &Certificate, now: UnixTime) -> Result<(), Ce
 }
 
 fn reject(text: String) -> Error {
-    CertificateError::Other(OtherError(Arc::new(Rejection(text)))).into()
+    CertificateError::Other(OtherError(Arc::new(CertificateRejection(text)))).into()
 }
 
 /// Describes a failed handshake, with the remedy where the cause is a certificate that Java would accept.
 pub(crate) fn explain_handshake_error(error: &io::Error) -> String {
     match error.get_ref().and_then(|cause| cause.downcast_ref::<Error>()) {
-        Some(Error::InvalidCertificate(CertificateError::Other(other))) if other.0.is::<Rejection>() => {
+        Some(Error::InvalidCertificate(CertificateError::Other(other)))
+            if other.0.is::<CertificateRejection>() =>
+        {
             other.0.to_string()
         }
         Some(Error::InvalidCertificate(

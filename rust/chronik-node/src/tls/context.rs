@@ -14,29 +14,29 @@ use super::certificate::Expiry;
 use super::client_verifier::ClientVerifier;
 use super::identity::Identity;
 use super::provider;
-use super::renewed::Renewed;
-use super::settings::{ClientAuth, Role, Settings};
+use super::reloadable::Reloadable;
+use super::settings::{ClientAuth, PortRole, TlsSettings};
 use super::store::Store;
 use super::trust::{RevocationLists, Trust};
 use crate::limits;
 
 /// The TLS state of one port.
 pub(crate) struct TlsContext {
-    settings: Settings,
-    identity: Renewed<Identity>,
-    trust: Renewed<Trust>,
-    revoked: Renewed<RevocationLists>,
-    current: Mutex<Current>,
+    settings: TlsSettings,
+    identity: Reloadable<Identity>,
+    trust: Reloadable<Trust>,
+    revoked: Reloadable<RevocationLists>,
+    current: Mutex<ActiveConfig>,
 }
 
 /// A server configuration, and the parts from which it was built.
-struct Current {
-    parts: Parts,
+struct ActiveConfig {
+    stores: LoadedStores,
     server: Arc<ServerConfig>,
     expiry_checked_at: Instant,
 }
 
-struct Parts {
+struct LoadedStores {
     identity: Arc<Identity>,
     trust: Arc<Trust>,
     revoked: Arc<RevocationLists>,
@@ -44,25 +44,27 @@ struct Parts {
 
 impl TlsContext {
     /// Reads the stores, and logs a warning for a certificate that expires soon.
-    pub(crate) fn read(mut settings: Settings) -> Result<TlsContext, String> {
+    pub(crate) fn read(mut settings: TlsSettings) -> Result<TlsContext, String> {
         if settings.client_auth == ClientAuth::None {
             // A Kafka broker also has a trust store for its outgoing connections, which is not needed here.
             settings.trust_stores.clear();
             settings.revocation_lists.clear();
         }
         let label = settings.role.label();
-        let named = |text: String| settings.role.message(&text);
+        let with_role = |text: String| settings.role.prefix_message(&text);
         let paths = |stores: &[Store]| stores.iter().filter_map(Store::path).collect();
-        let read_identity = || Identity::read(&settings.key_store, &settings).map_err(named);
-        let identity = Renewed::read(label, Vec::from_iter(settings.key_store.path()), read_identity)?;
-        let trust =
-            Renewed::read(label, paths(&settings.trust_stores), || Trust::read(&settings).map_err(named))?;
-        let read_lists = || trust.last().read_revocation_lists(&settings).map_err(named);
-        let revoked = Renewed::read(label, paths(&settings.revocation_lists), read_lists)?;
-        let parts = Parts { identity: identity.last(), trust: trust.last(), revoked: revoked.last() };
-        let server = parts.server(&settings).map_err(named)?;
-        parts.log_expiry(&settings.role);
-        let current = Mutex::new(Current { parts, server, expiry_checked_at: Instant::now() });
+        let read_identity = || Identity::read(&settings.key_store, &settings).map_err(with_role);
+        let identity = Reloadable::read(label, Vec::from_iter(settings.key_store.path()), read_identity)?;
+        let trust = Reloadable::read(label, paths(&settings.trust_stores), || {
+            Trust::read(&settings).map_err(with_role)
+        })?;
+        let read_lists = || trust.cached().read_revocation_lists(&settings).map_err(with_role);
+        let revoked = Reloadable::read(label, paths(&settings.revocation_lists), read_lists)?;
+        let stores =
+            LoadedStores { identity: identity.cached(), trust: trust.cached(), revoked: revoked.cached() };
+        let server = stores.build_server_config(&settings).map_err(with_role)?;
+        stores.log_expiry_warnings(&settings.role);
+        let current = Mutex::new(ActiveConfig { stores, server, expiry_checked_at: Instant::now() });
         Ok(TlsContext { settings, identity, trust, revoked, current })
     }
 
@@ -71,14 +73,14 @@ impl TlsContext {
     }
 
     /// The configuration for an incoming connection.
-    pub(crate) fn server(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.current().server)
+    pub(crate) fn server_config(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.refresh().server)
     }
 
     /// The configuration for a connection to another node.
-    pub(crate) fn client(&self) -> Result<Arc<ClientConfig>, String> {
-        let current = self.current();
-        let Parts { identity, trust, revoked } = &current.parts;
+    pub(crate) fn client_config(&self) -> Result<Arc<ClientConfig>, String> {
+        let current = self.refresh();
+        let LoadedStores { identity, trust, revoked } = &current.stores;
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::clone(&trust.issuers), provider())
             .with_crls(revoked.iter().cloned())
             .allow_unknown_revocation_status()
@@ -95,16 +97,16 @@ impl TlsContext {
     }
 
     /// Presents the key and the chain of another store from now on.
-    pub(crate) fn present(&self, store: &Store) -> Result<(), String> {
+    pub(crate) fn replace_identity(&self, store: &Store) -> Result<(), String> {
         Identity::read(store, &self.settings).map(|identity| self.identity.set(identity))
     }
 
     /// For each store: the port's label, the kind of store, and the earliest expiry in seconds since the Unix epoch.
     pub(crate) fn expiries(&self) -> Vec<((String, &'static str), u64)> {
         let label = self.settings.role.label();
-        let current = self.current();
+        let current = self.refresh();
         current
-            .parts
+            .stores
             .expiries()
             .map(|(store, expiry)| ((label.to_owned(), store), expiry.unix_seconds()))
             .collect()
@@ -112,43 +114,43 @@ impl TlsContext {
 
     /// One warning for each store with a certificate that has expired or expires soon.
     pub(crate) fn expiry_warnings(&self) -> Vec<String> {
-        self.current().parts.expiry_warnings(&self.settings.role)
+        self.refresh().stores.expiry_warnings(&self.settings.role)
     }
 
     /// Reloads changed files. A new server configuration has an empty session cache, so a client cannot resume a
     /// session after its certificate was revoked.
-    fn current(&self) -> MutexGuard<'_, Current> {
+    fn refresh(&self) -> MutexGuard<'_, ActiveConfig> {
         let settings = &self.settings;
-        let named = |text: String| settings.role.message(&text);
+        let with_role = |text: String| settings.role.prefix_message(&text);
         let mut current = self.current.lock();
-        let identity = self.identity.get(|| Identity::read(&settings.key_store, settings).map_err(named));
-        let trust = self.trust.get(|| Trust::read(settings).map_err(named));
-        let revoked = self.revoked.get(|| trust.read_revocation_lists(settings).map_err(named));
-        let parts = Parts { identity, trust, revoked };
-        let has_changed = !parts.is_same(&current.parts);
+        let identity = self.identity.get(|| Identity::read(&settings.key_store, settings).map_err(with_role));
+        let trust = self.trust.get(|| Trust::read(settings).map_err(with_role));
+        let revoked = self.revoked.get(|| trust.read_revocation_lists(settings).map_err(with_role));
+        let stores = LoadedStores { identity, trust, revoked };
+        let has_changed = !stores.is_same(&current.stores);
         if has_changed {
-            match parts.server(settings) {
+            match stores.build_server_config(settings) {
                 Ok(server) => current.server = server,
-                Err(error) => tracing::error!("{}", named(error)),
+                Err(error) => tracing::error!("{}", with_role(error)),
             }
-            current.parts = parts;
+            current.stores = stores;
         }
         if has_changed || current.expiry_checked_at.elapsed() >= limits::CERTIFICATE_WARNING_INTERVAL {
             current.expiry_checked_at = Instant::now();
-            current.parts.log_expiry(&settings.role);
+            current.stores.log_expiry_warnings(&settings.role);
         }
         current
     }
 }
 
-impl Parts {
-    fn is_same(&self, other: &Parts) -> bool {
+impl LoadedStores {
+    fn is_same(&self, other: &LoadedStores) -> bool {
         Arc::ptr_eq(&self.identity, &other.identity)
             && Arc::ptr_eq(&self.trust, &other.trust)
             && Arc::ptr_eq(&self.revoked, &other.revoked)
     }
 
-    fn server(&self, settings: &Settings) -> Result<Arc<ServerConfig>, String> {
+    fn build_server_config(&self, settings: &TlsSettings) -> Result<Arc<ServerConfig>, String> {
         let builder = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&settings.versions)
             .map_err(|error| error.to_string())?;
@@ -160,7 +162,7 @@ impl Parts {
             }
         };
         let mut server = builder.with_cert_resolver(self.identity.resolver.clone());
-        if settings.role == Role::Peer {
+        if settings.role == PortRole::Peer {
             server.send_tls13_tickets = 0;
         }
         Ok(Arc::new(server))
@@ -171,13 +173,13 @@ impl Parts {
         stores.into_iter().filter_map(|(store, expiry)| Some((store, expiry.as_ref()?)))
     }
 
-    fn expiry_warnings(&self, role: &Role) -> Vec<String> {
+    fn expiry_warnings(&self, role: &PortRole) -> Vec<String> {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         let warnings = self.expiries().filter_map(|(store, expiry)| expiry.warning(store, now));
-        warnings.map(|text| role.message(&text)).collect()
+        warnings.map(|text| role.prefix_message(&text)).collect()
     }
 
-    fn log_expiry(&self, role: &Role) {
+    fn log_expiry_warnings(&self, role: &PortRole) {
         for warning in self.expiry_warnings(role) {
             tracing::warn!("{warning}");
         }

@@ -46,7 +46,7 @@ impl Password {
     }
 
     /// The error for `what` (a key or a store) if this password does not open it.
-    pub(super) fn rejection(&self, what: &str) -> String {
+    pub(super) fn error_message(&self, what: &str) -> String {
         if self.is_set() {
             format!("cannot decrypt the {what} with this password; check {}", self.setting)
         } else {
@@ -90,18 +90,20 @@ impl Password {
                 scheme.decrypt(self.text(), data).map_err(|_| DecryptError::WrongPassword)
             }
             pkcs12::PKCS_12_PBE_WITH_SHAAND3_KEY_TRIPLE_DES_CBC => {
-                self.legacy::<TdesEde3>(24, parameters, data)
+                self.decrypt_legacy::<TdesEde3>(24, parameters, data)
             }
             pkcs12::PKCS_12_PBE_WITH_SHAAND2_KEY_TRIPLE_DES_CBC => {
-                self.legacy::<TdesEde2>(16, parameters, data)
+                self.decrypt_legacy::<TdesEde2>(16, parameters, data)
             }
-            pkcs12::PKCS_12_PBE_WITH_SHAAND128_BIT_RC2_CBC => self.legacy::<Rc2>(16, parameters, data),
-            pkcs12::PKCS_12_PBEWITH_SHAAND40_BIT_RC2_CBC => self.legacy::<Rc2>(5, parameters, data),
+            pkcs12::PKCS_12_PBE_WITH_SHAAND128_BIT_RC2_CBC => {
+                self.decrypt_legacy::<Rc2>(16, parameters, data)
+            }
+            pkcs12::PKCS_12_PBEWITH_SHAAND40_BIT_RC2_CBC => self.decrypt_legacy::<Rc2>(5, parameters, data),
             _ => Err(DecryptError::Unsupported),
         }
     }
 
-    fn legacy<C: BlockCipher + BlockDecryptMut + KeyInit>(
+    fn decrypt_legacy<C: BlockCipher + BlockDecryptMut + KeyInit>(
         &self,
         key_bytes: usize,
         parameters: AnyRef<'_>,

@@ -11,7 +11,7 @@ use x509_cert::der::{Decode, Encode, Tag, TagNumber};
 
 use super::certificate::{CLIENT_AUTH, Certificate, Expiry, SERVER_AUTH};
 use super::provider;
-use super::settings::{Role, Settings};
+use super::settings::{PortRole, TlsSettings};
 use super::store::Store;
 
 const P_256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7");
@@ -29,9 +29,9 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    pub(super) fn read(store: &Store, settings: &Settings) -> Result<Identity, String> {
+    pub(super) fn read(store: &Store, settings: &TlsSettings) -> Result<Identity, String> {
         let (key, chain) = store.key_and_chain(&settings.key_password)?;
-        let fail = |text: &str| store.message(text);
+        let fail = |text: &str| store.prefix_message(text);
         let leaf = chain.first().and_then(|der| Certificate::parse(der));
         if let Some(leaf) = &leaf {
             leaf.check_version()
@@ -54,8 +54,8 @@ impl Identity {
 }
 
 /// Rejects a certificate that the other nodes would reject in every handshake.
-fn check_purpose(leaf: &Certificate, role: &Role) -> Result<(), String> {
-    if *role != Role::Peer {
+fn check_purpose(leaf: &Certificate, role: &PortRole) -> Result<(), String> {
+    if *role != PortRole::Peer {
         return Ok(());
     }
     if !(leaf.allows(SERVER_AUTH) && leaf.allows(CLIENT_AUTH)) {

@@ -11,7 +11,7 @@ mod decryption;
 mod identity;
 mod pem;
 mod pkcs12;
-pub(crate) mod renewed;
+pub(crate) mod reloadable;
 mod settings;
 mod store;
 mod trust;
@@ -23,9 +23,9 @@ use rustls::crypto::CryptoProvider;
 pub(crate) use self::client_verifier::explain_handshake_error;
 pub(crate) use self::context::TlsContext;
 pub(crate) use self::decryption::Password;
-pub(crate) use self::settings::{ClientAuth, Role, Settings};
+pub(crate) use self::settings::{ClientAuth, PortRole, TlsSettings};
 pub(crate) use self::store::Store;
-pub use self::store::shown_path;
+pub use self::store::redacted_path;
 
 /// The cryptography that needs no compiler but C's on every platform that wheels are made for.
 #[expect(

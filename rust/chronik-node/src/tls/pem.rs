@@ -42,12 +42,12 @@ impl Pem {
     }
 
     /// Decodes every section with this label.
-    pub(super) fn all<T: From<Vec<u8>>>(&self, label: &str) -> Result<Vec<T>, String> {
+    pub(super) fn decode_all<T: From<Vec<u8>>>(&self, label: &str) -> Result<Vec<T>, String> {
         self.0.iter().filter(|(found, _)| found == label).map(|(_, body)| decode(body).map(T::from)).collect()
     }
 
     /// Returns the first private key, decrypted if necessary.
-    pub(super) fn key(&self, password: &Password) -> Result<PrivateKeyDer<'static>, String> {
+    pub(super) fn private_key(&self, password: &Password) -> Result<PrivateKeyDer<'static>, String> {
         let found = self.0.iter().find(|(label, _)| label.ends_with("PRIVATE KEY"));
         let (label, body) = found.ok_or("contains no private key; add one")?;
         if body.contains(TRADITIONAL_ENCRYPTION) {
@@ -60,7 +60,7 @@ impl Pem {
             "ENCRYPTED PRIVATE KEY" => {
                 let encrypted = EncryptedPrivateKeyInfo::from_der(&der).map_err(|_| CORRUPT)?;
                 password.decrypt_key(&encrypted).map_err(|error| match error {
-                    DecryptError::WrongPassword => password.rejection("key"),
+                    DecryptError::WrongPassword => password.error_message("key"),
                     DecryptError::Unsupported => UNSUPPORTED_ENCRYPTION.to_owned(),
                 })
             }
@@ -79,15 +79,15 @@ mod tests {
     use super::*;
 
     fn certificates(text: &str) -> Result<Vec<Vec<u8>>, String> {
-        Pem::parse(text)?.all("CERTIFICATE")
+        Pem::parse(text)?.decode_all("CERTIFICATE")
     }
 
     #[test]
     fn line_breaks_are_optional() {
         for separator in ["\n", "\r\n", " ", "", "\\n", " \\\n  "] {
-            let one = ["-----BEGIN CERTIFICATE-----", "AQID", "BA==", "-----END CERTIFICATE-----", ""];
+            let lines = ["-----BEGIN CERTIFICATE-----", "AQID", "BA==", "-----END CERTIFICATE-----", ""];
             assert_eq!(
-                certificates(&one.join(separator).repeat(2)),
+                certificates(&lines.join(separator).repeat(2)),
                 Ok(vec![vec![1, 2, 3, 4]; 2]),
                 "{separator:?}"
             );

@@ -54,24 +54,24 @@ struct StoredCertificate {
 
 impl Pkcs12 {
     pub(super) fn parse(bytes: &[u8], password: &Password) -> Result<Pkcs12, String> {
-        Pkcs12::decode(bytes, password).map_err(|error| explain(error, password, "store"))
+        Pkcs12::decode(bytes, password).map_err(|error| describe_error(error, password, "store"))
     }
 
     fn decode(bytes: &[u8], password: &Password) -> Result<Pkcs12, DecryptError> {
         let pfx = Pfx::from_der(bytes)?;
         let content = pfx.auth_safe.content.decode_as::<OctetStringRef<'_>>()?.as_bytes();
         if let Some(mac) = &pfx.mac_data {
-            verify(mac, password, content)?;
+            verify_mac(mac, password, content)?;
         }
         let mut store = Pkcs12 { keys: Vec::new(), certificates: Vec::new() };
         for safe in Vec::<ContentInfo>::from_der(content)? {
-            for bag in bags(&safe, password)? {
+            for bag in decode_bags(&safe, password)? {
                 match bag.bag_id {
                     PKCS_12_KEY_BAG_OID | PKCS_12_PKCS8_KEY_BAG_OID => store.keys.push(bag),
                     PKCS_12_CERT_BAG_OID => store.certificates.push(StoredCertificate {
-                        der: CertBag::from_der(value(&bag)?)?.cert_value.into_bytes().into(),
-                        key_id: attribute(&bag, LOCAL_KEY_ID).cloned(),
-                        is_trusted_entry: attribute(&bag, TRUSTED_KEY_USAGE).is_some(),
+                        der: CertBag::from_der(bag_value(&bag)?)?.cert_value.into_bytes().into(),
+                        key_id: find_attribute(&bag, LOCAL_KEY_ID).cloned(),
+                        is_trusted_entry: find_attribute(&bag, TRUSTED_KEY_USAGE).is_some(),
                     }),
                     _ => {}
                 }
@@ -96,12 +96,12 @@ impl Pkcs12 {
                 ));
             }
         };
-        let key = key(bag, password).map_err(|error| explain(error, password, "key"))?;
-        Ok((key, self.chain(attribute(bag, LOCAL_KEY_ID))))
+        let key = decode_key(bag, password).map_err(|error| describe_error(error, password, "key"))?;
+        Ok((key, self.build_chain(find_attribute(bag, LOCAL_KEY_ID))))
     }
 
     /// A store does not order its certificates, and may hold unrelated ones, so the chain follows the issuer names.
-    fn chain(&self, key_id: Option<&Any>) -> Vec<CertificateDer<'static>> {
+    fn build_chain(&self, key_id: Option<&Any>) -> Vec<CertificateDer<'static>> {
         let mut rest: Vec<&StoredCertificate> = self.certificates.iter().collect();
         // Of two CAs with one name, the one that was stored with the key is preferred.
         rest.sort_by_key(|stored| stored.is_trusted_entry);
@@ -120,7 +120,7 @@ impl Pkcs12 {
 
     /// Returns the certificates that Java trusts: trusted entries and the certificate of a key, but not the CAs in that
     /// key's chain. In a store of only certificates, as OpenSSL writes it, none is marked and all are trusted.
-    pub(super) fn trusted(self) -> Vec<CertificateDer<'static>> {
+    pub(super) fn into_trusted_certificates(self) -> Vec<CertificateDer<'static>> {
         let is_marked = |stored: &StoredCertificate| stored.is_trusted_entry || stored.key_id.is_some();
         let trusts_all = self.keys.is_empty() && !self.certificates.iter().any(is_marked);
         self.certificates
@@ -131,16 +131,16 @@ impl Pkcs12 {
     }
 }
 
-fn explain(error: DecryptError, password: &Password, what: &str) -> String {
+fn describe_error(error: DecryptError, password: &Password, what: &str) -> String {
     match error {
-        DecryptError::WrongPassword => password.rejection(what),
+        DecryptError::WrongPassword => password.error_message(what),
         DecryptError::Unsupported => UNREADABLE.to_owned(),
     }
 }
 
 /// Checks the store's MAC, which fails for a wrong password and for altered contents.
-fn verify(mac: &MacData, password: &Password, content: &[u8]) -> Result<(), DecryptError> {
-    fn with<D: Digest + FixedOutputReset + BlockSizeUser>(
+fn verify_mac(mac: &MacData, password: &Password, content: &[u8]) -> Result<(), DecryptError> {
+    fn mac_matches<D: Digest + FixedOutputReset + BlockSizeUser>(
         mac: &MacData,
         password: &[u8],
         content: &[u8],
@@ -152,16 +152,16 @@ fn verify(mac: &MacData, password: &Password, content: &[u8]) -> Result<(), Decr
     }
     check_iterations(mac.iterations.into())?;
     let matches = match mac.mac.algorithm.oid {
-        SHA_1 => with::<sha1::Sha1>,
-        SHA_256 => with::<sha2::Sha256>,
-        SHA_384 => with::<sha2::Sha384>,
-        SHA_512 => with::<sha2::Sha512>,
+        SHA_1 => mac_matches::<sha1::Sha1>,
+        SHA_256 => mac_matches::<sha2::Sha256>,
+        SHA_384 => mac_matches::<sha2::Sha384>,
+        SHA_512 => mac_matches::<sha2::Sha512>,
         _ => return Err(DecryptError::Unsupported),
     };
     if matches(mac, &password.bmp_string(), content) { Ok(()) } else { Err(DecryptError::WrongPassword) }
 }
 
-fn bags(safe: &ContentInfo, password: &Password) -> Result<SafeContents, DecryptError> {
+fn decode_bags(safe: &ContentInfo, password: &Password) -> Result<SafeContents, DecryptError> {
     match safe.content_type {
         DATA => Ok(SafeContents::from_der(safe.content.decode_as::<OctetStringRef<'_>>()?.as_bytes())?),
         ENCRYPTED_DATA => {
@@ -173,18 +173,18 @@ fn bags(safe: &ContentInfo, password: &Password) -> Result<SafeContents, Decrypt
     }
 }
 
-fn key(bag: &SafeBag, password: &Password) -> Result<PrivateKeyDer<'static>, DecryptError> {
+fn decode_key(bag: &SafeBag, password: &Password) -> Result<PrivateKeyDer<'static>, DecryptError> {
     if bag.bag_id == PKCS_12_KEY_BAG_OID {
-        return Ok(PrivateKeyDer::Pkcs8(value(bag)?.to_vec().into()));
+        return Ok(PrivateKeyDer::Pkcs8(bag_value(bag)?.to_vec().into()));
     }
-    password.decrypt_key(&Decode::from_der(value(bag)?)?)
+    password.decrypt_key(&Decode::from_der(bag_value(bag)?)?)
 }
 
 /// The value of a bag without its explicit tag.
-fn value(bag: &SafeBag) -> der::Result<&[u8]> {
+fn bag_value(bag: &SafeBag) -> der::Result<&[u8]> {
     AnyRef::from_der(&bag.bag_value).map(AnyRef::value)
 }
 
-fn attribute(bag: &SafeBag, oid: ObjectIdentifier) -> Option<&Any> {
+fn find_attribute(bag: &SafeBag, oid: ObjectIdentifier) -> Option<&Any> {
     bag.bag_attributes.as_ref()?.iter().find(|attribute| attribute.oid == oid)?.values.get(0)
 }

@@ -15,34 +15,34 @@ pub(crate) enum ClientAuth {
 
 /// What a port is for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum PortRole {
     /// The Kafka listener of this name.
     Listener(String),
     /// The Raft listener. Its certificate is also the node's client certificate.
     Peer,
 }
 
-impl Role {
+impl PortRole {
     /// The name in log fields and metric labels. Names of Kafka listeners are uppercase, so they differ from `raft`.
     pub(super) fn label(&self) -> &str {
         match self {
-            Role::Listener(name) => name,
-            Role::Peer => "raft",
+            PortRole::Listener(name) => name,
+            PortRole::Peer => "raft",
         }
     }
 
     /// Prefixes a message with the port that it concerns.
-    pub(super) fn message(&self, text: &str) -> String {
+    pub(super) fn prefix_message(&self, text: &str) -> String {
         match self {
-            Role::Listener(name) => format!("TLS configuration of listener {name}: {text}"),
-            Role::Peer => format!("TLS configuration of the Raft listener: {text}"),
+            PortRole::Listener(name) => format!("TLS configuration of listener {name}: {text}"),
+            PortRole::Peer => format!("TLS configuration of the Raft listener: {text}"),
         }
     }
 }
 
 /// What one port presents, and what it trusts.
-pub(crate) struct Settings {
-    pub(crate) role: Role,
+pub(crate) struct TlsSettings {
+    pub(crate) role: PortRole,
     pub(crate) key_store: Store,
     pub(crate) key_password: Password,
     pub(crate) trust_stores: Vec<Store>,

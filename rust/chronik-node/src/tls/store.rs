@@ -67,50 +67,54 @@ impl Store {
         key_password: &Password,
     ) -> Result<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>), String> {
         let (key, chain) = self.with_contents(|contents| match contents {
-            Contents::Pem(pem) => Ok((pem.key(key_password)?, pem.all(CERTIFICATE)?)),
+            Contents::Pem(pem) => Ok((pem.private_key(key_password)?, pem.decode_all(CERTIFICATE)?)),
             Contents::Pkcs12(store, password) => {
                 store.key_and_chain(if key_password.is_set() { key_password } else { password })
             }
         })?;
-        Ok((key, self.non_empty(chain, "certificate")?))
+        Ok((key, self.require_non_empty(chain, "certificate")?))
     }
 
     pub(super) fn trusted_certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
         let certificates = self.with_contents(|contents| match contents {
-            Contents::Pem(pem) => pem.all(CERTIFICATE),
-            Contents::Pkcs12(store, _) => Ok(store.trusted()),
+            Contents::Pem(pem) => pem.decode_all(CERTIFICATE),
+            Contents::Pkcs12(store, _) => Ok(store.into_trusted_certificates()),
         })?;
-        self.non_empty(certificates, "certificate")
+        self.require_non_empty(certificates, "certificate")
     }
 
     pub(super) fn revocation_lists(&self) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
         let lists = self.with_contents(|contents| match contents {
-            Contents::Pem(pem) => pem.all("X509 CRL"),
+            Contents::Pem(pem) => pem.decode_all("X509 CRL"),
             Contents::Pkcs12(..) => Ok(Vec::new()),
         })?;
-        self.non_empty(lists, "revocation list")
+        self.require_non_empty(lists, "revocation list")
     }
 
     /// Prefixes a message with the store that it concerns.
-    pub(super) fn message(&self, text: &str) -> String {
+    pub(super) fn prefix_message(&self, text: &str) -> String {
         match &self.source {
             Source::Text(_) => format!("{}: {text}", self.setting),
-            Source::File(path) => format!("{}={}: {text}", self.setting, shown_path(path)),
+            Source::File(path) => format!("{}={}: {text}", self.setting, redacted_path(path)),
         }
     }
 
-    fn non_empty<T>(&self, all: Vec<T>, kind: &str) -> Result<Vec<T>, String> {
-        if all.is_empty() { Err(self.message(&format!("contains no {kind}; add one"))) } else { Ok(all) }
+    fn require_non_empty<T>(&self, all: Vec<T>, kind: &str) -> Result<Vec<T>, String> {
+        if all.is_empty() {
+            Err(self.prefix_message(&format!("contains no {kind}; add one")))
+        } else {
+            Ok(all)
+        }
     }
 
     fn with_contents<T>(&self, extract: impl FnOnce(Contents<'_>) -> Result<T, String>) -> Result<T, String> {
-        self.contents().and_then(extract).map_err(|error| self.message(&error))
+        self.contents().and_then(extract).map_err(|error| self.prefix_message(&error))
     }
 
     fn contents(&self) -> Result<Contents<'_>, String> {
         let bytes = match &self.source {
             Source::Text(text) => text.clone().into_bytes(),
-            Source::File(path) => read(path)?,
+            Source::File(path) => read_store_file(path)?,
         };
         if bytes.starts_with(&JKS_MAGIC) || bytes.starts_with(&JCEKS_MAGIC) {
             return Err("JKS and JCEKS stores are not supported; convert it with: keytool -importkeystore \
@@ -126,7 +130,7 @@ impl Store {
     }
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, String> {
+fn read_store_file(path: &Path) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(limits::STORE_BYTES_MAX + 1).read_to_end(&mut bytes))
@@ -139,7 +143,7 @@ fn read(path: &Path) -> Result<Vec<u8>, String> {
 
 /// Returns the value of a `*.location` setting for a message. A value that does not look like a path is hidden,
 /// because it may be a misplaced password or the store itself in base64.
-pub fn shown_path(path: &Path) -> String {
+pub fn redacted_path(path: &Path) -> String {
     let has_extension = path.extension().is_some_and(|extension| (1..=10).contains(&extension.len()));
     let is_in_directory = path.parent().is_some_and(|parent| parent.parent().is_some() && parent.is_dir());
     let is_short = path.iter().all(|part| part.len() <= FILE_NAME_BYTES_MAX);

@@ -10,7 +10,7 @@ use x509_cert::der::Decode;
 
 use super::certificate::{Certificate, Expiry};
 use super::provider;
-use super::settings::{Role, Settings};
+use super::settings::{PortRole, TlsSettings};
 
 pub(super) type RevocationLists = Vec<CertificateRevocationListDer<'static>>;
 
@@ -27,18 +27,19 @@ pub(super) struct Trust {
 }
 
 impl Trust {
-    pub(super) fn read(settings: &Settings) -> Result<Trust, String> {
+    pub(super) fn read(settings: &TlsSettings) -> Result<Trust, String> {
         let (mut anchors, mut issuers) = (RootCertStore::empty(), RootCertStore::empty());
         let (mut all, mut self_signed) = (Vec::new(), Vec::new());
         for store in &settings.trust_stores {
-            let corrupt =
-                |error| store.message(&format!("contains a corrupt certificate ({error}); copy it again"));
+            let corrupt = |error| {
+                store.prefix_message(&format!("contains a corrupt certificate ({error}); copy it again"))
+            };
             for der in store.trusted_certificates()? {
                 anchors.add(der.clone()).map_err(corrupt)?;
                 let parsed = Certificate::parse(&der);
                 // As in Java, the holder of a trusted client certificate cannot sign certificates for other users.
                 // Nodes have equal privileges, so they need no such rule.
-                if settings.role == Role::Peer || parsed.as_ref().is_none_or(Certificate::may_issue) {
+                if settings.role == PortRole::Peer || parsed.as_ref().is_none_or(Certificate::may_issue) {
                     issuers.add(der.clone()).map_err(corrupt)?;
                 }
                 if parsed.is_some_and(|parsed| parsed.is_self_issued()) {
@@ -61,7 +62,7 @@ impl Trust {
     }
 
     /// Reads the revocation lists, newest first, because rustls consults only the first list of each CA.
-    pub(super) fn read_revocation_lists(&self, settings: &Settings) -> Result<RevocationLists, String> {
+    pub(super) fn read_revocation_lists(&self, settings: &TlsSettings) -> Result<RevocationLists, String> {
         let mut all = Vec::new();
         for store in &settings.revocation_lists {
             let lists = store.revocation_lists()?;
@@ -69,7 +70,7 @@ impl Trust {
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&self.anchors), provider())
                 .with_crls(lists.clone())
                 .build()
-                .map_err(|error| store.message(&format!("{error}; provide lists of version 2")))?;
+                .map_err(|error| store.prefix_message(&format!("{error}; provide lists of version 2")))?;
             all.extend(lists);
         }
         all.sort_by_cached_key(|list| {

@@ -5,19 +5,22 @@ use chronik_node::{Cluster, NewNode, NodeId, Transport, Unsynced};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::FetchRequest;
 
-use crate::support::{Client, assert_quiet, eventually, fetch_request, produce_acked, start, with_topic};
-use crate::support::{FETCH, PRODUCE, produce_request};
+use crate::support::{
+    Client, assert_no_warnings, eventually, fetch_request, produce_acked, start_cluster,
+    start_cluster_with_topic,
+};
+use crate::support::{FETCH_VERSION, PRODUCE_VERSION, produce_request};
 
 /// How the nodes of a scenario are carried.
 #[derive(Clone, Copy)]
-pub struct Carried {
+pub struct ScenarioSetup {
     pub transport: Transport,
     pub shards: usize,
 }
 
-impl Carried {
-    fn cluster(self) -> Cluster {
-        with_topic(|options| {
+impl ScenarioSetup {
+    fn start_cluster(self) -> Cluster {
+        start_cluster_with_topic(|options| {
             options.transport = self.transport;
             options.shards = self.shards;
         })
@@ -45,19 +48,19 @@ macro_rules! scenarios {
         }
 
         #[test]
-        fn every_replica_shows_what_was_acknowledged() {
-            scenarios::every_replica_shows_what_was_acknowledged($carried, $records);
+        fn every_replica_serves_acknowledged_records() {
+            scenarios::every_replica_serves_acknowledged_records($carried, $records);
         }
 
         #[test]
         fn a_node_that_lost_its_disk_comes_back() {
-            scenarios::a_node_that_lost_its_disk_always_comes_back($carried, 20);
+            scenarios::wiped_node_recovers_repeatedly($carried, 20);
         }
 
         #[test]
         #[ignore = "long; `make test-all` runs it"]
-        fn a_node_that_lost_its_disk_always_comes_back() {
-            scenarios::a_node_that_lost_its_disk_always_comes_back($carried, $disks);
+        fn wiped_node_recovers_repeatedly() {
+            scenarios::wiped_node_recovers_repeatedly($carried, $disks);
         }
     };
     (@each $carried:expr, $($name:ident,)*) => {
@@ -83,19 +86,19 @@ fn format_node_logs(cluster: &Cluster) -> String {
 }
 
 /// After an ack every replica shows the record: by Fetch and by ListOffsets, served by that very replica behind a gate.
-pub fn every_replica_shows_what_was_acknowledged(carried: Carried, rounds: i64) {
-    let cluster = carried.cluster();
+pub fn every_replica_serves_acknowledged_records(setup: ScenarioSetup, rounds: i64) {
+    let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
     let followers = cluster.followers("t", 0).unwrap();
-    let mut producer = Client::to(&cluster, leader);
+    let mut producer = Client::connect_to_node(&cluster, leader);
     let mut readers: Vec<(NodeId, Client)> =
-        cluster.node_ids().into_iter().map(|node| (node, Client::to(&cluster, node))).collect();
+        cluster.node_ids().into_iter().map(|node| (node, Client::connect_to_node(&cluster, node))).collect();
     for round in 0..rounds {
         let value = format!("value-{round}");
         let offset = producer.produce("t", value.as_bytes()).unwrap().unwrap();
         assert_eq!(offset, round);
         for (node, reader) in &mut readers {
-            let latest = reader.latest("t").unwrap();
+            let latest = reader.latest_offset("t").unwrap();
             assert_eq!(latest, Ok(round + 1), "end at node {node}");
             let fetched = reader.fetch("t", round, 0).unwrap();
             assert_eq!(fetched.error_code, ErrorCode::NONE, "at node {node}, {}", format_node_logs(&cluster));
@@ -108,27 +111,27 @@ pub fn every_replica_shows_what_was_acknowledged(carried: Carried, rounds: i64) 
         assert!(stat(&cluster, follower, "read_gate_rounds") > 0, "the gate was never passed");
         assert_eq!(stat(&cluster, follower, "fetches_served_as_leader"), 0);
     }
-    assert_quiet(&cluster);
+    assert_no_warnings(&cluster);
 }
 
 /// A long poll at a follower is answered by the record it waits for, not by its time running out.
-pub fn a_parked_fetch_is_woken_by_the_record(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn parked_fetch_completes_when_a_record_arrives(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     let follower = cluster.followers("t", 0).unwrap()[0];
-    let mut reader = Client::to(&cluster, follower);
+    let mut reader = Client::connect_to_node(&cluster, follower);
     let parked = stat(&cluster, follower, "fetches_parked");
     // The client's read timeout is far shorter than this wait, so only the record can end the fetch in time.
-    reader.send(&fetch_request("t", 0, 300_000), FETCH);
+    reader.send(&fetch_request("t", 0, 300_000), FETCH_VERSION);
     eventually("the fetch is parked", || stat(&cluster, follower, "fetches_parked") > parked);
     produce_acked(&cluster, "t", b"x");
-    let (_, response) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH).unwrap();
+    let (_, response) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH_VERSION).unwrap();
     let partition = &response.responses[0].partitions[0];
     assert!(!partition.records.is_empty());
 }
 
 /// A killed leader is replaced at once, a cut or frozen one after a timeout; what was acknowledged stays.
-pub fn a_lost_leader_is_replaced(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn killed_isolated_or_frozen_leader_is_replaced(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     produce_acked(&cluster, "t", b"before");
 
     let first = cluster.leader("t", 0).unwrap();
@@ -136,31 +139,31 @@ pub fn a_lost_leader_is_replaced(carried: Carried) {
     let offset = produce_acked(&cluster, "t", b"after a kill");
     assert_eq!(offset, 1);
     cluster.restart(first).unwrap();
-    readable_everywhere(&cluster, 2);
+    wait_until_readable_on_all_nodes(&cluster, 2);
 
     let second = cluster.leader("t", 0).unwrap();
     cluster.isolate(second).unwrap();
     // The old leader must not lie to its own clients: it answers, and not with an empty success.
-    let mut captive = Client::to(&cluster, second);
-    let cut_off = captive.fetch("t", 2, 300).unwrap();
-    assert_ne!(cut_off.error_code, ErrorCode::NONE, "a deposed leader claims an end");
+    let mut isolated_client = Client::connect_to_node(&cluster, second);
+    let isolated_fetch = isolated_client.fetch("t", 2, 300).unwrap();
+    assert_ne!(isolated_fetch.error_code, ErrorCode::NONE, "a deposed leader claims an end");
     eventually("another leader", || cluster.leader("t", 0).unwrap() != second);
     produce_acked(&cluster, "t", b"after a cut");
     cluster.recover().unwrap();
-    readable_everywhere(&cluster, 3);
+    wait_until_readable_on_all_nodes(&cluster, 3);
 
     let third = cluster.leader("t", 0).unwrap();
     cluster.freeze(third).unwrap();
     eventually("another leader", || cluster.leader("t", 0).unwrap() != third);
     produce_acked(&cluster, "t", b"after a freeze");
     cluster.thaw(third).unwrap();
-    readable_everywhere(&cluster, 4);
+    wait_until_readable_on_all_nodes(&cluster, 4);
 }
 
 /// Waits until every node reads up to `end`.
-fn readable_everywhere(cluster: &Cluster, end: i64) {
+fn wait_until_readable_on_all_nodes(cluster: &Cluster, end: i64) {
     for node in cluster.node_ids() {
-        let mut reader = Client::to(cluster, node);
+        let mut reader = Client::connect_to_node(cluster, node);
         eventually("every node reads to the end", || {
             let response = reader.fetch("t", end - 1, 0).unwrap();
             response.error_code == ErrorCode::NONE && response.high_watermark == end
@@ -169,29 +172,29 @@ fn readable_everywhere(cluster: &Cluster, end: i64) {
 }
 
 /// A frozen node keeps its sockets and says nothing; after the thaw it answers what it was asked.
-pub fn a_frozen_node_answers_after_the_thaw(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn frozen_node_responds_after_thaw(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     let follower = cluster.followers("t", 0).unwrap()[0];
-    let mut reader = Client::to(&cluster, follower);
-    reader.latest("t").unwrap().unwrap();
+    let mut reader = Client::connect_to_node(&cluster, follower);
+    reader.latest_offset("t").unwrap().unwrap();
     cluster.freeze(follower).unwrap();
-    reader.send(&fetch_request("t", 0, 0), FETCH);
+    reader.send(&fetch_request("t", 0, 0), FETCH_VERSION);
     let offset = produce_acked(&cluster, "t", b"while frozen");
     let before = stat(&cluster, follower, "requests");
     assert_eq!(stat(&cluster, follower, "requests"), before, "a frozen node took a request");
     cluster.thaw(follower).unwrap();
-    let (_, response) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH).unwrap();
+    let (_, response) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH_VERSION).unwrap();
     let partition = &response.responses[0].partitions[0];
     // It was asked before the record and answers after it: either it shows it, or it says that it cannot tell yet.
     if partition.error_code == ErrorCode::NONE {
         assert_eq!(partition.high_watermark, offset + 1, "the frozen node lied about the end");
     }
-    readable_everywhere(&cluster, offset + 1);
+    wait_until_readable_on_all_nodes(&cluster, offset + 1);
 }
 
 /// Crashes that lose unsynced bytes lose nothing that was acknowledged.
-pub fn crashes_and_a_power_cut_lose_nothing_acknowledged(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn acknowledged_records_survive_crashes_and_a_power_cut(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     let mut end = 0;
     for round in 0..6 {
         end = produce_acked(&cluster, "t", format!("r{round}").as_bytes()) + 1;
@@ -204,15 +207,15 @@ pub fn crashes_and_a_power_cut_lose_nothing_acknowledged(carried: Carried) {
         end = end.max(produce_acked(&cluster, "t", b"meanwhile") + 1);
         cluster.restart(victim).unwrap();
     }
-    readable_everywhere(&cluster, end);
+    wait_until_readable_on_all_nodes(&cluster, end);
     cluster.power_cut().unwrap();
-    readable_everywhere(&cluster, end);
+    wait_until_readable_on_all_nodes(&cluster, end);
     assert_eq!(produce_acked(&cluster, "t", b"after the power cut"), end);
 }
 
 /// A node that lost its disk holds everything again and serves reads, and counts for nobody's quorum.
-pub fn a_wiped_node_follows_without_a_vote(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn a_wiped_node_follows_without_a_vote(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     assert_eq!(produce_acked(&cluster, "t", b"before"), 0);
     let followers = cluster.followers("t", 0).unwrap();
     let (wiped, other) = (followers[0], followers[1]);
@@ -222,7 +225,7 @@ pub fn a_wiped_node_follows_without_a_vote(carried: Carried) {
     assert_eq!(produce_acked(&cluster, "t", b"without it"), 1);
     cluster.restart(wiped).unwrap();
     let served = stat(&cluster, wiped, "fetches_served_as_follower");
-    readable_everywhere(&cluster, 2);
+    wait_until_readable_on_all_nodes(&cluster, 2);
     assert!(stat(&cluster, wiped, "fetches_served_as_follower") > served, "another node served it");
 
     let leader = cluster.leader("t", 0).unwrap();
@@ -230,83 +233,83 @@ pub fn a_wiped_node_follows_without_a_vote(carried: Carried) {
     cluster.kill(other).unwrap();
     let before = rejected_votes(&cluster);
     eventually("the leader to step down and ask for votes", || rejected_votes(&cluster) > before);
-    let mut leader_client = Client::to(&cluster, leader);
-    let alone = leader_client.produce("t", b"on one member");
-    assert!(!matches!(alone, Ok(Ok(_))), "acknowledged by one member of three: {alone:?}");
+    let mut leader_client = Client::connect_to_node(&cluster, leader);
+    let result = leader_client.produce("t", b"on one member");
+    assert!(!matches!(result, Ok(Ok(_))), "acknowledged by one member of three: {result:?}");
     cluster.restart(other).unwrap();
     let offset = produce_acked(&cluster, "t", b"after");
-    readable_everywhere(&cluster, offset + 1);
+    wait_until_readable_on_all_nodes(&cluster, offset + 1);
 }
 
 /// A node joins, another leaves with its replicas moving to it, and an initial member's loss is then survived.
-pub fn nodes_come_and_go(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn cluster_stays_available_when_nodes_are_added_and_removed(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     assert_eq!(produce_acked(&cluster, "t", b"before"), 0);
     let joined = cluster.add_node(&NewNode::default()).unwrap();
-    assert!(cluster.node(joined).unwrap().votes && cluster.node_ids().len() == 4);
-    let leaver = cluster.leader("t", 0).unwrap();
-    cluster.remove_node(leaver).unwrap();
-    assert!(cluster.node(leaver).is_err() && cluster.node_ids().len() == 3);
+    assert!(cluster.node(joined).unwrap().has_vote && cluster.node_ids().len() == 4);
+    let removed = cluster.leader("t", 0).unwrap();
+    cluster.remove_node(removed).unwrap();
+    assert!(cluster.node(removed).is_err() && cluster.node_ids().len() == 3);
     assert_eq!(produce_acked(&cluster, "t", b"after"), 1);
-    readable_everywhere(&cluster, 2);
+    wait_until_readable_on_all_nodes(&cluster, 2);
     let replicas = [cluster.leader("t", 0).unwrap()].into_iter().chain(cluster.followers("t", 0).unwrap());
     assert!(replicas.into_iter().any(|node| node == joined), "nothing moved to the new node");
     let initial_member = cluster.node_ids()[0];
     cluster.kill(initial_member).unwrap();
     assert_eq!(produce_acked(&cluster, "t", b"two of three"), 2);
     cluster.restart(initial_member).unwrap();
-    readable_everywhere(&cluster, 3);
-    assert_ne!(cluster.add_node(&NewNode::default()).unwrap(), leaver, "an id was given twice");
+    wait_until_readable_on_all_nodes(&cluster, 3);
+    assert_ne!(cluster.add_node(&NewNode::default()).unwrap(), removed, "an id was given twice");
 }
 
 /// Everybody who was there at the beginning leaves; those who came later start again, on their disks and on empty ones.
-pub fn a_cluster_outlives_its_initial_members(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn cluster_survives_replacement_of_all_initial_members(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     assert_eq!(produce_acked(&cluster, "t", b"of the initial members"), 0);
     for initial_member in cluster.node_ids() {
         cluster.add_node(&NewNode::default()).unwrap();
         cluster.remove_node(initial_member).unwrap();
     }
     assert_eq!(produce_acked(&cluster, "t", b"of the heirs"), 1);
-    let heirs = cluster.node_ids();
-    for node in &heirs {
+    let replacement_nodes = cluster.node_ids();
+    for node in &replacement_nodes {
         cluster.kill(*node).unwrap();
     }
-    for node in &heirs {
+    for node in &replacement_nodes {
         cluster.restart(*node).unwrap();
     }
     assert_eq!(produce_acked(&cluster, "t", b"of their second incarnation"), 2);
-    cluster.wipe(heirs[0]).unwrap();
-    let restarted = cluster.restart(heirs[0]);
+    cluster.wipe(replacement_nodes[0]).unwrap();
+    let restarted = cluster.restart(replacement_nodes[0]);
     assert!(restarted.is_ok(), "{restarted:?}: {}", format_node_logs(&cluster));
-    cluster.readmit(heirs[0]).unwrap();
-    readable_everywhere(&cluster, 3);
+    cluster.readmit(replacement_nodes[0]).unwrap();
+    wait_until_readable_on_all_nodes(&cluster, 3);
 }
 
 /// A lost disk gets its vote back; then another node may die. Until then an initial member follows, and a node whose
 /// lost disk had itself been admitted learns nothing, while its clients wait.
-pub fn a_lost_disk_is_admitted_again(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn readmitted_node_regains_its_vote(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     assert_eq!(produce_acked(&cluster, "t", b"before"), 0);
     let followers = cluster.followers("t", 0).unwrap();
     let (wiped, other) = (followers[0], followers[1]);
     cluster.wipe(wiped).unwrap();
     let applied = stat(&cluster, wiped, "entries_applied");
     cluster.restart(wiped).unwrap();
-    assert!(!cluster.node(wiped).unwrap().votes);
+    assert!(!cluster.node(wiped).unwrap().has_vote);
     eventually("the initial member to follow", || stat(&cluster, wiped, "entries_applied") > applied);
     cluster.readmit(wiped).unwrap();
-    assert!(cluster.node(wiped).unwrap().votes);
+    assert!(cluster.node(wiped).unwrap().has_vote);
     // And again, now in place of a disk that the cluster was not bootstrapped with.
     cluster.wipe(wiped).unwrap();
     let applied = stat(&cluster, wiped, "entries_applied");
     cluster.restart(wiped).unwrap();
-    let mut waiting = Client::to(&cluster, wiped);
-    waiting.send(&fetch_request("t", 1, 0), FETCH);
+    let mut waiting = Client::connect_to_node(&cluster, wiped);
+    waiting.send(&fetch_request("t", 1, 0), FETCH_VERSION);
     assert_eq!(produce_acked(&cluster, "t", b"without it"), 1);
     assert_eq!(stat(&cluster, wiped, "entries_applied"), applied, "it was told before it was admitted");
     cluster.readmit(wiped).unwrap();
-    let (_, mut response) = waiting.receive::<FetchRequest>(FETCH).expect("who waited is answered");
+    let (_, mut response) = waiting.receive::<FetchRequest>(FETCH_VERSION).expect("who waited is answered");
     let mut partition = response.responses.remove(0).partitions.remove(0);
     eventually("the node to follow", || {
         // A shard may hear the request before it has its replica; it says so, and the client asks again.
@@ -321,12 +324,12 @@ pub fn a_lost_disk_is_admitted_again(carried: Carried) {
     cluster.kill(other).unwrap();
     assert_eq!(produce_acked(&cluster, "t", b"two of three"), 2);
     cluster.restart(other).unwrap();
-    readable_everywhere(&cluster, 3);
+    wait_until_readable_on_all_nodes(&cluster, 3);
 }
 
 /// Faulty links delay and lose messages; acknowledged records stay readable everywhere.
-pub fn slow_and_lossy_links_are_survived(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn records_stay_readable_over_slow_and_lossy_links(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
     let followers = cluster.followers("t", 0).unwrap();
     cluster.delay(leader, followers[0], 30).unwrap();
@@ -337,18 +340,18 @@ pub fn slow_and_lossy_links_are_survived(carried: Carried) {
         end = produce_acked(&cluster, "t", b"x") + 1;
     }
     assert!(cluster.stats()["peer_messages_dropped"] > dropped, "no message was lost");
-    readable_everywhere(&cluster, end);
+    wait_until_readable_on_all_nodes(&cluster, end);
     cluster.recover().unwrap();
-    readable_everywhere(&cluster, end);
+    wait_until_readable_on_all_nodes(&cluster, end);
 }
 
 /// One direction of a link is cut: the follower that hears nothing does not claim an end.
-pub fn a_follower_that_hears_nothing_claims_nothing(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn cut_off_follower_never_reports_a_stale_high_watermark(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
     let followers = cluster.followers("t", 0).unwrap();
     cluster.cut(leader, followers[0], true).unwrap();
-    let mut reader = Client::to(&cluster, followers[0]);
+    let mut reader = Client::connect_to_node(&cluster, followers[0]);
     for _ in 0..5 {
         let offset = produce_acked(&cluster, "t", b"x");
         let response = reader.fetch("t", offset, 0).unwrap();
@@ -359,50 +362,50 @@ pub fn a_follower_that_hears_nothing_claims_nothing(carried: Carried) {
 }
 
 /// Leadership moves where it is told to.
-pub fn leadership_moves(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn leadership_transfers_to_the_requested_node(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     for _ in 0..4 {
         let to = cluster.followers("t", 0).unwrap()[0];
         cluster.transfer_leader("t", 0, to).unwrap();
         assert_eq!(cluster.leader("t", 0).unwrap(), to);
-        Client::to(&cluster, to).produce("t", b"x").unwrap().unwrap();
+        Client::connect_to_node(&cluster, to).produce("t", b"x").unwrap().unwrap();
     }
     cluster.delete_topic("t").unwrap();
     assert!(cluster.topics().is_empty());
-    assert_quiet(&cluster);
+    assert_no_warnings(&cluster);
 }
 
 /// Pipelined produces are answered in order and land in order, with fetches between them in their place.
-pub fn a_pipeline_keeps_its_order(carried: Carried) {
-    let cluster = carried.cluster();
+pub fn pipelined_requests_complete_in_order(setup: ScenarioSetup) {
+    let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
-    let mut client = Client::to(&cluster, leader);
+    let mut client = Client::connect_to_node(&cluster, leader);
     let mut sent = Vec::new();
     for round in 0..50_i64 {
-        sent.push(client.send(&produce_request("t", b"a", -1), PRODUCE));
-        sent.push(client.send(&produce_request("t", b"b", 1), PRODUCE));
-        client.send(&produce_request("t", b"c", 0), PRODUCE);
-        sent.push(client.send(&fetch_request("t", 3 * round, 0), FETCH));
+        sent.push(client.send(&produce_request("t", b"a", -1), PRODUCE_VERSION));
+        sent.push(client.send(&produce_request("t", b"b", 1), PRODUCE_VERSION));
+        client.send(&produce_request("t", b"c", 0), PRODUCE_VERSION);
+        sent.push(client.send(&fetch_request("t", 3 * round, 0), FETCH_VERSION));
     }
     for round in 0..50_i64 {
         for position in 0..2 {
             let (correlation_id, response) =
-                client.receive::<chronik_wire::messages::produce::ProduceRequest>(PRODUCE).unwrap();
+                client.receive::<chronik_wire::messages::produce::ProduceRequest>(PRODUCE_VERSION).unwrap();
             assert_eq!(correlation_id, sent[(3 * round + position) as usize]);
             assert_eq!(response.responses[0].partition_responses[0].base_offset, 3 * round + position);
         }
         let (correlation_id, response) =
-            client.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH).unwrap();
+            client.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH_VERSION).unwrap();
         assert_eq!(correlation_id, sent[(3 * round + 2) as usize]);
         assert!(response.responses[0].partitions[0].high_watermark >= 3 * round + 2);
     }
 }
 
 /// Many partitions: created at once, led by all nodes, every one of them works.
-pub fn many_partitions_work(carried: Carried) {
-    let cluster = start(|options| {
-        options.transport = carried.transport;
-        options.shards = carried.shards;
+pub fn many_partitions_are_balanced_and_writable(setup: ScenarioSetup) {
+    let cluster = start_cluster(|options| {
+        options.transport = setup.transport;
+        options.shards = setup.shards;
     });
     cluster.create_topic("many", Some(60), Some(3), &Default::default()).unwrap();
     let leaders = cluster.leaders();
@@ -415,20 +418,20 @@ pub fn many_partitions_work(carried: Carried) {
         let leader = partition.leader.unwrap();
         let mut request = produce_request("many", b"x", -1);
         request.topic_data[0].partition_data[0].index = partition.partition.0;
-        let response = Client::to(&cluster, leader).call(&request, PRODUCE).unwrap();
+        let response = Client::connect_to_node(&cluster, leader).call(&request, PRODUCE_VERSION).unwrap();
         assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
     }
-    assert_quiet(&cluster);
+    assert_no_warnings(&cluster);
 }
 
 /// A node finds its place at every start, in whatever order its threads hear of the metadata and of its registration.
-pub fn a_node_that_lost_its_disk_always_comes_back(carried: Carried, times: usize) {
-    let cluster = carried.cluster();
+pub fn wiped_node_recovers_repeatedly(setup: ScenarioSetup, times: usize) {
+    let cluster = setup.start_cluster();
     assert_eq!(produce_acked(&cluster, "t", b"before"), 0);
     let follower = cluster.followers("t", 0).unwrap()[0];
     for _ in 0..times {
         cluster.wipe(follower).unwrap();
         cluster.restart(follower).unwrap();
-        readable_everywhere(&cluster, 1);
+        wait_until_readable_on_all_nodes(&cluster, 1);
     }
 }

@@ -37,7 +37,7 @@ impl Client {
         Client(KafkaClient::connect(("127.0.0.1", port), options).expect("the node accepts connections"))
     }
 
-    pub fn to(cluster: &Cluster, node: NodeId) -> Client {
+    pub fn connect_to_node(cluster: &Cluster, node: NodeId) -> Client {
         Client::connect(cluster.node(node).expect("node").port)
     }
 
@@ -57,7 +57,7 @@ impl Client {
         connection_result(self.0.call(version, request))
     }
 
-    pub fn raw(&self) -> &TcpStream {
+    pub fn stream(&self) -> &TcpStream {
         self.0.stream()
     }
 
@@ -71,7 +71,7 @@ impl Client {
 
     /// Produces one record with acks=all; its offset, or the error.
     pub fn produce(&mut self, topic: &str, value: &[u8]) -> std::io::Result<Result<i64, ErrorCode>> {
-        let response = self.call(&produce_request(topic, value, -1), PRODUCE)?;
+        let response = self.call(&produce_request(topic, value, -1), PRODUCE_VERSION)?;
         let partition = &response.responses[0].partition_responses[0];
         Ok(if partition.error_code == ErrorCode::NONE {
             Ok(partition.base_offset)
@@ -81,13 +81,13 @@ impl Client {
     }
 
     pub fn fetch(&mut self, topic: &str, offset: i64, max_wait_ms: i32) -> std::io::Result<PartitionData> {
-        let response = self.call(&fetch_request(topic, offset, max_wait_ms), FETCH)?;
+        let response = self.call(&fetch_request(topic, offset, max_wait_ms), FETCH_VERSION)?;
         let topic = response.responses.into_iter().next().expect("one topic");
         Ok(topic.partitions.into_iter().next().expect("one partition"))
     }
 
     /// The latest offset as this node sees it, or the error.
-    pub fn latest(&mut self, topic: &str) -> std::io::Result<Result<i64, ErrorCode>> {
+    pub fn latest_offset(&mut self, topic: &str) -> std::io::Result<Result<i64, ErrorCode>> {
         let partition = ListOffsetsPartition { timestamp: -1, ..Default::default() };
         let topic = ListOffsetsTopic { name: topic.to_owned(), partitions: vec![partition] };
         let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
@@ -101,8 +101,8 @@ impl Client {
     }
 }
 
-pub const PRODUCE: i16 = 9;
-pub const FETCH: i16 = 11;
+pub const PRODUCE_VERSION: i16 = 9;
+pub const FETCH_VERSION: i16 = 11;
 
 pub fn produce_request(topic: &str, value: &[u8], acks: i16) -> ProduceRequest {
     let now = std::time::UNIX_EPOCH.elapsed().expect("a clock after 1970");
@@ -126,10 +126,10 @@ pub fn fetch_request(topic: &str, offset: i64, max_wait_ms: i32) -> FetchRequest
     }
 }
 
-/// Waits until `holds`; fails the test with `what` if it never does.
-pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+/// Waits until `condition`; fails the test with `what` if it never does.
+pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
-    while !holds() {
+    while !condition() {
         assert!(Instant::now() < deadline, "did not come about: {what}");
         std::thread::yield_now();
     }
@@ -140,36 +140,36 @@ pub fn produce_acked(cluster: &Cluster, topic: &str, value: &[u8]) -> i64 {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let leader = cluster.leader(topic, 0).expect("a leader");
-        if let Ok(Ok(offset)) = Client::to(cluster, leader).produce(topic, value) {
+        if let Ok(Ok(offset)) = Client::connect_to_node(cluster, leader).produce(topic, value) {
             return offset;
         }
         assert!(Instant::now() < deadline, "no acknowledged produce");
     }
 }
 
-pub fn start(change: impl FnOnce(&mut ClusterOptions)) -> Cluster {
+pub fn start_cluster(configure: impl FnOnce(&mut ClusterOptions)) -> Cluster {
     let mut options = ClusterOptions::default();
-    change(&mut options);
+    configure(&mut options);
     Cluster::start(options).expect("the cluster starts")
 }
 
-pub fn with_topic(change: impl FnOnce(&mut ClusterOptions)) -> Cluster {
-    let cluster = start(change);
+pub fn start_cluster_with_topic(configure: impl FnOnce(&mut ClusterOptions)) -> Cluster {
+    let cluster = start_cluster(configure);
     cluster.create_topic("t", Some(1), Some(3), &Default::default()).expect("the topic is created");
     cluster
 }
 
 /// No node has complained.
-pub fn assert_quiet(cluster: &Cluster) {
+pub fn assert_no_warnings(cluster: &Cluster) {
     for node in cluster.node_ids() {
-        let loud: Vec<String> = cluster
+        let warnings: Vec<String> = cluster
             .node_logs(node)
             .expect("logs")
             .into_iter()
             .filter(|line| line.level <= tracing::Level::WARN)
             .map(|line| line.to_string())
             .collect();
-        assert!(loud.is_empty(), "node {node} logged {loud:?}");
+        assert!(warnings.is_empty(), "node {node} logged {warnings:?}");
     }
 }
 

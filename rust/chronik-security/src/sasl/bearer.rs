@@ -70,7 +70,7 @@ mod tests {
         let issuer = TokenIssuer::new().unwrap();
         let users = Users { tokens: Some(rules(&issuer, &[])), ..Users::default() };
         let message = |id: &str, expires_at_ms| {
-            let token = issuer.token("alice", 0, expires_at_ms).unwrap();
+            let token = issuer.issue_token("alice", 0, expires_at_ms).unwrap();
             format!("n,{id},\u{1}auth=Bearer {token}\u{1}x=y\u{1}\u{1}").into_bytes()
         };
         let done = Ok(Step::Done { user: "alice".to_owned(), last: Vec::new() });

@@ -42,7 +42,7 @@ impl TokenIssuer {
     }
 
     /// A token for a user, by the wall clock; `None` if the system gives no random bytes.
-    pub fn token(&self, user: &str, issued_at_ms: i64, expires_at_ms: i64) -> Option<String> {
+    pub fn issue_token(&self, user: &str, issued_at_ms: i64, expires_at_ms: i64) -> Option<String> {
         let seconds = |ms: i64| ms.div_euclid(1_000);
         let mut claims = json!({"sub": user, "iss": "chronik", "iat": seconds(issued_at_ms), "exp": seconds(expires_at_ms)});
         if let Some(audience) = &self.audience {

@@ -235,7 +235,7 @@ pub(crate) mod tests {
     fn a_token_counts_until_it_expires() {
         let issuer = TokenIssuer::new().unwrap();
         let rules = rules(&issuer, &[]);
-        let token = issuer.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
+        let token = issuer.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
         let bearer = Bearer { user: "alice".to_owned(), expires_at_ms: NOW_MS + 60_000 };
         assert_eq!(rules.validate(&token, NOW_MS), Ok(bearer.clone()));
         assert_eq!(rules.validate(&token, NOW_MS + 89_999), Ok(bearer), "clocks may differ");
@@ -246,9 +246,9 @@ pub(crate) mod tests {
     fn only_what_a_known_key_has_signed_counts() {
         let (issuer, other) = (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap());
         let rules = rules(&issuer, &[]);
-        let foreign = other.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
+        let foreign = other.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
         assert_rejected(rules.validate(&foreign, NOW_MS), "the signature does not match");
-        let good = issuer.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
+        let good = issuer.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
         let parts: Vec<&str> = good.split('.').collect();
         let claims = BASE64.encode(r#"{"sub":"admin","iat":1,"exp":99999999999}"#);
         let unsigned = BASE64.encode(r#"{"alg":"none"}"#);
@@ -286,7 +286,7 @@ pub(crate) mod tests {
     #[test]
     fn issuer_and_audience_are_those_that_are_expected() {
         let validate = |issuer: &TokenIssuer, name, value| {
-            let token = issuer.token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
+            let token = issuer.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
             rules(issuer, &[(name, value)]).validate(&token, NOW_MS).map(|bearer| bearer.user)
         };
         let (plain, ours) = (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap().with_audience("kafka"));

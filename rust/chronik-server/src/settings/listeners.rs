@@ -120,7 +120,7 @@ fn by_kafka_names(kafka_config: &KafkaConfig, findings: &mut Findings) -> (Optio
         Sourced { value: (address.host, port), source: source(name) }
     };
     let found = chronik_node::kafka_listeners(&config)
-        .and_then(|listeners| Ok((listeners, chronik_node::advertised_alone(&config)?)));
+        .and_then(|listeners| Ok((listeners, chronik_node::advertised_without_listeners(&config)?)));
     match found {
         Ok((listeners, alone)) => {
             let has_several = listeners.len() > 1;

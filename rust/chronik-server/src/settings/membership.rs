@@ -270,7 +270,7 @@ fn check_peers(peers: &[Peer], findings: &mut Findings) {
                     &location,
                     format!("Raft address {address} of peer {} is not a routable address", peer.id),
                 );
-            } else if let Some((id, earlier)) = addresses.insert(address.comparable(), (peer.id, role)) {
+            } else if let Some((id, earlier)) = addresses.insert(address.normalized(), (peer.id, role)) {
                 findings.error(
                     &location,
                     format!(

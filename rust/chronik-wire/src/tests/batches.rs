@@ -159,7 +159,7 @@ proptest! {
             let records = vec![(5, None, Some(vec![1, 2, 3]), Vec::new()); *count];
             built(BatchBuilder::new(), &records)
         }).collect();
-        let joined = super::joined(batches.clone());
+        let joined = super::concat_chunks(batches.clone());
         let split: Result<Vec<_>, _> = split_batches(joined.clone()).map(|view| view.map(BatchView::into_bytes)).collect();
         prop_assert_eq!(split.unwrap(), batches.clone());
         if !joined.is_empty() {
@@ -191,7 +191,7 @@ fn each_fault_has_its_code() {
     let invalid = ErrorCode::INVALID_RECORD;
     assert_eq!(check(Bytes::new(), invalid), BatchError::NotOneBatch { count: 0 });
     assert_eq!(
-        check(super::joined(vec![good.clone(), good.clone()]), invalid),
+        check(super::concat_chunks(vec![good.clone(), good.clone()]), invalid),
         BatchError::NotOneBatch { count: 2 }
     );
     assert!(matches!(check(good.slice(..good.len() - 1), invalid), BatchError::Truncated { .. }));

@@ -4,7 +4,7 @@ use bytes::{Buf, Bytes};
 use kafka_protocol::messages::{RequestHeader as TheirHeader, ResponseHeader as TheirResponseHeader};
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
-use super::joined;
+use super::concat_chunks;
 use crate::api::{ApiKey, Request};
 use crate::codec::{DecodeErrorKind, Reader};
 use crate::error_code::ErrorCode;
@@ -15,7 +15,7 @@ use crate::messages::*;
 
 /// A frame without its length, which is checked.
 fn body(chunks: Vec<Bytes>) -> Bytes {
-    let mut frame = joined(chunks);
+    let mut frame = concat_chunks(chunks);
     assert_eq!(frame.get_i32() as usize, frame.len());
     frame
 }
@@ -37,7 +37,7 @@ fn exchange<R: Request>() {
         }
         let response = R::Response::default();
         let frame = body(response_frame(R::KEY, version, 78, &response).unwrap());
-        assert_eq!(joined(response_chunks(R::KEY, version, 78, &response).unwrap().0), frame);
+        assert_eq!(concat_chunks(response_chunks(R::KEY, version, 78, &response).unwrap().0), frame);
         let theirs = TheirResponseHeader::decode(&mut frame.clone(), R::KEY.response_header_version(version));
         assert_eq!(theirs.unwrap().correlation_id, 78);
         decode_response::<R>(frame.clone(), version).unwrap();
@@ -83,7 +83,7 @@ fn unknown_apis_and_versions_keep_the_correlation_id() {
 #[test]
 fn an_unknown_version_of_api_versions_is_answered_in_version_0() {
     let entry = ApiVersion { api_key: 18, min_version: 0, max_version: 4 };
-    let frame = joined(unsupported_version_chunks(5, vec![entry.clone()]).unwrap());
+    let frame = concat_chunks(unsupported_version_chunks(5, vec![entry.clone()]).unwrap());
     assert_eq!(frame[..], [0, 0, 0, 5, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
     let (correlation_id, body) = decode_response::<ApiVersionsRequest>(frame, 0).unwrap();
     assert_eq!((correlation_id, body.error_code), (5, ErrorCode::UNSUPPORTED_VERSION));

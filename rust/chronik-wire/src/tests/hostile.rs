@@ -141,7 +141,7 @@ fn tagged_fields_are_counted() {
         for _ in 0..count {
             writer.put_slice(&[99, 0]);
         }
-        super::joined(writer.finish())
+        super::concat_chunks(writer.finish())
     };
     let mut reader = Reader::new(frame(MAX_TAGGED_FIELDS));
     ApiVersionsRequest::decode(&mut reader, 3).unwrap();

@@ -29,11 +29,11 @@ pub(crate) fn sources() -> impl Strategy<Value = Source> {
 pub(crate) fn encoded<M: Message>(message: &M, version: i16) -> Bytes {
     let mut writer = Writer::new();
     message.encode(&mut writer, version).unwrap();
-    joined(writer.finish())
+    concat_chunks(writer.finish())
 }
 
 /// Pieces as one.
-pub(crate) fn joined(chunks: Vec<Bytes>) -> Bytes {
+pub(crate) fn concat_chunks(chunks: Vec<Bytes>) -> Bytes {
     chunks
         .iter()
         .fold(BytesMut::new(), |mut all, chunk| {

@@ -10,7 +10,7 @@ from kafka.protocol.consumer import FetchRequest
 from ..broker import Broker
 from ..normalize import normalize, reply
 from ..partition import (
-    FETCH,
+    FETCH_VERSION,
     fetch,
     fetch_entry,
     fetch_topics,
@@ -72,8 +72,8 @@ def replicas_that_are_none(broker: Broker) -> Any:
     replica = {"replica_id": 99, "replica_epoch": -1}
     return {
         "unknown": reply(broker, FetchRequest, 17, **_request(topic) | {"topics": [by_id]}, replica_state=replica),
-        "debugging": reply(broker, FetchRequest, FETCH, **_request(topic), replica_id=-2),
-        "negative": reply(broker, FetchRequest, FETCH, **_request(topic), replica_id=-7),
+        "debugging": reply(broker, FetchRequest, FETCH_VERSION, **_request(topic), replica_id=-2),
+        "negative": reply(broker, FetchRequest, FETCH_VERSION, **_request(topic), replica_id=-7),
     }
 
 

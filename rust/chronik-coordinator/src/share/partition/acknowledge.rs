@@ -73,7 +73,7 @@ pub(super) fn acknowledge(
     let mut written = false;
     for one in acknowledgements {
         for (first, end, kind) in one.spans() {
-            window.change(first..end, |run| {
+            window.update(first..end, |run| {
                 let Hold::Held(lock) = &run.hold else { return None };
                 let settled = rules.settled(kind, run.delivery_count);
                 written |= settled.is_some();
@@ -133,7 +133,7 @@ pub(super) fn next_deadline_ms(window: &Window) -> Option<i64> {
 /// Takes back what those members have whose locks are meant. Says whether there was anything.
 pub(super) fn give_back(window: &mut Window, rules: &DeliveryRules, from: impl Fn(&Lock) -> bool) -> bool {
     let mut any = false;
-    window.change(window.start()..window.end(), |run| match &run.hold {
+    window.update(window.start()..window.end(), |run| match &run.hold {
         Hold::Held(lock) if from(lock) => {
             any = true;
             let hold = Hold::of(rules.given_back(run.delivery_count));

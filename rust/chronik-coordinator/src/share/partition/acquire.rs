@@ -75,7 +75,7 @@ fn in_flight_capacity(window: &Window, rules: &DeliveryRules) -> i64 {
 /// The member was never given what it acquired.
 pub(super) fn take_back(window: &mut Window, member: &str, ranges: &[AcquiredRange]) {
     for range in ranges {
-        window.change(range.first.0..range.last.0.saturating_add(1), |run| match &run.hold {
+        window.update(range.first.0..range.last.0.saturating_add(1), |run| match &run.hold {
             Hold::Held(lock) if *lock.member == *member => {
                 let delivery_count = run.delivery_count.saturating_sub(1);
                 let saved = if delivery_count == 0 { Saved::Yes } else { Saved::No };
@@ -138,7 +138,7 @@ impl<'a> Acquisition<'a> {
 
     /// There is nothing at these offsets that anybody could be given.
     fn archive(&mut self, offsets: Range<i64>) {
-        self.window.change(offsets.clone(), |run| (run.hold == Hold::Free).then_some(Run::NOTHING));
+        self.window.update(offsets.clone(), |run| (run.hold == Hold::Free).then_some(Run::NOTHING));
         if offsets.start <= self.window.end() {
             self.window.extend(offsets.end, Run::NOTHING);
         }
@@ -190,7 +190,7 @@ impl<'a> Acquisition<'a> {
 
     fn hold(&mut self, offsets: Range<i64>) {
         let mut delivery_count = 0;
-        self.window.change(offsets.clone(), |run| {
+        self.window.update(offsets.clone(), |run| {
             delivery_count = run.delivery_count.saturating_add(1);
             Some(Run { hold: Hold::Held(self.lock.clone()), delivery_count, saved: Saved::Yes })
         });

@@ -117,7 +117,7 @@ impl Window {
     }
 
     /// Changes the runs in `range`, or leaves those alone for which there is nothing new.
-    pub(super) fn change(&mut self, range: Range<i64>, mut change: impl FnMut(&Run) -> Option<Run>) {
+    pub(super) fn update(&mut self, range: Range<i64>, mut change: impl FnMut(&Run) -> Option<Run>) {
         let range = range.start.max(self.start)..range.end.min(self.end);
         if range.is_empty() {
             return;
@@ -205,15 +205,15 @@ mod tests {
         window.extend(15, Run::NEW);
         window.extend(20, Run::NEW);
         assert_eq!(ranges(&window), [(5..20, false)]);
-        window.change(8..12, |_| Some(done()));
-        window.change(12..14, |_| Some(done()));
-        window.change(0..100, |_| None);
+        window.update(8..12, |_| Some(done()));
+        window.update(12..14, |_| Some(done()));
+        window.update(0..100, |_| None);
         assert_eq!(ranges(&window), [(5..8, false), (8..14, true), (14..20, false)]);
         let cut: Vec<_> = window.runs_in(7..9).map(|(range, _)| range).collect();
         assert_eq!(cut, [7..8, 8..9]);
         window.cut_below(10);
         assert_eq!(ranges(&window), [(10..14, true), (14..20, false)]);
-        window.change(10..14, |_| Some(Run::NEW));
+        window.update(10..14, |_| Some(Run::NEW));
         assert_eq!((ranges(&window), window.run_count()), (vec![(10..20, false)], 1));
         window.cut_below(30);
         assert_eq!((window.start(), window.end(), window.run_count()), (30, 30, 0));

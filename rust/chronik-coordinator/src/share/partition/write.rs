@@ -62,7 +62,7 @@ impl Writes {
                 batches.push(StateBatch { first, last, state, delivery_count: run.delivery_count });
             }
         }
-        window.change(window.start()..window.end(), |run| {
+        window.update(window.start()..window.end(), |run| {
             let unwritten = matches!(run.hold, Hold::Free | Hold::Done(_)) && run.saved == Saved::No;
             unwritten.then(|| Run { saved: Saved::Writing(number), ..run.clone() })
         });
@@ -75,7 +75,7 @@ impl Writes {
     pub(super) fn on_written(&mut self, window: &mut Window, written: bool) -> bool {
         let Some((number, start)) = self.in_flight.take() else { return false };
         let mut free = false;
-        window.change(window.start()..window.end(), |run| match (&run.hold, run.saved) {
+        window.update(window.start()..window.end(), |run| match (&run.hold, run.saved) {
             (Hold::Settling { to, write, .. }, _) if *write == number && written => {
                 free |= *to == DeliveryState::Available;
                 Some(Run { hold: Hold::of(*to), saved: Saved::Yes, ..*run })

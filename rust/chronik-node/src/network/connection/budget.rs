@@ -15,10 +15,10 @@ pub(crate) struct RequestBudget {
     max: usize,
     waiting: RefCell<Vec<Waker>>,
     /// Raised whenever those who wait are woken, so that each waits in line once.
-    woken: Cell<u64>,
+    wake_generation: Cell<u64>,
     /// The connection that may finish its frame although the budget is used up.
-    excepted: Cell<Option<u64>>,
-    next_share: Cell<u64>,
+    exempt_share: Cell<Option<u64>>,
+    next_share_id: Cell<u64>,
 }
 
 impl RequestBudget {
@@ -28,13 +28,13 @@ impl RequestBudget {
             used: Cell::new(0),
             max,
             waiting: RefCell::new(Vec::new()),
-            woken: Cell::new(1),
-            excepted: Cell::new(None),
-            next_share: Cell::new(0),
+            wake_generation: Cell::new(1),
+            exempt_share: Cell::new(None),
+            next_share_id: Cell::new(0),
         })
     }
 
-    fn change(&self, from: usize, to: usize) {
+    fn update_usage(&self, from: usize, to: usize) {
         let was_full = self.used.get() >= self.max;
         self.used.set(self.used.get() - from + to);
         if was_full && self.used.get() < self.max {
@@ -43,7 +43,7 @@ impl RequestBudget {
     }
 
     fn wake_all(&self) {
-        self.woken.set(self.woken.get() + 1);
+        self.wake_generation.set(self.wake_generation.get() + 1);
         for waker in self.waiting.take() {
             waker.wake();
         }
@@ -52,29 +52,29 @@ impl RequestBudget {
 
 /// What one connection holds of the budget. Given back on drop.
 #[derive(Debug)]
-pub(crate) struct Share {
-    number: u64,
+pub(crate) struct BudgetShare {
+    id: u64,
     budget: Rc<RequestBudget>,
-    held: usize,
-    in_line_since: u64,
+    held_bytes: usize,
+    queued_generation: u64,
 }
 
-impl Share {
+impl BudgetShare {
     /// Holds nothing yet.
-    pub(crate) fn new(budget: Rc<RequestBudget>) -> Share {
-        let number = budget.next_share.replace(budget.next_share.get() + 1);
-        Share { number, budget, held: 0, in_line_since: 0 }
+    pub(crate) fn new(budget: Rc<RequestBudget>) -> BudgetShare {
+        let id = budget.next_share_id.replace(budget.next_share_id.get() + 1);
+        BudgetShare { id, budget, held_bytes: 0, queued_generation: 0 }
     }
 
     /// The connection now holds `requests` bytes of whole requests and a buffer of `partial` bytes for a large frame.
-    pub(crate) fn set(&mut self, requests: usize, partial: usize) {
+    pub(crate) fn set_usage(&mut self, requests: usize, partial: usize) {
         let bytes = requests + partial;
-        if bytes != self.held {
-            self.budget.change(self.held, bytes);
-            self.held = bytes;
+        if bytes != self.held_bytes {
+            self.budget.update_usage(self.held_bytes, bytes);
+            self.held_bytes = bytes;
         }
-        if partial == 0 && self.budget.excepted.get() == Some(self.number) {
-            self.budget.excepted.set(None);
+        if partial == 0 && self.budget.exempt_share.get() == Some(self.id) {
+            self.budget.exempt_share.set(None);
             self.budget.wake_all();
         }
     }
@@ -84,21 +84,21 @@ impl Share {
         if self.budget.used.get() < self.budget.max {
             return true;
         }
-        if in_frame && self.budget.excepted.get().is_none_or(|number| number == self.number) {
-            self.budget.excepted.set(Some(self.number));
+        if in_frame && self.budget.exempt_share.get().is_none_or(|id| id == self.id) {
+            self.budget.exempt_share.set(Some(self.id));
             return true;
         }
-        if self.in_line_since != self.budget.woken.get() {
-            self.in_line_since = self.budget.woken.get();
+        if self.queued_generation != self.budget.wake_generation.get() {
+            self.queued_generation = self.budget.wake_generation.get();
             self.budget.waiting.borrow_mut().push(context.waker().clone());
         }
         false
     }
 }
 
-impl Drop for Share {
+impl Drop for BudgetShare {
     fn drop(&mut self) {
-        self.set(0, 0);
+        self.set_usage(0, 0);
     }
 }
 
@@ -107,35 +107,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_budget_stops_reading_until_bytes_come_back() {
+    fn exhausted_budget_blocks_reads_until_bytes_are_released() {
         let budget = RequestBudget::new(100);
-        let (mut one, mut two) = (Share::new(Rc::clone(&budget)), Share::new(Rc::clone(&budget)));
+        let (mut first, mut second) =
+            (BudgetShare::new(Rc::clone(&budget)), BudgetShare::new(Rc::clone(&budget)));
         let context = Context::from_waker(Waker::noop());
-        one.set(99, 0);
-        assert!(two.may_read(false, &context));
-        one.set(100, 0);
-        assert!(!two.may_read(false, &context));
-        assert!(!two.may_read(false, &context));
+        first.set_usage(99, 0);
+        assert!(second.may_read(false, &context));
+        first.set_usage(100, 0);
+        assert!(!second.may_read(false, &context));
+        assert!(!second.may_read(false, &context));
         assert_eq!(budget.waiting.borrow().len(), 1);
-        drop(one);
-        assert!(two.may_read(false, &context));
+        drop(first);
+        assert!(second.may_read(false, &context));
         assert!(budget.waiting.borrow().is_empty());
         assert_eq!(budget.used.get(), 0);
     }
 
     #[test]
-    fn one_half_received_frame_may_always_go_on() {
+    fn one_partial_frame_may_exceed_an_exhausted_budget() {
         let budget = RequestBudget::new(100);
-        let (mut one, mut two) = (Share::new(Rc::clone(&budget)), Share::new(Rc::clone(&budget)));
+        let (mut first, mut second) =
+            (BudgetShare::new(Rc::clone(&budget)), BudgetShare::new(Rc::clone(&budget)));
         let context = Context::from_waker(Waker::noop());
-        one.set(0, 60);
-        two.set(0, 60);
-        assert!(one.may_read(true, &context) && one.may_read(true, &context));
-        assert!(!two.may_read(true, &context), "one at a time");
-        one.set(70, 0);
-        assert!(two.may_read(true, &context), "the frame is there, the next one may go on");
-        drop(two);
-        one.set(70, 60);
-        assert!(one.may_read(true, &context), "an exception ends with its connection");
+        first.set_usage(0, 60);
+        second.set_usage(0, 60);
+        assert!(first.may_read(true, &context) && first.may_read(true, &context));
+        assert!(!second.may_read(true, &context), "one at a time");
+        first.set_usage(70, 0);
+        assert!(second.may_read(true, &context), "the frame is there, the next one may go on");
+        drop(second);
+        first.set_usage(70, 60);
+        assert!(first.may_read(true, &context), "an exception ends with its connection");
     }
 }

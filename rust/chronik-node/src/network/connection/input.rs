@@ -19,9 +19,9 @@ const PREFIX_BYTES: usize = 4;
 
 /// The reading half of a connection.
 #[derive(Debug)]
-pub(crate) struct Input {
+pub(crate) struct FrameReader {
     shared: BytesMut,
-    large: Option<Large>,
+    large: Option<LargeFrame>,
     /// How much the next read of the shared buffer may take; adapts to what the client sends.
     read_bytes: usize,
     read_bytes_min: usize,
@@ -30,33 +30,39 @@ pub(crate) struct Input {
 
 /// A frame that has outgrown the shared buffer.
 #[derive(Debug)]
-struct Large {
+struct LargeFrame {
     buffer: BytesMut,
     length: usize,
 }
 
-impl Input {
+impl FrameReader {
     /// Nothing received, nothing allocated.
-    pub(crate) fn new(frame_limits: FrameLimits) -> Input {
-        Input::reading(limits::READ_BUFFER_BYTES, frame_limits)
+    pub(crate) fn new(frame_limits: FrameLimits) -> FrameReader {
+        FrameReader::with_read_size(limits::READ_BUFFER_BYTES, frame_limits)
     }
 
     /// For a sender that has much to say from the beginning.
-    pub(crate) fn for_peer(frame_limits: FrameLimits) -> Input {
-        Input::reading(limits::READ_BUFFER_BYTES_MAX, frame_limits)
+    pub(crate) fn for_peer(frame_limits: FrameLimits) -> FrameReader {
+        FrameReader::with_read_size(limits::READ_BUFFER_BYTES_MAX, frame_limits)
     }
 
-    fn reading(read_bytes: usize, frame_limits: FrameLimits) -> Input {
-        Input { shared: BytesMut::new(), large: None, read_bytes, read_bytes_min: read_bytes, frame_limits }
+    fn with_read_size(read_bytes: usize, frame_limits: FrameLimits) -> FrameReader {
+        FrameReader {
+            shared: BytesMut::new(),
+            large: None,
+            read_bytes,
+            read_bytes_min: read_bytes,
+            frame_limits,
+        }
     }
 
     /// Lets frames be as large as this from now on.
-    pub(crate) fn limit_frames(&mut self, frame_limits: FrameLimits) {
+    pub(crate) fn set_frame_limits(&mut self, frame_limits: FrameLimits) {
         self.frame_limits = frame_limits;
     }
 
     /// True in the middle of a frame.
-    pub(crate) fn is_partial(&self) -> bool {
+    pub(crate) fn has_partial_frame(&self) -> bool {
         self.large.is_some() || !self.shared.is_empty()
     }
 
@@ -85,7 +91,7 @@ impl Input {
         let mut target = (&mut self.shared).limit(offered);
         let read = pin!(stream.read_buf(&mut target)).poll(context);
         if let Poll::Ready(Ok(count)) = read {
-            self.adapt(count, offered);
+            self.adapt_read_size(count, offered);
         }
         read
     }
@@ -106,7 +112,7 @@ impl Input {
         let length = u32::from_be_bytes(*prefix) as usize;
         let received = self.shared.len() - PREFIX_BYTES;
         if length > limits::SHARED_FRAME_BYTES_MAX {
-            self.large = Some(Large::new(length, &self.shared[PREFIX_BYTES..]));
+            self.large = Some(LargeFrame::new(length, &self.shared[PREFIX_BYTES..]));
             self.shared = BytesMut::new();
         } else {
             // The rest of a small frame must fit behind what is there.
@@ -116,14 +122,14 @@ impl Input {
     }
 
     /// Gives the buffer back while the client is silent.
-    pub(crate) fn rest(&mut self) {
+    pub(crate) fn release_idle_buffer(&mut self) {
         if self.shared.is_empty() && self.shared.capacity() > limits::READ_BUFFER_BYTES_KEPT {
             self.shared = BytesMut::new();
             self.read_bytes = self.read_bytes_min;
         }
     }
 
-    fn adapt(&mut self, count: usize, offered: usize) {
+    fn adapt_read_size(&mut self, count: usize, offered: usize) {
         if count == offered {
             self.read_bytes = (self.read_bytes * 2).min(limits::READ_BUFFER_BYTES_MAX);
         } else if count < self.read_bytes / 4 {
@@ -132,18 +138,19 @@ impl Input {
     }
 }
 
-impl Large {
-    fn new(length: usize, received: &[u8]) -> Large {
-        let first = limits::LARGE_FRAME_BYTES_FIRST.max(received.len()).min(length);
+impl LargeFrame {
+    fn new(length: usize, received: &[u8]) -> LargeFrame {
+        let first = limits::LARGE_FRAME_BYTES_INITIAL.max(received.len()).min(length);
         let mut buffer = BytesMut::with_capacity(first);
         buffer.put_slice(received);
-        Large { buffer, length }
+        LargeFrame { buffer, length }
     }
 
     fn grow_if_full(&mut self) {
         if self.buffer.len() == self.buffer.capacity() {
-            let goal = self.buffer.len().saturating_mul(limits::LARGE_FRAME_GROWTH).min(self.length);
-            self.buffer.reserve(goal - self.buffer.len());
+            let target_capacity =
+                self.buffer.len().saturating_mul(limits::LARGE_FRAME_GROWTH).min(self.length);
+            self.buffer.reserve(target_capacity - self.buffer.len());
         }
     }
 }
@@ -163,7 +170,7 @@ mod tests {
     fn frames(bytes: &[u8], chunk_size: usize) -> Vec<Bytes> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
-            let mut input = Input::new(FrameLimits::DEFAULT);
+            let mut input = FrameReader::new(FrameLimits::DEFAULT);
             let mut out = Vec::new();
             for mut chunk in bytes.chunks(chunk_size) {
                 while !chunk.is_empty() {
@@ -173,13 +180,13 @@ mod tests {
                     }
                 }
             }
-            assert!(!input.is_partial());
+            assert!(!input.has_partial_frame());
             out
         })
     }
 
     #[test]
-    fn frames_survive_every_way_of_cutting_the_stream() {
+    fn frames_are_reassembled_from_reads_of_any_size() {
         let payloads: Vec<Vec<u8>> =
             [0, 1, 100, 4_096, limits::SHARED_FRAME_BYTES_MAX, limits::SHARED_FRAME_BYTES_MAX + 1, 300_000]
                 .iter()
@@ -196,14 +203,14 @@ mod tests {
     }
 
     #[test]
-    fn a_promised_length_alone_allocates_little() {
+    fn length_prefix_alone_does_not_allocate_the_full_frame() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
-            let mut input = Input::new(FrameLimits::DEFAULT);
+            let mut input = FrameReader::new(FrameLimits::DEFAULT);
             let mut chunk: &[u8] = &[&(90_u32 << 20).to_be_bytes()[..], &[1; 10]].concat();
             poll_fn(|context| input.poll_read(context, &mut chunk)).await.unwrap();
             assert!(input.next_frame().unwrap().is_none());
-            assert!(input.large.as_ref().unwrap().buffer.capacity() <= 2 * limits::LARGE_FRAME_BYTES_FIRST);
+            assert!(input.large.as_ref().unwrap().buffer.capacity() <= 2 * limits::LARGE_FRAME_BYTES_INITIAL);
         });
     }
 
@@ -217,7 +224,7 @@ mod tests {
     #[test]
     fn invalid_length_prefixes_are_rejected() {
         for prefix in [*b"GET ", [0x16, 0x03, 0x01, 0x02], [0xff; 4], [0x7f, 0xff, 0xff, 0xff]] {
-            let mut input = Input::new(FrameLimits::DEFAULT);
+            let mut input = FrameReader::new(FrameLimits::DEFAULT);
             input.shared.put_slice(&prefix);
             assert!(input.next_frame().is_err(), "{prefix:?}");
         }

@@ -23,12 +23,12 @@ use chronik_wire::frame::{FrameError, FrameLimits};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, Sleep};
 
+use self::budget::BudgetShare;
 pub(crate) use self::budget::RequestBudget;
-use self::budget::Share;
-use self::input::Input;
-use self::output::Output;
-pub(crate) use self::pipeline::Execution;
+use self::input::FrameReader;
+use self::output::FrameWriter;
 use self::pipeline::Pipeline;
+pub(crate) use self::pipeline::RequestFuture;
 use crate::limits;
 use crate::telemetry::stats::IoCounters;
 
@@ -39,18 +39,18 @@ const UNAUTHENTICATED_FRAME_LIMITS: FrameLimits =
 /// Who executes the requests of a connection.
 pub(crate) trait Service {
     /// How a request may be ordered against others.
-    fn class(&self, frame: &Bytes) -> RequestClass;
+    fn request_class(&self, frame: &Bytes) -> RequestClass;
     /// Whether the client may ask for more than its login. Until then its frames are small, and its time is short.
-    fn is_logged_in(&self) -> bool {
+    fn is_authenticated(&self) -> bool {
         true
     }
     /// Executes one request.
-    fn execute(&self, frame: Bytes) -> Execution;
+    fn execute(&self, frame: Bytes) -> RequestFuture;
 }
 
 /// Why a connection has ended.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Ended {
+pub(crate) enum DisconnectReason {
     /// The client closed its side, or is gone.
     #[error("the client closed the connection")]
     ByClient,
@@ -78,17 +78,17 @@ pub(crate) enum Ended {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PerConnectionLimits {
     /// Longest time without a request, or without a byte of an answer taken.
-    pub(crate) idle: Duration,
+    pub(crate) idle_timeout: Duration,
     /// Its largest request.
-    pub(crate) frames: FrameLimits,
+    pub(crate) frame_limits: FrameLimits,
 }
 
 impl From<&ConnectionSettings> for PerConnectionLimits {
     fn from(settings: &ConnectionSettings) -> PerConnectionLimits {
-        let idle = settings.idle_max_ms.map_or(limits::IDLE_FOREVER, Duration::from_millis);
+        let idle_timeout = settings.idle_max_ms.map_or(limits::IDLE_TIMEOUT_UNLIMITED, Duration::from_millis);
         PerConnectionLimits {
-            idle: idle.min(limits::IDLE_FOREVER),
-            frames: FrameLimits { max_frame_bytes: settings.request_bytes_max },
+            idle_timeout: idle_timeout.min(limits::IDLE_TIMEOUT_UNLIMITED),
+            frame_limits: FrameLimits { max_frame_bytes: settings.request_bytes_max },
         }
     }
 }
@@ -100,26 +100,30 @@ pub(crate) async fn serve<T, S>(
     counters: Arc<IoCounters>,
     budget: Rc<RequestBudget>,
     connection_limits: PerConnectionLimits,
-) -> Ended
+) -> DisconnectReason
 where
     T: AsyncRead + AsyncWrite + Unpin,
     S: Service,
 {
-    let (now, is_logged_in) = (Instant::now(), service.is_logged_in());
+    let (now, is_authenticated) = (Instant::now(), service.is_authenticated());
     let mut session = Session {
         stream,
         service,
         counters,
-        share: Share::new(budget),
-        idle: connection_limits.idle,
-        frames: connection_limits.frames,
-        input: Input::new(if is_logged_in { connection_limits.frames } else { UNAUTHENTICATED_FRAME_LIMITS }),
-        is_logged_in,
+        share: BudgetShare::new(budget),
+        idle_timeout: connection_limits.idle_timeout,
+        frame_limits: connection_limits.frame_limits,
+        input: FrameReader::new(if is_authenticated {
+            connection_limits.frame_limits
+        } else {
+            UNAUTHENTICATED_FRAME_LIMITS
+        }),
+        is_authenticated,
         is_flushed: true,
-        began: now,
-        output: Output::default(),
+        opened_at: now,
+        output: FrameWriter::default(),
         pipeline: Pipeline::default(),
-        reading: Reading::Open,
+        read_state: ReadState::Open,
         writable: true,
         closing: None,
         now,
@@ -127,37 +131,37 @@ where
         frame_since: now,
         write_since: now,
     };
-    let mut timer = pin!(tokio::time::sleep_until(now + connection_limits.idle));
+    let mut timer = pin!(tokio::time::sleep_until(now + connection_limits.idle_timeout));
     poll_fn(|context| session.poll(context, timer.as_mut())).await
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Reading {
+enum ReadState {
     Open,
     /// The client has finished sending; what it sent is still carried out.
-    Ended,
+    Eof,
 }
 
 struct Session<T, S> {
     stream: T,
     service: S,
     counters: Arc<IoCounters>,
-    share: Share,
-    idle: Duration,
-    frames: FrameLimits,
-    input: Input,
+    share: BudgetShare,
+    idle_timeout: Duration,
+    frame_limits: FrameLimits,
+    input: FrameReader,
     /// As far as is known here; the service says when it changes.
-    is_logged_in: bool,
+    is_authenticated: bool,
     /// Whether the stream holds nothing back, as one that encrypts may.
     is_flushed: bool,
-    began: Instant,
-    output: Output,
+    opened_at: Instant,
+    output: FrameWriter,
     pipeline: Pipeline,
-    reading: Reading,
+    read_state: ReadState,
     /// False once the socket refused an answer: nobody is left to be answered.
     writable: bool,
     /// Set when the connection ends as soon as earlier answers are out.
-    closing: Option<Ended>,
+    closing: Option<DisconnectReason>,
     now: Instant,
     active_at: Instant,
     frame_since: Instant,
@@ -165,7 +169,7 @@ struct Session<T, S> {
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
-    fn poll(&mut self, context: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<Ended> {
+    fn poll(&mut self, context: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<DisconnectReason> {
         self.now = Instant::now();
         self.pipeline.drive(context);
         loop {
@@ -184,13 +188,13 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                 break;
             }
         }
-        self.hold();
-        if self.reading == Reading::Ended && self.pipeline.is_empty() {
+        self.update_budget();
+        if self.read_state == ReadState::Eof && self.pipeline.is_empty() {
             if self.is_written() || !self.writable {
-                return Poll::Ready(Ended::ByClient);
+                return Poll::Ready(DisconnectReason::ByClient);
             }
         } else if self.pipeline.is_empty() {
-            self.input.rest();
+            self.input.release_idle_buffer();
         }
         self.poll_timer(context, timer.as_mut())
     }
@@ -199,7 +203,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
     fn collect_responses(&mut self) -> bool {
         let mut progress = false;
         while self.closing.is_none()
-            && let Some(outcome) = self.pipeline.take_done()
+            && let Some(outcome) = self.pipeline.take_completed()
         {
             progress = true;
             self.active_at = self.now;
@@ -211,14 +215,15 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                     if !response.is_empty() {
                         self.queue_response(response);
                     }
-                    self.closing =
-                        Some(Ended::Broker(CloseReason::AuthenticationFailed { response: Vec::new() }));
+                    self.closing = Some(DisconnectReason::Broker(CloseReason::AuthenticationFailed {
+                        response: Vec::new(),
+                    }));
                 }
-                Err(reason) => self.closing = Some(Ended::Broker(reason)),
+                Err(reason) => self.closing = Some(DisconnectReason::Broker(reason)),
             }
-            if !self.is_logged_in && self.service.is_logged_in() {
-                self.is_logged_in = true;
-                self.input.limit_frames(self.frames);
+            if !self.is_authenticated && self.service.is_authenticated() {
+                self.is_authenticated = true;
+                self.input.set_frame_limits(self.frame_limits);
             }
         }
         progress
@@ -264,14 +269,14 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                     self.is_flushed = false;
                     progress = true;
                 }
-                Poll::Ready(Err(_)) => self.lose_client(),
+                Poll::Ready(Err(_)) => self.on_socket_error(),
                 Poll::Pending => break,
             }
         }
         if self.writable && !self.is_flushed {
             match Pin::new(&mut self.stream).poll_flush(context) {
                 Poll::Ready(Ok(())) => self.is_flushed = true,
-                Poll::Ready(Err(_)) => self.lose_client(),
+                Poll::Ready(Err(_)) => self.on_socket_error(),
                 Poll::Pending => {}
             }
         }
@@ -280,7 +285,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
 
     /// Reads once and queues the frames that came. True if there may be more.
     fn read(&mut self, context: &mut Context<'_>) -> bool {
-        if self.reading == Reading::Ended || self.closing.is_some() {
+        if self.read_state == ReadState::Eof || self.closing.is_some() {
             return false;
         }
         let in_frame = self.input.large_frame_bytes() > 0;
@@ -299,61 +304,65 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         match self.input.poll_read(context, &mut self.stream) {
             Poll::Pending => false,
             Poll::Ready(Ok(0)) => {
-                self.reading = Reading::Ended;
-                self.pipeline.abandon_reads();
+                self.read_state = ReadState::Eof;
+                self.pipeline.cancel_all_but_produces();
                 true
             }
             Poll::Ready(Ok(count)) => {
                 self.counters.bytes_in.add(count as u64);
                 self.active_at = self.now;
-                self.take_frames();
+                self.queue_received_frames();
                 true
             }
             Poll::Ready(Err(_)) => {
-                self.lose_client();
+                self.on_socket_error();
                 true
             }
         }
     }
 
-    fn take_frames(&mut self) {
+    fn queue_received_frames(&mut self) {
         loop {
             match self.input.next_frame() {
                 Ok(Some(frame)) => {
                     self.frame_since = self.now;
-                    let class = self.service.class(&frame);
+                    let class = self.service.request_class(&frame);
                     self.pipeline.push(class, frame);
                 }
                 Ok(None) => break,
                 Err(error) => {
                     self.counters.frames_refused.add(1);
-                    self.closing = Some(Ended::Frame(error));
+                    self.closing = Some(DisconnectReason::Frame(error));
                     break;
                 }
             }
         }
-        self.hold();
+        self.update_budget();
     }
 
     /// Accounts for the memory that this connection takes up.
-    fn hold(&mut self) {
-        self.share.set(self.pipeline.bytes(), self.input.large_frame_bytes());
+    fn update_budget(&mut self) {
+        self.share.set_usage(self.pipeline.bytes(), self.input.large_frame_bytes());
     }
 
-    fn lose_client(&mut self) {
+    fn on_socket_error(&mut self) {
         self.writable = false;
-        self.reading = Reading::Ended;
-        self.pipeline.abandon_reads();
+        self.read_state = ReadState::Eof;
+        self.pipeline.cancel_all_but_produces();
     }
 
-    fn end(&mut self) -> Poll<Ended> {
-        Poll::Ready(self.closing.take().unwrap_or(Ended::ByClient))
+    fn end(&mut self) -> Poll<DisconnectReason> {
+        Poll::Ready(self.closing.take().unwrap_or(DisconnectReason::ByClient))
     }
 
     /// Ends the connection when something has taken too long. The timer is moved only when it fires or would fire too
     /// late, so a busy connection hardly touches it.
-    fn poll_timer(&mut self, context: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<Ended> {
-        if !self.input.is_partial() {
+    fn poll_timer(
+        &mut self,
+        context: &mut Context<'_>,
+        mut timer: Pin<&mut Sleep>,
+    ) -> Poll<DisconnectReason> {
+        if !self.input.has_partial_frame() {
             self.frame_since = self.now;
         }
         loop {
@@ -371,18 +380,18 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         }
     }
 
-    fn next_deadline(&self) -> (Instant, Ended) {
-        if !self.is_logged_in {
-            return (self.began + limits::HANDSHAKE_TIMEOUT, Ended::AuthenticationTimeout);
+    fn next_deadline(&self) -> (Instant, DisconnectReason) {
+        if !self.is_authenticated {
+            return (self.opened_at + limits::HANDSHAKE_TIMEOUT, DisconnectReason::AuthenticationTimeout);
         }
         if !self.is_written() {
-            return (self.write_since + self.idle, Ended::WriteStalled);
+            return (self.write_since + self.idle_timeout, DisconnectReason::WriteStalled);
         }
-        if self.input.is_partial() && self.reading == Reading::Open {
-            return (self.frame_since + limits::FRAME_TIMEOUT, Ended::FrameTimeout);
+        if self.input.has_partial_frame() && self.read_state == ReadState::Open {
+            return (self.frame_since + limits::FRAME_TIMEOUT, DisconnectReason::FrameTimeout);
         }
-        let quiet_since = if self.pipeline.is_empty() { self.active_at } else { self.now };
-        (quiet_since + self.idle, Ended::Idle)
+        let idle_since = if self.pipeline.is_empty() { self.active_at } else { self.now };
+        (idle_since + self.idle_timeout, DisconnectReason::Idle)
     }
 }
 

@@ -16,7 +16,7 @@ use crate::limits;
 
 /// The writing half of a connection.
 #[derive(Debug, Default)]
-pub(crate) struct Output {
+pub(crate) struct FrameWriter {
     chunks: VecDeque<Bytes>,
     /// The small ones that follow the last of `chunks`.
     tail: BytesMut,
@@ -25,7 +25,7 @@ pub(crate) struct Output {
     bytes: usize,
 }
 
-impl Output {
+impl FrameWriter {
     /// Queues an answer; its length prefix is put in front.
     pub(crate) fn push(&mut self, frame: Vec<Bytes>) {
         let length: usize = frame.iter().map(Bytes::len).sum();
@@ -105,8 +105,8 @@ mod tests {
     use tokio::io::{AsyncReadExt, duplex};
 
     #[test]
-    fn small_answers_are_one_piece_and_a_buffer_that_grew_is_given_back() {
-        let mut output = Output::default();
+    fn small_responses_are_coalesced_and_a_grown_buffer_is_freed() {
+        let mut output = FrameWriter::default();
         let mut context = Context::from_waker(std::task::Waker::noop());
         for (responses, is_kept) in [(1, true), (1_000, false)] {
             (0..responses)
@@ -120,11 +120,11 @@ mod tests {
     }
 
     #[test]
-    fn answers_arrive_whole_and_in_order_through_a_narrow_pipe() {
+    fn responses_arrive_intact_and_in_order_despite_partial_writes() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             let (mut near, mut far) = duplex(97);
-            let mut output = Output::default();
+            let mut output = FrameWriter::default();
             let mut expected = Vec::new();
             for size in [0_usize, 5, 1_000, 3, 2_000, 600, 400] {
                 let body = vec![size as u8; size];

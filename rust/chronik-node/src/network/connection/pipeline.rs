@@ -14,28 +14,28 @@ use chronik_broker::{CloseReason, RequestClass};
 use crate::limits;
 
 /// What a request came to: the pieces of its answer, no answer at all, or a reason to close.
-pub(crate) type Outcome = Result<Option<Vec<Bytes>>, CloseReason>;
+pub(crate) type RequestOutcome = Result<Option<Vec<Bytes>>, CloseReason>;
 
 /// A request being executed.
-pub(crate) type Execution = Pin<Box<dyn Future<Output = Outcome>>>;
+pub(crate) type RequestFuture = Pin<Box<dyn Future<Output = RequestOutcome>>>;
 
 /// The requests of one connection that have been received and not yet answered.
 #[derive(Default)]
 pub(crate) struct Pipeline {
     waiting: VecDeque<(RequestClass, Bytes)>,
-    started: VecDeque<Started>,
+    started: VecDeque<StartedRequest>,
     bytes: usize,
 }
 
-struct Started {
+struct StartedRequest {
     class: RequestClass,
     bytes: usize,
-    state: State,
+    state: RequestState,
 }
 
-enum State {
-    Running(Execution),
-    Done(Outcome),
+enum RequestState {
+    Running(RequestFuture),
+    Done(RequestOutcome),
 }
 
 impl Pipeline {
@@ -63,10 +63,10 @@ impl Pipeline {
     /// The next request that may start now.
     pub(crate) fn take_startable(&mut self) -> Option<(RequestClass, Bytes)> {
         let (class, _) = self.waiting.front()?;
-        let behind_produces = *class == RequestClass::Produce
+        let can_overlap = *class == RequestClass::Produce
             && self.started.len() < limits::REQUESTS_EXECUTING_MAX
             && self.started.iter().all(|started| started.class == RequestClass::Produce);
-        if !self.started.is_empty() && !behind_produces {
+        if !self.started.is_empty() && !can_overlap {
             return None;
         }
         self.waiting.pop_front()
@@ -78,9 +78,9 @@ impl Pipeline {
         context: &mut Context<'_>,
         class: RequestClass,
         bytes: usize,
-        execution: Execution,
+        execution: RequestFuture,
     ) {
-        let mut started = Started { class, bytes, state: State::Running(execution) };
+        let mut started = StartedRequest { class, bytes, state: RequestState::Running(execution) };
         started.drive(context);
         self.started.push_back(started);
     }
@@ -93,20 +93,20 @@ impl Pipeline {
     }
 
     /// The outcome of the oldest request, once it is known.
-    pub(crate) fn take_done(&mut self) -> Option<Outcome> {
-        if !matches!(self.started.front(), Some(Started { state: State::Done(_), .. })) {
+    pub(crate) fn take_completed(&mut self) -> Option<RequestOutcome> {
+        if !matches!(self.started.front(), Some(StartedRequest { state: RequestState::Done(_), .. })) {
             return None;
         }
         let done = self.started.pop_front()?;
         self.bytes -= done.bytes;
         match done.state {
-            State::Done(outcome) => Some(outcome),
-            State::Running(_) => None,
+            RequestState::Done(outcome) => Some(outcome),
+            RequestState::Running(_) => None,
         }
     }
 
     /// The client has gone: what only it was waiting for is dropped, produces it had sent are still carried out.
-    pub(crate) fn abandon_reads(&mut self) {
+    pub(crate) fn cancel_all_but_produces(&mut self) {
         self.waiting.retain(|(class, _)| *class == RequestClass::Produce);
         self.started.retain(|started| started.class == RequestClass::Produce);
         self.bytes = self.waiting.iter().map(|(_, frame)| frame.len()).sum::<usize>()
@@ -114,12 +114,12 @@ impl Pipeline {
     }
 }
 
-impl Started {
+impl StartedRequest {
     fn drive(&mut self, context: &mut Context<'_>) {
-        if let State::Running(execution) = &mut self.state
+        if let RequestState::Running(execution) = &mut self.state
             && let Poll::Ready(outcome) = execution.as_mut().poll(context)
         {
-            self.state = State::Done(outcome);
+            self.state = RequestState::Done(outcome);
         }
     }
 }
@@ -134,15 +134,15 @@ mod tests {
         Bytes::from(vec![byte])
     }
 
-    fn response(byte: u8) -> Outcome {
+    fn response(byte: u8) -> RequestOutcome {
         Ok(Some(vec![frame(byte)]))
     }
 
     /// Starts everything that may start; executions end when their sender is used.
-    fn start(pipeline: &mut Pipeline) -> Vec<(u8, oneshot::Sender<Outcome>)> {
+    fn start(pipeline: &mut Pipeline) -> Vec<(u8, oneshot::Sender<RequestOutcome>)> {
         let mut senders = Vec::new();
         while let Some((class, frame)) = pipeline.take_startable() {
-            let (sender, receiver) = oneshot::channel::<Outcome>();
+            let (sender, receiver) = oneshot::channel::<RequestOutcome>();
             senders.push((frame[0], sender));
             let mut context = Context::from_waker(Waker::noop());
             let execution = Box::pin(async move { receiver.await.unwrap() });
@@ -155,14 +155,14 @@ mod tests {
         let mut context = Context::from_waker(Waker::noop());
         let mut responses = Vec::new();
         pipeline.drive(&mut context);
-        while let Some(outcome) = pipeline.take_done() {
+        while let Some(outcome) = pipeline.take_completed() {
             responses.push(outcome.unwrap().unwrap()[0][0]);
         }
         responses
     }
 
     #[test]
-    fn produces_overlap_and_their_answers_keep_the_order() {
+    fn produces_overlap_and_respond_in_request_order() {
         let mut pipeline = Pipeline::default();
         for byte in 1..=3 {
             pipeline.push(RequestClass::Produce, frame(byte));
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_waits_for_all_before_it_and_holds_back_all_behind_it() {
+    fn non_produce_request_does_not_overlap_with_other_requests() {
         let mut pipeline = Pipeline::default();
         pipeline.push(RequestClass::Produce, frame(1));
         pipeline.push(RequestClass::Ordered, frame(2));
@@ -197,12 +197,12 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_left_keeps_its_produces_only() {
+    fn disconnect_cancels_all_requests_except_produces() {
         let mut pipeline = Pipeline::default();
         pipeline.push(RequestClass::Ordered, frame(1));
         pipeline.push(RequestClass::Produce, frame(2));
         let senders = start(&mut pipeline);
-        pipeline.abandon_reads();
+        pipeline.cancel_all_but_produces();
         assert!(senders[0].1.is_closed(), "the parked request was dropped");
         let senders = start(&mut pipeline);
         assert_eq!(senders[0].0, 2);
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn room_ends_at_the_limit() {
+    fn pipeline_is_full_at_the_waiting_request_limit() {
         let mut pipeline = Pipeline::default();
         for _ in 0..limits::REQUESTS_WAITING_MAX {
             assert!(pipeline.has_capacity());

@@ -11,33 +11,33 @@ use super::*;
 /// Answers with the frame. A frame that begins with `w` waits for the bell; `p` marks a produce; `x` closes.
 #[derive(Clone, Default)]
 struct Echo {
-    bell: Rc<Notify>,
+    release: Rc<Notify>,
     executed: Rc<RefCell<Vec<u8>>>,
     parked: Rc<Cell<usize>>,
 }
 
-struct Parked(Rc<Cell<usize>>);
+struct ParkedGuard(Rc<Cell<usize>>);
 
-impl Drop for Parked {
+impl Drop for ParkedGuard {
     fn drop(&mut self) {
         self.0.set(self.0.get() - 1);
     }
 }
 
 impl Service for Echo {
-    fn class(&self, frame: &Bytes) -> RequestClass {
+    fn request_class(&self, frame: &Bytes) -> RequestClass {
         if frame.first() == Some(&b'p') { RequestClass::Produce } else { RequestClass::Ordered }
     }
 
-    fn execute(&self, frame: Bytes) -> Execution {
+    fn execute(&self, frame: Bytes) -> RequestFuture {
         let echo = self.clone();
         Box::pin(async move {
             echo.executed.borrow_mut().extend(frame.first());
             match frame.first() {
                 Some(b'w') => {
                     echo.parked.set(echo.parked.get() + 1);
-                    let _parked = Parked(Rc::clone(&echo.parked));
-                    echo.bell.notified().await;
+                    let _parked = ParkedGuard(Rc::clone(&echo.parked));
+                    echo.release.notified().await;
                 }
                 Some(b'x') => return Err(CloseReason::CannotRespond("told to")),
                 _ => {}
@@ -48,7 +48,7 @@ impl Service for Echo {
 }
 
 const CONNECTION_LIMITS: PerConnectionLimits =
-    PerConnectionLimits { idle: Duration::from_secs(600), frames: FrameLimits::DEFAULT };
+    PerConnectionLimits { idle_timeout: Duration::from_secs(600), frame_limits: FrameLimits::DEFAULT };
 
 fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -61,15 +61,15 @@ fn run(test: impl Future<Output = ()>) {
 
 struct Client {
     pipe: DuplexStream,
-    ended: oneshot::Receiver<Ended>,
+    ended: oneshot::Receiver<DisconnectReason>,
     counters: Arc<IoCounters>,
 }
 
 fn connect(echo: &Echo, pipe_bytes: usize) -> Client {
-    connect_within(echo, pipe_bytes, &RequestBudget::new(limits::NODE_REQUEST_BYTES_MAX))
+    connect_with_budget(echo, pipe_bytes, &RequestBudget::new(limits::NODE_REQUEST_BYTES_MAX))
 }
 
-fn connect_within(echo: &Echo, pipe_bytes: usize, budget: &Rc<RequestBudget>) -> Client {
+fn connect_with_budget(echo: &Echo, pipe_bytes: usize, budget: &Rc<RequestBudget>) -> Client {
     let budget = Rc::clone(budget);
     let (near, far) = duplex(pipe_bytes);
     let (sender, ended) = oneshot::channel();
@@ -102,7 +102,7 @@ async fn settle() {
 }
 
 #[test]
-fn answers_leave_in_request_order_though_a_later_one_is_ready_first() {
+fn responses_keep_request_order_behind_a_parked_request() {
     run(async {
         let echo = Echo::default();
         let mut client = connect(&echo, 1 << 16);
@@ -111,7 +111,7 @@ fn answers_leave_in_request_order_though_a_later_one_is_ready_first() {
         }
         settle().await;
         assert_eq!(*echo.executed.borrow(), b"w", "nothing overtakes a request that is no produce");
-        echo.bell.notify_one();
+        echo.release.notify_one();
         assert_eq!(client.receive().await, b"wait");
         assert_eq!(client.receive().await, b"b");
         assert_eq!(client.receive().await, b"c");
@@ -119,7 +119,7 @@ fn answers_leave_in_request_order_though_a_later_one_is_ready_first() {
 }
 
 #[test]
-fn a_client_that_leaves_cancels_what_it_had_parked() {
+fn disconnect_cancels_parked_requests() {
     run(async {
         let echo = Echo::default();
         let mut client = connect(&echo, 1 << 16);
@@ -128,39 +128,39 @@ fn a_client_that_leaves_cancels_what_it_had_parked() {
         settle().await;
         assert_eq!(echo.parked.get(), 1);
         drop(client.pipe);
-        assert!(matches!(client.ended.await, Ok(Ended::ByClient)));
+        assert!(matches!(client.ended.await, Ok(DisconnectReason::ByClient)));
         assert_eq!(echo.parked.get(), 0);
         assert_eq!(*echo.executed.borrow(), b"wp", "a produce received before the end is carried out");
     });
 }
 
 #[test]
-fn foreign_protocols_and_absurd_lengths_close_the_connection() {
+fn other_protocols_and_invalid_lengths_close_the_connection() {
     for hostile in [&b"GET / HTTP/1.1\r\n"[..], &[0x16, 3, 1, 2, 0, 1], &[0xff; 8], &[0x7f; 8]] {
         run(async {
             let mut client = connect(&Echo::default(), 1 << 16);
             client.pipe.write_all(hostile).await.unwrap();
-            assert!(matches!(client.ended.await, Ok(Ended::Frame(_))), "{hostile:?}");
+            assert!(matches!(client.ended.await, Ok(DisconnectReason::Frame(_))), "{hostile:?}");
             assert_eq!(client.counters.frames_refused.get(), 1);
         });
     }
 }
 
 #[test]
-fn a_close_reason_still_lets_earlier_answers_out() {
+fn earlier_responses_are_written_before_the_broker_closes() {
     run(async {
         let mut client = connect(&Echo::default(), 1 << 16);
         client.send(b"a").await;
         client.send(b"x").await;
         client.send(b"b").await;
         assert_eq!(client.receive().await, b"a");
-        assert!(matches!(client.ended.await, Ok(Ended::Broker(_))));
+        assert!(matches!(client.ended.await, Ok(DisconnectReason::Broker(_))));
         assert_eq!(client.pipe.read(&mut [0; 1]).await.unwrap(), 0);
     });
 }
 
 #[test]
-fn a_client_that_does_not_read_is_neither_buffered_for_without_bound_nor_kept() {
+fn client_that_never_reads_gets_backpressure_and_is_disconnected() {
     run(async {
         let echo = Echo::default();
         let mut client = connect(&echo, 1 << 10);
@@ -176,12 +176,12 @@ fn a_client_that_does_not_read_is_neither_buffered_for_without_bound_nor_kept() 
         );
         let executed = echo.executed.borrow().len();
         assert!(executed <= limits::RESPONSE_BYTES_MAX / payload.len() + 1, "{executed} executed");
-        assert!(matches!(client.ended.await, Ok(Ended::WriteStalled)));
+        assert!(matches!(client.ended.await, Ok(DisconnectReason::WriteStalled)));
     });
 }
 
 #[test]
-fn a_client_that_reads_late_gets_every_answer() {
+fn client_that_reads_late_receives_every_response() {
     run(async {
         let mut client = connect(&Echo::default(), 1 << 10);
         let payload = vec![b'p'; 1 << 20];
@@ -207,48 +207,48 @@ fn a_client_that_reads_late_gets_every_answer() {
 }
 
 #[test]
-fn half_a_frame_and_silence_are_given_up() {
+fn partial_frame_and_idle_connection_time_out() {
     run(async {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let mut client = connect(&Echo::default(), 1 << 10);
         client.pipe.write_all(&[0, 0, 0, 9, 1]).await.unwrap();
-        assert!(matches!(client.ended.await, Ok(Ended::FrameTimeout)));
-        assert!(begun.elapsed() < limits::FRAME_TIMEOUT + Duration::from_secs(1));
+        assert!(matches!(client.ended.await, Ok(DisconnectReason::FrameTimeout)));
+        assert!(started_at.elapsed() < limits::FRAME_TIMEOUT + Duration::from_secs(1));
     });
     run(async {
         let mut client = connect(&Echo::default(), 1 << 10);
         client.send(b"a").await;
         client.receive().await;
-        let begun = Instant::now();
-        assert!(matches!(client.ended.await, Ok(Ended::Idle)));
-        assert!(begun.elapsed() >= CONNECTION_LIMITS.idle - Duration::from_secs(1));
+        let started_at = Instant::now();
+        assert!(matches!(client.ended.await, Ok(DisconnectReason::Idle)));
+        assert!(started_at.elapsed() >= CONNECTION_LIMITS.idle_timeout - Duration::from_secs(1));
     });
 }
 
 #[test]
-fn a_parked_request_is_not_idle() {
+fn parked_request_does_not_trigger_the_idle_timeout() {
     run(async {
         let echo = Echo::default();
         let mut client = connect(&echo, 1 << 10);
         client.send(b"wait").await;
-        tokio::time::sleep(CONNECTION_LIMITS.idle * 3).await;
-        echo.bell.notify_one();
+        tokio::time::sleep(CONNECTION_LIMITS.idle_timeout * 3).await;
+        echo.release.notify_one();
         assert_eq!(client.receive().await, b"wait");
     });
 }
 
 #[test]
-fn half_received_frames_count_and_are_given_up_in_time() {
+fn partial_frames_count_toward_the_budget_and_time_out() {
     const FRAME: usize = 2 << 20;
     run(async {
         let (echo, budget) = (Echo::default(), RequestBudget::new(1 << 20));
-        let begun = Instant::now();
-        let taken = Rc::new(Cell::new(0));
+        let started_at = Instant::now();
+        let accepted_bytes = Rc::new(Cell::new(0));
         let mut ends = Vec::new();
         for _ in 0..8 {
-            let mut client = connect_within(&echo, 1 << 10, &budget);
+            let mut client = connect_with_budget(&echo, 1 << 10, &budget);
             ends.push(client.ended);
-            let taken = Rc::clone(&taken);
+            let accepted_bytes = Rc::clone(&accepted_bytes);
             tokio::task::spawn_local(async move {
                 client.pipe.write_all(&(FRAME as u32).to_be_bytes()).await.unwrap();
                 // Everything but the last byte.
@@ -256,20 +256,24 @@ fn half_received_frames_count_and_are_given_up_in_time() {
                     if client.pipe.write_all(&[0; 1_024]).await.is_err() {
                         return;
                     }
-                    taken.set(taken.get() + 1_024);
+                    accepted_bytes.set(accepted_bytes.get() + 1_024);
                 }
                 std::future::pending::<()>().await;
             });
         }
         tokio::time::sleep(Duration::from_secs(10)).await;
-        assert!(taken.get() <= 2 * FRAME, "{} bytes of half frames were taken in", taken.get());
-        let mut client = connect_within(&echo, 1 << 10, &budget);
+        assert!(
+            accepted_bytes.get() <= 2 * FRAME,
+            "{} bytes of half frames were taken in",
+            accepted_bytes.get()
+        );
+        let mut client = connect_with_budget(&echo, 1 << 10, &budget);
         client.send(b"a").await;
         assert_eq!(client.receive().await, b"a");
-        assert!(begun.elapsed() < limits::FRAME_TIMEOUT + Duration::from_secs(1));
+        assert!(started_at.elapsed() < limits::FRAME_TIMEOUT + Duration::from_secs(1));
         for ended in ends {
-            assert!(matches!(ended.await, Ok(Ended::FrameTimeout)));
+            assert!(matches!(ended.await, Ok(DisconnectReason::FrameTimeout)));
         }
-        assert!(begun.elapsed() < 2 * limits::FRAME_TIMEOUT + Duration::from_secs(1));
+        assert!(started_at.elapsed() < 2 * limits::FRAME_TIMEOUT + Duration::from_secs(1));
     });
 }

@@ -5,73 +5,74 @@
 
 /// Who says where a peer is called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum AddressSource {
     /// The peer itself, when it called.
-    Itself,
+    PeerItself,
     /// Other nodes: the metadata, or one that was asked.
-    Others,
+    OtherNodes,
 }
 
 /// The addresses of one peer, as `host:port`.
 #[derive(Debug, Default)]
-pub(super) struct Addresses {
+pub(super) struct PeerAddresses {
     configured: Option<String>,
-    by_itself: Option<String>,
-    by_others: Option<String>,
+    self_advertised: Option<String>,
+    reported_by_others: Option<String>,
     /// Where it has answered last, or has just moved.
-    likely: Option<String>,
+    preferred: Option<String>,
     last_connected: Option<String>,
 }
 
 /// A peer answers where it did not before.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Move {
+pub(super) struct AddressChange {
     /// Where it was called before.
-    pub(super) former: String,
+    pub(super) previous: String,
     /// Whether the configuration says something else.
     pub(super) is_misconfigured: bool,
 }
 
-impl Addresses {
+impl PeerAddresses {
     /// A peer with this address in the configuration, if any.
-    pub(super) fn new(configured: Option<String>) -> Addresses {
-        Addresses { configured, ..Addresses::default() }
+    pub(super) fn new(configured: Option<String>) -> PeerAddresses {
+        PeerAddresses { configured, ..PeerAddresses::default() }
     }
 
     /// Somebody says where the peer is called. An address that is new has a reason, and is tried first.
-    pub(super) fn record(&mut self, source: Source, address: &str) {
+    pub(super) fn record(&mut self, source: AddressSource, address: &str) {
         if address.is_empty() {
             return;
         }
         let before = match source {
-            Source::Itself => self.by_itself.as_ref().or(self.by_others.as_ref()),
-            Source::Others => self.by_others.as_ref(),
+            AddressSource::PeerItself => self.self_advertised.as_ref().or(self.reported_by_others.as_ref()),
+            AddressSource::OtherNodes => self.reported_by_others.as_ref(),
         };
         if before.is_some_and(|before| before != address) {
-            self.likely = Some(address.to_owned());
+            self.preferred = Some(address.to_owned());
         }
         let slot = match source {
-            Source::Itself => &mut self.by_itself,
-            Source::Others => &mut self.by_others,
+            AddressSource::PeerItself => &mut self.self_advertised,
+            AddressSource::OtherNodes => &mut self.reported_by_others,
         };
         *slot = Some(address.to_owned());
     }
 
     /// All addresses, the most likely one first.
     pub(super) fn all(&self) -> impl Iterator<Item = &str> {
-        [&self.likely, &self.configured, &self.by_itself, &self.by_others]
+        [&self.preferred, &self.configured, &self.self_advertised, &self.reported_by_others]
             .into_iter()
             .filter_map(Option::as_deref)
     }
 
     /// The peer has answered there. What has changed, if it was called elsewhere before.
-    pub(super) fn on_connected(&mut self, address: &str) -> Option<Move> {
-        let before = self.last_connected.as_ref().or(self.configured.as_ref()).or(self.by_others.as_ref());
-        let former = before.filter(|before| *before != address).cloned();
+    pub(super) fn on_connected(&mut self, address: &str) -> Option<AddressChange> {
+        let before =
+            self.last_connected.as_ref().or(self.configured.as_ref()).or(self.reported_by_others.as_ref());
+        let previous = before.filter(|before| *before != address).cloned();
         self.last_connected = Some(address.to_owned());
-        self.likely.clone_from(&self.last_connected);
+        self.preferred.clone_from(&self.last_connected);
         let is_misconfigured = self.configured.as_ref().is_some_and(|configured| configured != address);
-        Some(Move { former: former?, is_misconfigured })
+        Some(AddressChange { previous: previous?, is_misconfigured })
     }
 }
 
@@ -79,7 +80,7 @@ impl Addresses {
 mod tests {
     use super::*;
 
-    fn in_order(addresses: &Addresses) -> Vec<&str> {
+    fn in_order(addresses: &PeerAddresses) -> Vec<&str> {
         let mut all: Vec<&str> = Vec::new();
         addresses.all().for_each(|address| {
             if !all.contains(&address) {
@@ -90,50 +91,50 @@ mod tests {
     }
 
     #[test]
-    fn a_configured_address_that_answers_stays() {
-        let mut peer = Addresses::new(Some("proxy:1".to_owned()));
-        peer.record(Source::Itself, "own:1");
+    fn reachable_configured_address_stays_preferred() {
+        let mut peer = PeerAddresses::new(Some("proxy:1".to_owned()));
+        peer.record(AddressSource::PeerItself, "own:1");
         assert_eq!(in_order(&peer), ["proxy:1", "own:1"]);
         assert_eq!(peer.on_connected("proxy:1"), None);
-        peer.record(Source::Others, "own:1");
-        peer.record(Source::Itself, "own:1");
+        peer.record(AddressSource::OtherNodes, "own:1");
+        peer.record(AddressSource::PeerItself, "own:1");
         assert_eq!(in_order(&peer), ["proxy:1", "own:1"], "it has not moved");
     }
 
     #[test]
-    fn a_peer_that_has_moved_is_called_there_first_and_it_is_told_once() {
-        let mut peer = Addresses::new(Some("old:1".to_owned()));
-        peer.record(Source::Itself, "old:1");
+    fn changed_address_is_tried_first_and_reported_once() {
+        let mut peer = PeerAddresses::new(Some("old:1".to_owned()));
+        peer.record(AddressSource::PeerItself, "old:1");
         assert_eq!(peer.on_connected("old:1"), None);
-        peer.record(Source::Itself, "new:1");
+        peer.record(AddressSource::PeerItself, "new:1");
         assert_eq!(in_order(&peer), ["new:1", "old:1"]);
-        let moved = Move { former: "old:1".to_owned(), is_misconfigured: true };
+        let moved = AddressChange { previous: "old:1".to_owned(), is_misconfigured: true };
         assert_eq!(peer.on_connected("new:1"), Some(moved));
         assert_eq!(peer.on_connected("new:1"), None);
         // The metadata of its former incarnation does not bring it back.
-        peer.record(Source::Others, "old:1");
+        peer.record(AddressSource::OtherNodes, "old:1");
         assert_eq!(in_order(&peer)[0], "new:1");
     }
 
     #[test]
-    fn metadata_knows_what_an_old_configuration_does_not() {
-        let mut peer = Addresses::new(Some("old:1".to_owned()));
-        peer.record(Source::Others, "new:1");
+    fn metadata_address_is_the_fallback_for_a_stale_configuration() {
+        let mut peer = PeerAddresses::new(Some("old:1".to_owned()));
+        peer.record(AddressSource::OtherNodes, "new:1");
         assert_eq!(in_order(&peer), ["old:1", "new:1"]);
         assert!(peer.on_connected("new:1").is_some_and(|moved| moved.is_misconfigured));
-        let mut unconfigured = Addresses::new(None);
-        unconfigured.record(Source::Others, "new:1");
+        let mut unconfigured = PeerAddresses::new(None);
+        unconfigured.record(AddressSource::OtherNodes, "new:1");
         assert_eq!(unconfigured.on_connected("new:1"), None);
-        unconfigured.record(Source::Itself, "newer:1");
-        let moved = Move { former: "new:1".to_owned(), is_misconfigured: false };
+        unconfigured.record(AddressSource::PeerItself, "newer:1");
+        let moved = AddressChange { previous: "new:1".to_owned(), is_misconfigured: false };
         assert_eq!(unconfigured.on_connected("newer:1"), Some(moved));
         assert_eq!(unconfigured.on_connected("newer:1"), None);
     }
 
     #[test]
-    fn a_peer_that_names_no_address_changes_nothing() {
-        let mut peer = Addresses::new(None);
-        peer.record(Source::Itself, "");
+    fn empty_address_is_ignored() {
+        let mut peer = PeerAddresses::new(None);
+        peer.record(AddressSource::PeerItself, "");
         assert_eq!(in_order(&peer), Vec::<&str>::new());
     }
 }

@@ -15,8 +15,8 @@ use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
-use super::handshake::read_text;
-use super::stream::send;
+use super::handshake::read_string;
+use super::stream::write_and_flush;
 use super::{Handshake, HandshakeError, PeerSecurity, dial};
 use crate::limits;
 
@@ -56,7 +56,7 @@ pub(crate) enum AdminResponse {
     /// To `RaiseLevel`: the cluster is at that level.
     LevelRaised,
     /// The answer is no, now at least, for this reason.
-    No(String),
+    Rejected(String),
 }
 
 const KIND_JOIN: u8 = 0;
@@ -68,7 +68,7 @@ const KIND_FINISH_REMOVAL: u8 = 3;
 const KIND_CANCEL_REMOVAL: u8 = 4;
 const KIND_MEMBERS: u8 = 0;
 const KIND_REMOVED: u8 = 1;
-const KIND_NO: u8 = 2;
+const KIND_REJECTED: u8 = 2;
 const KIND_ACCEPTED: u8 = 3;
 const KIND_PENDING: u8 = 4;
 
@@ -138,23 +138,23 @@ impl AdminResponse {
                 bytes.put_u32(nodes.len() as u32);
                 for (node, address) in nodes {
                     bytes.put_i32(node.0);
-                    put_text(&mut bytes, address);
+                    put_string(&mut bytes, address);
                 }
             }
             AdminResponse::Removed => bytes.put_u8(KIND_REMOVED),
             AdminResponse::Accepted(warnings) => {
                 bytes.put_u8(KIND_ACCEPTED);
                 bytes.put_u32(warnings.len() as u32);
-                warnings.iter().for_each(|warning| put_text(&mut bytes, warning));
+                warnings.iter().for_each(|warning| put_string(&mut bytes, warning));
             }
             AdminResponse::Pending(progress) => {
                 bytes.put_u8(KIND_PENDING);
-                put_text(&mut bytes, progress);
+                put_string(&mut bytes, progress);
             }
             AdminResponse::LevelRaised => bytes.put_u8(KIND_LEVEL_RAISED),
-            AdminResponse::No(reason) => {
-                bytes.put_u8(KIND_NO);
-                put_text(&mut bytes, reason);
+            AdminResponse::Rejected(reason) => {
+                bytes.put_u8(KIND_REJECTED);
+                put_string(&mut bytes, reason);
             }
         }
         send_frame(stream, &bytes).await
@@ -164,7 +164,7 @@ impl AdminResponse {
     pub(crate) async fn receive(
         stream: &mut (impl AsyncRead + Unpin),
     ) -> Result<AdminResponse, HandshakeError> {
-        decode(receive_frame(stream).await?)
+        decode_response(receive_frame(stream).await?)
     }
 }
 
@@ -175,30 +175,30 @@ pub(crate) async fn send_request(
     security: &PeerSecurity,
     request: &AdminRequest,
 ) -> Result<(NodeId, AdminResponse), HandshakeError> {
-    let (mut stream, theirs) = dial::call(address, &own, security).await?;
+    let (mut stream, theirs) = dial::dial(address, &own, security).await?;
     let exchange = async {
         request.send(&mut stream).await?;
         AdminResponse::receive(&mut stream).await
     };
-    let late = |_| Err(HandshakeError::Socket(io::ErrorKind::TimedOut.into()));
-    let response = tokio::time::timeout(request.timeout(), exchange).await.unwrap_or_else(late)?;
+    let timed_out = |_| Err(HandshakeError::Socket(io::ErrorKind::TimedOut.into()));
+    let response = tokio::time::timeout(request.timeout(), exchange).await.unwrap_or_else(timed_out)?;
     Ok((theirs.from, response))
 }
 
 /// Exchanges only hellos with the node at `address`, and returns that node's.
-pub(crate) async fn greet(
+pub(crate) async fn fetch_handshake(
     address: &str,
     own: Handshake,
     security: &PeerSecurity,
 ) -> Result<Handshake, HandshakeError> {
-    Ok(dial::call(address, &own, security).await?.1)
+    Ok(dial::dial(address, &own, security).await?.1)
 }
 
 async fn send_frame(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
     let mut frame = BytesMut::with_capacity(4 + bytes.len());
     frame.put_u32(bytes.len() as u32);
     frame.put_slice(bytes);
-    send(stream, &frame).await
+    write_and_flush(stream, &frame).await
 }
 
 async fn receive_frame(stream: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, HandshakeError> {
@@ -215,7 +215,7 @@ async fn receive_frame(stream: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, H
     Ok(frame.into())
 }
 
-fn put_text(bytes: &mut BytesMut, text: &str) {
+fn put_string(bytes: &mut BytesMut, text: &str) {
     let mut end = text.len().min(usize::from(u16::MAX));
     while !text.is_char_boundary(end) {
         end -= 1;
@@ -224,7 +224,7 @@ fn put_text(bytes: &mut BytesMut, text: &str) {
     bytes.put_slice(&text.as_bytes()[..end]);
 }
 
-fn decode(bytes: Bytes) -> Result<AdminResponse, HandshakeError> {
+fn decode_response(bytes: Bytes) -> Result<AdminResponse, HandshakeError> {
     let mut reader = Reader::new(bytes);
     match reader.read_u8()? {
         KIND_MEMBERS => {
@@ -234,7 +234,7 @@ fn decode(bytes: Bytes) -> Result<AdminResponse, HandshakeError> {
             }
             let mut nodes = BTreeMap::new();
             for _ in 0..reader.read_u32()? {
-                nodes.insert(NodeId(reader.read_i32()?), read_text(&mut reader)?);
+                nodes.insert(NodeId(reader.read_i32()?), read_string(&mut reader)?);
             }
             if initial_members.len() > IDENTITY_MEMBERS_MAX {
                 return Err(HandshakeError::NotAPeer);
@@ -245,13 +245,13 @@ fn decode(bytes: Bytes) -> Result<AdminResponse, HandshakeError> {
         KIND_ACCEPTED => {
             let mut warnings = Vec::new();
             for _ in 0..reader.read_u32()? {
-                warnings.push(read_text(&mut reader)?);
+                warnings.push(read_string(&mut reader)?);
             }
             Ok(AdminResponse::Accepted(warnings))
         }
-        KIND_PENDING => Ok(AdminResponse::Pending(read_text(&mut reader)?)),
+        KIND_PENDING => Ok(AdminResponse::Pending(read_string(&mut reader)?)),
         KIND_LEVEL_RAISED => Ok(AdminResponse::LevelRaised),
-        KIND_NO => Ok(AdminResponse::No(read_text(&mut reader)?)),
+        KIND_REJECTED => Ok(AdminResponse::Rejected(read_string(&mut reader)?)),
         _ => Err(HandshakeError::NotAPeer),
     }
 }
@@ -279,13 +279,13 @@ mod tests {
             prop::collection::vec(".{0,60}", 0..3).prop_map(AdminResponse::Accepted),
             ".{0,60}".prop_map(AdminResponse::Pending),
             Just(AdminResponse::LevelRaised),
-            ".{0,60}".prop_map(AdminResponse::No),
+            ".{0,60}".prop_map(AdminResponse::Rejected),
         ]
     }
 
     proptest! {
         #[test]
-        fn every_question_and_answer_is_understood(response in any_response(), node in any::<i32>()) {
+        fn requests_and_responses_round_trip(response in any_response(), node in any::<i32>()) {
             let mut bytes = Vec::new();
             run(response.send(&mut bytes)).unwrap();
             prop_assert_eq!(run(AdminResponse::receive(&mut &bytes[..])).unwrap(), response);
@@ -299,15 +299,15 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_refused_or_read(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
             let _ = run(AdminResponse::receive(&mut &bytes[..]));
             let _ = run(AdminRequest::receive(&mut &bytes[..]));
-            let _ = decode(bytes.into());
+            let _ = decode_response(bytes.into());
         }
     }
 
     #[test]
-    fn questions_and_answers_keep_their_bytes() {
+    fn admin_wire_format_is_stable() {
         let mut bytes = Vec::new();
         run(AdminRequest::Remove(NodeId(4)).send(&mut bytes)).unwrap();
         assert_eq!(bytes, b"\0\0\0\x05\x01\0\0\0\x04");
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absurd_length_is_refused() {
+    fn oversized_frame_is_rejected() {
         let result = run(AdminResponse::receive(&mut &u32::MAX.to_be_bytes()[..]));
         assert!(matches!(result, Err(HandshakeError::NotAPeer)), "{result:?}");
     }

@@ -17,15 +17,15 @@ use super::stream::PeerStream;
 use crate::limits;
 
 /// Connects to whoever answers at `address` and exchanges hellos.
-pub(super) async fn call(
+pub(super) async fn dial(
     address: &str,
     own: &Handshake,
     security: &PeerSecurity,
 ) -> Result<(PeerStream, Handshake), HandshakeError> {
-    call_one_of(address, resolve(address).await?, own, security).await
+    dial_any(address, resolve(address).await?, own, security).await
 }
 
-async fn call_one_of(
+async fn dial_any(
     address: &str,
     socket_addresses: impl IntoIterator<Item = SocketAddr>,
     own: &Handshake,
@@ -33,50 +33,51 @@ async fn call_one_of(
 ) -> Result<(PeerStream, Handshake), HandshakeError> {
     let mut failure = HandshakeError::from(io::Error::from(io::ErrorKind::AddrNotAvailable));
     for socket_address in socket_addresses.into_iter().take(limits::PEER_ADDRESSES_MAX) {
-        match greet(address, socket_address, own, security).await {
-            Err(error) => failure = failure.or_later(error),
+        match connect_and_handshake(address, socket_address, own, security).await {
+            Err(error) => failure = failure.or_more_specific(error),
             connected => return connected,
         }
     }
     Err(failure)
 }
 
-async fn greet(
+async fn connect_and_handshake(
     address: &str,
     socket_address: SocketAddr,
     own: &Handshake,
     security: &PeerSecurity,
 ) -> Result<(PeerStream, Handshake), HandshakeError> {
-    let mut stream = open(address, socket_address, security).await?;
+    let mut stream = open_stream(address, socket_address, security).await?;
     if let Some(secret) = &security.secret {
-        let proved =
-            timeout(limits::PEER_HANDSHAKE_TIMEOUT, secret.prove(&mut stream)).await.map_err(late)?;
+        let proved = timeout(limits::PEER_HANDSHAKE_TIMEOUT, secret.authenticate_as_dialer(&mut stream))
+            .await
+            .map_err(timed_out)?;
         match proved {
             // Somebody who has no secret yet hangs up on a proof.
             Err(HandshakeError::Socket(_)) if !secret.is_required => {
-                stream = open(address, socket_address, security).await?
+                stream = open_stream(address, socket_address, security).await?
             }
             proved => proved?,
         }
     }
-    let hellos = async {
+    let exchange = async {
         own.send(&mut stream).await?;
         let theirs = Handshake::receive(&mut stream).await?;
         own.validate(&theirs)?;
         Ok::<_, HandshakeError>(theirs)
     };
-    let theirs = timeout(limits::PEER_HANDSHAKE_TIMEOUT, hellos).await.map_err(late)??;
+    let theirs = timeout(limits::PEER_HANDSHAKE_TIMEOUT, exchange).await.map_err(timed_out)??;
     Ok((stream, theirs))
 }
 
-async fn open(
+async fn open_stream(
     address: &str,
     socket_address: SocketAddr,
     security: &PeerSecurity,
 ) -> Result<PeerStream, HandshakeError> {
     if let Some(tls) = &security.tls {
         let handshake = tls.connect(address, connect(socket_address).await?);
-        match timeout(limits::PEER_HANDSHAKE_TIMEOUT, handshake).await.map_err(late)? {
+        match timeout(limits::PEER_HANDSHAKE_TIMEOUT, handshake).await.map_err(timed_out)? {
             // Somebody who has no certificate yet hangs up on a handshake.
             Err(HandshakeError::Socket(_)) if !tls.is_required => {}
             opened => return opened,
@@ -85,20 +86,21 @@ async fn open(
     Ok(PeerStream::Plain(connect(socket_address).await?))
 }
 
-fn late(_: tokio::time::error::Elapsed) -> io::Error {
+fn timed_out(_: tokio::time::error::Elapsed) -> io::Error {
     io::Error::from(io::ErrorKind::TimedOut)
 }
 
 async fn connect(socket_address: SocketAddr) -> io::Result<TcpStream> {
-    let stream =
-        timeout(limits::PEER_CONNECT_TIMEOUT, TcpStream::connect(socket_address)).await.map_err(late)??;
+    let stream = timeout(limits::PEER_CONNECT_TIMEOUT, TcpStream::connect(socket_address))
+        .await
+        .map_err(timed_out)??;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
 
 /// Has the kernel ask a peer that is silent, and end the connection when sent bytes are not acknowledged for `limit`.
 /// Its own patience is a quarter of an hour. Where it has no such option, what is unsent and unheard decide alone.
-pub(super) fn limit_retries(stream: &TcpStream, limit: Duration) {
+pub(super) fn set_dead_peer_timeout(stream: &TcpStream, limit: Duration) {
     // The kernel counts these in whole seconds.
     let probes = TcpKeepalive::new().with_time(limit.max(Duration::from_secs(1)));
     if let Err(error) = SockRef::from(stream).set_tcp_keepalive(&probes) {
@@ -113,7 +115,7 @@ pub(super) fn limit_retries(stream: &TcpStream, limit: Duration) {
 }
 
 /// Has the kernel take no more than it can soon send: what it has, nothing urgent can overtake.
-pub(super) fn limit_unsent(stream: &TcpStream) {
+pub(super) fn limit_unsent_bytes(stream: &TcpStream) {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     if let Err(error) = SockRef::from(stream).set_tcp_notsent_lowat(limits::PEER_WRITE_BYTES as u32) {
         tracing::debug!(%error, "the kernel takes what it likes to send");
@@ -128,7 +130,7 @@ static LOOKUPS_IN_FLIGHT: AtomicUsize = AtomicUsize::new(0);
 struct LookupPermit;
 
 impl LookupPermit {
-    fn begin() -> io::Result<LookupPermit> {
+    fn acquire() -> io::Result<LookupPermit> {
         if LOOKUPS_IN_FLIGHT.fetch_add(1, Ordering::Relaxed) >= limits::DNS_LOOKUPS_MAX {
             LOOKUPS_IN_FLIGHT.fetch_sub(1, Ordering::Relaxed);
             return Err(io::Error::other("too many DNS lookups are in flight; check the DNS server"));
@@ -149,7 +151,7 @@ async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     if let Ok(socket_address) = address.parse() {
         return Ok(vec![socket_address]);
     }
-    let (permit, name) = (LookupPermit::begin()?, address.to_owned());
+    let (permit, name) = (LookupPermit::acquire()?, address.to_owned());
     let (sender, found) = oneshot::channel();
     std::thread::Builder::new().name("chronik-names".to_owned()).spawn(move || {
         let socket_addresses = name.to_socket_addrs().map(Iterator::collect);
@@ -171,8 +173,8 @@ mod tests {
 
     use super::super::testing::{PEER, TEST_TIMEOUT, accept_as_peer, peer_handshake, run};
 
-    fn own() -> Handshake {
-        Handshake { from: super::super::testing::ME, to: PEER, ..peer_handshake(1) }
+    fn own_handshake() -> Handshake {
+        Handshake { from: super::super::testing::LOCAL_NODE, to: PEER, ..peer_handshake(1) }
     }
 
     /// An address that swallows what is sent there: its queue is full, and nobody takes anything out.
@@ -194,57 +196,61 @@ mod tests {
     static UNSECURED: PeerSecurity = PeerSecurity { secret: None, tls: None };
 
     #[test]
-    fn every_address_of_a_name_is_tried() {
+    fn every_resolved_address_is_tried() {
         run(async {
             let (hole, _queued) = black_hole().await;
             let hole = hole.local_addr().unwrap().as_socket().unwrap();
-            let hangs_up = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let there = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let closing_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let peer_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let closed_port = "127.0.0.1:1".parse().unwrap();
-            let socket_addresses =
-                [closed_port, hole, hangs_up.local_addr().unwrap(), there.local_addr().unwrap()];
-            let hang_up = async { drop(hangs_up.accept().await.unwrap()) };
-            let own = own();
-            let (called, (), _accepted) = tokio::join!(
-                call_one_of("", socket_addresses, &own, &UNSECURED),
-                hang_up,
-                accept_as_peer(&there, 5)
+            let socket_addresses = [
+                closed_port,
+                hole,
+                closing_listener.local_addr().unwrap(),
+                peer_listener.local_addr().unwrap(),
+            ];
+            let accept_and_close = async { drop(closing_listener.accept().await.unwrap()) };
+            let own = own_handshake();
+            let (dialed, (), _accepted) = tokio::join!(
+                dial_any("", socket_addresses, &own, &UNSECURED),
+                accept_and_close,
+                accept_as_peer(&peer_listener, 5)
             );
-            let (stream, theirs) = called.unwrap();
+            let (stream, theirs) = dialed.unwrap();
             assert_eq!((stream.socket().peer_addr().unwrap(), theirs.from), (socket_addresses[3], PEER));
             // What somebody said tells more than that nobody is there.
             let foreign = async {
-                let (mut stream, _) = there.accept().await.unwrap();
+                let (mut stream, _) = peer_listener.accept().await.unwrap();
                 Handshake { cluster_key: 8, ..peer_handshake(5) }.send(&mut stream).await.unwrap();
                 stream
             };
             let (result, _stream) =
-                tokio::join!(call_one_of("", [socket_addresses[3], closed_port], &own, &UNSECURED), foreign);
+                tokio::join!(dial_any("", [socket_addresses[3], closed_port], &own, &UNSECURED), foreign);
             assert!(matches!(result, Err(HandshakeError::ForeignCluster { .. })), "{result:?}");
         });
     }
 
     #[test]
-    fn a_listener_on_one_family_is_found_by_a_name_of_both() {
+    fn dual_stack_name_reaches_an_ipv4_or_ipv6_only_listener() {
         run(async {
             for bound in ["127.0.0.1:0", "[::1]:0"] {
                 // A machine may have no IPv6.
-                let Ok(there) = TcpListener::bind(bound).await else { continue };
-                let address = there.local_addr().unwrap();
+                let Ok(peer_listener) = TcpListener::bind(bound).await else { continue };
+                let address = peer_listener.local_addr().unwrap();
                 let name = format!("localhost:{}", address.port());
                 if !resolve(&name).await.unwrap().contains(&address) {
                     continue;
                 }
-                let own = own();
-                let (called, _accepted) =
-                    tokio::join!(call(&name, &own, &UNSECURED), accept_as_peer(&there, 5));
-                assert_eq!(called.unwrap().0.socket().peer_addr().unwrap(), address);
+                let own = own_handshake();
+                let (dialed, _accepted) =
+                    tokio::join!(dial(&name, &own, &UNSECURED), accept_as_peer(&peer_listener, 5));
+                assert_eq!(dialed.unwrap().0.socket().peer_addr().unwrap(), address);
             }
         });
     }
 
     #[test]
-    fn a_name_without_an_address_is_an_error() {
+    fn resolving_a_malformed_address_fails() {
         run(async {
             let found = timeout(TEST_TIMEOUT, resolve("no port")).await.unwrap();
             assert_eq!(found.unwrap_err().kind(), io::ErrorKind::InvalidInput);
@@ -253,12 +259,12 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn the_kernel_is_told_how_long_to_try() {
+    fn dead_peer_timeout_sets_keepalive_and_user_timeout() {
         run(async {
-            let there = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let stream = TcpStream::connect(there.local_addr().unwrap()).await.unwrap();
+            let peer_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let stream = TcpStream::connect(peer_listener.local_addr().unwrap()).await.unwrap();
             let limit = Duration::from_secs(3);
-            limit_retries(&stream, limit);
+            set_dead_peer_timeout(&stream, limit);
             let socket = SockRef::from(&stream);
             assert_eq!(socket.tcp_user_timeout().unwrap(), Some(limit));
             assert_eq!((socket.keepalive().unwrap(), socket.tcp_keepalive_time().unwrap()), (true, limit));

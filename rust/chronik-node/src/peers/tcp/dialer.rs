@@ -13,14 +13,14 @@ use chronik_wire::types::NodeId;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::addresses::Move;
+use super::addresses::AddressChange;
 use super::handshake::{Handshake, HandshakeError};
 use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
 use super::stream::PeerStream;
 use super::{Peers, dial};
 use crate::limits;
-use crate::network::connection::output::Output;
+use crate::network::connection::output::FrameWriter;
 
 /// Keeps the connection to a peer, for as long as it is wanted.
 pub(crate) async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {
@@ -31,43 +31,43 @@ pub(crate) async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {
 }
 
 async fn keep_connected(outbound: &Outbound, peers: &Peers) {
-    let (first_pause, longest_pause) = limits::PEER_RECONNECT_PAUSE;
-    let mut pause = first_pause;
-    let mut complained = false;
-    let mut cut_short = false;
+    let (initial_backoff, max_backoff) = limits::PEER_RECONNECT_BACKOFF;
+    let mut backoff = initial_backoff;
+    let mut has_warned = false;
+    let mut was_interrupted = false;
     loop {
         let attempt = tokio::select! {
             attempt = connect(outbound, peers) => attempt,
             // The next one runs to its end: a name may take longer to look up than the peer waits between its calls.
-            () = wait_until_attempt_is_stale(outbound), if !cut_short => {
-                cut_short = true;
+            () = wait_until_attempt_is_stale(outbound), if !was_interrupted => {
+                was_interrupted = true;
                 continue;
             }
         };
-        cut_short = false;
+        was_interrupted = false;
         match attempt {
             Ok((mut stream, theirs)) => {
                 tracing::debug!(peer = outbound.peer.0, address = %outbound.address(), "connected to peer");
                 peers.counters.peer_connects.add(1);
-                complained = false;
-                let begun = Instant::now();
-                let error = talk(outbound, peers, &mut stream, &theirs).await;
+                has_warned = false;
+                let started_at = Instant::now();
+                let error = run_connection(outbound, peers, &mut stream, &theirs).await;
                 // A peer that hangs up on every call is not called without a pause.
-                if begun.elapsed() >= limits::PEER_CONNECTION_STEADY {
-                    pause = first_pause;
+                if started_at.elapsed() >= limits::PEER_CONNECTION_STABLE_AFTER {
+                    backoff = initial_backoff;
                 }
                 tracing::debug!(peer = outbound.peer.0, %error, "connection to peer lost");
             }
             Err(HandshakeError::Removed) => {
-                if !peers.plan.removed.send_replace(true) {
+                if !peers.config.removed.send_replace(true) {
                     tracing::warn!(peer = outbound.peer.0, "this node has been removed from the cluster");
                 }
             }
             Err(HandshakeError::Socket(error)) => {
                 tracing::debug!(peer = outbound.peer.0, address = %outbound.address(), %error, "peer is not reachable");
             }
-            Err(error) if !complained => {
-                complained = true;
+            Err(error) if !has_warned => {
+                has_warned = true;
                 tracing::warn!(peer = outbound.peer.0, address = %outbound.address(), %error, "peer handshake failed");
             }
             Err(_) => {}
@@ -75,7 +75,7 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
         // What was meant for the lost connection must not arrive behind newer messages.
         peers.counters.peer_messages_dropped.add(outbound.clear() as u64);
         tokio::select! {
-            () = tokio::time::sleep(pause) => pause = (pause * 2).min(longest_pause),
+            () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(max_backoff),
             () = outbound.peer_seen.notified() => {}
         }
     }
@@ -94,18 +94,18 @@ async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Hand
     let mut tried: Vec<String> = Vec::new();
     // What is said of the peer meanwhile is tried in the same round.
     while let Some(address) = next_address(outbound, &tried) {
-        match dial::call(&address, &own, &peers.plan.security).await {
+        match dial::dial(&address, &own, &peers.config.security).await {
             Ok((stream, theirs)) if theirs.from == outbound.peer => {
-                let moved = outbound.addresses.borrow_mut().on_connected(&address);
-                moved.iter().for_each(|moved| log_address_change(outbound.peer, moved, &address));
+                let change = outbound.addresses.borrow_mut().on_connected(&address);
+                change.iter().for_each(|change| log_address_change(outbound.peer, change, &address));
                 return Ok((stream, theirs));
             }
             Ok((_, theirs)) => {
                 let wrong = HandshakeError::WrongNode { expected: outbound.peer, theirs: theirs.from };
-                failure = failure.or_later(wrong);
+                failure = failure.or_more_specific(wrong);
             }
             Err(HandshakeError::Removed) => return Err(HandshakeError::Removed),
-            Err(error) => failure = failure.or_later(error),
+            Err(error) => failure = failure.or_more_specific(error),
         }
         tried.push(address);
     }
@@ -118,9 +118,9 @@ fn next_address(outbound: &Outbound, tried: &[String]) -> Option<String> {
     next.filter(|_| tried.len() < limits::PEER_ADDRESSES_MAX).map(str::to_owned)
 }
 
-fn log_address_change(peer: NodeId, moved: &Move, address: &str) {
-    let former = &moved.former;
-    if moved.is_misconfigured {
+fn log_address_change(peer: NodeId, change: &AddressChange, address: &str) {
+    let former = &change.previous;
+    if change.is_misconfigured {
         tracing::info!(peer = peer.0, %former, %address, "peer address changed; update the list of peers");
     } else {
         tracing::info!(peer = peer.0, %former, %address, "peer address changed");
@@ -128,21 +128,26 @@ fn log_address_change(peer: NodeId, moved: &Move, address: &str) {
 }
 
 /// Sends to the peer until the connection ends, or is known to lead nowhere.
-async fn talk(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream, theirs: &Handshake) -> io::Error {
+async fn run_connection(
+    outbound: &Outbound,
+    peers: &Peers,
+    stream: &mut PeerStream,
+    theirs: &Handshake,
+) -> io::Error {
     let incarnation = theirs.incarnation;
-    dial::limit_retries(stream.socket(), peers.plan.inactivity_timeout);
-    dial::limit_unsent(stream.socket());
+    dial::set_dead_peer_timeout(stream.socket(), peers.config.inactivity_timeout);
+    dial::limit_unsent_bytes(stream.socket());
     outbound.incarnation.send_replace(incarnation);
-    let mut called = outbound.incarnation.subscribe();
+    let mut latest_incarnation = outbound.incarnation.subscribe();
     let count_at_start = outbound.receive_count();
     tokio::select! {
         biased;
-        () = peers.outgrows(theirs) => io::Error::other("the peer does not support the new cluster level"),
-        error = pump(outbound, peers, stream) => error,
-        _ = called.wait_for(|called| *called != incarnation) => io::Error::other("the peer has restarted"),
-        () = wait_for_inactivity(peers.plan.inactivity_timeout, || outbound.receive_count()) => {
+        () = peers.wait_until_peer_outdated(theirs) => io::Error::other("the peer does not support the new cluster level"),
+        error = write_queued_messages(outbound, peers, stream) => error,
+        _ = latest_incarnation.wait_for(|latest_incarnation| *latest_incarnation != incarnation) => io::Error::other("the peer has restarted"),
+        () = wait_for_inactivity(peers.config.inactivity_timeout, || outbound.receive_count()) => {
             if outbound.receive_count() == count_at_start && outbound.inactivity_logged_at_count.replace(Some(count_at_start)) != Some(count_at_start) {
-                let own = &peers.plan.own_address;
+                let own = &peers.config.own_address;
                 tracing::info!(
                     peer = outbound.peer.0,
                     "peer accepts connections but does not connect back; check that it can reach this node \
@@ -155,14 +160,14 @@ async fn talk(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream, their
 }
 
 /// Writes what is queued until the connection ends.
-async fn pump(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream) -> io::Error {
-    let mut output = Output::default();
-    let mut pause = pin!(sleep(limits::PEER_APPEND_PAUSE));
+async fn write_queued_messages(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream) -> io::Error {
+    let mut output = FrameWriter::default();
+    let mut linger_timer = pin!(sleep(limits::PEER_APPEND_LINGER));
     loop {
         outbound.fill(&mut output);
         while output.pending_bytes() > 0 {
-            let written = poll_fn(|context| poll_connection(context, &mut output, stream));
-            match timeout(peers.plan.inactivity_timeout, written).await {
+            let written = poll_fn(|context| poll_write_or_close(context, &mut output, stream));
+            match timeout(peers.config.inactivity_timeout, written).await {
                 Ok(Ok(written)) => {
                     peers.counters.peer_bytes_out.add(written as u64);
                     outbound.fill(&mut output);
@@ -172,13 +177,13 @@ async fn pump(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream) -> io
             }
         }
         let idle = poll_fn(|context| {
-            if outbound.poll_due(context, pause.as_mut()).is_ready() {
+            if outbound.poll_due(context, linger_timer.as_mut()).is_ready() {
                 return Poll::Ready(None);
             }
             if let Poll::Ready(Err(error)) = pin!(&mut *stream).poll_flush(context) {
                 return Poll::Ready(Some(error));
             }
-            poll_end(context, stream).map(Some)
+            poll_closed(context, stream).map(Some)
         });
         if let Some(error) = idle.await {
             return error;
@@ -186,19 +191,19 @@ async fn pump(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream) -> io
     }
 }
 
-fn poll_connection(
+fn poll_write_or_close(
     context: &mut Context<'_>,
-    output: &mut Output,
+    output: &mut FrameWriter,
     stream: &mut PeerStream,
 ) -> Poll<io::Result<usize>> {
     match output.poll_write(context, stream) {
-        Poll::Pending => poll_end(context, stream).map(Err),
+        Poll::Pending => poll_closed(context, stream).map(Err),
         ready => ready,
     }
 }
 
 /// The peer says nothing on this connection; anything but silence is its end.
-fn poll_end(context: &mut Context<'_>, stream: &mut PeerStream) -> Poll<io::Error> {
+fn poll_closed(context: &mut Context<'_>, stream: &mut PeerStream) -> Poll<io::Error> {
     let mut byte = [0; 1];
     let mut buffer = ReadBuf::new(&mut byte);
     match pin!(stream).poll_read(context, &mut buffer) {
@@ -219,7 +224,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::super::testing::{
-        Listening, NOWHERE, PEER, accept_as_peer, is_closed, peer_handshake, run, settled,
+        CLOSED_PORT, PEER, TestNode, accept_as_peer, is_closed, peer_handshake, run, wait_until,
     };
 
     const INACTIVITY_TIMEOUT: Duration = Duration::from_millis(200);
@@ -231,102 +236,105 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_vanished_without_a_word_is_called_anew() {
+    fn unresponsive_peer_is_redialed() {
         run(async {
-            let (there, addresses) = listener().await;
-            let node = Listening::start_with(addresses, INACTIVITY_TIMEOUT).await;
-            let mut called = accept_as_peer(&there, 5).await;
-            let (_, mut inbound) = node.meet(peer_handshake(5)).await;
+            let (peer_listener, addresses) = listener().await;
+            let node = TestNode::start_with_timeout(addresses, INACTIVITY_TIMEOUT).await;
+            let mut dialed = accept_as_peer(&peer_listener, 5).await;
+            let (_, mut inbound) = node.connect_as_peer(peer_handshake(5)).await;
             // From here on it neither speaks nor hangs up, as if its power was cut.
-            let _called_again = accept_as_peer(&there, 5).await;
-            assert!(is_closed(&mut called).await && is_closed(&mut inbound).await);
+            let _redialed = accept_as_peer(&peer_listener, 5).await;
+            assert!(is_closed(&mut dialed).await && is_closed(&mut inbound).await);
             node.scope.end().await;
         });
     }
 
     #[test]
-    fn a_peer_that_takes_nothing_is_called_anew() {
+    fn peer_that_stops_reading_is_redialed() {
         run(async {
-            let (there, addresses) = listener().await;
-            let node = Listening::start_with(addresses, INACTIVITY_TIMEOUT).await;
-            let _deaf = accept_as_peer(&there, 5).await;
+            let (peer_listener, addresses) = listener().await;
+            let node = TestNode::start_with_timeout(addresses, INACTIVITY_TIMEOUT).await;
+            let _never_read = accept_as_peer(&peer_listener, 5).await;
             let outbound = Rc::clone(&node.peers.known.borrow()[&PEER].outbound);
             let frame = Some(Bytes::from(vec![0; 1 << 20]));
-            let speaks_and_is_spoken_to = async {
+            let exchange_messages = async {
                 loop {
                     outbound.on_bytes_received();
                     let message = NodeMessage::ForwardReply { call: 1, frame: frame.clone() };
-                    node.peers.send(PEER, PeerMessage::Node(message), crate::peers::Departure::AtOnce);
+                    node.peers.send(PEER, PeerMessage::Node(message), crate::peers::SendMode::Immediate);
                     tokio::time::sleep(INACTIVITY_TIMEOUT / 10).await;
                 }
             };
             tokio::select! {
-                () = speaks_and_is_spoken_to => {}
-                _called_again = accept_as_peer(&there, 5) => {}
+                () = exchange_messages => {}
+                _redialed = accept_as_peer(&peer_listener, 5) => {}
             }
             node.scope.end().await;
         });
     }
 
     #[test]
-    fn a_peer_that_calls_in_another_life_is_called_anew() {
+    fn peer_that_connects_with_a_new_incarnation_is_redialed() {
         run(async {
-            let (there, addresses) = listener().await;
-            let node = Listening::start(addresses).await;
+            let (peer_listener, addresses) = listener().await;
+            let node = TestNode::start(addresses).await;
             // Its former connections stay open: nobody is there to end them.
-            let _vanished = accept_as_peer(&there, 5).await;
-            let (_, _inbound) = node.meet(peer_handshake(6)).await;
-            let _called = accept_as_peer(&there, 6).await;
+            let _stale = accept_as_peer(&peer_listener, 5).await;
+            let (_, _inbound) = node.connect_as_peer(peer_handshake(6)).await;
+            let _dialed = accept_as_peer(&peer_listener, 6).await;
             node.scope.end().await;
         });
     }
 
     #[test]
-    fn a_peer_that_calls_from_another_address_is_called_there_at_once() {
+    fn restarted_peer_is_dialed_at_its_new_advertised_address() {
         run(async {
-            let (there, addresses) = listener().await;
-            let node = Listening::start(addresses).await;
-            let _vanished = accept_as_peer(&there, 5).await;
+            let (peer_listener, addresses) = listener().await;
+            let node = TestNode::start(addresses).await;
+            let _stale = accept_as_peer(&peer_listener, 5).await;
             let (_, _inbound) = node
-                .meet(Handshake { address: there.local_addr().unwrap().to_string(), ..peer_handshake(5) })
+                .connect_as_peer(Handshake {
+                    address: peer_listener.local_addr().unwrap().to_string(),
+                    ..peer_handshake(5)
+                })
                 .await;
-            let (elsewhere, _) = listener().await;
-            let address = elsewhere.local_addr().unwrap().to_string();
+            let (new_listener, _) = listener().await;
+            let address = new_listener.local_addr().unwrap().to_string();
             // Its former connections stay open: nobody is there to end them.
             let (_, _new_inbound) =
-                node.meet(Handshake { address: address.clone(), ..peer_handshake(6) }).await;
-            let _called = accept_as_peer(&elsewhere, 6).await;
+                node.connect_as_peer(Handshake { address: address.clone(), ..peer_handshake(6) }).await;
+            let _dialed = accept_as_peer(&new_listener, 6).await;
             let outbound = Rc::clone(&node.peers.known.borrow()[&PEER].outbound);
-            settled(|| outbound.address() == address).await;
+            wait_until(|| outbound.address() == address).await;
             node.scope.end().await;
         });
     }
 
     #[test]
-    fn a_peer_that_moved_while_this_node_was_away_is_found_by_what_it_says() {
+    fn advertised_address_is_used_when_the_configured_one_is_stale() {
         run(async {
-            let (there, _) = listener().await;
-            let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
-            let address = there.local_addr().unwrap().to_string();
-            let (_, _inbound) = node.meet(Handshake { address, ..peer_handshake(5) }).await;
-            let _called = accept_as_peer(&there, 5).await;
+            let (peer_listener, _) = listener().await;
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
+            let address = peer_listener.local_addr().unwrap().to_string();
+            let (_, _inbound) = node.connect_as_peer(Handshake { address, ..peer_handshake(5) }).await;
+            let _dialed = accept_as_peer(&peer_listener, 5).await;
             node.scope.end().await;
         });
     }
 
     #[test]
-    fn a_peer_that_hangs_up_on_every_call_is_called_ever_more_rarely() {
+    fn reconnects_back_off_when_the_peer_closes_every_connection() {
         run(async {
-            let (there, addresses) = listener().await;
-            let node = Listening::start(addresses).await;
-            let begun = Instant::now();
-            let longest_pause = limits::PEER_RECONNECT_PAUSE.1;
+            let (peer_listener, addresses) = listener().await;
+            let node = TestNode::start(addresses).await;
+            let started_at = Instant::now();
+            let max_backoff = limits::PEER_RECONNECT_BACKOFF.1;
             // 10 ms, 20 ms and so on to 320 ms; without a rising pause they take less than a tenth of it.
             for _ in 0..7 {
-                drop(accept_as_peer(&there, 5).await);
+                drop(accept_as_peer(&peer_listener, 5).await);
             }
-            let passed = begun.elapsed();
-            assert!(passed >= longest_pause / 2, "{passed:?}");
+            let elapsed = started_at.elapsed();
+            assert!(elapsed >= max_backoff / 2, "{elapsed:?}");
             node.scope.end().await;
         });
     }

@@ -10,7 +10,7 @@ use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
-use super::stream::send;
+use super::stream::write_and_flush;
 use crate::limits;
 
 const MAGIC: u32 = 0x4348_524b;
@@ -27,7 +27,7 @@ pub(crate) const ANY_NODE: NodeId = NodeId(-1);
 pub(crate) struct Handshake {
     /// Names the cluster as its configuration does: nodes of another one must not get in.
     pub(crate) cluster_key: u128,
-    /// Stands for the id that the cluster gave itself, as [`key_of`] makes it; 0 while the speaker has not heard it.
+    /// Stands for the id that the cluster gave itself, as [`hash_identifier`] makes it; 0 while the speaker has not heard it.
     pub(crate) cluster_id: u128,
     /// The speaker.
     pub(crate) from: NodeId,
@@ -46,7 +46,7 @@ pub(crate) struct Handshake {
 }
 
 /// A number for a text: the same on every node for the same text, which is all it has to be (FNV-1a).
-pub(crate) fn key_of(text: &str) -> u128 {
+pub(crate) fn hash_identifier(text: &str) -> u128 {
     let hash = |key: u128, byte: u8| {
         (key ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b)
     };
@@ -134,7 +134,7 @@ pub(crate) enum HandshakeError {
     },
     /// A node that the cluster does not know, and that cannot be called.
     #[error("node {from} is not a member and did not advertise a Raft address")]
-    Unknown {
+    UnknownNode {
         /// Who called.
         from: NodeId,
     },
@@ -154,8 +154,8 @@ pub(crate) enum HandshakeError {
 /// A caller hears that its certificate is refused only when it reads, after its part of the handshake.
 impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> HandshakeError {
-        let is_of_tls = error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
-        if is_of_tls { HandshakeError::Tls(error.to_string()) } else { HandshakeError::Socket(error) }
+        let is_tls_error = error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
+        if is_tls_error { HandshakeError::Tls(error.to_string()) } else { HandshakeError::Socket(error) }
     }
 }
 
@@ -168,7 +168,7 @@ impl From<DecodeError> for HandshakeError {
 
 impl HandshakeError {
     /// The more telling of two failures: what somebody said, rather than that nobody did.
-    pub(crate) fn or_later(self, later: HandshakeError) -> HandshakeError {
+    pub(crate) fn or_more_specific(self, later: HandshakeError) -> HandshakeError {
         if matches!(self, HandshakeError::Socket(_)) { later } else { self }
     }
 }
@@ -192,17 +192,17 @@ impl Handshake {
         self.support.put(&mut bytes);
         bytes.put_u16(self.levels.required.0);
         bytes.put_u16(self.levels.active.0);
-        send(stream, &bytes).await
+        write_and_flush(stream, &bytes).await
     }
 
     /// Hears the other side out. The frame is bounded before anything is known of it.
     pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Handshake, HandshakeError> {
         let length = stream.read_u32().await?;
-        Handshake::receive_rest(length, stream).await
+        Handshake::receive_body(length, stream).await
     }
 
     /// The same where the length has been read already.
-    pub(super) async fn receive_rest(
+    pub(super) async fn receive_body(
         length: u32,
         stream: &mut (impl AsyncRead + Unpin),
     ) -> Result<Handshake, HandshakeError> {
@@ -227,7 +227,7 @@ impl Handshake {
             from: NodeId(frame.read_i32()?),
             to: NodeId(frame.read_i32()?),
             incarnation: frame.read_u64()?,
-            address: read_text(&mut frame)?,
+            address: read_string(&mut frame)?,
             support: LevelSupport::RELEASE_0_1,
             levels: StoredLevels::at(Level::V1),
         };
@@ -241,8 +241,8 @@ impl Handshake {
 
     /// Whether the other side is whom this one expects.
     pub(crate) fn validate(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
-        let known = self.cluster_id != 0 && theirs.cluster_id != 0;
-        if theirs.cluster_key != self.cluster_key || (known && theirs.cluster_id != self.cluster_id) {
+        let both_have_ids = self.cluster_id != 0 && theirs.cluster_id != 0;
+        if theirs.cluster_key != self.cluster_key || (both_have_ids && theirs.cluster_id != self.cluster_id) {
             return Err(HandshakeError::ForeignCluster { from: theirs.from });
         }
         if theirs.removed {
@@ -255,11 +255,11 @@ impl Handshake {
             return Err(HandshakeError::Outdated { support: self.support, required: theirs.levels.required });
         }
         // An admin request is rejected in its response instead, where release 0.1 shows the reason to the operator.
-        if theirs.to == ANY_NODE { Ok(()) } else { self.check_support(theirs) }
+        if theirs.to == ANY_NODE { Ok(()) } else { self.check_level_support(theirs) }
     }
 
     /// Whether the other side supports the level that this one requires.
-    pub(super) fn check_support(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
+    pub(super) fn check_level_support(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
         let required = self.levels.required;
         if theirs.support.max < required {
             return Err(HandshakeError::PeerOutdated {
@@ -273,7 +273,7 @@ impl Handshake {
 }
 
 /// A string behind its length in 16 bits.
-pub(super) fn read_text(reader: &mut Reader) -> Result<String, DecodeError> {
+pub(super) fn read_string(reader: &mut Reader) -> Result<String, DecodeError> {
     let length = usize::from(reader.read_u16()?);
     reader.take_string(length)
 }
@@ -296,7 +296,7 @@ mod tests {
         }
     }
 
-    fn received(bytes: &[u8]) -> Result<Handshake, HandshakeError> {
+    fn decode(bytes: &[u8]) -> Result<Handshake, HandshakeError> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(Handshake::receive(&mut &bytes[..]))
     }
@@ -311,14 +311,17 @@ mod tests {
     #[test]
     fn handshake_round_trips() {
         for address in ["", "host:5001", "[::1]:5001"] {
-            let original =
-                Handshake { address: address.to_owned(), cluster_id: key_of("id"), ..handshake(1, 2) };
-            assert_eq!(received(&encode(&original)).unwrap(), original);
+            let original = Handshake {
+                address: address.to_owned(),
+                cluster_id: hash_identifier("id"),
+                ..handshake(1, 2)
+            };
+            assert_eq!(decode(&encode(&original)).unwrap(), original);
         }
     }
 
     #[test]
-    fn a_hello_keeps_its_bytes() {
+    fn handshake_wire_format_is_stable() {
         let bytes = encode(&Handshake { cluster_id: 8, removed: true, ..handshake(1, 2) });
         assert_eq!(bytes[..11], *b"\0\0\0\x50CHRK\0\x02\x01", "length, magic, version, removed");
         assert_eq!(bytes[11..43], *[7_u128.to_be_bytes(), 8_u128.to_be_bytes()].as_flattened());
@@ -327,10 +330,10 @@ mod tests {
     }
 
     #[test]
-    fn a_hello_without_levels_is_from_release_0_1_which_only_level_1_accepts() {
+    fn release_0_1_handshake_is_accepted_only_at_level_1() {
         let mut bytes = encode(&handshake(2, 1))[..70].to_vec();
         bytes[3] = 66;
-        let old = received(&bytes).unwrap();
+        let old = decode(&bytes).unwrap();
         assert_eq!(old, Handshake { support: LevelSupport::RELEASE_0_1, ..handshake(2, 1) });
         assert!(handshake(1, 2).validate(&old).is_ok());
         let raised = Handshake { levels: StoredLevels::at(Level::V2), ..handshake(1, 2) };
@@ -344,19 +347,22 @@ mod tests {
 
     #[test]
     fn validation_detects_foreign_cluster_wrong_node_and_removal() {
-        let (me, back) = (handshake(1, 2), handshake(2, 1));
-        assert!(me.validate(&back).is_ok());
-        let foreign = Handshake { cluster_key: 8, ..back.clone() };
+        let (me, reply) = (handshake(1, 2), handshake(2, 1));
+        assert!(me.validate(&reply).is_ok());
+        let foreign = Handshake { cluster_key: 8, ..reply.clone() };
         assert!(matches!(me.validate(&foreign), Err(HandshakeError::ForeignCluster { from: NodeId(2) })));
-        let lost = Handshake { to: NodeId(3), ..back.clone() };
-        assert!(matches!(me.validate(&lost), Err(HandshakeError::WrongNode { expected: NodeId(3), .. })));
-        let removed = Handshake { removed: true, ..back };
+        let misaddressed = Handshake { to: NodeId(3), ..reply.clone() };
+        assert!(matches!(
+            me.validate(&misaddressed),
+            Err(HandshakeError::WrongNode { expected: NodeId(3), .. })
+        ));
+        let removed = Handshake { removed: true, ..reply };
         assert!(matches!(me.validate(&removed), Err(HandshakeError::Removed)));
     }
 
     #[test]
-    fn clusters_of_one_name_are_told_apart_by_their_ids_once_they_have_one() {
-        let with = |from, to, id: &str| Handshake { cluster_id: key_of(id), ..handshake(from, to) };
+    fn cluster_ids_must_match_once_both_nodes_know_theirs() {
+        let with = |from, to, id: &str| Handshake { cluster_id: hash_identifier(id), ..handshake(from, to) };
         assert!(with(1, 2, "a").validate(&with(2, 1, "a")).is_ok());
         assert!(with(1, 2, "a").validate(&handshake(2, 1)).is_ok(), "it has not heard the id yet");
         assert!(handshake(1, 2).validate(&with(2, 1, "a")).is_ok());
@@ -364,15 +370,15 @@ mod tests {
     }
 
     #[test]
-    fn other_protocols_and_versions_are_refused() {
-        assert!(matches!(received(b"GET / HTTP/1.1\r\n\r\n"), Err(HandshakeError::NotAPeer)));
-        assert!(matches!(received(&[0, 0, 0, 40]), Err(HandshakeError::Socket(_))));
+    fn other_protocols_and_versions_are_rejected() {
+        assert!(matches!(decode(b"GET / HTTP/1.1\r\n\r\n"), Err(HandshakeError::NotAPeer)));
+        assert!(matches!(decode(&[0, 0, 0, 40]), Err(HandshakeError::Socket(_))));
         let mut newer = encode(&handshake(1, 2));
         newer[9] = 9;
-        assert!(matches!(received(&newer), Err(HandshakeError::Version { theirs: 9 })));
+        assert!(matches!(decode(&newer), Err(HandshakeError::Version { theirs: 9 })));
         let mut longer = encode(&handshake(1, 2));
         let at = 70 - "host:5001".len() - 1;
         longer[at] = 200;
-        assert!(matches!(received(&longer), Err(HandshakeError::NotAPeer)));
+        assert!(matches!(decode(&longer), Err(HandshakeError::NotAPeer)));
     }
 }

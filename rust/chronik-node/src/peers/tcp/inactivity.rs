@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use crate::limits;
 
-/// Ends when `signs` has shown the same for `limit`.
+/// Ends when `activity_count` has shown the same for `limit`.
 ///
 /// Time passes in steps, so that a pause of this process is one of them, however long it was: what others said
 /// meanwhile is looked at before they are judged.
-pub(super) async fn wait_for_inactivity(limit: Duration, signs: impl Fn() -> u64) {
-    let mut last = signs();
-    let mut quiet_steps = 0;
-    while quiet_steps < limits::PEER_INACTIVITY_CHECKS {
+pub(super) async fn wait_for_inactivity(limit: Duration, activity_count: impl Fn() -> u64) {
+    let mut last = activity_count();
+    let mut inactive_steps = 0;
+    while inactive_steps < limits::PEER_INACTIVITY_CHECKS {
         tokio::time::sleep(limit / limits::PEER_INACTIVITY_CHECKS).await;
-        let now = signs();
-        quiet_steps = if now == last { quiet_steps + 1 } else { 0 };
+        let now = activity_count();
+        inactive_steps = if now == last { inactive_steps + 1 } else { 0 };
         last = now;
     }
 }
@@ -34,35 +34,35 @@ mod tests {
     }
 
     #[test]
-    fn silence_lasts_from_the_last_sign() {
+    fn timeout_is_measured_from_the_last_activity() {
         run(async {
-            let (begun, signs) = (Instant::now(), Cell::new(0));
-            let speak = async {
+            let (started_at, activity_count) = (Instant::now(), Cell::new(0));
+            let stay_active = async {
                 for _ in 0..10 {
                     tokio::time::sleep(LIMIT / 2).await;
-                    signs.set(signs.get() + 1);
+                    activity_count.set(activity_count.get() + 1);
                 }
                 std::future::pending::<()>().await;
             };
             tokio::select! {
-                () = speak => {}
-                () = wait_for_inactivity(LIMIT, || signs.get()) => {}
+                () = stay_active => {}
+                () = wait_for_inactivity(LIMIT, || activity_count.get()) => {}
             }
-            let after = begun.elapsed() - 5 * LIMIT;
+            let after = started_at.elapsed() - 5 * LIMIT;
             assert!(after >= LIMIT && after <= 2 * LIMIT, "{after:?}");
         });
     }
 
     #[test]
-    fn a_pause_of_this_process_judges_nobody() {
+    fn local_process_pause_does_not_trigger_the_timeout() {
         run(async {
-            let signs = Cell::new(0);
-            let mut inactivity = std::pin::pin!(wait_for_inactivity(LIMIT, || signs.get()));
+            let activity_count = Cell::new(0);
+            let mut inactivity = std::pin::pin!(wait_for_inactivity(LIMIT, || activity_count.get()));
             assert!(tokio::time::timeout(Duration::ZERO, &mut inactivity).await.is_err());
             tokio::time::advance(100 * LIMIT).await;
             // The timer has long run out, and what came meanwhile is heard after it.
             assert!(tokio::time::timeout(Duration::ZERO, &mut inactivity).await.is_err());
-            signs.set(1);
+            activity_count.set(1);
             assert!(tokio::time::timeout(LIMIT, &mut inactivity).await.is_err());
         });
     }

@@ -17,13 +17,18 @@ use super::secret::DialerAuthentication;
 use super::stream::PeerStream;
 use super::{ANY_NODE, Handshake, HandshakeError, Peers, dial};
 use crate::limits;
-use crate::network::connection::input::Input;
-use crate::network::ports::OpenPort;
+use crate::network::connection::input::FrameReader;
+use crate::network::ports::ListeningPort;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
 
 /// Accepts peers for as long as the node runs.
-pub(crate) async fn accept(peers: Rc<Peers>, listener: OpenPort, scope: Rc<TaskScope>, shard: Weak<Shard>) {
+pub(crate) async fn accept(
+    peers: Rc<Peers>,
+    listener: ListeningPort,
+    scope: Rc<TaskScope>,
+    shard: Weak<Shard>,
+) {
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
@@ -31,11 +36,11 @@ pub(crate) async fn accept(peers: Rc<Peers>, listener: OpenPort, scope: Rc<TaskS
                     tracing::warn!(%address, "peer connection rejected: too many open connections");
                     continue;
                 }
-                let open = Open::new(&peers);
-                let (peers, shard, served) = (Rc::clone(&peers), Weak::clone(&shard), Rc::clone(&scope));
+                let open = InboundConnectionGuard::new(&peers);
+                let (peers, shard, task_scope) = (Rc::clone(&peers), Weak::clone(&shard), Rc::clone(&scope));
                 scope.spawn(async move {
                     let _open = open;
-                    if let Err(error) = peers.serve_inbound(stream, address, &shard, &served).await {
+                    if let Err(error) = peers.serve_inbound(stream, address, &shard, &task_scope).await {
                         tracing::debug!(%address, %error, "peer connection ended");
                     }
                 });
@@ -49,16 +54,16 @@ pub(crate) async fn accept(peers: Rc<Peers>, listener: OpenPort, scope: Rc<TaskS
 }
 
 /// Counts an open connection for as long as it lives.
-struct Open(Rc<Peers>);
+struct InboundConnectionGuard(Rc<Peers>);
 
-impl Open {
-    fn new(peers: &Rc<Peers>) -> Open {
+impl InboundConnectionGuard {
+    fn new(peers: &Rc<Peers>) -> InboundConnectionGuard {
         peers.inbound_open.set(peers.inbound_open.get() + 1);
-        Open(Rc::clone(peers))
+        InboundConnectionGuard(Rc::clone(peers))
     }
 }
 
-impl Drop for Open {
+impl Drop for InboundConnectionGuard {
     fn drop(&mut self) {
         self.0.inbound_open.set(self.0.inbound_open.get() - 1);
     }
@@ -72,10 +77,10 @@ impl Peers {
         shard: &Weak<Shard>,
         scope: &Rc<TaskScope>,
     ) -> Result<(), HandshakeError> {
-        let greeting =
+        let handshake_attempt =
             tokio::time::timeout(limits::PEER_HANDSHAKE_TIMEOUT, self.accept_handshake(socket, shard, scope));
-        let (mut stream, theirs) = match greeting.await {
-            Ok(Ok(greeted)) => greeted,
+        let (mut stream, theirs) = match handshake_attempt.await {
+            Ok(Ok(accepted)) => accepted,
             Ok(Err(HandshakeError::Socket(error))) => return Err(error.into()),
             Ok(Err(error)) => {
                 tracing::warn!(%address, %error, "peer connection rejected");
@@ -87,65 +92,68 @@ impl Peers {
             return self.handle_admin_request(&mut stream, &theirs, shard).await;
         }
         let from = theirs.from;
-        let number = self.next_number();
+        let connection_id = self.allocate_inbound_id();
         let newest = self.known.borrow().get(&from).map(|known| {
             known.incarnation.set(Some(theirs.incarnation));
-            known.newest_inbound.send_replace(number);
-            known.outbound.on_call(theirs.incarnation);
+            known.newest_inbound.send_replace(connection_id);
+            known.outbound.on_inbound_connection(theirs.incarnation);
             (known.newest_inbound.subscribe(), Rc::clone(&known.outbound))
         });
         let Some((mut newest, outbound)) = newest else { return Ok(()) };
-        let ended = self.receive_messages(&mut stream, &outbound, shard, async {
+        let result = self.receive_messages(&mut stream, &outbound, shard, async {
             tokio::select! {
                 // Also ends when the peer is parted from.
-                _ = newest.wait_for(|newest| *newest != number) => {}
-                () = self.outgrows(&theirs) => {}
-                () = wait_for_inactivity(self.plan.inactivity_timeout, || outbound.receive_count()) => {
+                _ = newest.wait_for(|newest| *newest != connection_id) => {}
+                () = self.wait_until_peer_outdated(&theirs) => {}
+                () = wait_for_inactivity(self.config.inactivity_timeout, || outbound.receive_count()) => {
                     tracing::debug!(peer = from.0, "the peer says nothing; ending its connection");
                 }
             }
         });
-        let ended = ended.await;
-        let still_newest =
-            self.known.borrow().get(&from).is_some_and(|known| *known.newest_inbound.borrow() == number);
+        let result = result.await;
+        let still_newest = self
+            .known
+            .borrow()
+            .get(&from)
+            .is_some_and(|known| *known.newest_inbound.borrow() == connection_id);
         if still_newest && self.joining.borrow().contains(&from) {
-            self.part(from);
+            self.forget_peer(from);
         }
-        ended
+        result
     }
 
-    /// Hands on what the peer says until the connection ends, or `over` does.
+    /// Hands on what the peer says until the connection ends, or `stop` does.
     async fn receive_messages(
         &self,
         stream: &mut PeerStream,
         peer: &Outbound,
         shard: &Weak<Shard>,
-        over: impl Future<Output = ()>,
+        stop: impl Future<Output = ()>,
     ) -> Result<(), HandshakeError> {
-        let mut over = pin!(over);
-        let mut input = Input::for_peer(FrameLimits { max_frame_bytes: limits::PEER_FRAME_BYTES_MAX });
-        let mut bytes_in_a_row = 0;
+        let mut stop = pin!(stop);
+        let mut input = FrameReader::for_peer(FrameLimits { max_frame_bytes: limits::PEER_FRAME_BYTES_MAX });
+        let mut bytes_since_yield = 0;
         loop {
-            if bytes_in_a_row >= limits::PEER_READ_BYTES {
-                bytes_in_a_row = 0;
+            if bytes_since_yield >= limits::PEER_READ_BYTES {
+                bytes_since_yield = 0;
                 tokio::task::yield_now().await;
             }
             let count = tokio::select! {
                 biased;
-                () = &mut over => return Ok(()),
+                () = &mut stop => return Ok(()),
                 count = poll_fn(|context| input.poll_read(context, stream)) => count?,
             };
             if count == 0 {
                 return Ok(());
             }
-            bytes_in_a_row += count;
+            bytes_since_yield += count;
             peer.on_bytes_received();
             self.counters.peer_bytes_in.add(count as u64);
             let Some(shard) = shard.upgrade() else { return Ok(()) };
-            if let Some(hosted) = shard.hosted(self.plan.node) {
+            if let Some(hosted) = shard.hosted(self.config.node) {
                 hosted.broker.on_peer_contact(peer.peer);
             }
-            if !self.take_frames(&mut input, peer.peer, &shard) {
+            if !self.deliver_frames(&mut input, peer.peer, &shard) {
                 return Ok(());
             }
         }
@@ -159,18 +167,18 @@ impl Peers {
         scope: &Rc<TaskScope>,
     ) -> Result<(PeerStream, Handshake), HandshakeError> {
         socket.set_nodelay(true)?;
-        dial::limit_retries(&socket, self.plan.inactivity_timeout);
-        let mut stream = match &self.plan.security.tls {
+        dial::set_dead_peer_timeout(&socket, self.config.inactivity_timeout);
+        let mut stream = match &self.config.security.tls {
             Some(tls) => tls.accept(socket).await?,
             None => PeerStream::Plain(socket),
         };
-        let authentication = match &self.plan.security.secret {
-            Some(secret) => secret.check(&mut stream).await?,
-            None => DialerAuthentication::Proved,
+        let authentication = match &self.config.security.secret {
+            Some(secret) => secret.authenticate_as_listener(&mut stream).await?,
+            None => DialerAuthentication::Authenticated,
         };
         let theirs = match authentication {
-            DialerAuthentication::Proved => Handshake::receive(&mut stream).await?,
-            DialerAuthentication::Plain(length) => Handshake::receive_rest(length, &mut stream).await?,
+            DialerAuthentication::Authenticated => Handshake::receive(&mut stream).await?,
+            DialerAuthentication::Skipped(length) => Handshake::receive_body(length, &mut stream).await?,
         };
         let removed = self.removed.borrow().get(&theirs.from) == Some(&theirs.incarnation);
         let own = Handshake { removed, ..self.handshake_for(theirs.from) };
@@ -181,18 +189,18 @@ impl Peers {
             return Err(HandshakeError::PeerRemoved { from: theirs.from });
         }
         if theirs.to != ANY_NODE {
-            self.admit(&theirs, shard, scope)?;
+            self.admit_peer(&theirs, shard, scope)?;
         }
         Ok((stream, theirs))
     }
 
     /// Hands every whole frame to its replica. False ends the connection.
-    fn take_frames(&self, input: &mut Input, from: NodeId, shard: &Shard) -> bool {
+    fn deliver_frames(&self, input: &mut FrameReader, from: NodeId, shard: &Shard) -> bool {
         loop {
             match input.next_frame() {
                 Ok(None) => return true,
                 Ok(Some(frame)) => match PeerMessage::decode(frame) {
-                    Ok(message) => shard.deliver(from, self.plan.node, message),
+                    Ok(message) => shard.deliver(from, self.config.node, message),
                     Err(error) => {
                         tracing::warn!(peer = from.0, %error, "closing peer connection: cannot decode a message");
                         return false;
@@ -217,42 +225,44 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::super::admin::{AdminRequest, AdminResponse};
-    use super::super::testing::{Listening, ME, NOWHERE, PEER, is_closed, peer_handshake, run, settled};
+    use super::super::testing::{
+        CLOSED_PORT, LOCAL_NODE, PEER, TestNode, is_closed, peer_handshake, run, wait_until,
+    };
 
     #[test]
-    fn a_connection_that_was_left_without_a_word_ends_with_the_next_one() {
+    fn new_inbound_connection_closes_the_previous_one() {
         run(async {
             // Nobody listens there: the peer only calls.
-            let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
-            let (_, mut left) = node.meet(peer_handshake(5)).await;
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
+            let (_, mut previous) = node.connect_as_peer(peer_handshake(5)).await;
             for incarnation in 6..10 {
-                let (_, next) = node.meet(peer_handshake(incarnation)).await;
-                assert!(is_closed(&mut left).await, "the older connection ends");
-                left = next;
+                let (_, next) = node.connect_as_peer(peer_handshake(incarnation)).await;
+                assert!(is_closed(&mut previous).await, "the older connection ends");
+                previous = next;
             }
             assert_eq!(node.peers.inbound_open.get(), 1);
-            node.peers.hang_up(PEER);
-            assert!(is_closed(&mut left).await, "a dead peer is not heard");
+            node.peers.close_inbound(PEER);
+            assert!(is_closed(&mut previous).await, "a dead peer is not heard");
             node.scope.end().await;
         });
     }
 
     #[test]
-    fn release_0_1_is_disconnected_and_stays_out_once_the_node_requires_level_2() {
+    fn release_0_1_is_disconnected_and_rejected_once_level_2_is_required() {
         run(async {
-            let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             let old = Handshake { support: LevelSupport::RELEASE_0_1, ..peer_handshake(5) };
-            let (_, mut stream) = node.meet(old.clone()).await;
-            settled(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
+            let (_, mut stream) = node.connect_as_peer(old.clone()).await;
+            wait_until(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
             node.levels.send_replace(StoredLevels { required: Level::V2, active: Level::V1 });
             assert!(is_closed(&mut stream).await);
-            let (_, mut stream) = node.meet(old.clone()).await;
+            let (_, mut stream) = node.connect_as_peer(old.clone()).await;
             assert!(is_closed(&mut stream).await);
-            let (_, mut stream) = node.meet(Handshake { to: ANY_NODE, ..old }).await;
+            let (_, mut stream) = node.connect_as_peer(Handshake { to: ANY_NODE, ..old }).await;
             AdminRequest::Join.send(&mut stream).await.unwrap();
             let response = AdminResponse::receive(&mut stream).await.unwrap();
             assert!(
-                matches!(&response, AdminResponse::No(reason) if reason.contains("requires level 2")),
+                matches!(&response, AdminResponse::Rejected(reason) if reason.contains("requires level 2")),
                 "{response:?}"
             );
             node.scope.end().await;
@@ -260,25 +270,27 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_nobody_knows_is_called_while_it_calls() {
+    fn joining_node_is_dialed_only_while_it_stays_connected() {
         run(async {
-            let node = Listening::start(BTreeMap::new()).await;
-            let (_, mut nowhere) = node.meet(Handshake { address: String::new(), ..peer_handshake(5) }).await;
-            assert!(is_closed(&mut nowhere).await, "nobody could answer it");
-            let there = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let address = there.local_addr().unwrap().to_string();
-            let (_, stream) = node.meet(Handshake { address: address.clone(), ..peer_handshake(5) }).await;
-            let (mut called, _) = there.accept().await.unwrap();
-            assert_eq!(Handshake::receive(&mut called).await.unwrap().to, PEER);
+            let node = TestNode::start(BTreeMap::new()).await;
+            let (_, mut without_address) =
+                node.connect_as_peer(Handshake { address: String::new(), ..peer_handshake(5) }).await;
+            assert!(is_closed(&mut without_address).await, "nobody could answer it");
+            let peer_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let address = peer_listener.local_addr().unwrap().to_string();
+            let (_, stream) =
+                node.connect_as_peer(Handshake { address: address.clone(), ..peer_handshake(5) }).await;
+            let (mut dialed, _) = peer_listener.accept().await.unwrap();
+            assert_eq!(Handshake::receive(&mut dialed).await.unwrap().to, PEER);
             drop(stream);
-            settled(|| !node.peers.known.borrow().contains_key(&PEER)).await;
+            wait_until(|| !node.peers.known.borrow().contains_key(&PEER)).await;
             assert!(node.peers.joining.borrow().is_empty());
             // A foreign cluster's node and one of this node's own id are not let in.
             for invalid in [
                 Handshake { cluster_key: 8, ..peer_handshake(5) },
-                Handshake { from: ME, ..peer_handshake(5) },
+                Handshake { from: LOCAL_NODE, ..peer_handshake(5) },
             ] {
-                let (_, mut rejected) = node.meet(invalid).await;
+                let (_, mut rejected) = node.connect_as_peer(invalid).await;
                 assert!(is_closed(&mut rejected).await);
             }
             assert!(node.peers.known.borrow().is_empty());
@@ -287,35 +299,36 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_removed_is_told_and_may_come_back_in_another_life() {
+    fn removed_node_is_notified_and_may_return_as_a_new_incarnation() {
         run(async {
-            let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
-            let (theirs, mut stream) = node.meet(peer_handshake(5)).await;
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
+            let (theirs, mut stream) = node.connect_as_peer(peer_handshake(5)).await;
             assert!(!theirs.removed);
-            settled(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
-            node.peers.dismiss(PEER);
+            wait_until(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
+            node.peers.on_peer_removed(PEER);
             assert!(is_closed(&mut stream).await, "it is not heard any more");
             assert!(node.peers.known.borrow().is_empty(), "nor called");
-            let (theirs, mut stream) = node.meet(peer_handshake(5)).await;
+            let (theirs, mut stream) = node.connect_as_peer(peer_handshake(5)).await;
             assert!(theirs.removed && is_closed(&mut stream).await);
-            let (theirs, _stream) = node.meet(peer_handshake(6)).await;
+            let (theirs, _stream) = node.connect_as_peer(peer_handshake(6)).await;
             assert!(!theirs.removed);
-            settled(|| node.peers.known.borrow().contains_key(&PEER)).await;
+            wait_until(|| node.peers.known.borrow().contains_key(&PEER)).await;
             node.scope.end().await;
         });
     }
 
     #[test]
-    fn the_id_of_a_node_that_was_removed_unheard_may_be_taken_by_a_new_one() {
+    fn id_of_removed_node_that_never_connected_can_be_reused() {
         run(async {
-            let node = Listening::start(BTreeMap::from([(PEER, NOWHERE.to_owned())])).await;
-            node.peers.dismiss(PEER);
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
+            node.peers.on_peer_removed(PEER);
             // Who asks to join has no incarnation yet.
-            let (theirs, _stream) = node.meet(Handshake { to: ANY_NODE, ..peer_handshake(0) }).await;
+            let (theirs, _stream) =
+                node.connect_as_peer(Handshake { to: ANY_NODE, ..peer_handshake(0) }).await;
             assert!(!theirs.removed);
-            let (theirs, _stream) = node.meet(peer_handshake(6)).await;
+            let (theirs, _stream) = node.connect_as_peer(peer_handshake(6)).await;
             assert!(!theirs.removed);
-            settled(|| node.peers.known.borrow().contains_key(&PEER)).await;
+            wait_until(|| node.peers.known.borrow().contains_key(&PEER)).await;
             node.scope.end().await;
         });
     }

@@ -11,7 +11,7 @@ use chronik_broker::{ControllerError, RemovalError};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
-use super::addresses::Source;
+use super::addresses::AddressSource;
 use super::admin::{AdminRequest, AdminResponse};
 use super::stream::PeerStream;
 use super::{ANY_NODE, Handshake, HandshakeError, Peers};
@@ -21,17 +21,17 @@ use crate::shard::task_scope::TaskScope;
 
 impl Peers {
     /// Lets a caller in whose hello fits.
-    pub(super) fn admit(
+    pub(super) fn admit_peer(
         self: &Rc<Self>,
         theirs: &Handshake,
         shard: &Weak<Shard>,
         scope: &Rc<TaskScope>,
     ) -> Result<(), HandshakeError> {
         let from = theirs.from;
-        self.check_id(theirs, shard)?;
+        self.check_id_not_in_use(theirs, shard)?;
         if !self.known.borrow().contains_key(&from) {
             if theirs.address.is_empty() {
-                return Err(HandshakeError::Unknown { from });
+                return Err(HandshakeError::UnknownNode { from });
             }
             let mut joining = self.joining.borrow_mut();
             if joining.len() >= limits::PEERS_JOINING_MAX {
@@ -44,23 +44,23 @@ impl Peers {
                 "connection from a node that is not yet a member"
             );
         }
-        self.meet(from, Source::Itself, &theirs.address, scope);
+        self.add_peer(from, AddressSource::PeerItself, &theirs.address, scope);
         Ok(())
     }
 
     /// Refuses an id that a living process has, at another address.
-    fn check_id(&self, theirs: &Handshake, shard: &Weak<Shard>) -> Result<(), HandshakeError> {
+    fn check_id_not_in_use(&self, theirs: &Handshake, shard: &Weak<Shard>) -> Result<(), HandshakeError> {
         let from = theirs.from;
         let in_use = |address: String| Err(HandshakeError::IdInUse { from, address });
-        if from == self.plan.node {
-            return in_use(self.plan.own_address.clone());
+        if from == self.config.node {
+            return in_use(self.config.own_address.clone());
         }
         // Two processes cannot listen at one address. A peer that is called through a configured address may know another
         // one for itself; only who asks to join is doubted then.
         let known = self.known.borrow().get(&from).map(|known| Rc::clone(&known.outbound));
-        let configured = theirs.to != ANY_NODE && self.plan.addresses.contains_key(&from);
-        let elsewhere = known.filter(|known| !known.may_be_at(&theirs.address) && !configured);
-        let hosted = shard.upgrade().and_then(|shard| shard.hosted(self.plan.node));
+        let configured = theirs.to != ANY_NODE && self.config.addresses.contains_key(&from);
+        let elsewhere = known.filter(|known| !known.has_address(&theirs.address) && !configured);
+        let hosted = shard.upgrade().and_then(|shard| shard.hosted(self.config.node));
         let alive = hosted.is_some_and(|hosted| hosted.state.view(|view| view.is_alive(from)));
         match elsewhere.filter(|_| alive) {
             Some(known) => in_use(known.address()),
@@ -79,52 +79,55 @@ impl Peers {
             tokio::time::timeout(limits::PEER_HANDSHAKE_TIMEOUT, AdminRequest::receive(stream)).await;
         let Ok(request) = received else { return Ok(()) };
         let request = request?;
-        if let Err(error) = self.handshake_for(requester.from).check_support(requester) {
+        if let Err(error) = self.handshake_for(requester.from).check_level_support(requester) {
             let reason = match requester.from {
                 ANY_NODE => format!("the cluster does not accept admin commands from {}", requester.support),
                 _ => error.to_string(),
             };
             tracing::warn!(error = reason, "peer connection rejected");
-            return Ok(AdminResponse::No(reason).send(stream).await?);
+            return Ok(AdminResponse::Rejected(reason).send(stream).await?);
         }
         let response = match request {
             AdminRequest::RaiseLevel(level) => self.raise_level(level, shard).await,
-            AdminRequest::Join => match self.check_id(requester, shard) {
-                Ok(()) => self.accept_join(),
-                Err(error) => AdminResponse::No(error.to_string()),
+            AdminRequest::Join => match self.check_id_not_in_use(requester, shard) {
+                Ok(()) => self.handle_join(),
+                Err(error) => AdminResponse::Rejected(error.to_string()),
             },
             request => self
                 .handle_removal(request, shard)
                 .await
-                .unwrap_or_else(|| AdminResponse::No("this node is stopping".to_owned())),
+                .unwrap_or_else(|| AdminResponse::Rejected("this node is stopping".to_owned())),
         };
         Ok(response.send(stream).await?)
     }
 
     async fn raise_level(&self, level: Level, shard: &Weak<Shard>) -> AdminResponse {
         let running = shard.upgrade().and_then(|shard| {
-            Some((Rc::clone(&shard.hosted(self.plan.node)?.broker), shard.clock().now_ms()))
+            Some((Rc::clone(&shard.hosted(self.config.node)?.broker), shard.clock().now_ms()))
         });
         let Some((broker, now_ms)) = running else {
-            return AdminResponse::No("this node is stopping".to_owned());
+            return AdminResponse::Rejected("this node is stopping".to_owned());
         };
         match broker.raise_level(level, false, now_ms + limits::RAISE_LEVEL_TIMEOUT.as_millis() as u64).await
         {
             Ok(()) => AdminResponse::LevelRaised,
-            Err(error) => AdminResponse::No(error.to_string()),
+            Err(error) => AdminResponse::Rejected(error.to_string()),
         }
     }
 
-    fn accept_join(&self) -> AdminResponse {
+    fn handle_join(&self) -> AdminResponse {
         let initial_members = self.initial_members.borrow().clone();
         if initial_members.is_empty() {
-            return AdminResponse::No(format!("node {} has not joined a cluster yet", self.plan.node));
+            return AdminResponse::Rejected(format!(
+                "node {} has not joined a cluster yet",
+                self.config.node
+            ));
         }
         let known = self.known.borrow();
         let joining = self.joining.borrow();
-        let settled = known.iter().filter(|(node, _)| !joining.contains(node));
+        let members = known.iter().filter(|(node, _)| !joining.contains(node));
         let nodes: BTreeMap<NodeId, String> =
-            settled.map(|(node, known)| (*node, known.outbound.address())).collect();
+            members.map(|(node, known)| (*node, known.outbound.address())).collect();
         AdminResponse::Members { initial_members, nodes }
     }
 
@@ -132,25 +135,26 @@ impl Peers {
     async fn handle_removal(&self, request: AdminRequest, shard: &Weak<Shard>) -> Option<AdminResponse> {
         let (broker, now_ms) = {
             let shard = shard.upgrade()?;
-            (Rc::clone(&shard.hosted(self.plan.node)?.broker), shard.clock().now_ms())
+            (Rc::clone(&shard.hosted(self.config.node)?.broker), shard.clock().now_ms())
         };
-        let after = |limit: Duration| now_ms + limit.as_millis() as u64;
+        let deadline_after = |limit: Duration| now_ms + limit.as_millis() as u64;
         let outcome = match request {
             AdminRequest::Join | AdminRequest::RaiseLevel(_) => return None,
             AdminRequest::Remove(node) => {
-                match broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await {
+                match broker.start_removal(node, deadline_after(limits::ADMIN_TIMEOUT)).await {
                     Ok(_) => broker
-                        .finish_removal(node, after(limits::DRAIN_TIMEOUT))
+                        .finish_removal(node, deadline_after(limits::DRAIN_TIMEOUT))
                         .await
                         .map(|()| AdminResponse::Removed),
                     Err(error) => Err(error),
                 }
             }
-            AdminRequest::StartRemoval(node) => {
-                broker.start_removal(node, after(limits::ADMIN_TIMEOUT)).await.map(AdminResponse::Accepted)
-            }
+            AdminRequest::StartRemoval(node) => broker
+                .start_removal(node, deadline_after(limits::ADMIN_TIMEOUT))
+                .await
+                .map(AdminResponse::Accepted),
             AdminRequest::FinishRemoval(node) => {
-                match broker.finish_removal(node, after(limits::REMOVAL_PROGRESS_INTERVAL)).await {
+                match broker.finish_removal(node, deadline_after(limits::REMOVAL_PROGRESS_INTERVAL)).await {
                     Ok(()) => Ok(AdminResponse::Removed),
                     Err(RemovalError::Unfinished(progress)) => {
                         Ok(AdminResponse::Pending(progress.to_string()))
@@ -164,10 +168,10 @@ impl Peers {
                 }
             }
             AdminRequest::CancelRemoval(node) => broker
-                .cancel_removal(node, after(limits::ADMIN_TIMEOUT))
+                .cancel_removal(node, deadline_after(limits::ADMIN_TIMEOUT))
                 .await
                 .map(|()| AdminResponse::Accepted(Vec::new())),
         };
-        Some(outcome.unwrap_or_else(|error| AdminResponse::No(error.to_string())))
+        Some(outcome.unwrap_or_else(|error| AdminResponse::Rejected(error.to_string())))
     }
 }

@@ -24,7 +24,7 @@ mod stream;
 #[cfg(test)]
 mod testing;
 
-pub(crate) use handshake::{ANY_NODE, Handshake, HandshakeError, key_of};
+pub(crate) use handshake::{ANY_NODE, Handshake, HandshakeError, hash_identifier};
 pub(crate) use security::PeerSecurity;
 
 use std::cell::{Cell, RefCell};
@@ -39,18 +39,18 @@ use chronik_wire::level::LevelSupport;
 use chronik_wire::types::NodeId;
 use tokio::sync::watch;
 
-use self::addresses::Source;
+use self::addresses::AddressSource;
 use self::outbound::Outbound;
-use super::Departure;
+use super::SendMode;
 use crate::limits;
-use crate::network::ports::OpenPort;
+use crate::network::ports::ListeningPort;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
 use crate::telemetry::stats::IoCounters;
 
 /// Where the peers of a node are, and who the node is to them.
 #[derive(Clone)]
-pub(crate) struct PeerPlan {
+pub(crate) struct PeersConfig {
     /// Names the cluster.
     pub(crate) cluster_key: u128,
     /// This node.
@@ -64,7 +64,7 @@ pub(crate) struct PeerPlan {
     /// `host:port` of the peer listeners of nodes that this one has heard of.
     pub(crate) contacts: BTreeMap<NodeId, String>,
     /// `host:port` of peer listeners of a running cluster that this node joins, whoever lives there.
-    pub(crate) joins: Vec<String>,
+    pub(crate) join_addresses: Vec<String>,
     /// How nodes prove that they belong to this cluster.
     pub(crate) security: PeerSecurity,
     /// How long a connected peer may say nothing, or take nothing, before it is called anew.
@@ -74,7 +74,7 @@ pub(crate) struct PeerPlan {
 }
 
 /// A node that this one has to do with.
-struct Known {
+struct KnownPeer {
     outbound: Rc<Outbound>,
     /// Number of its newest inbound connection: an older one ends, so that order is kept over a reconnect, and a peer
     /// that vanished without a word leaves nothing behind.
@@ -85,9 +85,9 @@ struct Known {
 
 /// A node's peer connections.
 pub(crate) struct Peers {
-    plan: PeerPlan,
+    config: PeersConfig,
     counters: Arc<IoCounters>,
-    known: RefCell<BTreeMap<NodeId, Known>>,
+    known: RefCell<BTreeMap<NodeId, KnownPeer>>,
     /// Nodes that have called and are not registered yet.
     joining: RefCell<BTreeSet<NodeId>>,
     /// Nodes that were removed, with the incarnation that had called. One that never has may be dead, and
@@ -99,14 +99,14 @@ pub(crate) struct Peers {
     /// The cluster level as this node's disk stores it.
     levels: watch::Receiver<StoredLevels>,
     inbound_open: Cell<usize>,
-    next_inbound: Cell<u64>,
+    next_inbound_id: Cell<u64>,
 }
 
 impl Peers {
     /// Opens the node's connections: calls every peer, and answers at all `listeners`.
     pub(crate) fn start(
-        plan: PeerPlan,
-        listeners: Vec<OpenPort>,
+        config: PeersConfig,
+        listeners: Vec<ListeningPort>,
         levels: watch::Receiver<StoredLevels>,
         scope: &Rc<TaskScope>,
         counters: Arc<IoCounters>,
@@ -119,16 +119,16 @@ impl Peers {
             cluster_id: Cell::new(0),
             initial_members: RefCell::default(),
             inbound_open: Cell::new(0),
-            next_inbound: Cell::new(1),
+            next_inbound_id: Cell::new(1),
             levels,
-            plan,
+            config,
             counters,
         });
-        for (peer, address) in &peers.plan.contacts {
-            peers.meet(*peer, Source::Others, address, scope);
+        for (peer, address) in &peers.config.contacts {
+            peers.add_peer(*peer, AddressSource::OtherNodes, address, scope);
         }
-        for peer in peers.plan.addresses.keys() {
-            peers.meet(*peer, Source::Others, "", scope);
+        for peer in peers.config.addresses.keys() {
+            peers.add_peer(*peer, AddressSource::OtherNodes, "", scope);
         }
         for listener in listeners {
             scope.spawn(inbound::accept(Rc::clone(&peers), listener, Rc::clone(scope), Weak::clone(&shard)));
@@ -138,25 +138,25 @@ impl Peers {
 
     /// From now on this peer is called, there too, and answered when it calls. No address if only the configuration has
     /// one.
-    fn meet(self: &Rc<Self>, peer: NodeId, source: Source, address: &str, scope: &Rc<TaskScope>) {
+    fn add_peer(self: &Rc<Self>, peer: NodeId, source: AddressSource, address: &str, scope: &Rc<TaskScope>) {
         // A peer that has this node's own address means it on another machine.
-        let address = if address == self.plan.own_address { "" } else { address };
+        let address = if address == self.config.own_address { "" } else { address };
         let mut all = self.known.borrow_mut();
         if let Some(known) = all.get(&peer) {
             known.outbound.record_address(source, address);
             return;
         }
-        let outbound = Outbound::new(peer, self.plan.addresses.get(&peer).cloned());
+        let outbound = Outbound::new(peer, self.config.addresses.get(&peer).cloned());
         outbound.record_address(source, address);
         scope.spawn(dialer::run(Rc::clone(&outbound), Rc::clone(self)));
         all.insert(
             peer,
-            Known { outbound, newest_inbound: watch::Sender::new(0), incarnation: Cell::default() },
+            KnownPeer { outbound, newest_inbound: watch::Sender::new(0), incarnation: Cell::default() },
         );
     }
 
     /// This peer is neither called nor heard any more.
-    fn part(&self, peer: NodeId) -> Option<Known> {
+    fn forget_peer(&self, peer: NodeId) -> Option<KnownPeer> {
         self.joining.borrow_mut().remove(&peer);
         let known = self.known.borrow_mut().remove(&peer)?;
         known.outbound.end();
@@ -164,8 +164,8 @@ impl Peers {
     }
 
     /// The peer has left the cluster: parts from it, and says so should this incarnation call again.
-    fn dismiss(&self, peer: NodeId) {
-        let Some(known) = self.part(peer) else { return };
+    fn on_peer_removed(&self, peer: NodeId) {
+        let Some(known) = self.forget_peer(peer) else { return };
         tracing::info!(peer = peer.0, "peer is no longer a member of the cluster");
         let Some(incarnation) = known.incarnation.get() else { return };
         let mut removed = self.removed.borrow_mut();
@@ -177,20 +177,20 @@ impl Peers {
 
     /// The peer is known to be dead: what its connection still holds is not heard any more. A leader that speaks after
     /// its death would keep the others from electing a new one.
-    pub(crate) fn hang_up(&self, peer: NodeId) {
+    pub(crate) fn close_inbound(&self, peer: NodeId) {
         if let Some(known) = self.known.borrow().get(&peer) {
-            known.newest_inbound.send_replace(self.next_number());
+            known.newest_inbound.send_replace(self.allocate_inbound_id());
         }
     }
 
-    fn next_number(&self) -> u64 {
-        self.next_inbound.replace(self.next_inbound.get() + 1)
+    fn allocate_inbound_id(&self) -> u64 {
+        self.next_inbound_id.replace(self.next_inbound_id.get() + 1)
     }
 
     /// Queues a message for a peer.
-    pub(crate) fn send(&self, to: NodeId, message: PeerMessage, departure: Departure) {
+    pub(crate) fn send(&self, to: NodeId, message: PeerMessage, send_mode: SendMode) {
         let queued =
-            self.known.borrow().get(&to).is_some_and(|known| known.outbound.push(message, departure));
+            self.known.borrow().get(&to).is_some_and(|known| known.outbound.push(message, send_mode));
         if !queued {
             self.counters.peer_messages_dropped.add(1);
         }
@@ -199,12 +199,12 @@ impl Peers {
     /// What this node says of itself to `to`.
     fn handshake_for(&self, to: NodeId) -> Handshake {
         Handshake {
-            cluster_key: self.plan.cluster_key,
+            cluster_key: self.config.cluster_key,
             cluster_id: self.cluster_id.get(),
-            from: self.plan.node,
+            from: self.config.node,
             to,
-            incarnation: self.plan.incarnation,
-            address: self.plan.own_address.clone(),
+            incarnation: self.config.incarnation,
+            address: self.config.own_address.clone(),
             removed: false,
             support: LevelSupport::CURRENT,
             levels: *self.levels.borrow(),
@@ -212,7 +212,7 @@ impl Peers {
     }
 
     /// Completes when this node begins to require a level that a connected peer does not support.
-    async fn outgrows(&self, theirs: &Handshake) {
+    async fn wait_until_peer_outdated(&self, theirs: &Handshake) {
         if self.levels.clone().wait_for(|levels| levels.required > theirs.support.max).await.is_err() {
             // The node is stopping, and its connections end with it.
             std::future::pending::<()>().await;

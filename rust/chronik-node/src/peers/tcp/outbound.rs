@@ -11,23 +11,23 @@ use chronik_wire::types::NodeId;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, Sleep};
 
-use super::addresses::{Addresses, Source};
-use super::queue::Queue;
+use super::addresses::{AddressSource, PeerAddresses};
+use super::queue::SendQueue;
 use crate::limits;
-use crate::network::connection::output::Output;
-use crate::peers::Departure;
+use crate::network::connection::output::FrameWriter;
+use crate::peers::SendMode;
 
 /// The sending side of a pair of nodes.
 pub(crate) struct Outbound {
     pub(super) peer: NodeId,
-    pub(super) addresses: RefCell<Addresses>,
-    queue: RefCell<Queue>,
+    pub(super) addresses: RefCell<PeerAddresses>,
+    queue: RefCell<SendQueue>,
     /// Whoever waits for something to be due.
-    sender: Cell<Option<Waker>>,
+    dialer_waker: Cell<Option<Waker>>,
     /// The sender's pause is under way, at whose end it takes what rests.
-    pausing: Cell<bool>,
+    is_lingering: Cell<bool>,
     /// When the two newest appends with entries were queued, the older one first.
-    appended: Cell<(Instant, Instant)>,
+    last_append_times: Cell<(Instant, Instant)>,
     /// Rings when the peer has shown that it is there, so that the next attempt need not wait.
     pub(super) peer_seen: Notify,
     /// Rises with whatever the peer says on its own connection.
@@ -45,11 +45,11 @@ impl Outbound {
     pub(crate) fn new(peer: NodeId, configured: Option<String>) -> Rc<Outbound> {
         Rc::new(Outbound {
             peer,
-            addresses: RefCell::new(Addresses::new(configured)),
+            addresses: RefCell::new(PeerAddresses::new(configured)),
             queue: RefCell::default(),
-            sender: Cell::new(None),
-            pausing: Cell::new(false),
-            appended: Cell::new((Instant::now(), Instant::now())),
+            dialer_waker: Cell::new(None),
+            is_lingering: Cell::new(false),
+            last_append_times: Cell::new((Instant::now(), Instant::now())),
             peer_seen: Notify::new(),
             receive_count: Cell::new(0),
             inactivity_logged_at_count: Cell::new(None),
@@ -59,42 +59,43 @@ impl Outbound {
     }
 
     /// Queues a message; false, and it is lost, when the queue is full.
-    pub(crate) fn push(&self, message: PeerMessage, departure: Departure) -> bool {
+    pub(crate) fn push(&self, message: PeerMessage, send_mode: SendMode) -> bool {
         if message.is_append() && !message.is_empty_append() {
-            self.appended.set((self.appended.get().1, Instant::now()));
+            self.last_append_times.set((self.last_append_times.get().1, Instant::now()));
         }
         let mut queue = self.queue.borrow_mut();
-        let queued = queue.push(message, departure);
-        if !(self.pausing.get() && queue.may_rest())
-            && let Some(sender) = self.sender.take()
+        let queued = queue.push(message, send_mode);
+        if !(self.is_lingering.get() && queue.can_linger())
+            && let Some(dialer_waker) = self.dialer_waker.take()
         {
-            sender.wake();
+            dialer_waker.wake();
         }
         queued
     }
 
     /// Ready when something is to be sent. What may wait does so for a pause, where one append follows another so fast
     /// that there will be more.
-    pub(super) fn poll_due(&self, context: &mut Context<'_>, mut pause: Pin<&mut Sleep>) -> Poll<()> {
-        let has_paused = self.pausing.get() && pause.as_mut().poll(context).is_ready();
-        if has_paused {
-            self.pausing.set(false);
+    pub(super) fn poll_due(&self, context: &mut Context<'_>, mut linger_timer: Pin<&mut Sleep>) -> Poll<()> {
+        let has_lingered = self.is_lingering.get() && linger_timer.as_mut().poll(context).is_ready();
+        if has_lingered {
+            self.is_lingering.set(false);
         }
         let queue = self.queue.borrow();
-        let more_soon = || self.appended.get().0.elapsed() < 2 * limits::PEER_APPEND_PAUSE;
+        let expects_more_appends =
+            || self.last_append_times.get().0.elapsed() < 2 * limits::PEER_APPEND_LINGER;
         if queue.len() > 0 {
-            if has_paused || !queue.may_rest() || !more_soon() {
+            if has_lingered || !queue.can_linger() || !expects_more_appends() {
                 return Poll::Ready(());
             }
             // One that is under way serves whatever rests when it ends: to set a timer costs more than the pause saves.
-            if !self.pausing.replace(true) {
-                pause.as_mut().reset(Instant::now() + limits::PEER_APPEND_PAUSE);
-                if pause.poll(context).is_ready() {
+            if !self.is_lingering.replace(true) {
+                linger_timer.as_mut().reset(Instant::now() + limits::PEER_APPEND_LINGER);
+                if linger_timer.poll(context).is_ready() {
                     return Poll::Ready(());
                 }
             }
         }
-        self.sender.set(Some(context.waker().clone()));
+        self.dialer_waker.set(Some(context.waker().clone()));
         Poll::Pending
     }
 
@@ -104,12 +105,12 @@ impl Outbound {
     }
 
     /// Whether somebody has said that the peer is called there.
-    pub(super) fn may_be_at(&self, address: &str) -> bool {
+    pub(super) fn has_address(&self, address: &str) -> bool {
         self.addresses.borrow().all().any(|known| known == address)
     }
 
     /// Somebody says where the peer is called; the next attempt heeds it.
-    pub(super) fn record_address(&self, source: Source, address: &str) {
+    pub(super) fn record_address(&self, source: AddressSource, address: &str) {
         self.addresses.borrow_mut().record(source, address);
     }
 
@@ -120,7 +121,7 @@ impl Outbound {
 
     /// The peer has called this node, in this incarnation: it can be called, and who was connected to another one is
     /// not connected to anybody.
-    pub(crate) fn on_call(&self, incarnation: u64) {
+    pub(crate) fn on_inbound_connection(&self, incarnation: u64) {
         self.incarnation.send_if_modified(|known| std::mem::replace(known, incarnation) != incarnation);
         self.peer_seen.notify_one();
     }
@@ -136,7 +137,7 @@ impl Outbound {
     }
 
     /// Moves what is next to the writing half.
-    pub(super) fn fill(&self, output: &mut Output) {
+    pub(super) fn fill(&self, output: &mut FrameWriter) {
         self.queue.borrow_mut().fill(output);
     }
 
@@ -160,10 +161,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_may_wait_does_so_under_load_only_and_leaves_after_the_pause() {
+    fn message_lingers_only_under_load_and_is_sent_when_the_timer_fires() {
         let hour = Duration::from_secs(3_600);
-        for (departure, is_busy) in
-            [(Departure::WithNext, true), (Departure::WithNext, false), (Departure::AtOnce, true)]
+        for (send_mode, is_busy) in
+            [(SendMode::Linger, true), (SendMode::Linger, false), (SendMode::Immediate, true)]
         {
             run(async move {
                 let outbound = Outbound::new(PEER, None);
@@ -171,16 +172,17 @@ mod tests {
                 assert!(
                     outbound.push(
                         PeerMessage::Replica(PartitionKey::META, ReplicaMessage::Raft(append)),
-                        departure
+                        send_mode
                     )
                 );
                 let now = Instant::now();
-                let appended = if is_busy { now + hour } else { now - 2 * limits::PEER_APPEND_PAUSE };
-                outbound.appended.set((appended, appended));
-                let mut pause = pin!(tokio::time::sleep(hour));
-                let first = poll_fn(|context| Poll::Ready(outbound.poll_due(context, pause.as_mut()))).await;
-                assert_eq!(first.is_pending(), departure == Departure::WithNext && is_busy);
-                let due = poll_fn(|context| outbound.poll_due(context, pause.as_mut()));
+                let appended_at = if is_busy { now + hour } else { now - 2 * limits::PEER_APPEND_LINGER };
+                outbound.last_append_times.set((appended_at, appended_at));
+                let mut linger_timer = pin!(tokio::time::sleep(hour));
+                let first =
+                    poll_fn(|context| Poll::Ready(outbound.poll_due(context, linger_timer.as_mut()))).await;
+                assert_eq!(first.is_pending(), send_mode == SendMode::Linger && is_busy);
+                let due = poll_fn(|context| outbound.poll_due(context, linger_timer.as_mut()));
                 tokio::time::timeout(TEST_TIMEOUT, due).await.expect("the pause ends");
             });
         }

@@ -13,31 +13,31 @@ use chronik_broker::PeerMessage;
 use chronik_wire::types::PartitionKey;
 
 use crate::limits;
-use crate::network::connection::output::Output;
-use crate::peers::Departure;
+use crate::network::connection::output::FrameWriter;
+use crate::peers::SendMode;
 
 /// The two lines. Within each of them order is kept.
 #[derive(Default)]
-pub(super) struct Queue {
+pub(super) struct SendQueue {
     urgent: VecDeque<PeerMessage>,
-    others: VecDeque<Waiting>,
+    normal: VecDeque<QueuedMessage>,
     /// How many of the others were ever taken out: where one of them is now follows from where it was.
-    others_taken: u64,
-    other_bytes: usize,
+    normal_dequeued: u64,
+    normal_bytes: usize,
     /// Where the last message of each partition is among the others.
     last_of_partition: BTreeMap<PartitionKey, u64>,
     /// One of the others is to leave at once, or was while some of them waited.
-    is_pressed: bool,
+    has_immediate: bool,
 }
 
-struct Waiting {
+struct QueuedMessage {
     message: PeerMessage,
     bytes: usize,
 }
 
-impl Queue {
+impl SendQueue {
     /// Takes a message in; false, and it is lost, when its line is full.
-    pub(super) fn push(&mut self, mut message: PeerMessage, departure: Departure) -> bool {
+    pub(super) fn push(&mut self, mut message: PeerMessage, send_mode: SendMode) -> bool {
         let partition = partition_of(&message);
         let last = partition.and_then(|key| self.last_of_partition.get(&key).copied());
         if message.is_urgent() && !(message.is_heartbeat() && last.is_some()) {
@@ -48,8 +48,8 @@ impl Queue {
             return !full;
         }
         let bytes = size_bytes(&message);
-        let full = self.others.len() >= limits::PEER_QUEUE_MESSAGES_MAX
-            || (self.other_bytes + bytes > limits::PEER_QUEUE_BYTES_MAX && !self.others.is_empty());
+        let full = self.normal.len() >= limits::PEER_QUEUE_MESSAGES_MAX
+            || (self.normal_bytes + bytes > limits::PEER_QUEUE_BYTES_MAX && !self.normal.is_empty());
         if bytes > limits::PEER_FRAME_BYTES_MAX {
             tracing::error!(
                 ?partition,
@@ -62,59 +62,59 @@ impl Queue {
         if full {
             return false;
         }
-        self.other_bytes += bytes;
-        self.is_pressed |= departure == Departure::AtOnce;
+        self.normal_bytes += bytes;
+        self.has_immediate |= send_mode == SendMode::Immediate;
         if !last.is_some_and(|position| self.merge_into(position, &mut message, bytes)) {
             if let Some(key) = partition {
-                self.last_of_partition.insert(key, self.others_taken + self.others.len() as u64);
+                self.last_of_partition.insert(key, self.normal_dequeued + self.normal.len() as u64);
             }
-            self.others.push_back(Waiting { message, bytes });
+            self.normal.push_back(QueuedMessage { message, bytes });
         }
         true
     }
 
     fn merge_into(&mut self, position: u64, message: &mut PeerMessage, bytes: usize) -> bool {
-        let waiting = &mut self.others[(position - self.others_taken) as usize];
-        let fits = waiting.bytes + bytes <= limits::PEER_WRITE_BYTES || message.is_empty_append();
-        let merged = match (&mut waiting.message, message) {
+        let queued = &mut self.normal[(position - self.normal_dequeued) as usize];
+        let fits = queued.bytes + bytes <= limits::PEER_WRITE_BYTES || message.is_empty_append();
+        let merged = match (&mut queued.message, message) {
             (PeerMessage::Replica(_, first), PeerMessage::Replica(_, next)) => fits && first.merge(next),
             _ => false,
         };
         if merged {
-            waiting.bytes += bytes;
+            queued.bytes += bytes;
         }
         merged
     }
 
     /// How many messages wait.
     pub(super) fn len(&self) -> usize {
-        self.urgent.len() + self.others.len()
+        self.urgent.len() + self.normal.len()
     }
 
     /// Whether all that waits may go with what comes next, and is not enough for a write.
-    pub(super) fn may_rest(&self) -> bool {
-        self.urgent.is_empty() && !self.is_pressed && self.other_bytes < limits::PEER_WRITE_BYTES
+    pub(super) fn can_linger(&self) -> bool {
+        self.urgent.is_empty() && !self.has_immediate && self.normal_bytes < limits::PEER_WRITE_BYTES
     }
 
     /// Moves messages to the writing half until it has enough for a write: what is urgent waits for no more than that
     /// and the message in it that was begun.
-    pub(super) fn fill(&mut self, output: &mut Output) {
+    pub(super) fn fill(&mut self, output: &mut FrameWriter) {
         while output.pending_bytes() < limits::PEER_WRITE_BYTES {
-            let Some(message) = self.urgent.pop_front().or_else(|| self.next_other()) else { return };
+            let Some(message) = self.urgent.pop_front().or_else(|| self.pop_normal()) else { return };
             output.push(message.encode());
         }
     }
 
-    fn next_other(&mut self) -> Option<PeerMessage> {
-        let Waiting { message, bytes } = self.others.pop_front()?;
+    fn pop_normal(&mut self) -> Option<PeerMessage> {
+        let QueuedMessage { message, bytes } = self.normal.pop_front()?;
         if let Some(key) = partition_of(&message)
-            && self.last_of_partition.get(&key) == Some(&self.others_taken)
+            && self.last_of_partition.get(&key) == Some(&self.normal_dequeued)
         {
             self.last_of_partition.remove(&key);
         }
-        self.others_taken += 1;
-        self.other_bytes -= bytes;
-        self.is_pressed &= !self.others.is_empty();
+        self.normal_dequeued += 1;
+        self.normal_bytes -= bytes;
+        self.has_immediate &= !self.normal.is_empty();
         Some(message)
     }
 }
@@ -136,7 +136,7 @@ fn size_bytes(message: &PeerMessage) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Departure::{AtOnce, WithNext};
+    use SendMode::{Immediate, Linger};
     use chronik_broker::NodeMessage;
     use chronik_log::{Index, Term};
     use chronik_replica::ReplicaMessage;
@@ -156,38 +156,40 @@ mod tests {
     }
 
     #[track_caller]
-    fn assert_holds(queue: &mut Queue, expected: &[PeerMessage]) {
+    fn assert_drains_to(queue: &mut SendQueue, expected: &[PeerMessage]) {
         let taken: Vec<_> =
-            std::iter::from_fn(|| queue.next_other()).map(|message| message.encode()).collect();
+            std::iter::from_fn(|| queue.pop_normal()).map(|message| message.encode()).collect();
         assert!(taken == expected.iter().map(PeerMessage::encode).collect::<Vec<_>>());
-        assert!(queue.may_rest() && queue.other_bytes == 0 && queue.last_of_partition.is_empty());
+        assert!(queue.can_linger() && queue.normal_bytes == 0 && queue.last_of_partition.is_empty());
     }
 
     #[test]
-    fn appends_of_a_group_that_wait_together_become_one() {
-        let mut queue = Queue::default();
+    fn consecutive_queued_appends_of_a_group_are_merged() {
+        let mut queue = SendQueue::default();
         for message in [append(0, 4, 0, 9), append(1, 4, 1, 9), append(0, 4, 2, 9), append(0, 6, 1, 9)] {
-            assert!(queue.push(message, WithNext));
+            assert!(queue.push(message, Linger));
         }
-        assert_holds(&mut queue, &[append(0, 4, 3, 9), append(1, 4, 1, 9)]);
+        assert_drains_to(&mut queue, &[append(0, 4, 3, 9), append(1, 4, 1, 9)]);
         // Neither with what was sent, nor across a gap or another message, nor beyond the size of a write.
         let hibernate = PeerMessage::Replica(
             key(0),
             ReplicaMessage::Hibernate { term: Term(1), index: Index(10), checksum: None },
         );
         let large = append(0, 11, 1, limits::PEER_WRITE_BYTES);
-        let apart = [append(0, 7, 1, 9), append(0, 9, 1, 9), hibernate, append(0, 10, 1, 9), large];
-        apart.iter().for_each(|message| assert!(queue.push(message.clone(), AtOnce)));
-        assert_holds(&mut queue, &apart);
+        let unmergeable = [append(0, 7, 1, 9), append(0, 9, 1, 9), hibernate, append(0, 10, 1, 9), large];
+        unmergeable.iter().for_each(|message| assert!(queue.push(message.clone(), Immediate)));
+        assert_drains_to(&mut queue, &unmergeable);
     }
 
     #[test]
-    fn the_queue_rests_until_something_is_to_leave_at_once_or_fills_a_write() {
+    fn queue_lingers_until_a_message_is_immediate_or_fills_a_write() {
         let large = append(1, 0, 1, limits::PEER_WRITE_BYTES);
-        for (message, departure) in [(append(0, 1, 1, 9), AtOnce), (heartbeat(), AtOnce), (large, WithNext)] {
-            let mut queue = Queue::default();
-            assert!(queue.push(append(0, 0, 1, 9), WithNext) && queue.may_rest());
-            assert!(queue.push(message, departure) && !queue.may_rest());
+        for (message, send_mode) in
+            [(append(0, 1, 1, 9), Immediate), (heartbeat(), Immediate), (large, Linger)]
+        {
+            let mut queue = SendQueue::default();
+            assert!(queue.push(append(0, 0, 1, 9), Linger) && queue.can_linger());
+            assert!(queue.push(message, send_mode) && !queue.can_linger());
         }
     }
 
@@ -204,39 +206,39 @@ mod tests {
     }
 
     #[test]
-    fn signs_of_life_go_before_what_is_large() {
-        let mut queue = Queue::default();
-        (0..9).for_each(|_| assert!(queue.push(large(), AtOnce)));
-        let mut output = Output::default();
+    fn heartbeats_overtake_large_messages() {
+        let mut queue = SendQueue::default();
+        (0..9).for_each(|_| assert!(queue.push(large(), Immediate)));
+        let mut output = FrameWriter::default();
         queue.fill(&mut output);
         let (pending, write_bytes) = (output.pending_bytes(), limits::PEER_WRITE_BYTES);
         assert!(pending >= write_bytes && pending < 2 * write_bytes, "{pending} bytes");
-        assert!(queue.push(heartbeat(), AtOnce));
-        queue.fill(&mut Output::default());
-        assert_eq!((queue.urgent.len(), queue.others.len()), (0, 5), "it left with the next write");
+        assert!(queue.push(heartbeat(), Immediate));
+        queue.fill(&mut FrameWriter::default());
+        assert_eq!((queue.urgent.len(), queue.normal.len()), (0, 5), "it left with the next write");
     }
 
     #[test]
-    fn a_full_line_of_records_takes_signs_of_life() {
-        let mut queue = Queue::default();
-        while queue.push(large(), AtOnce) {}
-        assert!(queue.other_bytes <= limits::PEER_QUEUE_BYTES_MAX);
-        assert!(queue.push(heartbeat(), AtOnce));
+    fn heartbeat_is_accepted_when_the_normal_queue_is_full() {
+        let mut queue = SendQueue::default();
+        while queue.push(large(), Immediate) {}
+        assert!(queue.normal_bytes <= limits::PEER_QUEUE_BYTES_MAX);
+        assert!(queue.push(heartbeat(), Immediate));
     }
 
     #[test]
-    fn a_heartbeat_keeps_its_place_behind_its_own_group() {
+    fn heartbeat_does_not_overtake_messages_of_its_own_group() {
         let heartbeat = |partition| {
             let mut message = raft::eraftpb::Message::default();
             message.set_msg_type(raft::eraftpb::MessageType::MsgHeartbeat);
             PeerMessage::Replica(key(partition), ReplicaMessage::Raft(message))
         };
-        let mut queue = Queue::default();
+        let mut queue = SendQueue::default();
         let hibernate = ReplicaMessage::Hibernate { term: Term(1), index: Index(1), checksum: None };
-        assert!(queue.push(PeerMessage::Replica(key(0), hibernate), AtOnce));
-        assert!(queue.push(heartbeat(0), AtOnce) && queue.push(heartbeat(1), AtOnce));
-        assert_eq!((queue.urgent.len(), queue.others.len()), (1, 2));
-        queue.fill(&mut Output::default());
-        assert!(queue.len() == 0 && queue.last_of_partition.is_empty() && queue.other_bytes == 0);
+        assert!(queue.push(PeerMessage::Replica(key(0), hibernate), Immediate));
+        assert!(queue.push(heartbeat(0), Immediate) && queue.push(heartbeat(1), Immediate));
+        assert_eq!((queue.urgent.len(), queue.normal.len()), (1, 2));
+        queue.fill(&mut FrameWriter::default());
+        assert!(queue.len() == 0 && queue.last_of_partition.is_empty() && queue.normal_bytes == 0);
     }
 }

@@ -8,14 +8,14 @@ use chronik_broker::security::SharedSecret;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
 use super::HandshakeError;
-use super::stream::send;
+use super::stream::write_and_flush;
 use crate::system::random::secret_random;
 
 /// What a proof begins with; as the length of a hello it is absurd, so that older nodes hang up.
 const MAGIC: u32 = 0x4348_5253;
 const NONCE_BYTES: usize = 32;
 const DIALER_ROLE: &str = "caller";
-const LISTENER: &str = "listener";
+const LISTENER_ROLE: &str = "listener";
 
 /// The secret, and whether nodes without it are borne.
 #[derive(Debug, Clone)]
@@ -28,31 +28,31 @@ pub(crate) struct PeerSecret {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum DialerAuthentication {
     /// Somebody who knows the secret.
-    Proved,
+    Authenticated,
     /// Somebody who began with a hello, of this length.
-    Plain(u32),
+    Skipped(u32),
 }
 
 impl PeerSecret {
     /// Proves to a listener that this node knows the secret, and has it prove the same.
-    pub(super) async fn prove(
+    pub(super) async fn authenticate_as_dialer(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     ) -> Result<(), HandshakeError> {
         let own = nonce();
-        send(stream, &[&MAGIC.to_be_bytes()[..], &own].concat()).await?;
+        write_and_flush(stream, &[&MAGIC.to_be_bytes()[..], &own].concat()).await?;
         let (mut theirs, mut proof) = ([0; NONCE_BYTES], [0; SharedSecret::PROOF_BYTES]);
         stream.read_exact(&mut theirs).await?;
         stream.read_exact(&mut proof).await?;
         let nonces = [own, theirs].concat();
-        if !self.secret.accepts(LISTENER, &nonces, &proof) {
+        if !self.secret.accepts(LISTENER_ROLE, &nonces, &proof) {
             return Err(HandshakeError::BadSecret);
         }
-        Ok(send(stream, &self.secret.proof(DIALER_ROLE, &nonces)).await?)
+        Ok(write_and_flush(stream, &self.secret.proof(DIALER_ROLE, &nonces)).await?)
     }
 
     /// Has a caller prove that it knows the secret.
-    pub(super) async fn check(
+    pub(super) async fn authenticate_as_listener(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     ) -> Result<DialerAuthentication, HandshakeError> {
@@ -61,17 +61,17 @@ impl PeerSecret {
             return if self.is_required {
                 Err(HandshakeError::BadSecret)
             } else {
-                Ok(DialerAuthentication::Plain(first))
+                Ok(DialerAuthentication::Skipped(first))
             };
         }
         let (mut theirs, own) = ([0; NONCE_BYTES], nonce());
         stream.read_exact(&mut theirs).await?;
         let nonces = [theirs, own].concat();
-        send(stream, &[&own[..], &self.secret.proof(LISTENER, &nonces)].concat()).await?;
+        write_and_flush(stream, &[&own[..], &self.secret.proof(LISTENER_ROLE, &nonces)].concat()).await?;
         let mut proof = [0; SharedSecret::PROOF_BYTES];
         stream.read_exact(&mut proof).await?;
         if self.secret.accepts(DIALER_ROLE, &nonces, &proof) {
-            Ok(DialerAuthentication::Proved)
+            Ok(DialerAuthentication::Authenticated)
         } else {
             Err(HandshakeError::BadSecret)
         }
@@ -90,7 +90,7 @@ mod tests {
 
     use tokio::io::duplex;
 
-    use super::super::testing::{Listening, PEER, peer_handshake, run, settled};
+    use super::super::testing::{PEER, TestNode, peer_handshake, run, wait_until};
     use super::super::{Handshake, PeerSecurity, dial};
     use super::*;
 
@@ -99,53 +99,53 @@ mod tests {
     }
 
     #[test]
-    fn only_who_knows_the_secret_is_heard_and_believed() {
+    fn authentication_succeeds_only_with_the_same_secret() {
         run(async {
-            for (theirs, is_known) in [("tiger", true), ("lion", false)] {
+            for (theirs, is_correct) in [("tiger", true), ("lion", false)] {
                 let (mut near, mut far) = duplex(1_024);
                 let (dialer, listener) = (secret(theirs, true), secret("tiger", true));
                 // Whoever refuses hangs up.
-                let called = async move { dialer.prove(&mut near).await };
-                let listener_result = async move { listener.check(&mut far).await };
-                let (called, listener_result) = tokio::join!(called, listener_result);
+                let dialer_result = async move { dialer.authenticate_as_dialer(&mut near).await };
+                let listener_result = async move { listener.authenticate_as_listener(&mut far).await };
+                let (dialer_result, listener_result) = tokio::join!(dialer_result, listener_result);
                 assert_eq!(
-                    (called.is_ok(), listener_result.is_ok()),
-                    (is_known, is_known),
-                    "{called:?} {listener_result:?}"
+                    (dialer_result.is_ok(), listener_result.is_ok()),
+                    (is_correct, is_correct),
+                    "{dialer_result:?} {listener_result:?}"
                 );
             }
             let (mut near, mut far) = duplex(1_024);
             peer_handshake(5).send(&mut near).await.unwrap();
-            let result = secret("tiger", true).check(&mut far).await;
+            let result = secret("tiger", true).authenticate_as_listener(&mut far).await;
             assert!(matches!(result, Err(HandshakeError::BadSecret)), "{result:?}");
         });
     }
 
     #[test]
-    fn a_cluster_gets_its_secret_node_by_node() {
+    fn secret_can_be_enabled_by_rolling_restart() {
         run(async {
             let own = Handshake { from: PEER, ..peer_handshake(5) };
-            let [first, all] = [false, true]
+            let [optional, required] = [false, true]
                 .map(|is_required| PeerSecurity { secret: Some(secret("tiger", is_required)), tls: None });
             // A listener that has no secret yet is called as before, and nobody else's is believed.
-            let without = Listening::start(BTreeMap::new()).await;
-            let address = without.address.to_string();
-            assert!(dial::call(&address, &own, &first).await.is_ok());
-            assert!(dial::call(&address, &own, &all).await.is_err());
-            without.scope.end().await;
+            let unsecured_node = TestNode::start(BTreeMap::new()).await;
+            let address = unsecured_node.address.to_string();
+            assert!(dial::dial(&address, &own, &optional).await.is_ok());
+            assert!(dial::dial(&address, &own, &required).await.is_err());
+            unsecured_node.scope.end().await;
             // One that has it hears those without, until it is required.
-            let bears = Listening::start_guarded(first.clone()).await;
-            let (_, _stream) = bears.meet(peer_handshake(6)).await;
-            settled(|| bears.peers.known.borrow().contains_key(&PEER)).await;
-            assert!(dial::call(&bears.address.to_string(), &own, &all).await.is_ok());
-            bears.scope.end().await;
-            let demands = Listening::start_guarded(all.clone()).await;
-            assert!(dial::call(&demands.address.to_string(), &own, &all).await.is_ok());
-            let mut unauthenticated = tokio::net::TcpStream::connect(demands.address).await.unwrap();
+            let optional_node = TestNode::start_with_security(optional.clone()).await;
+            let (_, _stream) = optional_node.connect_as_peer(peer_handshake(6)).await;
+            wait_until(|| optional_node.peers.known.borrow().contains_key(&PEER)).await;
+            assert!(dial::dial(&optional_node.address.to_string(), &own, &required).await.is_ok());
+            optional_node.scope.end().await;
+            let required_node = TestNode::start_with_security(required.clone()).await;
+            assert!(dial::dial(&required_node.address.to_string(), &own, &required).await.is_ok());
+            let mut unauthenticated = tokio::net::TcpStream::connect(required_node.address).await.unwrap();
             peer_handshake(7).send(&mut unauthenticated).await.unwrap();
             let read_result = unauthenticated.read(&mut [0]).await;
             assert!(matches!(read_result, Ok(0) | Err(_)), "a stranger gets no answer");
-            demands.scope.end().await;
+            required_node.scope.end().await;
         });
     }
 }

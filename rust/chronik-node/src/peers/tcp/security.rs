@@ -15,7 +15,7 @@ use super::handshake::HandshakeError;
 use super::secret::PeerSecret;
 use super::stream::PeerStream;
 use crate::limits::PEER_SECRET_BYTES_MIN;
-use crate::tls::{ClientAuth, Password, Role, Settings, Store, TlsContext};
+use crate::tls::{ClientAuth, Password, PortRole, Store, TlsContext, TlsSettings};
 
 const KEYSTORE: &str = "chronik.raft.ssl.keystore.location";
 const TRUSTSTORE: &str = "chronik.raft.ssl.truststore.location";
@@ -27,7 +27,7 @@ const TLS_REQUIRED: &str = "chronik.raft.ssl.required";
 const SECRET: &str = "chronik.raft.secret";
 const SECRET_REQUIRED: &str = "chronik.raft.secret.required";
 /// The first byte of TLS; neither a hello nor a proof begins so.
-const HANDSHAKE_RECORD: u8 = 22;
+const TLS_HANDSHAKE_RECORD: u8 = 22;
 
 /// What a node demands of its peers; by default nothing.
 #[derive(Clone, Default)]
@@ -72,8 +72,8 @@ impl PeerSecurity {
             (Some(store), Some(trusted)) => (store, trusted),
             _ => return Err(format!("TLS between nodes requires {KEYSTORE} and {TRUSTSTORE}; set both")),
         };
-        let settings = Settings {
-            role: Role::Peer,
+        let settings = TlsSettings {
+            role: PortRole::Peer,
             key_store: store.or_pkcs12(password(KEYSTORE_PASSWORD)),
             key_password: password(KEY_PASSWORD),
             trust_stores: vec![trusted.or_pkcs12(password(TRUSTSTORE_PASSWORD))],
@@ -108,19 +108,19 @@ impl PeerTls {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
         let name =
             ServerName::try_from(host.to_owned()).map_err(|error| HandshakeError::Tls(error.to_string()))?;
-        let connector = TlsConnector::from(self.context.client().map_err(HandshakeError::Tls)?);
+        let connector = TlsConnector::from(self.context.client_config().map_err(HandshakeError::Tls)?);
         let stream = connector.connect(name, socket).await?;
         Ok(PeerStream::Tls(Box::new(stream.into())))
     }
 
     /// Does the handshake with a caller. Of a stranger nothing else is read.
     pub(super) async fn accept(&self, socket: TcpStream) -> Result<PeerStream, HandshakeError> {
-        let mut first = [HANDSHAKE_RECORD];
+        let mut first = [TLS_HANDSHAKE_RECORD];
         socket.peek(&mut first).await?;
-        if first != [HANDSHAKE_RECORD] {
+        if first != [TLS_HANDSHAKE_RECORD] {
             return if self.is_required { Err(HandshakeError::NoTls) } else { Ok(PeerStream::Plain(socket)) };
         }
-        let stream = TlsAcceptor::from(self.context.server()).accept(socket).await?;
+        let stream = TlsAcceptor::from(self.context.server_config()).accept(socket).await?;
         Ok(PeerStream::Tls(Box::new(stream.into())))
     }
 }

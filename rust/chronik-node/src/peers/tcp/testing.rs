@@ -11,18 +11,18 @@ use chronik_wire::types::NodeId;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{Handshake, PeerPlan, PeerSecurity, Peers};
+use super::{Handshake, PeerSecurity, Peers, PeersConfig};
 use crate::network::ports::BoundPort;
 use crate::shard::task_scope::TaskScope;
 use crate::telemetry::logs::NodeLog;
 use crate::telemetry::stats::IoCounters;
 
 /// The node.
-pub(super) const ME: NodeId = NodeId(1);
+pub(super) const LOCAL_NODE: NodeId = NodeId(1);
 /// Who the test is.
 pub(super) const PEER: NodeId = NodeId(2);
 /// Where nobody listens.
-pub(super) const NOWHERE: &str = "127.0.0.1:1";
+pub(super) const CLOSED_PORT: &str = "127.0.0.1:1";
 /// Longest wait for anything.
 pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -32,9 +32,9 @@ pub(super) fn peer_handshake(incarnation: u64) -> Handshake {
         cluster_key: 7,
         cluster_id: 0,
         from: PEER,
-        to: ME,
+        to: LOCAL_NODE,
         incarnation,
-        address: NOWHERE.to_owned(),
+        address: CLOSED_PORT.to_owned(),
         removed: false,
         support: LevelSupport::CURRENT,
         levels: StoredLevels::at(Level::V1),
@@ -42,47 +42,47 @@ pub(super) fn peer_handshake(incarnation: u64) -> Handshake {
 }
 
 /// A node's peer listener, of a node that was told where these others live.
-pub(super) struct Listening {
+pub(super) struct TestNode {
     pub(super) peers: Rc<Peers>,
     pub(super) scope: Rc<TaskScope>,
     pub(super) address: std::net::SocketAddr,
     pub(super) levels: tokio::sync::watch::Sender<StoredLevels>,
 }
 
-impl Listening {
+impl TestNode {
     /// A node that bears a silent peer for as long as a test may take.
-    pub(super) async fn start(addresses: BTreeMap<NodeId, String>) -> Listening {
-        Listening::start_with(addresses, 10 * TEST_TIMEOUT).await
+    pub(super) async fn start(addresses: BTreeMap<NodeId, String>) -> TestNode {
+        TestNode::start_with_timeout(addresses, 10 * TEST_TIMEOUT).await
     }
 
-    pub(super) async fn start_with(
+    pub(super) async fn start_with_timeout(
         addresses: BTreeMap<NodeId, String>,
         inactivity_timeout: Duration,
-    ) -> Listening {
-        Listening::start_plan(addresses, inactivity_timeout, PeerSecurity::default()).await
+    ) -> TestNode {
+        TestNode::start_with_options(addresses, inactivity_timeout, PeerSecurity::default()).await
     }
 
     /// A node whose cluster has a secret.
-    pub(super) async fn start_guarded(security: PeerSecurity) -> Listening {
-        Listening::start_plan(BTreeMap::new(), 10 * TEST_TIMEOUT, security).await
+    pub(super) async fn start_with_security(security: PeerSecurity) -> TestNode {
+        TestNode::start_with_options(BTreeMap::new(), 10 * TEST_TIMEOUT, security).await
     }
 
-    async fn start_plan(
+    async fn start_with_options(
         addresses: BTreeMap<NodeId, String>,
         inactivity_timeout: Duration,
         security: PeerSecurity,
-    ) -> Listening {
+    ) -> TestNode {
         let port = BoundPort::bind("127.0.0.1", 0).unwrap();
         let address = port.address();
         let scope = TaskScope::new(NodeLog::new("test", None));
-        let plan = PeerPlan {
+        let config = PeersConfig {
             cluster_key: 7,
-            node: ME,
+            node: LOCAL_NODE,
             incarnation: 1,
             own_address: address.to_string(),
             addresses,
             contacts: BTreeMap::new(),
-            joins: Vec::new(),
+            join_addresses: Vec::new(),
             security,
             inactivity_timeout,
             removed: tokio::sync::watch::Sender::new(false),
@@ -90,12 +90,12 @@ impl Listening {
         let counters = Arc::new(IoCounters::default());
         let levels = tokio::sync::watch::Sender::new(StoredLevels::at(Level::V1));
         let peers =
-            Peers::start(plan, port.listen().unwrap(), levels.subscribe(), &scope, counters, Weak::new());
-        Listening { peers, scope, address, levels }
+            Peers::start(config, port.listen().unwrap(), levels.subscribe(), &scope, counters, Weak::new());
+        TestNode { peers, scope, address, levels }
     }
 
     /// Calls with this hello; what the listener says of itself, and the connection, which it may end.
-    pub(super) async fn meet(&self, handshake: Handshake) -> (Handshake, TcpStream) {
+    pub(super) async fn connect_as_peer(&self, handshake: Handshake) -> (Handshake, TcpStream) {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
         handshake.send(&mut stream).await.unwrap();
         let theirs = Handshake::receive(&mut stream).await.unwrap();
@@ -128,7 +128,7 @@ pub(super) async fn is_closed(stream: &mut TcpStream) -> bool {
 }
 
 /// Until what the listener does beside the call is done.
-pub(super) async fn settled(condition: impl Fn() -> bool) {
+pub(super) async fn wait_until(condition: impl Fn() -> bool) {
     let until = async {
         while !condition() {
             tokio::time::sleep(Duration::from_millis(1)).await;

@@ -23,8 +23,9 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
 fn tokens() -> &'static [String] {
     static TOKENS: OnceLock<Vec<String>> = OnceLock::new();
     TOKENS.get_or_init(|| {
-        let token =
-            TokenIssuer::new().and_then(|issuer| issuer.token("alice", 0, 60_000)).expect("random bytes");
+        let token = TokenIssuer::new()
+            .and_then(|issuer| issuer.issue_token("alice", 0, 60_000))
+            .expect("random bytes");
         let (own, rest) = token.split_once('.').expect("three parts");
         let (rs256, eddsa) = ("eyJhbGciOiJSUzI1NiJ9", "eyJhbGciOiJFZERTQSJ9");
         [own, rs256, eddsa].map(|header| format!("{header}.{rest}")).into()

@@ -41,7 +41,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
 
 /// A login by each mechanism: whole where that is one message.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let token = users().issuer.token(USER, 0, i64::MAX / 2).unwrap_or_default();
+    let token = users().issuer.issue_token(USER, 0, i64::MAX / 2).unwrap_or_default();
     let messages = [
         format!("\0{USER}\0{PASSWORD}"),
         format!("n,,n={USER},r=client"),

@@ -15,19 +15,19 @@ use crate::switchboard::{CallError, Switchboard};
 pub(super) struct Connection {
     board: Rc<Switchboard>,
     client_id: Text,
-    number: Cell<u64>,
+    id: Cell<u64>,
 }
 
 impl Connection {
     pub(super) fn new(board: &Rc<Switchboard>, client_id: &Text) -> Connection {
-        let number = Cell::new(board.connect());
-        Connection { board: Rc::clone(board), client_id: client_id.clone(), number }
+        let id = Cell::new(board.connect());
+        Connection { board: Rc::clone(board), client_id: client_id.clone(), id }
     }
 
     /// A connection to a listener that asks for a login. It is of no use after a failure.
     pub(super) fn with_sasl(board: &Rc<Switchboard>, client_id: &Text) -> Connection {
         let connection = Connection::new(board, client_id);
-        board.sasl_connections.borrow_mut().insert(connection.number.get(), None);
+        board.sasl_connections.borrow_mut().insert(connection.id.get(), None);
         connection
     }
 
@@ -44,7 +44,7 @@ impl Connection {
         let chunks =
             request_frame(version, 7, Some(&self.client_id), request).expect("a request of our own encodes");
         let frame = Bytes::from(chunks.concat()).slice(4..);
-        let result = self.board.call(self.number.get(), node, pinned, frame, timeout_us).await;
+        let result = self.board.call(self.id.get(), node, pinned, frame, timeout_us).await;
         match result {
             Ok(None) => Ok(None),
             Ok(Some(frame)) => {
@@ -53,8 +53,8 @@ impl Connection {
                 Ok(Some(response))
             }
             Err(error) => {
-                self.board.disconnect(self.number.get());
-                self.number.set(self.board.connect());
+                self.board.disconnect(self.id.get());
+                self.id.set(self.board.connect());
                 Err(error)
             }
         }

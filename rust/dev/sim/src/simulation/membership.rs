@@ -153,11 +153,11 @@ impl Changes {
     /// A node shall leave. Refused if the others could not hold all its replicas.
     pub(super) fn remove_node(&mut self, servers: &Servers, id: NodeId) -> bool {
         let leaving = |change: &Change| matches!(change.goal, ChangeGoal::Left(_));
-        let there = servers.iter().filter(|(_, server)| !server.has_left()).count();
+        let there = servers.iter().filter(|(_, server)| !server.is_removed()).count();
         let enough = there > servers.plan().nodes as usize;
-        let is_there = servers.get(id).is_some_and(|server| !server.has_left());
+        let is_there = servers.get(id).is_some_and(|server| !server.is_removed());
         // Clients begin with the initial members' addresses.
-        let stays = |initial_member: &NodeId| *initial_member != id && !servers.has_left(*initial_member);
+        let stays = |initial_member: &NodeId| *initial_member != id && !servers.is_removed(*initial_member);
         let known = (1..=servers.plan().nodes).map(NodeId).any(|initial_member| stays(&initial_member));
         if !enough
             || !is_there
@@ -180,7 +180,7 @@ impl Changes {
         let Some(image) = servers.newest_image() else { return false };
         let leaves = |id: &NodeId| self.in_progress.iter().any(|change| change.goal == ChangeGoal::Left(*id));
         let mut target: Vec<NodeId> =
-            image.brokers.keys().copied().filter(|id| !servers.has_left(*id) && !leaves(id)).collect();
+            image.brokers.keys().copied().filter(|id| !servers.is_removed(*id) && !leaves(id)).collect();
         let factor = image.assignment(key).map_or(0, |assignment| assignment.replication_factor());
         if target.len() > factor {
             target.retain(|id| *id != without);
@@ -245,7 +245,7 @@ impl Changes {
         let accepted = change.attempt.get() == Attempt::Accepted;
         match change.goal.clone() {
             // It was told to leave before this had come about.
-            ChangeGoal::Joined(id) | ChangeGoal::Readmitted(id) if servers.has_left(id) => return false,
+            ChangeGoal::Joined(id) | ChangeGoal::Readmitted(id) if servers.is_removed(id) => return false,
             ChangeGoal::Joined(id) => {
                 let joined = image.has_vote(id) && servers.has_reached_target(PartitionKey::META);
                 if joined {
@@ -353,7 +353,7 @@ impl Changes {
     /// False when the node is repaired, or when its disk has had a worse fault since.
     fn advance_repair(&self, id: NodeId, change: &Change, servers: &mut Servers, image: &MetaImage) -> bool {
         let awaits_repair = |server: &Server| server.disk.integrity() == Integrity::AwaitingRepair;
-        if !servers.get(id).is_some_and(|server| awaits_repair(server) && !server.has_left()) {
+        if !servers.get(id).is_some_and(|server| awaits_repair(server) && !server.is_removed()) {
             return false;
         }
         if servers.get(id).is_some_and(Server::cannot_start) {

@@ -59,7 +59,7 @@ impl Servers {
 
     /// Nodes that are down: whether their disk was damaged, and why they could not start.
     pub(crate) fn dead(&self) -> Vec<(NodeId, bool, String)> {
-        let dead = self.iter().filter(|(_, server)| server.node().is_none() && !server.has_left());
+        let dead = self.iter().filter(|(_, server)| server.node().is_none() && !server.is_removed());
         dead.map(|(id, server)| (id, server.disk.is_corrupt(), server.death())).collect()
     }
 
@@ -88,7 +88,7 @@ impl Servers {
     /// wants it. Groups shrink when a node leaves and no other one is there to take its replicas.
     pub(super) fn can_be_missed(&self, id: NodeId) -> bool {
         let is_sound = |node: &NodeId| {
-            let sound = |server: &Server| !server.disk.is_corrupt() && !server.has_left();
+            let sound = |server: &Server| !server.disk.is_corrupt() && !server.is_removed();
             *node != id && self.get(*node).is_some_and(sound)
         };
         let min_insync = if self.plan().has_strict_writes() { self.plan().min_insync } else { 1 };

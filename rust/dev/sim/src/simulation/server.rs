@@ -80,7 +80,7 @@ impl Server {
     }
 
     /// Whether it has left the cluster for good.
-    pub(super) fn has_left(&self) -> bool {
+    pub(super) fn is_removed(&self) -> bool {
         self.left
     }
 

@@ -119,7 +119,7 @@ impl Servers {
     /// Starts a node that is down.
     pub(super) fn start(&mut self, id: NodeId) {
         let random = self.random.fork(id.0 as u64);
-        let contacts = self.iter().filter(|(_, server)| !server.has_left()).map(|(id, _)| id).collect();
+        let contacts = self.iter().filter(|(_, server)| !server.is_removed()).map(|(id, _)| id).collect();
         if let Some(server) = self.by_id.get_mut(&id) {
             server.start(id, contacts, &self.plan, &self.board, random);
         }
@@ -184,8 +184,8 @@ impl Servers {
     }
 
     /// Whether a node has left the cluster for good.
-    pub(super) fn has_left(&self, id: NodeId) -> bool {
-        self.get(id).is_some_and(Server::has_left)
+    pub(super) fn is_removed(&self, id: NodeId) -> bool {
+        self.get(id).is_some_and(Server::is_removed)
     }
 
     /// A fault holds nodes frozen. False if none of them runs.

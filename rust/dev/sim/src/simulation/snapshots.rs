@@ -28,7 +28,7 @@ pub(crate) struct Snapshot {
 
 struct Kept {
     disk: DiskImage,
-    ran: bool,
+    was_running: bool,
     is_corrupt: bool,
 }
 
@@ -36,15 +36,15 @@ impl Snapshot {
     /// The state of all nodes as of now.
     pub(super) fn take(servers: &Servers) -> Snapshot {
         let kept = servers.iter().map(|(id, server)| {
-            let (disk, ran) = (server.disk.files().image(), server.node().is_some());
-            (id, Kept { disk, ran, is_corrupt: server.disk.is_corrupt() })
+            let (disk, was_running) = (server.disk.files().image(), server.node().is_some());
+            (id, Kept { disk, was_running, is_corrupt: server.disk.is_corrupt() })
         });
         Snapshot { servers: kept.collect(), auditor: servers.auditor.clone() }
     }
 
     /// Whether it is of the nodes that there are: none has joined or left since.
     pub(super) fn fits(&self, servers: &Servers) -> bool {
-        servers.ids().iter().eq(self.servers.keys()) && !servers.iter().any(|(_, server)| server.has_left())
+        servers.ids().iter().eq(self.servers.keys()) && !servers.iter().any(|(_, server)| server.is_removed())
     }
 
     /// All nodes go down, get back what they held, and those that ran start.
@@ -61,7 +61,7 @@ impl Snapshot {
                 server.disk.set_corrupt(kept.is_corrupt);
             });
         }
-        for (id, _) in self.servers.iter().filter(|(_, kept)| kept.ran) {
+        for (id, _) in self.servers.iter().filter(|(_, kept)| kept.was_running) {
             servers.start(*id);
         }
     }

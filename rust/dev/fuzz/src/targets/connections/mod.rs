@@ -51,7 +51,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         let served = Served::default();
         let script = Script::new(&bytes, expected.disconnect_after_bytes(), reading, writing);
         let written = script.written();
-        let end = runtime.block_on(serve_client(script, class, |frame| served.execute(frame)));
+        let end = runtime.block_on(serve_client(script, request_class, |frame| served.execute(frame)));
         expected.check(&end, &served.started.borrow(), &written.borrow());
     });
     FuzzOutcome::accepted(expected.frame_error.is_none() && !expected.responses.is_empty())
@@ -154,7 +154,7 @@ impl Expected {
     }
 }
 
-fn class(frame: &Bytes) -> RequestClass {
+fn request_class(frame: &Bytes) -> RequestClass {
     if frame.first() == Some(&PRODUCE) { RequestClass::Produce } else { RequestClass::Ordered }
 }
 
@@ -167,7 +167,7 @@ struct Served {
 
 impl Served {
     fn execute(&self, frame: Bytes) -> Execution {
-        let class = class(&frame);
+        let class = request_class(&frame);
         let others_are_produces = self.running.borrow().iter().all(|other| *other == RequestClass::Produce);
         let alone = self.running.borrow().is_empty();
         assert!(alone || (class == RequestClass::Produce && others_are_produces), "a request was overtaken");

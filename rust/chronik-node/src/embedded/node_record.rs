@@ -17,7 +17,7 @@ use crate::client_security::ClientSecurity;
 use crate::error::NodeError;
 use crate::launch::{BoundListeners, NodeSetup};
 use crate::network::address::HostPort;
-use crate::network::kafka_listeners::{advertised_alone, is_unroutable, kafka_listeners};
+use crate::network::kafka_listeners::{advertised_without_listeners, is_unroutable, kafka_listeners};
 use crate::network::ports::BoundPort;
 use crate::system::clock::Clock;
 use crate::system::data_dir::Durability;
@@ -33,20 +33,20 @@ pub(crate) struct HeldPorts {
 
 /// Where a node listens. The same for all of its incarnations.
 #[derive(Debug, Clone)]
-pub(crate) struct Addresses {
-    pub(crate) ordinary: SocketAddr,
+pub(crate) struct NodeAddresses {
+    pub(crate) default_listener: SocketAddr,
     pub(crate) pinned: SocketAddr,
     pub(crate) named: Vec<(Arc<str>, SocketAddr)>,
     pub(crate) peer: Option<SocketAddr>,
 }
 
-impl Addresses {
+impl NodeAddresses {
     /// Takes the ports again after the node has let them go.
-    pub(crate) fn hold(&self) -> std::io::Result<HeldPorts> {
+    pub(crate) fn rebind(&self) -> std::io::Result<HeldPorts> {
         Ok(HeldPorts {
             listeners: BoundListeners {
-                ordinary: BoundPort::bind_address(self.ordinary)?,
-                ordinary_name: None,
+                default_listener: BoundPort::bind_address(self.default_listener)?,
+                default_listener_name: None,
                 pinned: Some(BoundPort::bind_address(self.pinned)?),
                 named: self
                     .named
@@ -60,7 +60,7 @@ impl Addresses {
 }
 
 /// Whether a node runs.
-pub(crate) enum Presence {
+pub(crate) enum RunState {
     /// It runs.
     Running {
         /// Its shared state of this incarnation.
@@ -73,7 +73,7 @@ pub(crate) enum Presence {
 }
 
 /// What all nodes of a cluster have in common, in all their incarnations.
-pub(crate) struct Common {
+pub(crate) struct ClusterContext {
     /// Names the cluster in log lines.
     pub(crate) name: String,
     pub(crate) seed: u64,
@@ -95,9 +95,9 @@ pub(crate) struct NodeRecord {
     pub(crate) setup: NodeSetup,
     pub(crate) rack: String,
     pub(crate) host: String,
-    pub(crate) addresses: Addresses,
+    pub(crate) addresses: NodeAddresses,
     pub(crate) disk: NodeDisk,
-    presence: Mutex<Presence>,
+    run_state: Mutex<RunState>,
     clock: Clock,
 }
 
@@ -107,29 +107,29 @@ impl NodeRecord {
     }
 
     /// Tells the timeline what has become of the node.
-    pub(crate) fn note(&self, status: NodeStatus, text: &'static str) {
+    pub(crate) fn record_status(&self, status: NodeStatus, text: &'static str) {
         if let Some(timeline) = &self.setup.timeline {
             timeline.note_node(self.clock.now_us(), self.node(), status, text);
         }
     }
 
     /// Whether it runs; held while that changes.
-    pub(crate) fn presence(&self) -> MutexGuard<'_, Presence> {
-        self.presence.lock()
+    pub(crate) fn run_state(&self) -> MutexGuard<'_, RunState> {
+        self.run_state.lock()
     }
 
     /// The state of a node that runs and is not frozen.
-    pub(crate) fn awake(&self) -> Option<Arc<NodeState>> {
-        match &*self.presence() {
-            Presence::Running { state, frozen: false } => Some(Arc::clone(state)),
+    pub(crate) fn live_state(&self) -> Option<Arc<NodeState>> {
+        match &*self.run_state() {
+            RunState::Running { state, frozen: false } => Some(Arc::clone(state)),
             _ => None,
         }
     }
 
     /// Writes a line into the node's log.
-    pub(crate) fn log_info(&self, what: &'static str) {
+    pub(crate) fn log_info(&self, message: &'static str) {
         let _scope = LogScope::enter(&self.setup.log);
-        tracing::info!("{what}");
+        tracing::info!("{message}");
     }
 
     /// Empties the disk of a node that is down.
@@ -139,33 +139,33 @@ impl NodeRecord {
     }
 
     /// The cluster has stopped: no port and no folder is kept.
-    pub(crate) fn forget(&self) {
+    pub(crate) fn release_resources(&self) {
         self.disk.release();
-        if let Presence::Running { .. } = std::mem::replace(&mut *self.presence(), Presence::Down(None)) {
+        if let RunState::Running { .. } = std::mem::replace(&mut *self.run_state(), RunState::Down(None)) {
             self.log_info("stopped");
-            self.note(NodeStatus::Down, "stopped");
+            self.record_status(NodeStatus::Down, "stopped");
         }
     }
 }
 
 /// Everything about the nodes that can be known before a thread runs: ids, ports, disks.
-pub(crate) fn prepare(
+pub(crate) fn prepare_nodes(
     options: &ClusterOptions,
-    common: &Common,
+    context: &ClusterContext,
 ) -> Result<(Vec<NodeRecord>, Vec<HeldPorts>), ClusterError> {
     let saved = options.snapshot.as_ref().map(|snapshot| snapshot.nodes.keys().copied().collect());
     let nodes = saved.unwrap_or_else(|| options.initial_members());
     let mut records = Vec::with_capacity(nodes.len());
-    let mut bound = Vec::with_capacity(nodes.len());
+    let mut held_ports = Vec::with_capacity(nodes.len());
     for (index, node) in nodes.iter().enumerate() {
         let port = options.ports.as_ref().and_then(|ports| ports.get(index)).copied();
         let rack = options.racks.as_ref().and_then(|racks| racks.get(index)).cloned();
         let new_node = NewNode { rack, port };
-        let (record, held) = prepare_node(*node, &new_node, options, common)?;
+        let (record, held) = prepare_node(*node, &new_node, options, context)?;
         records.push(record);
-        bound.push(held);
+        held_ports.push(held);
     }
-    Ok((records, bound))
+    Ok((records, held_ports))
 }
 
 /// Everything about one node that can be known before it runs.
@@ -173,22 +173,22 @@ pub(crate) fn prepare_node(
     node: NodeId,
     new_node: &NewNode,
     options: &ClusterOptions,
-    common: &Common,
+    context: &ClusterContext,
 ) -> Result<(NodeRecord, HeldPorts), ClusterError> {
-    let Common { name: cluster, seed, config, security, .. } = common;
+    let ClusterContext { name: cluster, seed, config, security, .. } = context;
     let index = node.0 - options.first_node_id;
     // Without `listeners`, `advertised.listeners` describes the default listener, as in Kafka.
-    let advertised = advertised_alone(config).map_err(ClusterError::InvalidOption)?;
+    let advertised = advertised_without_listeners(config).map_err(ClusterError::InvalidOption)?;
     let advertised_port = advertised.as_ref().map_or(0, |address| address.port);
     let port = match options.ports {
         Some(_) => new_node.port.unwrap_or(0),
-        None => new_node.port.unwrap_or_else(|| port_of_node(advertised_port, index)),
+        None => new_node.port.unwrap_or_else(|| offset_port(advertised_port, index)),
     };
-    let (named, listeners) = further_listeners(config, &options.host, index)?;
+    let (named, listeners) = bind_named_listeners(config, &options.host, index)?;
     let held = HeldPorts {
         listeners: BoundListeners {
-            ordinary: bind(&options.host, port)?,
-            ordinary_name: None,
+            default_listener: bind(&options.host, port)?,
+            default_listener_name: None,
             pinned: Some(bind(&options.host, 0)?),
             named,
         },
@@ -197,18 +197,18 @@ pub(crate) fn prepare_node(
             Transport::Tcp => Some(bind(&options.host, 0)?),
         },
     };
-    let ordinary = held.listeners.ordinary.address();
-    let pinned = held.listeners.pinned.as_ref().map_or(ordinary, BoundPort::address);
-    let addresses = Addresses {
-        ordinary,
+    let default_address = held.listeners.default_listener.address();
+    let pinned = held.listeners.pinned.as_ref().map_or(default_address, BoundPort::address);
+    let addresses = NodeAddresses {
+        default_listener: default_address,
         pinned,
         named: held.listeners.named.iter().map(|(name, port)| (Arc::clone(name), port.address())).collect(),
         peer: held.peer.as_ref().map(BoundPort::address),
     };
-    let folder = options.data_dir.as_ref().map(|folder| folder.join(format!("node-{node}")));
-    let disk = match &folder {
-        None => NodeDisk::memory(),
-        Some(folder) => NodeDisk::files(folder.clone())?,
+    let directory = options.data_dir.as_ref().map(|directory| directory.join(format!("node-{node}")));
+    let disk = match &directory {
+        None => NodeDisk::in_memory(),
+        Some(directory) => NodeDisk::open_directory(directory.clone())?,
     };
     let sync = match (options.durability, &disk) {
         (Durability::Os, _) => SyncMode::Never,
@@ -217,19 +217,19 @@ pub(crate) fn prepare_node(
     };
     let rack = new_node.rack.clone().unwrap_or_else(|| format!("rack-{}", index + 1));
     let endpoint = |address: SocketAddr| Endpoint { host: options.host.clone(), port: address.port() };
-    let mut default_endpoint = endpoint(addresses.ordinary);
+    let mut default_endpoint = endpoint(addresses.default_listener);
     if let Some(address) = advertised {
         default_endpoint.host = address.host;
         // A port other than the one in `ports` belongs to a proxy or a port mapping in front of the nodes.
         let first_port = options.ports.as_ref().and_then(|ports| ports.first());
         if address.port != 0 && first_port.is_some_and(|&first| first != address.port) {
-            default_endpoint.port = port_of_node(address.port, index);
+            default_endpoint.port = offset_port(address.port, index);
         }
     }
     let initial_members = options.initial_members();
     let setup = NodeSetup {
         node,
-        memory: MemoryBudget::of_this_process(initial_members.len()),
+        memory: MemoryBudget::per_node(initial_members.len()),
         voters: initial_members,
         advertised: default_endpoint,
         listeners,
@@ -245,18 +245,18 @@ pub(crate) fn prepare_node(
         gate: options.gate_mode(),
         profile: options.profile,
         sync,
-        interceptions: Arc::clone(&common.interceptions),
-        producer_id_base: Arc::clone(&common.producer_id_base),
-        ages_from_ms: common.ages_from_ms,
-        timeline: common.timeline.clone(),
+        interceptions: Arc::clone(&context.interceptions),
+        producer_id_base: Arc::clone(&context.producer_id_base),
+        ages_from_ms: context.ages_from_ms,
+        timeline: context.timeline.clone(),
         seed: seed.wrapping_add(index as u64),
         disk: disk.handle(),
         counters: NodeCounters::default(),
         log: NodeLog::new(cluster, Some(node)),
     }
     .with_config(config.clone())
-    .with_folder(folder.as_deref());
-    let presence = Mutex::new(Presence::Down(None));
+    .with_data_dir(directory.as_deref());
+    let run_state = Mutex::new(RunState::Down(None));
     Ok((
         NodeRecord {
             setup,
@@ -264,39 +264,39 @@ pub(crate) fn prepare_node(
             host: options.host.clone(),
             addresses,
             disk,
-            presence,
-            clock: common.clock.clone(),
+            run_state,
+            clock: context.clock.clone(),
         },
         held,
     ))
 }
 
 /// The port of the node at `index` when the first node has port `first`. Port 0, "any free port", stays 0.
-fn port_of_node(first: u16, index: i32) -> u16 {
+fn offset_port(first: u16, index: i32) -> u16 {
     match first {
         0 => 0,
         _ => first.saturating_add(u16::try_from(index).unwrap_or(u16::MAX)),
     }
 }
 
-type NamedPorts = (Vec<(Arc<str>, BoundPort)>, BTreeMap<String, Endpoint>);
+type NamedListeners = (Vec<(Arc<str>, BoundPort)>, BTreeMap<String, Endpoint>);
 
 /// What `listeners` adds to the address that every node has, and what its clients are told. The ports are those of the
 /// first node; the others count on from there.
-fn further_listeners(
+fn bind_named_listeners(
     config: &BTreeMap<String, String>,
     host: &str,
     index: i32,
-) -> Result<NamedPorts, ClusterError> {
-    let of_node = |port: u16| port_of_node(port, index);
+) -> Result<NamedListeners, ClusterError> {
+    let node_port = |port: u16| offset_port(port, index);
     let (mut ports, mut endpoints) = (Vec::new(), BTreeMap::new());
     for listener in kafka_listeners(config).map_err(ClusterError::InvalidOption)? {
-        let port = bind(&listener.bind.host, of_node(listener.bind.port))?;
-        let reached = if is_unroutable(&listener.bind.host) { host } else { &listener.bind.host };
+        let port = bind(&listener.bind.host, node_port(listener.bind.port))?;
+        let default_host = if is_unroutable(&listener.bind.host) { host } else { &listener.bind.host };
         let advertised =
-            listener.advertised.unwrap_or_else(|| HostPort { host: reached.to_owned(), port: 0 });
+            listener.advertised.unwrap_or_else(|| HostPort { host: default_host.to_owned(), port: 0 });
         let advertised_port =
-            if advertised.port == 0 { port.address().port() } else { of_node(advertised.port) };
+            if advertised.port == 0 { port.address().port() } else { node_port(advertised.port) };
         endpoints.insert(listener.name.clone(), Endpoint { host: advertised.host, port: advertised_port });
         ports.push((listener.name.into(), port));
     }

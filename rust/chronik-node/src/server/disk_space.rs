@@ -10,28 +10,29 @@ use chronik_replica::limits::{DISK_RESERVE_BYTES, PREALLOCATED_RESERVE_BYTES};
 use crate::limits::SPACE_CHECK_INTERVAL;
 
 /// Free bytes from which on space is set aside: records are still taken then.
-const PLENTY_BYTES: u64 = DISK_RESERVE_BYTES + 2 * PREALLOCATED_RESERVE_BYTES;
+const RESERVE_THRESHOLD_BYTES: u64 = DISK_RESERVE_BYTES + 2 * PREALLOCATED_RESERVE_BYTES;
 
 /// A node's volume.
-pub(super) struct Space {
+pub(super) struct DiskSpaceMonitor {
     folder: PathBuf,
     disk: Arc<dyn Disk>,
     /// Clients' records are refused.
-    short: bool,
+    is_low: bool,
     /// No space could be set aside the last time, and the log has said so.
     reserve_failed: bool,
 }
 
-impl Space {
+impl DiskSpaceMonitor {
     /// Looks at the volume of `folder` for the first time.
-    pub(super) fn open(folder: &Path, disk: Arc<dyn Disk>) -> Space {
-        let mut space = Space { folder: folder.to_owned(), disk, short: false, reserve_failed: false };
+    pub(super) fn open(folder: &Path, disk: Arc<dyn Disk>) -> DiskSpaceMonitor {
+        let mut space =
+            DiskSpaceMonitor { folder: folder.to_owned(), disk, is_low: false, reserve_failed: false };
         space.check();
         space
     }
 
     /// Looks again and again.
-    pub(super) async fn watch(mut self) {
+    pub(super) async fn run(mut self) {
         loop {
             tokio::time::sleep(SPACE_CHECK_INTERVAL).await;
             self.check();
@@ -41,26 +42,26 @@ impl Space {
     fn check(&mut self) {
         // A volume that cannot be asked is left to the writes, which name the real error.
         let Ok(Some(free_bytes)) = self.disk.available_bytes() else { return };
-        if is_short(free_bytes, self.short) != self.short {
-            self.short = !self.short;
-            self.report(free_bytes);
+        if is_space_low(free_bytes, self.is_low) != self.is_low {
+            self.is_low = !self.is_low;
+            self.log_state_change(free_bytes);
         }
-        if free_bytes >= PLENTY_BYTES && self.disk.reserved_bytes() < PREALLOCATED_RESERVE_BYTES {
-            self.note_reserve(self.disk.reserve(PREALLOCATED_RESERVE_BYTES));
+        if free_bytes >= RESERVE_THRESHOLD_BYTES && self.disk.reserved_bytes() < PREALLOCATED_RESERVE_BYTES {
+            self.record_reserve_result(self.disk.reserve(PREALLOCATED_RESERVE_BYTES));
         }
     }
 
-    fn note_reserve(&mut self, reserved: Result<(), DiskError>) {
+    fn record_reserve_result(&mut self, reserved: Result<(), DiskError>) {
         let failed_before = std::mem::replace(&mut self.reserve_failed, reserved.is_err());
         if let (Err(error), false) = (reserved, failed_before) {
             tracing::warn!(%error, "cannot reserve the space that is needed to delete topics on a full disk");
         }
     }
 
-    fn report(&self, free_bytes: u64) {
+    fn log_state_change(&self, free_bytes: u64) {
         let (folder, free_mib) = (self.folder.display(), free_bytes >> 20);
         let needed_mib = DISK_RESERVE_BYTES >> 20;
-        if self.short {
+        if self.is_low {
             tracing::warn!(
                 "the disk of {folder} is full: {free_mib} MiB free, {needed_mib} MiB required; \
                  rejecting produce requests until you lower retention, delete topics or free space"
@@ -72,8 +73,8 @@ impl Space {
 }
 
 /// Goes by a little more than the bound where things become better, so that nothing flutters.
-fn is_short(free_bytes: u64, was_short: bool) -> bool {
-    free_bytes < DISK_RESERVE_BYTES + if was_short { PREALLOCATED_RESERVE_BYTES } else { 0 }
+fn is_space_low(free_bytes: u64, was_low: bool) -> bool {
+    free_bytes < DISK_RESERVE_BYTES + if was_low { PREALLOCATED_RESERVE_BYTES } else { 0 }
 }
 
 #[cfg(test)]
@@ -81,8 +82,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn space_is_short_below_the_reserve_until_there_is_clearly_more() {
-        assert_eq!([63, 64].map(|free_mib| is_short(free_mib << 20, false)), [true, false]);
-        assert_eq!([64, 79, 80].map(|free_mib| is_short(free_mib << 20, true)), [true, true, false]);
+    fn low_space_threshold_has_hysteresis() {
+        assert_eq!([63, 64].map(|free_mib| is_space_low(free_mib << 20, false)), [true, false]);
+        assert_eq!([64, 79, 80].map(|free_mib| is_space_low(free_mib << 20, true)), [true, true, false]);
     }
 }

@@ -7,27 +7,27 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 
 /// Pause between two looks for changed files.
-const PAUSE: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The newest good state of some files.
 #[derive(Debug)]
-pub(crate) struct Renewed<T> {
+pub(crate) struct Reloadable<T> {
     /// Whose files they are, for the log.
     listener: String,
     files: Vec<PathBuf>,
-    current: Mutex<Current<T>>,
+    current: Mutex<LoadedValue<T>>,
 }
 
 #[derive(Debug)]
-struct Current<T> {
+struct LoadedValue<T> {
     value: Arc<T>,
-    changed: Vec<Option<SystemTime>>,
+    modified_at: Vec<Option<SystemTime>>,
     checked_at: Instant,
     /// Why changed files are not used yet, as it was logged.
     last_error: String,
 }
 
-impl<T> Renewed<T> {
+impl<T> Reloadable<T> {
     /// Reads the files for the first time.
     ///
     /// # Errors
@@ -36,24 +36,25 @@ impl<T> Renewed<T> {
         listener: &str,
         files: Vec<PathBuf>,
         load: impl FnOnce() -> Result<T, String>,
-    ) -> Result<Renewed<T>, String> {
+    ) -> Result<Reloadable<T>, String> {
         // Looked at first: what changes while it is read is read again.
-        let changed = changed(&files);
+        let modified_at = modification_times(&files);
         let value = Arc::new(load()?);
-        let current = Current { value, changed, checked_at: Instant::now(), last_error: String::new() };
-        Ok(Renewed { listener: listener.to_owned(), files, current: Mutex::new(current) })
+        let current =
+            LoadedValue { value, modified_at, checked_at: Instant::now(), last_error: String::new() };
+        Ok(Reloadable { listener: listener.to_owned(), files, current: Mutex::new(current) })
     }
 
     /// What is in the files, or was when they could last be used.
     pub(crate) fn get(&self, load: impl FnOnce() -> Result<T, String>) -> Arc<T> {
         let mut current = self.current.lock();
-        if !self.files.is_empty() && current.checked_at.elapsed() >= PAUSE {
+        if !self.files.is_empty() && current.checked_at.elapsed() >= CHECK_INTERVAL {
             current.checked_at = Instant::now();
-            let changed = changed(&self.files);
-            if changed != current.changed {
+            let modified_at = modification_times(&self.files);
+            if modified_at != current.modified_at {
                 match load() {
                     Ok(value) => {
-                        (current.value, current.changed) = (Arc::new(value), changed);
+                        (current.value, current.modified_at) = (Arc::new(value), modified_at);
                         current.last_error.clear();
                         tracing::info!(listener = %self.listener, files = ?self.files, "reloaded changed files");
                     }
@@ -70,7 +71,7 @@ impl<T> Renewed<T> {
     }
 
     /// The current value, without checking the files.
-    pub(super) fn last(&self) -> Arc<T> {
+    pub(super) fn cached(&self) -> Arc<T> {
         Arc::clone(&self.current.lock().value)
     }
 
@@ -81,7 +82,7 @@ impl<T> Renewed<T> {
 }
 
 /// When each file has changed last.
-fn changed(files: &[PathBuf]) -> Vec<Option<SystemTime>> {
+fn modification_times(files: &[PathBuf]) -> Vec<Option<SystemTime>> {
     files.iter().map(|path| std::fs::metadata(path).and_then(|file| file.modified()).ok()).collect()
 }
 
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_file_is_used_as_soon_as_it_can_be_read() {
+    fn changed_file_is_reloaded_once_it_loads_successfully() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("file");
         let load = || {
@@ -104,20 +105,20 @@ mod tests {
             std::fs::File::options().write(true).open(&path).unwrap().set_modified(modified).unwrap();
         };
         write("old");
-        let renewed = Renewed::read("X", vec![path.clone()], load).unwrap();
-        let later = || {
-            renewed.current.lock().checked_at = Instant::now().checked_sub(PAUSE).unwrap();
-            renewed.get(load).to_string()
+        let reloadable = Reloadable::read("X", vec![path.clone()], load).unwrap();
+        let get_after_interval = || {
+            reloadable.current.lock().checked_at = Instant::now().checked_sub(CHECK_INTERVAL).unwrap();
+            reloadable.get(load).to_string()
         };
         write("new");
-        assert_eq!(*renewed.get(load), "old", "not looked at all the time");
-        assert_eq!(later(), "new");
+        assert_eq!(*reloadable.get(load), "old", "not looked at all the time");
+        assert_eq!(get_after_interval(), "new");
         write("");
-        assert_eq!(later(), "new", "what was there before is still good");
+        assert_eq!(get_after_interval(), "new", "what was there before is still good");
         // As after a change of its owner, which leaves the time as it was.
         let unchanged = std::fs::metadata(&path).unwrap().modified().unwrap();
         std::fs::write(&path, "newest").unwrap();
         std::fs::File::options().write(true).open(&path).unwrap().set_modified(unchanged).unwrap();
-        assert_eq!(later(), "newest");
+        assert_eq!(get_after_interval(), "newest");
     }
 }
